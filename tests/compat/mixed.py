@@ -4,15 +4,15 @@
   mixed.py OLD NEW     OLD and NEW are two releases of the program; exit 1 and say what does not work
 
 1. A group of each node, which the other joins: both post, both become producers by a change of the consensus, both post again. The blocks
-   must be the same on both nodes, keep format 1, and hold for the `quorate verify` of both releases.
-2. A group whose producers run NEW, with a reader that runs OLD: a change of the consensus raises the format of blocks to 2. The reader stops
+   must be the same on both nodes, keep a format that OLD knows, and hold for the `quorate verify` of both releases.
+2. If NEW knows a newer format than OLD: a group whose producers run NEW, with a reader that runs OLD: a change of the consensus raises the format of blocks. The reader stops
    there, goes on as soon as it is updated, and has lost nothing.
 
 All nodes listen on 127.0.0.1 alone. Standard library only.
 """
 import json, os, subprocess, sys, tempfile, time
 
-from fixture import Node, until
+from node import Node, until
 
 EPOCHS = {"trx_epoch_tick": 500, "agreement_tick_length": 2000, "agreement_tick_count": 10}
 
@@ -87,7 +87,14 @@ def verified(binary, node, group, trx):
     return json.loads(done.stdout) if done.returncode == 0 else {"ok": False, "error": done.stderr.strip()}
 
 
-def both_directions(old, new, binaries):
+def newest_format(node):
+    """The format that a group of this node alone has after a change of the consensus."""
+    group = create(node, [], "alone")
+    change(node, [node], [], group, 100)
+    return node.get(f"/api/v1/group/{group}/status").get("block_format", 1)
+
+
+def both_directions(old, new, binaries, known):
     for name, owner, other in [("OLD creates, NEW joins", old, new), ("NEW creates, OLD joins", new, old)]:
         nodes = [owner, other]
         group = create(owner, [other], "mixed")
@@ -97,7 +104,7 @@ def both_directions(old, new, binaries):
         everywhere(nodes, group, last)
         blocks = same_blocks(nodes, group)
         shown = new.get(f"/api/v1/group/{group}/status").get("block_format")
-        assert shown == 1, f"the format is {shown}, though a producer does not know a newer one"
+        assert shown == known, f"the format is {shown}, though a producer does not know a newer one"
         for binary in binaries:
             for node in nodes:
                 report = verified(binary, node, group, last[1])
@@ -105,7 +112,7 @@ def both_directions(old, new, binaries):
         print(f"{name}: {blocks} equal blocks of format {shown}, change of the consensus in {seconds:.1f} s, receipts hold for both releases")
 
 
-def reader_is_updated(old, new, scratch, binaries):
+def reader_is_updated(old, new, scratch, binaries, newest):
     third = Node(binaries[1], os.path.join(scratch, "third"))
     reader = old
     try:
@@ -114,7 +121,7 @@ def reader_is_updated(old, new, scratch, binaries):
         everywhere([new, third, reader], group, [post(reader, group, "before")])
         seconds = change(new, [new, third], [reader], group, 100)
         shown = new.get(f"/api/v1/group/{group}/status")["block_format"]
-        assert shown == 2, f"the format is {shown}, though all producers know 2"
+        assert shown == newest, f"the format is {shown}, though all producers know {newest}"
         trx = post(third, group, "after")
         everywhere([new, third], group, [trx])
         stopped = reader.get(f"/api/v1/group/{group}/status")["head"]
@@ -131,7 +138,7 @@ def reader_is_updated(old, new, scratch, binaries):
         blocks = same_blocks([new, third, reader], group)
         report = verified(binaries[1], reader, group, trx)
         assert report["ok"] and report["result"] == {"status": "done"}, report
-        print(f"NEW produces, OLD reads: the change ({seconds:.1f} s) raises the format to 2, the reader stops at block {stopped} of {head}; "
+        print(f"NEW produces, OLD reads: the change ({seconds:.1f} s) raises the format to {newest}, the reader stops at block {stopped} of {head}; "
               f"updated, it has all {blocks} blocks")
     finally:
         third.stop()
@@ -143,8 +150,10 @@ def main(binaries):
         old, new = (Node(binary, os.path.join(scratch, name)) for binary, name in zip(binaries, ["old", "new"]))
         try:
             connect(old, new)
-            both_directions(old, new, binaries)
-            reader_is_updated(old, new, scratch, binaries)
+            known, newest = newest_format(old), newest_format(new)
+            both_directions(old, new, binaries, known)
+            if newest > known:
+                reader_is_updated(old, new, scratch, binaries, newest)
         finally:
             for node in (old, new):
                 if node.process.poll() is None:
