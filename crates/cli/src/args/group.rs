@@ -28,7 +28,8 @@ pub enum GroupCommand {
     },
     /// Join a group by its seed URL.
     Join {
-        /// The seed URL (`rum://seed?...`).
+        /// The seed URL (`rum://seed?...`), a file with it, or `-` for standard input. Other users of this machine can
+        /// read the arguments of a command.
         seed: String,
         /// Take the group's state from its producers instead of executing all its blocks. This is quick also if
         /// the ledger is long, but the node lacks the earlier posts and cannot become a producer.

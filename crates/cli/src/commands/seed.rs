@@ -1,5 +1,6 @@
 //! `quorate seed`: needs no node.
 
+use std::io::{self, IsTerminal as _, Read as _};
 use std::path::Path;
 
 use quorate_ledger::seed::{Seed, SeedError};
@@ -9,6 +10,9 @@ use serde_json::{Value, json};
 use crate::args::SeedCommand;
 use crate::error::{CliError, Result};
 use crate::output::{Report, show};
+
+/// Most bytes that are read of a seed on standard input. A seed has about 700.
+const MAX_INPUT: u64 = 1 << 20;
 
 /// Runs the command.
 ///
@@ -47,19 +51,32 @@ pub fn anchor(url: &str) -> Result<Seed> {
     Seed::parse_verified(&url_of(url)?).map_err(|error| refused(&error))
 }
 
-/// The URL of a seed: the argument itself, or the content of a file of that name. White space is removed,
-/// because mail programs and editors break long lines.
+/// The URL of a seed: the argument itself, the content of a file of that name, or standard input for `-`. White
+/// space is removed, because mail programs and editors break long lines.
 ///
 /// # Errors
 /// If there is such a file, but it cannot be read.
 pub fn url_of(argument: &str) -> Result<String> {
     let path = Path::new(argument);
-    let text = if !argument.contains("://") && path.is_file() {
+    let text = if argument == "-" {
+        from_input().map_err(|e| CliError::usage(format!("cannot read standard input: {e}")))?
+    } else if !argument.contains("://") && path.is_file() {
         text::read(path).map_err(|e| CliError::file("read", path, &e))?
     } else {
         argument.to_owned()
     };
     Ok(text.split_whitespace().collect())
+}
+
+/// All of standard input; on a terminal one line, which is not shown.
+fn from_input() -> io::Result<String> {
+    if io::stdin().is_terminal() && io::stderr().is_terminal() {
+        let terminal = console::Term::stderr();
+        return terminal.write_str("seed: ").and_then(|()| terminal.read_secure_line());
+    }
+    let mut bytes = Vec::new();
+    io::stdin().take(MAX_INPUT).read_to_end(&mut bytes)?;
+    text::decode(&bytes)
 }
 
 #[cfg(test)]
