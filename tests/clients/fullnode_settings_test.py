@@ -92,15 +92,15 @@ class Settings(Pair):
         def listed(kind):
             of_group = api.list_token()["node"].get(group_id, {kind: []})
             return {item["token"]: item["remark"] for item in of_group[kind]}
-        self.assertEqual(listed("normal")[made["token"]], "of a node")
+        self.assertEqual(listed("normal")[made["id"]], "of a node")
         bearer = FullNode(api._http.api_base, jwt_token=made["token"])
         self.assertNotEqual(bearer.api.refresh_token()["token"], made["token"])
         self.assertTrue(api.revoke_token(made["token"])["success"])
         self.assertEqual(bearer.api.refresh_token()["code"], "unauthorized")
-        self.assertNotIn(made["token"], listed("normal"))
-        self.assertIn(made["token"], listed("revoke"))
-        self.assertTrue(api.remove_token(made["token"])["success"])
-        self.assertNotIn(made["token"], listed("revoke"))
+        self.assertNotIn(made["id"], listed("normal"))
+        self.assertIn(made["id"], listed("revoke"))
+        self.assertTrue(api.remove_token(made["id"])["success"])
+        self.assertNotIn(made["id"], listed("revoke"))
 
     def test_peers(self):
         peer = self.network.nodes[-1].ready["listen"][0]

@@ -137,7 +137,8 @@ fn hint_for(status: u16, message: &str) -> Option<&'static str> {
     if let Some((_, hint)) = of_services.into_iter().find(|(part, _)| message.contains(part)) {
         return Some(hint);
     }
-    if status == 401 || status == 403 {
+    // The node's own hint is better for a token that lacks a right or is suspended.
+    if status == 401 && !message.contains("suspended jwt") {
         return Some(
             "give a token of that node with --token or QUORATE_TOKEN; `quorate token create \
              --data-dir DIR` makes one on its machine",

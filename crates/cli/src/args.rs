@@ -42,7 +42,9 @@ pub use self::service::{
 pub use self::simulate::{DevArgs, PlanArgs, ScenarioArgs, SimArgs, SimCommand};
 pub use self::sink::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};
 pub use self::stream::{HistoryArgs, Selection, StreamArgs, WatchArgs};
-pub use self::token::{CreateTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace, TokenRole};
+pub use self::token::{
+    CreateTokenArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,
+};
 pub use self::verify::{VerifyArgs, VerifyCommand, WrittenArgs};
 
 /// A ledger that several parties share and nobody owns alone.
@@ -146,7 +148,7 @@ pub enum Command {
     /// The keys of a node.
     #[command(subcommand)]
     Keys(KeysCommand),
-    /// Give callers on other machines access to a node.
+    /// Give other machines and web pages access to a node, and see what they have done.
     #[command(subcommand)]
     Token(TokenCommand),
     /// Look at seed URLs.

@@ -68,6 +68,9 @@ pub enum BackupError {
     /// An error of the keystore.
     #[error(transparent)]
     Keystore(#[from] KeystoreError),
+    /// The list of tokens cannot be read or written.
+    #[error(transparent)]
+    Tokens(#[from] crate::token::TokenError),
     /// A group cannot be read or written.
     #[error("group {group}: {why}")]
     Group {
@@ -104,6 +107,9 @@ pub struct Contents {
     /// ledger.
     #[serde(default)]
     pub left_out: Vec<String>,
+    /// Whether a restore suspends the tokens. Backups without this field promise that their tokens work after it.
+    #[serde(default)]
+    pub suspends_tokens: bool,
 }
 
 /// A group in a backup.

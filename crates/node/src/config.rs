@@ -71,10 +71,12 @@ pub struct ApiConfig {
     /// The URL at which others reach the API. Seeds contain it. Default: the address on which the
     /// API listens.
     pub public_url: Option<String>,
-    /// HMAC key of access tokens. Default: a random key, which the node stores in the keystore.
+    /// HMAC key of access tokens, 32 bytes or more. Default: a random key, which the node stores in the keystore.
     pub jwt_key: Option<Secret>,
     /// Whether callers on this machine need a token too. Default no.
     pub require_token: bool,
+    /// Origins of web pages that need no token in a browser on this machine, as browsers write them. Default: none.
+    pub allowed_origins: Vec<String>,
 }
 
 /// The peer-to-peer network.
@@ -231,7 +233,7 @@ pub enum ConfigError {
 }
 
 /// All keys but those of the sections that have modules of their own.
-const KEYS: [&str; 20] = [
+const KEYS: [&str; 21] = [
     "data_dir",
     "keystore.dir",
     "keystore.password",
@@ -241,6 +243,7 @@ const KEYS: [&str; 20] = [
     "api.public_url",
     "api.jwt_key",
     "api.require_token",
+    "api.allowed_origins",
     "network.name",
     "network.listen",
     "network.external",
@@ -276,6 +279,7 @@ impl Default for NodeConfig {
                 public_url: None,
                 jwt_key: None,
                 require_token: false,
+                allowed_origins: Vec::new(),
             },
             network: NetworkConfig {
                 name: "staten".to_owned(),
@@ -445,6 +449,7 @@ impl NodeConfig {
             "api.public_url" => self.api.public_url = Some(at.text(value)?),
             "api.jwt_key" => self.api.jwt_key = Some(Secret::new(at.text(value)?)),
             "api.require_token" => self.api.require_token = at.flag(value)?,
+            "api.allowed_origins" => self.api.allowed_origins = at.origins(value)?,
             "ledger.max_size" => self.max_ledger = at.size(value)?,
             "network.name" => self.network.name = at.text(value)?,
             "network.listen" => self.network.listen = at.addresses(value)?,
@@ -583,6 +588,23 @@ impl At<'_> {
             Value::Array(items) => items.into_iter().map(|item| self.text(item)).collect(),
             other => Err(self.wrong(format!("must be a list of {of}, not a {}", other.type_str()))),
         }
+    }
+
+    /// Origins in the spelling of the header `Origin`: lower case, without a default port or a slash.
+    fn origins(&self, value: Value) -> Result<Vec<String>, ConfigError> {
+        let origin = |text: &String| {
+            let url = Url::parse(text).ok().filter(|url| matches!(url.path(), "" | "/"))?;
+            let host = url.host_str().filter(|host| !host.contains('*'))?;
+            let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+            Some(format!("{}://{host}{port}", url.scheme()))
+        };
+        let wrong = |text| {
+            self.wrong(format!(
+                "must name origins such as http://localhost:3000, without a path or a wildcard, not `{text}`"
+            ))
+        };
+        let texts = self.list("origins", value)?;
+        texts.into_iter().map(|text| origin(&text).ok_or_else(|| wrong(text))).collect()
     }
 
     fn addresses(&self, value: Value) -> Result<Vec<Multiaddr>, ConfigError> {

@@ -7,6 +7,7 @@
 //! one sync of the disk covers them all. It answers queries between turns.
 
 mod limit;
+mod permissions;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ use std::sync::atomic::{self, AtomicBool, AtomicU64};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
 use prost::Message as _;
 use quorate_consensus::core::{Core, Env, Time};
@@ -55,6 +56,7 @@ use crate::keystore::{GroupKeys, Keystore, KeystoreError};
 use crate::p2p::Network;
 use crate::verify::Recent;
 use crate::waiting::{self, now_ms};
+pub use permissions::Permissions;
 
 type Ordering = ordering::Ordering<BlsGeneration>;
 /// The messages of the ordering protocols.
@@ -88,6 +90,7 @@ type Work = host::Work<Input<Message>, (Command, CommandAnswer), (Query, QueryAn
 pub struct Port {
     queues: Queues,
     context: ArcSwap<VerifyContext>,
+    permissions: ArcSwapOption<Permissions>,
     /// See [`Port::behind`]. May be stale. A stale value costs time, never correctness.
     behind: AtomicU64,
     /// See [`Port::keeps_trxs`]. May be stale. Then trxs are checked without need, or have to be
@@ -133,6 +136,7 @@ impl Port {
         Self {
             queues: Queues::new(LIMITS),
             context: ArcSwap::from_pointee(context),
+            permissions: ArcSwapOption::empty(),
             behind: AtomicU64::new(NOT_BEHIND),
             keeps_trxs: AtomicBool::new(false),
             full_until: AtomicU64::new(0),
@@ -623,6 +627,8 @@ impl Host {
 
     fn dispatch(&mut self, turn: Turn) {
         self.keeper.follow(&self.driver);
+        // Before the outputs, so that a removed member's streams do not get the blocks of this turn.
+        self.publish_permissions();
         for trace in &turn.trace {
             tracing::trace!(group = %self.group, line = trace.line, "{}", trace.text);
         }

@@ -14,9 +14,8 @@
 //! replace another one. The keys that encrypt each group's vault are also derived from the master
 //! key.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::fs::{self, File};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use quorate_crypto::cipher::{self, SymmetricKey};
@@ -29,6 +28,7 @@ use quorate_ledger::ids::GroupId;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{NodeConfig, Secret, text};
+use crate::private_file;
 
 mod backup;
 mod producer;
@@ -179,10 +179,15 @@ pub fn password_of(config: &NodeConfig) -> Result<Secret, KeystoreError> {
     if let Some(password) = &config.keystore.password {
         return Ok(password.clone());
     }
-    let Some(path) = &config.keystore.password_file else {
-        return Err(KeystoreError::NoPassword);
-    };
-    let refused = |why: String| KeystoreError::PasswordFile { path: path.clone(), why };
+    password_in(config.keystore.password_file.as_ref().ok_or(KeystoreError::NoPassword)?)
+}
+
+/// The password in a file, as [`password_of`] reads it.
+///
+/// # Errors
+/// [`KeystoreError::PasswordFile`].
+pub fn password_in(path: &Path) -> Result<Secret, KeystoreError> {
+    let refused = |why: String| KeystoreError::PasswordFile { path: path.to_owned(), why };
     let bytes = fs::read(path).map_err(|error| refused(error.to_string()))?;
     let text = text::decode(&bytes).map_err(|error| refused(error.to_string()))?;
     let former = std::str::from_utf8(&bytes).ok().and_then(|text| text.lines().next());
@@ -226,15 +231,27 @@ impl Keystore {
                 if has_key_files(&dir)? {
                     return Err(KeystoreError::NoMaster { dir });
                 }
-                let master = SymmetricKey::generate(&mut rand::rng());
-                let file = seal_with_password(password.expose(), master.as_bytes(), work_factor)
-                    .map_err(KeystoreError::Seal)?;
-                write_durably(&dir, MASTER, &file)?;
-                master
+                let made = Self { dir, master: SymmetricKey::generate(&mut rand::rng()) };
+                made.set_password(password, work_factor)?;
+                return Ok(made);
             }
             Err(source) => return Err(io_error(&path, source)),
         };
         Ok(Self { dir, master })
+    }
+
+    /// Encrypts the master key with this password, durably and in one step. The keys stay the same, so a running node
+    /// goes on.
+    ///
+    /// # Errors
+    /// [`KeystoreError`].
+    pub fn set_password(
+        &self,
+        password: &Secret,
+        work_factor: Option<u8>,
+    ) -> Result<(), KeystoreError> {
+        let file = seal_with_password(password.expose(), self.master.as_bytes(), work_factor);
+        write_durably(&self.dir, MASTER, &file.map_err(KeystoreError::Seal)?)
     }
 
     /// The node's identity. Made and stored at the first use.
@@ -254,6 +271,11 @@ impl Keystore {
     /// [`KeystoreError`].
     pub fn token_key(&self) -> Result<Vec<u8>, KeystoreError> {
         self.read_or_make(TOKEN, || SymmetricKey::generate(&mut rand::rng()).as_bytes().to_vec())
+    }
+
+    /// Stores a new HMAC key of access tokens.
+    pub(crate) fn replace_token_key(&self) -> Result<(), KeystoreError> {
+        self.write(TOKEN, SymmetricKey::generate(&mut rand::rng()).as_bytes())
     }
 
     /// The keys of a group. Made and stored at the first use. They stay when the group is left or
@@ -456,20 +478,9 @@ fn has_key_files(dir: &Path) -> Result<bool, KeystoreError> {
     Ok(names(dir)?.iter().any(|name| name.ends_with(".key")))
 }
 
-/// Writes a file so that after a crash it is there completely or not at all. Whoever loses a key
-/// loses a member.
+/// Writes a file so that after a crash it is there completely or not at all. A lost key is a lost member.
 fn write_durably(dir: &Path, name: &str, bytes: &[u8]) -> Result<(), KeystoreError> {
-    let path = dir.join(name);
-    let half = dir.join(format!("{name}.new"));
-    let write = || -> io::Result<()> {
-        let mut file =
-            OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&half)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&half, &path)?;
-        File::open(dir)?.sync_all()
-    };
-    write().map_err(|source| io_error(&path, source))
+    private_file::replace(dir, name, bytes).map_err(|source| io_error(&dir.join(name), source))
 }
 
 #[cfg(test)]

@@ -13,6 +13,8 @@
 //! | `host` | what the threads of all groups have in common |
 //! | [`node`] | starts everything, holds the groups, stops everything |
 //! | `api` | HTTP |
+//! | [`audit`] | records administrative acts |
+//! | `private_file` | writes files that only the node's user may read |
 //! | `page` | the dashboard at `/` |
 //! | [`telemetry`] | logs and metrics |
 //! | `bootstrap` | what differs in a bootstrap node |
@@ -22,6 +24,7 @@
 //! | [`open_files`] | how many files the process may have open |
 mod api;
 pub mod archive;
+pub mod audit;
 pub mod backup;
 mod bootstrap;
 pub mod cft;
@@ -36,6 +39,7 @@ pub mod open_files;
 pub mod p2p;
 mod page;
 pub mod parallel;
+mod private_file;
 pub mod stream;
 pub mod telemetry;
 pub mod verify;

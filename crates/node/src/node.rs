@@ -34,8 +34,9 @@ use tokio::sync::{broadcast, watch};
 use tokio::task::JoinHandle;
 
 use crate::api;
-use crate::api::token::{TokenError, Tokens};
+use crate::api::token::{Grant, TokenError, Tokens};
 use crate::archive::{self, Archive};
+use crate::audit;
 use crate::bootstrap;
 use crate::cft::{Service, ServiceError};
 use crate::config::NodeConfig;
@@ -237,10 +238,10 @@ impl Node {
         let listener = tokio::net::TcpListener::bind(address).await.map_err(listen)?;
         let api_addr = listener.local_addr().map_err(listen)?;
         crate::clocks::keep_in(&config.data_dir);
-        let keystore = open_keystore(&config).await?;
+        let keystore = Arc::new(open_keystore(&config).await?);
         let identity = keystore.node_key()?;
         tracing::debug!("the keystore is open");
-        let tokens = Tokens::of(&config, &keystore)?;
+        let tokens = Tokens::of(&config, Arc::clone(&keystore))?;
         let settings = match kind {
             NodeKind::Full => settings(&config),
             NodeKind::Bootstrap => bootstrap::settings(settings(&config)),
@@ -262,7 +263,7 @@ impl Node {
             stop,
             api_addr,
             started: Instant::now(),
-            keystore: Arc::new(keystore),
+            keystore,
             parallel: Arc::new(parallel),
             archive,
             verifier,
@@ -334,12 +335,18 @@ impl Node {
         self.inner.network.listen_addresses().iter().map(ToString::to_string).collect()
     }
 
-    /// A seed URL of a group. With `with_url` it has this node's chain API URL and a token for it.
+    /// A seed URL of a group. With `with_url` it has this node's chain API URL and a token for it, which ends
+    /// with the caller's token `by`.
     ///
     /// # Errors
     /// [`NodeError`].
-    pub fn seed(&self, group: &Hosted, with_url: bool) -> Result<String, NodeError> {
-        let urls = if with_url { vec![self.chain_url(group.id())] } else { Vec::new() };
+    pub fn seed(
+        &self,
+        group: &Hosted,
+        with_url: bool,
+        by: Option<&Grant>,
+    ) -> Result<String, NodeError> {
+        let urls = if with_url { vec![self.chain_url(group, by)?] } else { Vec::new() };
         let owner = group.is_owner().then_some(&group.keys().member);
         let seed = match owner {
             Some(key) => Seed::new(group.descriptor().clone(), urls, Some(key)),
@@ -353,12 +360,16 @@ impl Node {
         Ok(seed.to_url()?)
     }
 
-    fn chain_url(&self, id: GroupId) -> ChainUrl {
+    fn chain_url(&self, group: &Hosted, by: Option<&Grant>) -> Result<ChainUrl, TokenError> {
         let base = match &self.inner.config.api.public_url {
             Some(url) => url.trim_end_matches('/').to_owned(),
             None => format!("http://{}", self.rpc_address()),
         };
-        ChainUrl { base, jwt: Some(self.inner.tokens.for_seed(id)) }
+        let denial = match group {
+            Hosted::Group(group) => group.permissions().and_then(|lists| lists.latest_denial(None)),
+            Hosted::Service(_) => None,
+        };
+        Ok(ChainUrl { base, jwt: Some(self.inner.tokens.for_seed(group.id(), denial, by)?) })
     }
 
     /// Waits until the node has to end, and returns the reason. The caller then calls
@@ -377,13 +388,18 @@ impl Node {
     /// # Errors
     /// None at present. The type permits later ones.
     pub async fn shutdown(&self) -> Result<(), NodeError> {
-        self.inner.stop.send_if_modified(|why| {
+        let unasked = self.inner.stop.send_if_modified(|why| {
             let first = why.is_none();
             if first {
                 *why = Some(Ok("stopped".to_owned()));
             }
             first
         });
+        // The API records the stops that its callers ask for.
+        if unasked {
+            let record = audit::Record::new("stop node", "signal", serde_json::json!({}));
+            record.store_or_warn(&self.inner.config.data_dir).await;
+        }
         let server = self.inner.server.lock().take();
         if let Some(mut server) = server
             && tokio::time::timeout(HTTP_STOP, &mut server).await.is_err()

@@ -51,7 +51,8 @@ fn headers() -> [(HeaderName, &'static str); 5] {
     [
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (header::REFERRER_POLICY, "no-referrer"),
+        // Where a browser sends no `Sec-Fetch-Site`, the node recognises its own page by `Referer`.
+        (header::REFERRER_POLICY, "same-origin"),
         (HeaderName::from_static("cross-origin-opener-policy"), "same-origin"),
         // A browser asks each time whether its copy is that of the node's release.
         (header::CACHE_CONTROL, "no-cache"),

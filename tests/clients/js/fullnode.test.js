@@ -130,17 +130,17 @@ describe("rum-fullnode-sdk", () => {
 
   it("makes, refreshes and revokes tokens", async () => {
     const role = { role: "node", group_id };
-    const { token } = await owner.Token.create({ ...role, name: "a token", expires_at: IN_A_YEAR });
+    const { token, id } = await owner.Token.create({ ...role, name: "a token", expires_at: IN_A_YEAR });
     const remote = RumFullNodeClient({ baseURL: api, jwt: token });
     assert.notEqual((await remote.Token.refresh(token)).token, token);
     const listed = async (kind) =>
       ((await owner.Token.list()).node[group_id]?.[kind] ?? []).map((item) => item.token);
-    assert.ok((await listed("normal")).includes(token));
+    assert.ok((await listed("normal")).includes(id));
     assert.ok((await owner.Token.revoke({ ...role, token })).success);
-    assert.ok((await listed("revoke")).includes(token));
+    assert.ok((await listed("revoke")).includes(id));
     assert.equal((await refused(owner.Token.refresh(token))).code, "unauthorized");
     assert.ok((await owner.Token.remove({ ...role, token })).success);
-    assert.ok(!(await listed("revoke")).includes(token));
+    assert.ok(!(await listed("revoke")).includes(id));
   });
 
   it("announces users and producers", async () => {

@@ -71,6 +71,17 @@ pub enum KeysCommand {
     List(KeystoreArgs),
     /// Check that the password opens every key.
     Check(KeystoreArgs),
+    /// Change the password of the keystore. The node may run meanwhile.
+    ChangePassword {
+        /// The keystore, and its present password.
+        #[command(flatten)]
+        keystore: KeystoreArgs,
+        /// File with the new password; otherwise the command asks for it on the terminal.
+        #[arg(long, value_name = "FILE")]
+        new_password_file: Option<PathBuf>,
+    },
+    /// Replace the key that signs tokens. All tokens end at once, also those in seeds. The node may run meanwhile.
+    RotateTokenKey(KeystoreArgs),
 }
 
 /// Where a keystore is.
@@ -79,6 +90,9 @@ pub struct KeystoreArgs {
     /// The node's data directory.
     #[arg(long, value_name = "DIR")]
     pub data_dir: PathBuf,
+    /// Configuration file of the node (TOML).
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
     /// File with the password; otherwise QUORATE_KEYSTORE_PASSWORD is read.
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,

@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::{Args, Subcommand};
+use quorate_node::token::Role;
 
 /// `quorate token`.
 #[derive(Debug, Subcommand)]
@@ -11,28 +13,40 @@ pub enum TokenCommand {
     Create(CreateTokenArgs),
     /// List the tokens that were made or revoked, until they end. Tokens in seeds are not listed.
     List(TokenPlace),
-    /// Refuse a token from now on.
+    /// Refuse a token from now on, and all tokens that were made with it.
     Revoke(RevokeTokenArgs),
+    /// Accept tokens again that `quorate restore` has suspended.
+    Resume(ResumeTokenArgs),
+    /// Show the latest administrative acts, each with its time, caller and token.
+    Log {
+        /// How many.
+        #[arg(long, default_value_t = 50)]
+        num: usize,
+        /// Read the node's data directory on this machine instead of calling its API.
+        #[arg(long, value_name = "DIR")]
+        data_dir: Option<PathBuf>,
+    },
 }
 
-/// What a token allows.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum TokenRole {
-    /// Everything but to stop the node.
-    Chain,
-    /// To read trxs of some groups, and to send signed ones.
-    Node,
-}
-
-impl TokenRole {
-    /// As the API writes it.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Chain => "chain",
-            Self::Node => "node",
-        }
-    }
+/// The roles of tokens, with a line of help for each.
+fn roles() -> impl TypedValueParser<Value = Role> {
+    let roles = [
+        (Role::Read, "read the named groups: posts, maps, blocks, streams, receipts"),
+        (Role::Post, "as read, and post or write to them in the name of this node"),
+        (
+            Role::Node,
+            "light clients of the named groups, which sign their own posts; read cft groups",
+        ),
+        (Role::Monitor, "/metrics and the details of /readyz, nothing else"),
+        (Role::Backup, "take backups, also from other machines, and run the archive"),
+        (
+            Role::Operate,
+            "manage peers, groups and producers, and monitor; no contents, seeds or tokens",
+        ),
+        (Role::Chain, "everything; stop, back up and sign payments only on the node's machine"),
+    ];
+    PossibleValuesParser::new(roles.map(|(role, help)| PossibleValue::new(role.name()).help(help)))
+        .map(|name| Role::from_name(&name).expect("the name of a role"))
 }
 
 /// `quorate token create`.
@@ -42,11 +56,18 @@ pub struct CreateTokenArgs {
     #[arg(long)]
     pub name: String,
     /// What it allows. Default: `node` if groups are given, else `chain`.
-    #[arg(long, value_enum)]
-    pub role: Option<TokenRole>,
-    /// A group that a node token is for (repeat for several).
+    #[arg(long, value_parser = roles())]
+    pub role: Option<Role>,
+    /// A group that a token of the role read, post or node is for (repeat for several).
     #[arg(long = "for-group", value_name = "GROUP")]
     pub groups: Vec<String>,
+    /// The member to which it belongs: a key, or in a cft group a node's id. The token ends when the group removes or
+    /// denies this member.
+    #[arg(long, value_name = "KEY", conflicts_with = "data_dir")]
+    pub member: Option<String>,
+    /// The group of that member. Default: the only --for-group.
+    #[arg(long, value_name = "GROUP", requires = "member")]
+    pub member_of: Option<String>,
     /// When it ends: after some days or hours (`90d`, `12h`), or at a time
     /// (`2030-01-31T12:00:00Z`).
     #[arg(long, value_name = "WHEN", default_value = "365d")]
@@ -66,6 +87,23 @@ pub struct RevokeTokenArgs {
     #[arg(long, value_name = "GROUP", conflicts_with = "which")]
     pub seeds_of: Option<String>,
     /// Where it is revoked.
+    #[command(flatten)]
+    pub place: TokenPlace,
+}
+
+/// `quorate token resume`.
+#[derive(Args, Clone, Debug)]
+pub struct ResumeTokenArgs {
+    /// Its name or id.
+    #[arg(value_name = "TOKEN", required_unless_present_any = ["seeds", "all"])]
+    pub which: Option<String>,
+    /// The tokens in seeds.
+    #[arg(long, conflicts_with = "which")]
+    pub seeds: bool,
+    /// All tokens, those in seeds included. First revoke again what you revoked after the backup.
+    #[arg(long, conflicts_with_all = ["which", "seeds"])]
+    pub all: bool,
+    /// Where it is resumed.
     #[command(flatten)]
     pub place: TokenPlace,
 }

@@ -160,6 +160,7 @@ fn of_stopped(args: &BackupArgs, dir: &Path, out: &File) -> Result<Vec<String>> 
     saving::stopped(&config, &keystore, &groups, settings.is_some(), ledgers, &mut out)
         .map_err(failed)?;
     out.flush().map_err(|e: io::Error| CliError::file("write", &args.file, &e))?;
+    super::keys::record(dir, "take backup", json!({}));
     Ok(groups.left_out())
 }
 
@@ -286,6 +287,15 @@ fn report(contents: &Contents, dir: &Path) -> Report {
             "{id}\n  is not in the backup, which has only its keys: join it again by its seed\n"
         ));
     }
+    human.push_str(if contents.suspends_tokens {
+        "All tokens are suspended, also those in seeds: the backup cannot know which were revoked after it. Revoke \
+         those again, and accept the others with\n"
+    } else {
+        "Tokens that were revoked after this backup are valid again. Revoke them again, or end all with\n"
+    });
+    let command =
+        if contents.suspends_tokens { "token resume --all" } else { "keys rotate-token-key" };
+    human.push_str(&format!("  quorate {command} --data-dir {}\n", dir.display()));
     let settings = dir.join(SETTINGS);
     let mut start = format!("quorate node run --data-dir {}", dir.display());
     if settings.exists() {
@@ -295,6 +305,7 @@ fn report(contents: &Contents, dir: &Path) -> Report {
         "The node whose backup this is must never run again. Start the restored one with\n  {start}"
     ));
     let left_out = &contents.left_out;
-    let value = json!({ "data_dir": dir, "groups": groups, "left_out": left_out, "start": start });
+    let value = json!({ "data_dir": dir, "groups": groups, "left_out": left_out, "start": start,
+        "tokens_suspended": contents.suspends_tokens });
     Report::new(value, human)
 }

@@ -212,11 +212,9 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
         | Command::Tx(TxCommand::Status { service, .. } | TxCommand::Receipt { service, .. }) => {
             service.group.iter_mut().collect()
         }
-        Command::Token(TokenCommand::Create(CreateTokenArgs { groups, place, .. }))
-            if place.data_dir.is_none() =>
-        {
-            groups.iter_mut().collect()
-        }
+        Command::Token(TokenCommand::Create(CreateTokenArgs {
+            groups, member_of, place, ..
+        })) if place.data_dir.is_none() => member_of.iter_mut().chain(groups).collect(),
         Command::Token(TokenCommand::Revoke(RevokeTokenArgs { seeds_of, place, .. }))
             if place.data_dir.is_none() =>
         {
@@ -239,6 +237,7 @@ fn keys_of(command: &mut Command) -> Vec<&mut String> {
             UserCommand::Add(UserArgs { user: member, .. })
             | UserCommand::Remove(UserArgs { user: member, .. }),
         ))
+        | Command::Token(TokenCommand::Create(CreateTokenArgs { member: Some(member), .. }))
         | Command::Committee(
             CommitteeCommand::Add { member, .. } | CommitteeCommand::Remove { member, .. },
         )

@@ -1,11 +1,15 @@
 //! `quorate keys`: the keystore of a node, never its secrets.
 
 use std::io::IsTerminal as _;
+use std::path::Path;
+use std::sync::Arc;
 
 use console::Term;
+use quorate_node::audit::Record;
 use quorate_node::config::{NodeConfig, Overrides, Secret};
-use quorate_node::keystore::{Keystore, KeystoreError, password_of};
-use serde_json::json;
+use quorate_node::keystore::{Keystore, KeystoreError, password_in, password_of};
+use quorate_node::token::Tokens;
+use serde_json::{Value, json};
 
 use crate::args::{KeysCommand, KeystoreArgs};
 use crate::error::{CliError, Result};
@@ -15,6 +19,10 @@ pub fn run(command: KeysCommand) -> Result<Report> {
     match command {
         KeysCommand::List(args) => list(&args),
         KeysCommand::Check(args) => check(&args),
+        KeysCommand::ChangePassword { keystore, new_password_file } => {
+            change_password(&keystore, new_password_file.as_deref())
+        }
+        KeysCommand::RotateTokenKey(args) => rotate_token_key(&args),
     }
 }
 
@@ -28,9 +36,7 @@ const ATTEMPTS: usize = 3;
 /// If there is none.
 pub fn password(config: &NodeConfig) -> Result<Secret> {
     match password_of(config) {
-        Err(KeystoreError::NoPassword)
-            if std::io::stdin().is_terminal() && std::io::stderr().is_terminal() =>
-        {
+        Err(KeystoreError::NoPassword) if has_terminal() => {
             let dir = config.keystore_dir();
             let asked = if Keystore::is_made(&dir) {
                 ask(&format!("password of the keystore {}: ", dir.display()))
@@ -41,6 +47,10 @@ pub fn password(config: &NodeConfig) -> Result<Secret> {
         }
         given => given.map_err(|e| CliError::usage(e.to_string())),
     }
+}
+
+fn has_terminal() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
 
 fn ask_for_new(dir: &str) -> Result<String> {
@@ -65,13 +75,13 @@ fn ask(question: &str) -> Result<String> {
     Ok(answer)
 }
 
-fn open(args: &KeystoreArgs) -> Result<Keystore> {
+fn open(args: &KeystoreArgs) -> Result<(NodeConfig, Keystore)> {
     let overrides = Overrides {
         data_dir: Some(args.data_dir.clone()),
         keystore_password_file: args.password_file.clone(),
         ..Overrides::default()
     };
-    let config = NodeConfig::load(None, std::env::vars(), overrides)
+    let config = NodeConfig::load(args.config.as_deref(), std::env::vars(), overrides)
         .map_err(|e| CliError::usage(e.to_string()))?;
     let dir = config.keystore_dir();
     // Opening would make a keystore where there is none.
@@ -80,12 +90,63 @@ fn open(args: &KeystoreArgs) -> Result<Keystore> {
         return Err(CliError::usage(message).hint("name the data directory of a node"));
     }
     let password = password(&config)?;
-    Keystore::open(dir, &password, None).map_err(|e| CliError::failed(e.to_string()))
+    Ok((config, Keystore::open(dir, &password, None).map_err(failed)?))
+}
+
+/// The tokens of the node with this keystore.
+///
+/// # Errors
+/// If the keystore or the list of tokens cannot be opened.
+pub fn tokens(args: &KeystoreArgs) -> Result<Tokens> {
+    let (config, keystore) = open(args)?;
+    Tokens::of(&config, Arc::new(keystore)).map_err(failed)
+}
+
+/// Adds an act of this command to the audit log of a data directory. The act is done, so a failure is only reported.
+pub fn record(dir: &Path, act: &str, details: Value) {
+    if let Err(error) = Record::of_command(act, details).store(dir) {
+        print_note(&format!("the audit log in {} lacks this act: {error}", dir.display()));
+    }
+}
+
+fn failed(error: impl std::fmt::Display) -> CliError {
+    CliError::failed(error.to_string())
+}
+
+fn change_password(args: &KeystoreArgs, file: Option<&Path>) -> Result<Report> {
+    let (config, keystore) = open(args)?;
+    let new = match file {
+        Some(file) => password_in(file).map_err(|e| CliError::usage(e.to_string()))?,
+        None if has_terminal() => {
+            Secret::new(ask_for_new(&config.keystore_dir().display().to_string())?)
+        }
+        None => {
+            return Err(CliError::usage(
+                "there is no terminal on which to ask for the new password",
+            )
+            .hint("name a file that has it with --new-password-file"));
+        }
+    };
+    keystore.set_password(&new, config.keystore.work_factor).map_err(failed)?;
+    record(&args.data_dir, "change password", json!({}));
+    let human = "the password is changed; give the node the new one before its next start\n\
+                 earlier backups still open with the old one: make a new backup, and destroy them";
+    Ok(Report::new(json!({ "ok": true }), human))
+}
+
+fn rotate_token_key(args: &KeystoreArgs) -> Result<Report> {
+    let ids = tokens(args)?.rotate_key().map_err(failed)?;
+    record(&args.data_dir, "rotate token key", json!({ "revoked": ids.len() }));
+    let human = format!(
+        "a new key signs tokens; the node refuses all earlier ones ({} listed, and those in seeds)\n\
+         `quorate token create` and `quorate group seed` make new ones",
+        ids.len()
+    );
+    Ok(Report::new(json!({ "revoked": ids }), human))
 }
 
 fn list(args: &KeystoreArgs) -> Result<Report> {
-    let failed = |e: quorate_node::keystore::KeystoreError| CliError::failed(e.to_string());
-    let keystore = open(args)?;
+    let (_, keystore) = open(args)?;
     let node = keystore.node_key().map_err(failed)?.public();
     let headings = ["group", "member key", "address", "encryption key"];
     let mut rows = table(headings).with_ids(&headings);
@@ -111,8 +172,7 @@ fn list(args: &KeystoreArgs) -> Result<Report> {
 }
 
 fn check(args: &KeystoreArgs) -> Result<Report> {
-    let failed = |e: quorate_node::keystore::KeystoreError| CliError::failed(e.to_string());
-    let keystore = open(args)?;
+    let (_, keystore) = open(args)?;
     keystore.node_key().map_err(failed)?;
     keystore.token_key().map_err(failed)?;
     let groups = keystore.groups().map_err(failed)?;

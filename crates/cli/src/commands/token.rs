@@ -1,15 +1,20 @@
 //! `quorate token`: through the API of a node, or with its keystore on its own machine. The second
 //! way needs no token, and the node need not run.
 
+use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use quorate_node::config::{NodeConfig, Overrides};
-use quorate_node::keystore::Keystore;
-use quorate_node::token::{NewToken, Revoke, TokenError, Tokens, seconds_of, text_of};
+use quorate_node::audit;
+use quorate_node::token::{
+    NewToken, Resume, Revoke, Role, TokenError, Tokens, seconds_of, text_of,
+};
 use serde_json::{Value, json};
 
+use super::keys;
 use crate::api::Api;
-use crate::args::{CreateTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace, TokenRole};
+use crate::args::{
+    CreateTokenArgs, KeystoreArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,
+};
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note, show, table, text};
 
@@ -18,30 +23,16 @@ pub async fn run(api: &Api, command: TokenCommand) -> Result<Report> {
         TokenCommand::Create(args) => create(api, args).await,
         TokenCommand::List(place) => list(api, &place).await,
         TokenCommand::Revoke(args) => revoke(api, args).await,
+        TokenCommand::Resume(args) => resume(api, args).await,
+        TokenCommand::Log { num, data_dir } => log(api, num, data_dir.as_deref()).await,
     }
 }
 
-/// The tokens of the node with this data directory; `None` if none is named.
-fn open(place: &TokenPlace) -> Result<Option<Tokens>> {
+/// The data directory that a command names, with its tokens; `None` if it names none.
+fn open(place: &TokenPlace) -> Result<Option<(&Path, Tokens)>> {
     let Some(dir) = &place.data_dir else { return Ok(None) };
-    let overrides = Overrides {
-        data_dir: Some(dir.clone()),
-        keystore_password_file: place.password_file.clone(),
-        ..Overrides::default()
-    };
-    let config = NodeConfig::load(place.config.as_deref(), std::env::vars(), overrides)
-        .map_err(|e| CliError::usage(e.to_string()))?;
-    let keys = config.keystore_dir();
-    // Opening a keystore creates it if there is none.
-    if !keys.is_dir() {
-        let message = format!("there is no keystore in {}", keys.display());
-        return Err(CliError::usage(message).hint("name the data directory of a node"));
-    }
-    let password = super::keys::password(&config)?;
-    let keystore = Keystore::open(keys, &password, None);
-    let keystore = keystore.map_err(|e| CliError::failed(e.to_string()))?;
-    let tokens = Tokens::of(&config, &keystore).map_err(|e| CliError::failed(e.to_string()))?;
-    Ok(Some(tokens))
+    let (config, password_file) = (place.config.clone(), place.password_file.clone());
+    Ok(Some((dir, keys::tokens(&KeystoreArgs { data_dir: dir.clone(), config, password_file })?)))
 }
 
 fn refused(error: TokenError) -> CliError {
@@ -70,23 +61,26 @@ fn end_of(text: &str) -> Result<i64> {
 }
 
 async fn create(api: &Api, args: CreateTokenArgs) -> Result<Report> {
-    let default = if args.groups.is_empty() { TokenRole::Chain } else { TokenRole::Node };
-    let role = args.role.unwrap_or(default);
-    if (role == TokenRole::Node) == args.groups.is_empty() {
+    let role = args.role.unwrap_or(if args.groups.is_empty() { Role::Chain } else { Role::Node });
+    if role.is_for_groups() == args.groups.is_empty() {
         return Err(CliError::usage(
-            "only a token with the role `node` is for groups, and it needs one",
+            "only the roles read, post and node are for groups, and they need one",
         )
-        .hint("name them with --for-group GROUP; the role `chain` is for everything"));
+        .hint(
+            "name groups with --for-group GROUP; `quorate token create --help` explains the roles",
+        ));
     }
-    let role = role.name();
     let expires_at = end_of(&args.expires)?;
     let made: Value = match open(&args.place)? {
-        Some(tokens) => {
+        Some((dir, tokens)) => {
             let (name, groups) = (args.name, args.groups);
-            let new = NewToken { name, role: role.to_owned(), groups, expires_at };
-            let made = tokens.create(new).map_err(refused)?;
+            let new = NewToken { name, role, groups, expires_at, holder: None };
+            let (token, made) = tokens.create(new, None).map_err(refused)?;
             let mut value = made.to_json();
-            value["token"] = made.token.into();
+            let details = ["id", "name", "role", "groups", "expires_at"]
+                .map(|name| (name, value[name].clone()));
+            keys::record(dir, "create token", Value::from_iter(details));
+            value["token"] = token.into();
             value
         }
         None => {
@@ -95,10 +89,16 @@ async fn create(api: &Api, args: CreateTokenArgs) -> Result<Report> {
                 "role": role,
                 "allow_groups": args.groups,
                 "expires_at": text_of(expires_at),
+                "member": args.member,
+                "member_of": args.member_of,
             });
             api.post("/app/api/v1/token", &request).await?
         }
     };
+    if args.member.is_some() && made["member"].is_null() {
+        return Err(CliError::failed("the node's release cannot bind tokens to members")
+            .hint(format!("update it, and revoke the unbound token {}", show(&made, "id"))));
+    }
     // Standard output has the token alone, for `TOKEN=$(quorate token create ...)`.
     print_note(&format!(
         "{} token {}, valid until {}; `quorate token revoke {}` refuses it",
@@ -107,30 +107,43 @@ async fn create(api: &Api, args: CreateTokenArgs) -> Result<Report> {
         show(&made, "expires_at"),
         show(&made, "id"),
     ));
+    if made["made_by"].is_string() {
+        print_note(&format!("it ends at the latest with your token {}", show(&made, "made_by")));
+    }
     let token = show(&made, "token");
     Ok(Report::new(made, token))
 }
 
 async fn list(api: &Api, place: &TokenPlace) -> Result<Report> {
     let tokens: Value = match open(place)? {
-        Some(tokens) => tokens.list().iter().map(|one| one.to_json()).collect(),
+        Some((_, tokens)) => tokens.list().iter().map(|one| one.to_json()).collect(),
         None => {
             let mut answer: Value = api.get("/app/api/v1/token/list").await?;
             answer["tokens"].take()
         }
     };
-    let headings = ["id", "name", "allows", "groups", "valid until (UTC)", "revoked"];
-    let mut rows = table(headings).with_ids(&["groups"]).with_times(&headings[4..]);
+    let headings = ["id", "name", "role", "groups", "valid until (UTC)", "state"];
+    let mut rows = table(headings).with_ids(&["groups"]).with_times(&headings[4..5]);
     for one in tokens.as_array().into_iter().flatten() {
         let groups = one["groups"].as_array().into_iter().flatten().filter_map(Value::as_str);
         let groups: Vec<&str> = groups.collect();
-        let allows = if text(one, "role") == "chain" { "everything" } else { "reading" };
-        let (id, name) = (show(one, "id"), show(one, "name"));
-        let (end, revoked) = (minute(&show(one, "expires_at")), minute(&show(one, "revoked_at")));
-        rows.add_row([id, name, allows.to_owned(), groups.join(", "), end, revoked]);
+        let (id, name, end) =
+            (show(one, "id"), show(one, "name"), minute(&show(one, "expires_at")));
+        rows.add_row([id, name, show(one, "role"), groups.join(", "), end, state(one)]);
     }
     let human = if rows.is_empty() { "no tokens".to_owned() } else { rows.to_string() };
     Ok(Report::new(json!({ "tokens": tokens }), human))
+}
+
+/// Whether a listed token is valid, and with which member and token it ends.
+fn state(token: &Value) -> String {
+    if let Some(time) = token["revoked_at"].as_str() {
+        return format!("revoked {}", minute(time));
+    }
+    let mut state = if token["suspended"] == true { "suspended" } else { "valid" }.to_owned();
+    state.extend(token["member"].as_str().map(|member| format!(", of member {member:.8}")));
+    state.extend(token["made_by"].as_str().map(|id| format!(", made with {id}")));
+    state
 }
 
 /// A time as the API has it (`2030-01-31T12:00:00Z`) without seconds.
@@ -164,13 +177,80 @@ async fn revoke(api: &Api, args: RevokeTokenArgs) -> Result<Report> {
         (None, None) => return Err(CliError::usage("name a token")),
     };
     let ids = match open(&place)? {
-        Some(tokens) => json!(tokens.revoke(&what, false).map_err(refused)?),
+        Some((dir, tokens)) => {
+            let ids = json!(tokens.revoke(&what, false).map_err(refused)?);
+            let details =
+                json!({ "ids": ids, "id": request["id"], "seeds_of": request["seeds_of"] });
+            keys::record(dir, "revoke token", details);
+            ids
+        }
         None => {
             let mut answer: Value = api.post("/app/api/v1/token/revoke", &request).await?;
             answer["ids"].take()
         }
     };
+    let human = match ids.as_array().map_or(0, Vec::len) {
+        0 | 1 => human,
+        all => format!("{human}, and {} made with it", all - 1),
+    };
     Ok(Report::new(json!({ "revoked": ids }), human))
+}
+
+async fn resume(api: &Api, args: ResumeTokenArgs) -> Result<Report> {
+    let (what, mut request, human) = match args.which {
+        Some(name) => (Resume::Named(name.clone()), json!({ "id": name }), format!("token {name}")),
+        None if args.seeds => {
+            (Resume::Seeds, json!({ "seeds": true }), "the tokens in seeds".to_owned())
+        }
+        None => (Resume::All, json!({ "all": true }), "all tokens of the backup".to_owned()),
+    };
+    let done: Value = match open(&args.place)? {
+        Some((dir, tokens)) => {
+            request["ids"] = json!(tokens.resume(&what).map_err(refused)?);
+            keys::record(dir, "resume token", request.clone());
+            request
+        }
+        None => api.post("/app/api/v1/token/resume", &request).await?,
+    };
+    Ok(Report::new(
+        json!({ "resumed": done["ids"] }),
+        format!("accepted again, unless revoked: {human}"),
+    ))
+}
+
+async fn log(api: &Api, num: usize, dir: Option<&Path>) -> Result<Report> {
+    let log: Value = match dir {
+        Some(dir) => {
+            // A mistyped directory must not look like an empty log.
+            let records = dir.read_dir().and_then(|_| audit::latest(dir, num));
+            json!({ "records": records.map_err(|e| CliError::file("read", dir, &e))? })
+        }
+        None => api.get(&format!("/api/v1/audit?num={num}")).await?,
+    };
+    let lines: Vec<String> = log["records"].as_array().into_iter().flatten().map(line).collect();
+    let human =
+        if lines.is_empty() { "no administrative acts".to_owned() } else { lines.join("\n") };
+    Ok(Report::new(log, human))
+}
+
+/// A record of the audit log on one line, for `grep`. Texts of callers stay quoted.
+fn line(record: &Value) -> String {
+    let mut line =
+        format!("{}  {}  by {}", text(record, "time"), text(record, "act"), text(record, "caller"));
+    if record["token_id"].is_string() {
+        line.push_str(&format!(
+            " with token {} ({})",
+            record["token_name"],
+            text(record, "token_id")
+        ));
+    }
+    let details = record["details"].as_object().into_iter().flatten();
+    line.extend(
+        details
+            .filter(|(_, value)| !value.is_null())
+            .map(|(name, value)| format!("  {name}={value}")),
+    );
+    line
 }
 
 #[cfg(test)]

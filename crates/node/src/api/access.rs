@@ -1,99 +1,200 @@
 //! Decides which callers may use which paths.
 //!
-//! Callers on this machine may do everything; all others need a token of this node. With `api.require_token`
-//! every caller needs one.
+//! Programs on this machine may do everything. All other callers need a token of this node, also foreign web pages in
+//! a browser on this machine. With `api.require_token` every caller needs one. The node checks the caller before it
+//! looks for the group, so a refusal tells nothing about which groups exist.
 //!
-//! A connection from this machine may come from a proxy that passes on the requests of remote callers. No
-//! header makes a caller local, but several show that it is not: see [`passed_on`].
+//! | module | what it decides |
+//! |---|---|
+//! | [`source`] | where a request comes from |
+//! | [`rules`] | which role may use which class of paths |
+//! | [`members`] | whether the member that holds a token still belongs to its group |
+//! | [`seeds`] | what the group's lists leave of the rights of a seed |
+
+pub mod members;
+mod rules;
+pub mod seeds;
+mod source;
 
 use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Once};
+use std::time::Duration;
 
+use axum::body::{Body, Bytes};
 use axum::extract::rejection::RawPathParamsRejection;
 use axum::extract::{ConnectInfo, RawPathParams, Request, State};
 use axum::http::request::Parts;
-use axum::http::uri::Authority;
-use axum::http::{Version, header};
+use axum::http::{Method, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::MethodRouter;
+use quorate_ledger::ids::GroupId;
+use serde_json::Map;
 
-use super::input::{Declared, Params};
+use super::acts::Act;
+use super::input::{Declared, Params, bytes_of};
 use super::routes::Endpoint;
-use super::{ApiError, Context};
+use super::token::{Grant, Role, TokenError};
+use super::{ApiError, Context, service};
+pub use rules::Access;
+use source::Source;
 
-/// What a path requires of its caller.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Access {
-    /// Nothing.
-    Everybody,
-    /// A token for the group in the path, or for everything.
-    Group,
-    /// A token for everything.
-    Chain,
-    /// The caller must be on this machine.
-    Local,
+/// How often the node checks the token of an idle stream. It also checks before the stream carries any data, so this
+/// only bounds how long the connection stays open.
+const RECHECK: Duration = Duration::from_secs(1);
+
+/// Why the node has admitted a caller.
+#[derive(Clone)]
+pub struct Pass {
+    /// The caller's token and its rights; `None` if it needed none.
+    token: Option<Arc<(String, Grant)>>,
+    source: Source,
 }
 
-/// The token with which a caller was admitted; `None` if it needed none.
-#[derive(Clone, Debug)]
-pub struct Pass(Option<String>);
-
 impl Pass {
-    /// Whether the caller would still be admitted: its token may have expired or been revoked since.
+    /// The rights of the caller's token; `None` if it needed none.
+    pub fn grant(&self) -> Option<&Grant> {
+        self.token.as_deref().map(|(_, grant)| grant)
+    }
+
+    /// Whether the caller runs on the node's machine.
+    pub const fn is_here(&self) -> bool {
+        self.source.is_here()
+    }
+
+    /// Whether the caller may know that this node has a group.
+    pub fn sees(&self, group: GroupId) -> bool {
+        self.grant().is_none_or(|grant| grant.claims.covers(&group.to_string()))
+    }
+
+    /// Whether the caller may know the key of a group.
+    pub fn sees_key(&self, group: GroupId) -> bool {
+        self.grant().is_none_or(|grant| permits(grant, Access::GroupKey, &group.to_string()))
+    }
+
+    /// Whether the caller's token is still valid.
     pub fn still_holds(&self, context: &Context) -> bool {
-        let token = self.0.as_ref();
-        token.is_none_or(|token| context.node.inner().tokens.check(token).is_ok())
+        self.token.as_deref().is_none_or(|(token, _)| valid(context, token).is_ok())
+    }
+
+    /// Reads the body of an admitted request. The caller can hold it back until its token has ended, so the node checks
+    /// the token again.
+    ///
+    /// # Errors
+    /// 400, 401 or 413.
+    pub async fn receive(&self, context: &Context, body: Body) -> Result<Bytes, ApiError> {
+        let bytes = bytes_of(body).await?;
+        if let Some((token, _)) = self.token.as_deref() {
+            valid(context, token)?;
+        }
+        Ok(bytes)
+    }
+
+    /// Returns when the caller's token is not valid any more.
+    pub async fn ended(&self, context: &Context) {
+        if self.token.is_none() {
+            return std::future::pending().await;
+        }
+        loop {
+            tokio::time::sleep(RECHECK).await;
+            if !self.still_holds(context) {
+                return;
+            }
+        }
     }
 }
 
-#[derive(Clone)]
 struct Guard {
     context: Context,
     access: Access,
+    act: Option<Act>,
     declared: Declared,
+    /// Whether the path belongs to the API of `cft` groups, which has errors of another form.
+    of_service: bool,
 }
 
 /// The handler of an endpoint behind the check of its callers. It may extract the [`Pass`]. Its
 /// [`Input`](super::input::Input) and [`Params`] refuse declared fields of a wrong type.
 pub fn guard(endpoint: Endpoint, context: &Context) -> MethodRouter<Context> {
-    let declared = Declared::of(&endpoint);
-    let guard = Guard { context: context.clone(), access: endpoint.access, declared };
-    endpoint.handler.route_layer(from_fn_with_state(guard, check))
+    let guard = Guard {
+        context: context.clone(),
+        access: endpoint.access,
+        act: Act::of(&endpoint),
+        declared: Declared::of(&endpoint),
+        of_service: service::is_path(&endpoint.path),
+    };
+    endpoint.handler.route_layer(from_fn_with_state(Arc::new(guard), check))
 }
 
 async fn check(
-    State(guard): State<Guard>,
+    State(guard): State<Arc<Guard>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
     path: Result<RawPathParams, RawPathParamsRejection>,
     request: Request,
     next: Next,
 ) -> Response {
-    let path = match path {
-        Ok(path) => path,
-        Err(error) => return ApiError::invalid(error.body_text()).into_response(),
-    };
-    let group = path.iter().find(|(name, _)| *name == "gid").map(|(_, value)| value);
-    let Guard { context, access, declared } = &guard;
-    let (parts, body) = request.into_parts();
-    match allowed(context, *access, peer.ip(), group, &parts) {
-        Ok(pass) => {
-            let mut request = Request::from_parts(parts, body);
-            request.extensions_mut().insert(pass);
-            request.extensions_mut().insert(*declared);
-            next.run(request).await
+    let Guard { context, access, act, declared, of_service } = &*guard;
+    let answer = async {
+        let path = path.map_err(|error| ApiError::invalid(error.body_text()))?;
+        let group = path.iter().find(|(name, _)| *name == "gid").map(|(_, value)| value);
+        let (mut parts, body) = request.into_parts();
+        let pass = allowed(context, *access, peer.ip(), group, &parts)?;
+        parts.extensions.insert(pass.clone());
+        // The handlers of services check their parameters themselves.
+        if !of_service {
+            parts.extensions.insert(*declared);
         }
+        if parts.method.is_safe() && act.is_none() {
+            return Ok(next.run(Request::from_parts(parts, body)).await);
+        }
+        let request = Request::from_parts(parts, pass.receive(context, body).await?);
+        let Some(act) = act.clone() else { return Ok(next.run(request.map(Body::from)).await) };
+        let details: Map<_, _> = path
+            .iter()
+            .map(|(name, value)| (name.replace("gid", "group_id"), value.into()))
+            .collect();
+        act.run(context.clone(), peer.ip(), details, request, next).await
+    };
+    match answer.await {
+        Ok(response) => response,
+        Err(error) if *of_service => service::refusal_of(error).into_response(),
         Err(error) => error.into_response(),
     }
 }
 
-/// Whether a caller may do everything because it is on this machine.
-pub fn is_local(context: &Context, peer: IpAddr, parts: &Parts) -> bool {
-    !context.node.inner().config.api.require_token
-        && peer.to_canonical().is_loopback()
-        && passed_on(parts).is_none()
+/// Takes the permission of CORS from answers to a foreign page on this machine that has sent no token. The browser then
+/// lets the page read none of them.
+pub async fn hide_from_pages(
+    State(context): State<Context>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    request: Request,
+    next: Next,
+) -> Response {
+    static WARNED: Once = Once::new();
+    let (parts, body) = request.into_parts();
+    let allowed_origins = &context.node.inner().config.api.allowed_origins;
+    let stranger = parts.headers.get(header::ORIGIN).cloned().filter(|_| {
+        // A preflight never has the token.
+        parts.method != Method::OPTIONS
+            && Source::of(peer.ip(), &parts, allowed_origins) == Source::ForeignPage
+            && token(&parts).is_none()
+    });
+    let mut answer = next.run(Request::from_parts(parts, body)).await;
+    if let Some(origin) = stranger {
+        answer.headers_mut().remove(header::ACCESS_CONTROL_ALLOW_ORIGIN);
+        // The browser hides the hint in the answer from the page's developer, too.
+        WARNED.call_once(|| {
+            tracing::warn!(
+                ?origin,
+                "refused a web page without a token; if it is yours, see api.allowed_origins"
+            );
+        });
+    }
+    answer
 }
 
-/// Checks whether a caller may use a path.
+/// Checks whether a caller may use a path. `group` is the group that the path names. If it names none and its class is
+/// about one group, that is the main service.
 ///
 /// # Errors
 /// 401 or 403.
@@ -104,56 +205,84 @@ pub fn allowed(
     group: Option<&str>,
     parts: &Parts,
 ) -> Result<Pass, ApiError> {
-    if access == Access::Everybody || is_local(context, peer, parts) {
-        return Ok(Pass(None));
-    }
-    let here = peer.to_canonical().is_loopback();
-    let passed_on = if here { passed_on(parts) } else { None };
-    // A local caller still needs a token if `api.require_token` is set.
-    let local = here && passed_on.is_none();
-    if access == Access::Local && !local {
-        return Err(ApiError::forbidden("this is for callers on the node's own machine")
-            .hint("call 127.0.0.1 there, not through a proxy"));
-    }
-    let Some(token) = token(parts) else {
-        let error = ApiError::unauthorized("missing or malformed jwt");
-        return Err(match passed_on {
-            Some(hint) => error.hint(hint),
-            None if local => error.hint(
-                "api.require_token is set: `quorate token create --data-dir DIR` makes a token on \
-                 the node's machine",
-            ),
-            None => error,
-        });
-    };
-    let claims = context.node.inner().tokens.check(&token)?;
-    let for_group = access == Access::Group && group.is_some_and(|g| claims.is_for(g));
-    if claims.is_chain() || for_group {
-        Ok(Pass(Some(token)))
-    } else {
-        Err(ApiError::not_allowed())
+    let config = &context.node.inner().config.api;
+    let source = Source::of(peer, parts, &config.allowed_origins);
+    let trusted = source == Source::Local || (source == Source::Browser && !access.is_local());
+    let needs_none = access == Access::Everybody || (trusted && !config.require_token);
+    // The node also looks at a token that the caller does not need, so that the audit log names it, and so that
+    // streams and new tokens end with it.
+    let checked = token(parts).map(|token| {
+        let grant = authorize(context, access, group, &token)?;
+        Ok(Arc::new((token, grant)))
+    });
+    let may_be_remote = !access.is_local()
+        || matches!(&checked, Some(Ok(token)) if token.1.claims.role == Role::Backup);
+    match checked {
+        _ if !source.is_here() && !may_be_remote => {
+            Err(ApiError::forbidden("this is for callers on the node's own machine").hint(
+                "call 127.0.0.1 there, not through a proxy; a token of the role backup takes backups from elsewhere",
+            ))
+        }
+        Some(Ok(token)) => Ok(Pass { token: Some(token), source }),
+        _ if needs_none => Ok(Pass { token: None, source }),
+        Some(Err(error)) => Err(error),
+        None => Err(no_token(access, source)),
     }
 }
 
-/// Refuses web pages of other sites, unless they send a token for everything. Pages of all sites may call the
-/// API (CORS), and a page in a browser on the node's machine counts as a local caller. That is not enough for
-/// what can cost money.
-///
-/// # Errors
-/// 401 or 403.
-pub fn refuse_other_sites(context: &Context, parts: &Parts) -> Result<(), ApiError> {
-    let Some(origin) = parts.headers.get(header::ORIGIN) else { return Ok(()) };
-    // The node's own page has the node's address as its origin.
-    let host = parts.headers.get(header::HOST).and_then(|host| host.to_str().ok());
-    let own = host.is_some_and(|host| origin == format!("http://{host}").as_str());
-    if own {
-        return Ok(());
+/// The rights of a token that is valid now.
+pub fn valid(context: &Context, token: &str) -> Result<Grant, TokenError> {
+    let grant = context.node.inner().tokens.check(token)?;
+    if let Some(holder) = &grant.holder {
+        members::check(&context.node, holder)?;
     }
-    match token(parts) {
-        Some(token) if context.node.inner().tokens.check(&token)?.is_chain() => Ok(()),
-        Some(_) => Err(ApiError::not_allowed()),
-        None => Err(ApiError::forbidden("web pages need a token for this, also on this machine")
-            .hint("send one of role chain: Authorization: Bearer TOKEN")),
+    Ok(grant)
+}
+
+fn authorize(
+    context: &Context,
+    access: Access,
+    group: Option<&str>,
+    token: &str,
+) -> Result<Grant, ApiError> {
+    let grant = match valid(context, token) {
+        // Members find a restored node by their seeds, also before its operator has resumed them.
+        Err(TokenError::Suspended(grant)) if access == Access::Join && grant.of_seed => *grant,
+        other => other?,
+    };
+    let main = || context.node.main_service().map(|service| service.id().to_string());
+    let group = group.map(str::to_owned).or_else(main).unwrap_or_default();
+    if permits(&grant, access, &group) { Ok(grant) } else { Err(ApiError::not_allowed(&grant)) }
+}
+
+fn permits(grant: &Grant, access: Access, group: &str) -> bool {
+    let Grant { claims, holder, of_seed, .. } = grant;
+    let is_member = || holder.as_ref().is_some_and(|holder| holder.group.to_string() == group);
+    claims.role == Role::Chain
+        || (access.roles().contains(&claims.role)
+            && (access == Access::Overview || claims.covers(group))
+            && (access != Access::GroupKey || is_member())
+            && (!of_seed || access.admits_seeds()))
+}
+
+/// The refusal of a caller that needs a token and has sent none.
+fn no_token(access: Access, source: Source) -> ApiError {
+    let error = ApiError::from(TokenError::Malformed);
+    match source {
+        Source::Browser | Source::ForeignPage if access.is_local() => {
+            ApiError::forbidden("web pages need a token for this, also on this machine")
+                .hint("send one of role chain: Authorization: Bearer TOKEN")
+        }
+        Source::ForeignPage => error.hint(
+            "a page of another origin needs a token, also on the node's machine: Authorization: Bearer TOKEN. The \
+             node's operator can name pages that need none in api.allowed_origins",
+        ),
+        Source::Local | Source::Browser => error.hint(
+            "api.require_token is set: `quorate token create --data-dir DIR` makes a token on \
+             the node's machine",
+        ),
+        Source::Proxy(hint) => error.hint(hint),
+        Source::Remote => error,
     }
 }
 
@@ -170,144 +299,17 @@ pub fn token(parts: &Parts) -> Option<String> {
     })
 }
 
-/// Headers that nginx, Apache, Caddy, HAProxy, Traefik, Envoy, IIS and the load balancers and
-/// networks of the large providers add to what they pass on.
-const PROXY_HEADERS: [&str; 18] = [
-    "cdn-loop",
-    "client-ip",
-    "fastly-client-ip",
-    "fly-client-ip",
-    "forwarded",
-    "front-end-https",
-    "true-client-ip",
-    "via",
-    "x-appengine-user-ip",
-    "x-arr-log-id",
-    "x-client-ip",
-    "x-cluster-client-ip",
-    "x-original-forwarded-for",
-    "x-original-host",
-    "x-proxyuser-ip",
-    "x-real-ip",
-    "x-remote-addr",
-    "x-remote-ip",
-];
-/// Prefixes of further headers that proxies add.
-const PROXY_PREFIXES: [&str; 4] = ["x-forwarded", "x-envoy-", "x-azure-", "cf-"];
-
-/// If a proxy on this machine has passed the request on: the message for its caller.
-fn passed_on(parts: &Parts) -> Option<&'static str> {
-    let marked = |name: &str| {
-        PROXY_HEADERS.contains(&name)
-            || PROXY_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
-    };
-    if parts.headers.keys().any(|name| marked(name.as_str())) {
-        return Some(
-            "a proxy passed this request on, so it needs a token of this node: Authorization: \
-             Bearer TOKEN. `quorate token create` makes one",
-        );
-    }
-    // nginx with its default settings adds no header and sends the node's address as the host. It is
-    // recognised by HTTP/1.0 with `Connection: close`: no other client states this default of HTTP/1.0.
-    let connection = parts.headers.get(header::CONNECTION);
-    if parts.version == Version::HTTP_10 && connection.is_some_and(|value| value == "close") {
-        return Some(
-            "this looks like a request that nginx passed on, so it needs a token of this node: \
-             Authorization: Bearer TOKEN. `quorate token create` makes one",
-        );
-    }
-    // Other proxies, such as HAProxy, add nothing, and pass on the host that their caller asked for.
-    let host = parts.uri.authority().cloned().or_else(|| {
-        let host = parts.headers.get(header::HOST)?;
-        Some(
-            Authority::try_from(host.as_bytes())
-                .unwrap_or_else(|_| Authority::from_static("invalid.invalid")),
-        )
-    });
-    if host.is_some_and(|host| !is_this_machine(host.host())) {
-        return Some(
-            "the request names another host than this machine, as a proxy does, so it needs a token \
-             of this node. Without a proxy call the node as 127.0.0.1 or localhost",
-        );
-    }
-    None
-}
-
-/// Whether a caller on this machine may use this name for it. A name without a dot belongs to this machine or
-/// its network (`/etc/hosts`, containers).
-fn is_this_machine(host: &str) -> bool {
-    let host = host.trim_start_matches('[').trim_end_matches(']').trim_end_matches('.');
-    match host.parse::<IpAddr>() {
-        Ok(address) => address.to_canonical().is_loopback() || address.is_unspecified(),
-        Err(_) => !host.contains('.') || host.to_ascii_lowercase().ends_with(".localhost"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use axum::http::Request;
-
     use super::*;
-
-    fn parts(version: Version, headers: &[(&str, &str)]) -> Parts {
-        let mut request = Request::get("/api/v1/groups").version(version);
-        for (name, value) in headers {
-            request = request.header(*name, *value);
-        }
-        request.body(()).expect("a request").into_parts().0
-    }
-
-    #[test]
-    fn requests_of_proxies_are_told_from_those_of_this_machine() {
-        for host in [
-            "127.0.0.1:8002",
-            "localhost:8002",
-            "LOCALHOST",
-            "localhost.",
-            "node.localhost",
-            "[::1]:8002",
-            "127.8.9.1",
-            "0.0.0.0:8002",
-            "node",
-        ] {
-            let browser =
-                [("host", host), ("origin", "https://app.example"), ("connection", "close")];
-            assert_eq!(passed_on(&parts(Version::HTTP_11, &browser)), None, "{host}");
-        }
-        assert_eq!(passed_on(&parts(Version::HTTP_10, &[])), None);
-        assert_eq!(passed_on(&parts(Version::HTTP_10, &[("host", "localhost")])), None, "ab");
-        for (name, value) in [
-            ("Forwarded", "for=203.0.113.9"),
-            ("X-Forwarded-For", "127.0.0.1"),
-            ("X-Forwarded-Proto", "https"),
-            ("X-Forwarded-Server", "a"),
-            ("X-Real-IP", "203.0.113.9"),
-            ("Via", "1.1 varnish"),
-            ("CF-Connecting-IP", "203.0.113.9"),
-            ("X-Envoy-External-Address", "203.0.113.9"),
-            ("Host", "ledger.example"),
-            ("Host", "ledger.example:443"),
-            ("Host", "203.0.113.1"),
-            ("Host", "[2001:db8::1]:8002"),
-            ("Host", "a b"),
-            ("Host", "localhost.ledger.example"),
-        ] {
-            let passed = parts(Version::HTTP_11, &[(name, value)]);
-            assert!(passed_on(&passed).is_some(), "{name}: {value}");
-        }
-        let nginx = [("host", "127.0.0.1:8002"), ("connection", "close")];
-        assert!(passed_on(&parts(Version::HTTP_10, &nginx)).is_some());
-        let http2 = Request::get("http://ledger.example/").version(Version::HTTP_2);
-        let http2 = http2.body(()).expect("a request").into_parts().0;
-        assert!(passed_on(&http2).is_some());
-    }
 
     #[test]
     fn the_scheme_of_a_token_has_no_case() {
-        for value in ["Bearer a.b.c", "bearer  a.b.c"] {
-            let parts = parts(Version::HTTP_11, &[("authorization", value)]);
-            assert_eq!(token(&parts).as_deref(), Some("a.b.c"));
+        let cases =
+            [("Bearer a.b.c", Some("a.b.c")), ("bearer  a.b.c", Some("a.b.c")), ("Basic x", None)];
+        for (value, expected) in cases {
+            let request = Request::builder().header("authorization", value).body(());
+            assert_eq!(token(&request.expect("a request").into_parts().0).as_deref(), expected);
         }
-        assert_eq!(token(&parts(Version::HTTP_11, &[("authorization", "Basic x")])), None);
     }
 }

@@ -12,7 +12,6 @@ use quorate_replica::api::Command;
 use serde_json::json;
 use tokio::sync::mpsc;
 
-use super::access::Access::{Chain, Local};
 use super::input::Params;
 use super::routes::{Endpoint, endpoint, may};
 use super::{Answer, ApiError, Context};
@@ -25,16 +24,16 @@ const PARTS: usize = 4;
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
-        endpoint!(GET "/api/v1/backup", Local, take,
+        endpoint!(GET "/api/v1/backup", Backup, take,
             "A backup of this node, sealed with the password of its keystore",
             [may("ledgers", "string")],
             "the file; ledgers: needed (of groups whose only producer this node is), all, none; the header quorate-left-out names groups that it lacks, because their descriptors cannot be read"),
-        endpoint!(GET "/api/v1/archive", Chain, archive,
+        endpoint!(GET "/api/v1/archive", Archive, archive,
             "What the archive has of each group", [],
             "to, ended: number of the last run, error, groups {group_id: {last, error}}"),
-        endpoint!(POST "/api/v1/archive", Chain, archive_now, "Sends what is new to the archive", [],
+        endpoint!(POST "/api/v1/archive", Archive, archive_now, "Sends what is new to the archive", [],
             "run: the number that `ended` reaches when all has been sent"),
-        endpoint!(POST "/api/v1/group/{gid}/resume", Chain, resume,
+        endpoint!(POST "/api/v1/group/{gid}/resume", Operate, resume,
             "Lets the only producer of a group go on after its data were lost or set back", [],
             "group_id; only if nothing newer than the present ledger exists anywhere"),
     ]

@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use quorate_replica::api::{CommandError, QueryError};
 use serde_json::json;
 
-use super::token::TokenError;
+use super::token::{Grant, TokenError};
 use quorate_replica::cft::api::Code;
 
 use crate::group::AskError;
@@ -123,9 +123,13 @@ impl ApiError {
     }
 
     /// The token does not allow this.
-    pub fn not_allowed() -> Self {
-        Self::forbidden("this token does not allow this")
-            .hint("node tokens read the trxs and the light-node API of their groups only")
+    pub fn not_allowed(grant: &Grant) -> Self {
+        Self::forbidden("this token does not allow this").hint(if grant.of_seed {
+            "the token of a seed lets a node join its group, and serves light clients of poa and bft groups; ask the \
+             node's operator for a token of your own"
+        } else {
+            "the token has another role or is for other groups; `quorate token create --help` explains the roles"
+        })
     }
 
     /// The limit of open websockets is reached.
@@ -175,8 +179,17 @@ impl IntoResponse for ApiError {
         if let Some(seconds) = self.retry_seconds {
             response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
-        response
+        challenge(response)
     }
+}
+
+/// Adds to an answer with the status 401 how the caller can authenticate (RFC 9110, section 11.6.1).
+pub fn challenge(mut response: Response) -> Response {
+    if response.status() == StatusCode::UNAUTHORIZED {
+        let scheme = HeaderValue::from_static("Bearer realm=\"quorate\"");
+        response.headers_mut().insert(header::WWW_AUTHENTICATE, scheme);
+    }
+    response
 }
 
 impl From<CommandError> for ApiError {
@@ -249,16 +262,21 @@ impl From<TokenError> for ApiError {
             TokenError::Malformed
             | TokenError::Signature
             | TokenError::Expired
-            | TokenError::Revoked => Self::unauthorized(message),
+            | TokenError::Revoked
+            | TokenError::Removed => Self::unauthorized(message),
+            TokenError::MemberUnknown => Self::unavailable("not_ready", message)
+                .hint("ask again when the node has joined that group and caught up with it"),
+            TokenError::Suspended(_) => Self::unauthorized(message)
+                .hint("the node's operator accepts it again with `quorate token resume`"),
             TokenError::Invalid(_) | TokenError::Ambiguous { .. } => Self::invalid(message),
             TokenError::Unknown(_) => {
                 Self::missing(message).hint("GET /app/api/v1/token/list lists the tokens")
             }
             TokenError::Full(_) => {
                 Self::new(StatusCode::TOO_MANY_REQUESTS, "too_many_tokens", message)
-                    .hint("a new api.jwt_key makes all tokens invalid at once")
+                    .hint("revoke tokens that are not needed, and give new ones an earlier end")
             }
-            TokenError::File { .. } => Self::unavailable("stalled", message)
+            TokenError::File { .. } | TokenError::Key(_) => Self::unavailable("stalled", message)
                 .hint("nothing was changed; look at the node's disk and its log"),
         }
     }

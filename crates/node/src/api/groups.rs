@@ -1,20 +1,30 @@
 //! Groups: create, join, leave, clear, list, seed.
 
-use axum::Json;
 use axum::extract::{Path, State};
+use axum::{Extension, Json};
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
 use quorate_replica::api::{Command, Reply};
 use serde_json::{Value, json};
 
+use super::access::Pass;
 use super::input::{Input, Params};
+use super::token::Role;
 use super::{Answer, ApiError, Context};
 use crate::node::{Hosted, NewGroup, Node, NodeError, Unopened};
 
 /// `POST /api/v1/group`
-pub async fn create(State(ctx): State<Context>, input: Input) -> Answer {
+pub async fn create(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Pass>,
+    input: Input,
+) -> Answer {
     if input.text("consensus_type")? == "para" {
+        // This founds a chain as `POST /api/v1/group/:gid/parallel` does, so it needs the same role.
+        if let Some(grant) = pass.grant().filter(|grant| grant.claims.role != Role::Chain) {
+            return Err(ApiError::not_allowed(grant));
+        }
         return super::parallel::found(&ctx, &input).await;
     }
     let name = input.sized_text("group_name", 2, 100)?;
@@ -38,7 +48,7 @@ pub async fn create(State(ctx): State<Context>, input: Input) -> Answer {
         .ok_or_else(|| ApiError::invalid("encryption_type must be one of [public private]"))?;
     let new = NewGroup { name, app_key, encryption, consensus };
     let group = ctx.node.create_group(new).await?;
-    let seed = ctx.node.seed(&group, with_url)?;
+    let seed = ctx.node.seed(&group, with_url, pass.grant())?;
     Ok(Json(json!({ "seed": seed, "group_id": group.id() })))
 }
 
@@ -100,7 +110,7 @@ pub async fn prune(State(ctx): State<Context>, Path(gid): Path<String>) -> Answe
 }
 
 /// What the API shows of a group.
-fn info(ctx: &Context, group: &Hosted) -> Value {
+fn info(ctx: &Context, pass: &Pass, group: &Hosted) -> Value {
     let descriptor = group.descriptor();
     let user = group.keys().member.public();
     let (head, last_update, syncing) = match group {
@@ -116,6 +126,8 @@ fn info(ctx: &Context, group: &Hosted) -> Value {
     let syncer = if syncing { "SYNCING" } else { "IDLE" };
     let peers = ctx.node.inner().network.group_peers(group.id());
     let peers: Vec<String> = peers.iter().map(ToString::to_string).collect();
+    let key =
+        if pass.sees_key(group.id()) { descriptor.cipher_key.to_string() } else { String::new() };
     json!({
         "group_id": descriptor.id,
         "group_name": descriptor.name,
@@ -124,7 +136,7 @@ fn info(ctx: &Context, group: &Hosted) -> Value {
         "user_eth_addr": user.eth_address(),
         "consensus_type": descriptor.consensus.name().to_uppercase(),
         "encryption_type": descriptor.encryption.name().to_uppercase(),
-        "cipher_key": descriptor.cipher_key.to_string(),
+        "cipher_key": key,
         "app_key": descriptor.app_key,
         "currt_top_block": head,
         "last_updated": last_update,
@@ -144,13 +156,15 @@ pub fn not_there(node: &Node, id: GroupId) -> ApiError {
 }
 
 /// `GET /api/v1/groups`
-pub async fn list(State(ctx): State<Context>) -> Answer {
+pub async fn list(State(ctx): State<Context>, Extension(pass): Extension<Pass>) -> Answer {
     let mut groups = ctx.node.groups();
+    groups.retain(|group| pass.sees(group.id()));
     let key = |descriptor: &GroupDescriptor| (descriptor.name.clone(), descriptor.id);
     groups.sort_by_key(|group| key(group.descriptor()));
-    let list: Vec<Value> = groups.iter().map(|group| info(&ctx, group)).collect();
+    let list: Vec<Value> = groups.iter().map(|group| info(&ctx, &pass, group)).collect();
     let mut shown = json!({ "groups": list });
-    let unopened = ctx.node.all_unopened();
+    let mut unopened = ctx.node.all_unopened();
+    unopened.retain(|group| pass.sees(group.id));
     if !unopened.is_empty() {
         shown["unopened"] = unopened.iter().map(unopened_info).collect();
     }
@@ -171,16 +185,25 @@ fn unopened_info(group: &Unopened) -> Value {
 }
 
 /// `GET /api/v1/group/:gid`
-pub async fn one(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn one(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Pass>,
+    Path(gid): Path<String>,
+) -> Answer {
     let group = ctx.hosted(&gid)?;
-    Ok(Json(info(&ctx, &group)))
+    Ok(Json(info(&ctx, &pass, &group)))
 }
 
 /// `GET /api/v1/group/:gid/seed`
-pub async fn seed(State(ctx): State<Context>, Path(gid): Path<String>, params: Params) -> Answer {
+pub async fn seed(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Pass>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> Answer {
     let group = ctx.hosted(&gid)?;
     let with_url = params.flag("include_chain_url", true)?;
-    Ok(Json(json!({ "seed": ctx.node.seed(&group, with_url)? })))
+    Ok(Json(json!({ "seed": ctx.node.seed(&group, with_url, pass.grant())? })))
 }
 
 /// `POST /api/v1/group/:gid/startsync`

@@ -1,20 +1,21 @@
 //! Reports whether the node and its groups work, for supervisors and load balancers, in the format of etcd
 //! and Kubernetes.
 //!
-//! These paths need no token, so they must not tell strangers anything useful. They name groups by
-//! the first digits of their ids, and members by their number. `GET /api/v1/group/:gid/status`
-//! names both in full.
+//! These paths need no token, so strangers get one line for all groups. Callers that may monitor the node get a line
+//! for each, with the first digits of its id. `GET /api/v1/group/:gid/status` names groups and members in full.
 
 use std::fmt::Write as _;
+use std::net::SocketAddr;
 
-use axum::extract::State;
+use axum::extract::{ConnectInfo, State};
+use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use quorate_ledger::ids::GroupId;
 use quorate_replica::api::{Awaited, Silence};
 
 use super::Context;
-use super::access::Access::Everybody;
+use super::access::{Access, allowed};
 use super::input::Params;
 use super::routes::{Endpoint, endpoint, may};
 use crate::node::Hosted;
@@ -56,13 +57,19 @@ async fn live(uri: Uri) -> Response {
 }
 
 /// `GET /readyz`
-async fn ready(State(ctx): State<Context>, uri: Uri) -> Response {
+async fn ready(
+    State(ctx): State<Context>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    parts: Parts,
+) -> Response {
+    let monitors = allowed(&ctx, Access::Monitor, peer.ip(), None, &parts).is_ok();
     let network = &ctx.node.inner().network;
     let groups = ctx.node.groups();
     let mut checks = vec![Check::good("ping", "ok")];
     let stalled = groups.iter().filter(|group| is_stalled(group)).count();
     checks.push(match stalled {
         0 => Check::good("disk", "ok"),
+        _ if !monitors => Check::bad("disk", "cannot be written"),
         count => Check::bad("disk", format!("cannot be written: {count} groups are stalled")),
     });
     let peers = network.peers().len();
@@ -71,11 +78,23 @@ async fn ready(State(ctx): State<Context>, uri: Uri) -> Response {
     } else {
         Check::good("network", format!("ok, peers: {peers}"))
     });
-    checks.extend(groups.iter().map(|group| check(group, Standstill::of(group, network).as_ref())));
+    let mut of_groups: Vec<Check> =
+        groups.iter().map(|group| check(group, Standstill::of(group, network).as_ref())).collect();
     let unopened = ctx.node.all_unopened();
     let closed = |id| Check::bad(name_of(id), "cannot be opened: see the node's log");
-    checks.extend(unopened.iter().map(|group| closed(group.id)));
-    answer("readyz", checks, &uri)
+    of_groups.extend(unopened.iter().map(|group| closed(group.id)));
+    checks.extend(if monitors { of_groups } else { vec![summary(&of_groups, &parts.uri)] });
+    answer("readyz", checks, &parts.uri)
+}
+
+/// One check in place of those of all groups that the request does not exclude.
+fn summary(of_groups: &[Check], uri: &Uri) -> Check {
+    let excluded = Params::parse(uri.query().unwrap_or_default()).all("exclude");
+    if of_groups.iter().all(|check| check.holds || excluded.contains(&check.name)) {
+        Check::good("groups", "ok")
+    } else {
+        Check::bad("groups", "do not all work: a token of the role monitor shows which")
+    }
 }
 
 fn is_stalled(group: &Hosted) -> bool {

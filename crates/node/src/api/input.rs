@@ -9,7 +9,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use axum::body::{Bytes, to_bytes};
+use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::request::Parts;
 use percent_encoding::percent_decode_str;
@@ -85,9 +85,12 @@ pub struct Input {
     text: Bytes,
 }
 
-/// Reads the body as JSON, whatever its content type says.
-async fn body(request: Request) -> Result<(Value, Bytes), ApiError> {
-    let bytes = to_bytes(request.into_body(), MAX_BODY).await.map_err(|error| {
+/// Reads the body of a request.
+///
+/// # Errors
+/// If it is too large, or the connection breaks.
+pub async fn bytes_of(body: Body) -> Result<Bytes, ApiError> {
+    to_bytes(body, MAX_BODY).await.map_err(|error| {
         let mut cause: &dyn std::error::Error = &error;
         while let Some(next) = cause.source() {
             cause = next;
@@ -99,7 +102,12 @@ async fn body(request: Request) -> Result<(Value, Bytes), ApiError> {
         } else {
             ApiError::body(format!("the body could not be read: {error}"))
         }
-    })?;
+    })
+}
+
+/// Reads the body as JSON, whatever its content type says.
+async fn body(request: Request) -> Result<(Value, Bytes), ApiError> {
+    let bytes = bytes_of(request.into_body()).await?;
     let bytes = match text::json(&bytes) {
         Ok(Cow::Borrowed(json)) => bytes.slice_ref(json),
         Ok(Cow::Owned(json)) => json.into(),

@@ -2,19 +2,17 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::request::Parts;
 use quorate_crypto::ethereum::{Address, Transaction};
 use quorate_ledger::ids::GroupId;
 use serde_json::json;
 
-use super::access::{self, Access::Local};
 use super::input::Input;
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{Answer, ApiError, Context};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
-    vec![endpoint!(POST "/api/v1/keystore/signtx", Local, sign,
+    vec![endpoint!(POST "/api/v1/keystore/signtx", Sign, sign,
         "Signs an Ethereum transaction with this node's member key of a group",
         [may("keyalias", "string"), may("keyname", "string"), may("nonce", "integer"),
          must("to", "string"), must("value", "string"), may("gas_limit", "integer"),
@@ -43,8 +41,7 @@ fn amount(input: &Input, name: &str) -> Result<u128, ApiError> {
 }
 
 /// `POST /api/v1/keystore/signtx`
-async fn sign(State(ctx): State<Context>, parts: Parts, input: Input) -> Answer {
-    access::refuse_other_sites(&ctx, &parts)?;
+async fn sign(State(ctx): State<Context>, input: Input) -> Answer {
     let alias = input.text("keyalias")?;
     let name = if alias.is_empty() { input.text("keyname")? } else { alias };
     let to = input.required_text("to")?;

@@ -1,7 +1,7 @@
 //! Trxs, blocks, and their proofs.
 
-use axum::Json;
 use axum::extract::{Path, State};
+use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_consensus::core::Leadership;
@@ -12,6 +12,7 @@ use quorate_ledger::view::View;
 use quorate_replica::api::{Answer as Found, Query, QueryError, REFUSED, Silence};
 use serde_json::{Value, json};
 
+use super::access::{Pass, seeds};
 use super::content::{to_json, trx_json, unexpected};
 use super::{Answer, ApiError, Context};
 use crate::cft::Live;
@@ -23,9 +24,11 @@ use crate::waiting::{self, Standstill};
 /// `GET /api/v1/trx/:gid/:trx_id`
 pub async fn trx(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Pass>,
     Path((gid, trx_id)): Path<(String, String)>,
 ) -> Answer {
     let group = ctx.group(&gid)?;
+    seeds::check_reader(&pass, &group)?;
     match group.query(Query::Trx(trx_id_of(&trx_id)?)).await {
         Ok(Found::Trx(trx, _)) => Ok(Json(trx_json(&trx)?)),
         Ok(other) => Err(unexpected(&other)),

@@ -1,7 +1,9 @@
 //! The light-node API, for clients that sign their trxs themselves.
 
-use axum::Json;
 use axum::extract::{Path, State};
+use axum::http::HeaderName;
+use axum::response::{IntoResponse as _, Response};
+use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
@@ -11,12 +13,22 @@ use quorate_ledger::trx::{TrxType, decrypt_payload};
 use quorate_replica::api::Command;
 use serde_json::{Value, json};
 
+use super::access::{Pass, seeds};
 use super::announce::{announced, shown};
 use super::content::{accepted, trx_json};
 use super::input::{Input, Params};
 use super::{Answer, ApiError, Context};
 use crate::group::Group;
 use crate::node::NodeError;
+
+/// Header of a list of posts that is empty because the caller may see none. Its value is the reason.
+pub const WITHHELD: HeaderName = HeaderName::from_static("quorate-withheld");
+
+/// Gives the group a trx that a light client has signed, if the caller may send it.
+pub async fn forward(ctx: &Context, pass: &Pass, group: &Group, trx: Trx) -> Answer {
+    seeds::check_sender(ctx, pass, group, &trx).await?;
+    accepted(group.command(Command::SubmitSigned(trx.into())).await?)
+}
 
 /// The trx that a light client has signed, from the fields of a request.
 fn signed(group: &Group, kind: TrxType, input: &Input) -> Result<Trx, ApiError> {
@@ -43,14 +55,24 @@ fn signed(group: &Group, kind: TrxType, input: &Input) -> Result<Trx, ApiError> 
 }
 
 /// `POST /api/v1/node/:gid/trx`
-pub async fn send(State(ctx): State<Context>, Path(gid): Path<String>, input: Input) -> Answer {
+pub async fn send(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Pass>,
+    Path(gid): Path<String>,
+    input: Input,
+) -> Answer {
     let group = ctx.group(&gid)?;
     let trx = signed(&group, TrxType::Post, &input)?;
-    accepted(group.command(Command::SubmitSigned(Box::new(trx))).await?)
+    forward(&ctx, &pass, &group, trx).await
 }
 
 /// `POST /api/v1/node/:gid/announce`
-pub async fn announce(State(ctx): State<Context>, Path(gid): Path<String>, input: Input) -> Answer {
+pub async fn announce(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Pass>,
+    Path(gid): Path<String>,
+    input: Input,
+) -> Answer {
     let group = ctx.group(&gid)?;
     // Quorum takes the announcement alone, and its node signs the trx.
     if matches!(input.value("data"), Some(Value::Object(_))) {
@@ -62,7 +84,7 @@ pub async fn announce(State(ctx): State<Context>, Path(gid): Path<String>, input
     let item = item.ok_or_else(|| {
         ApiError::invalid("data must be an AnnounceItem, encrypted with the group's cipher key")
     })?;
-    let Json(sent) = accepted(group.command(Command::SubmitSigned(Box::new(trx))).await?)?;
+    let Json(sent) = forward(&ctx, &pass, &group, trx).await?;
     Ok(Json(shown(&item, &sent["trx_id"])))
 }
 
@@ -80,13 +102,17 @@ pub fn needs_own_trx() -> ApiError {
 /// `GET /api/v1/node/:gid/groupctn`
 pub async fn content(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Pass>,
     Path(gid): Path<String>,
     params: Params,
-) -> Answer {
+) -> Result<Response, ApiError> {
     let group = ctx.group(&gid)?;
+    if seeds::check_reader(&pass, &group).is_err() {
+        return Ok(([(WITHHELD, seeds::WITHHELD)], Json(json!([]))).into_response());
+    }
     let list = ctx.searches.posts(&group, &params).await?;
     let list: Result<Vec<Value>, ApiError> = list.iter().map(|(trx, _)| trx_json(trx)).collect();
-    Ok(Json(Value::Array(list?)))
+    Ok(Json(list?).into_response())
 }
 
 /// `GET /api/v1/node/:gid/info`

@@ -4,7 +4,7 @@
 //! * Keys of a request match without regard to case.
 //! * Errors are `{"message", "code", "hint"}`. Messages are those of quorum where it has the same
 //!   error.
-//! * Callers on this machine may do everything. Others need a token (see [`access`]).
+//! * Programs on this machine may do everything. Other callers need a token (see [`access`]).
 //! * The node closes connections whose peers stop reading or sending, and idle ones beyond a limit
 //!   ([`limits`]).
 //! * Groups of kind `cft` have the API of [`service`].
@@ -12,6 +12,7 @@
 //! [`routes`] lists every path with its documentation, from which `/openapi.json` is made.
 
 mod access;
+mod acts;
 mod announce;
 mod backup;
 mod committee;
@@ -158,6 +159,7 @@ async fn serve_within(node: Node, listener: TcpListener, limits: Limits) {
             }
         }
         () = feed.follow(node.inner().events.subscribe()) => {}
+        () = access::members::revoke_removed(&node) => {}
         () = look => {}
         () = upkeep => {}
     }
@@ -191,33 +193,36 @@ fn router(context: Context) -> Router {
         .layer(axum::middleware::from_fn(limit_time))
         .layer(DefaultBodyLimit::max(MAX_BODY))
         .layer(CompressionLayer::new())
-        .layer(cors());
+        .layer(cors())
+        .layer(axum::middleware::from_fn_with_state(context.clone(), access::hide_from_pages));
     if kind == NodeKind::Full {
-        router = router.merge(services());
+        router = router.merge(services(&context));
     }
     router.fallback(no_path).with_state(context)
 }
 
-/// Pages of all sites may call the API. The answer lists the permitted headers one by one, because
+/// Pages of all sites may send their token and read the answer. The answer lists the permitted headers one by one, because
 /// `*` would not include `Authorization`.
 fn cors() -> CorsLayer {
     CorsLayer::new()
         .allow_origin(Any)
         .allow_methods(Any)
         .allow_headers(AllowHeaders::mirror_request())
-        .expose_headers([header::RETRY_AFTER])
+        .expose_headers([header::RETRY_AFTER, header::WWW_AUTHENTICATE, light::WITHHELD])
         .max_age(PREFLIGHT_AGE)
 }
 
-/// The paths of services. They check their callers themselves, and have limits of their own.
-fn services() -> Router<Context> {
+/// The paths of services. They have limits of their own.
+fn services(context: &Context) -> Router<Context> {
     let mut router = Router::new();
     for endpoint in service::routes::endpoints() {
+        let path = endpoint.path.clone();
+        let handler = access::guard(endpoint, context);
         // A key may end with a slash, so a trailing slash belongs to the key.
-        if !endpoint.path.ends_with("/{key}") {
-            router = router.route(&format!("{}/", endpoint.path), endpoint.handler.clone());
+        if !path.ends_with("/{key}") {
+            router = router.route(&format!("{path}/"), handler.clone());
         }
-        router = router.route(&endpoint.path, endpoint.handler);
+        router = router.route(&path, handler);
     }
     router.method_not_allowed_fallback(service::no_method)
 }

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use axum::Json;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use libp2p::Multiaddr;
@@ -14,6 +14,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::seed::Seed;
 use serde_json::{Value, json};
 
+use super::access::Pass;
 use super::content::to_json;
 use super::input::{Input, Raw, texts};
 use super::{Answer, ApiError, Context, peers};
@@ -31,7 +32,7 @@ const MAX_RELAYS: usize = 8;
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// `GET /api/v1/node`
-pub async fn node(State(ctx): State<Context>) -> Answer {
+pub async fn node(State(ctx): State<Context>, Extension(pass): Extension<Pass>) -> Answer {
     let inner = ctx.node.inner();
     let mut peers: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (peer, info) in inner.network.peers() {
@@ -48,12 +49,12 @@ pub async fn node(State(ctx): State<Context>) -> Answer {
         "peers": peers,
         "listen_addrs": ctx.node.listen_addrs(),
         "uptime_seconds": inner.started.elapsed().as_secs(),
-        "unreachable": peers::unreachable(&ctx),
+        "unreachable": peers::unreachable(&ctx, &pass),
     })))
 }
 
 /// `GET /api/v1/network`
-pub async fn network(State(ctx): State<Context>) -> Answer {
+pub async fn network(State(ctx): State<Context>, Extension(pass): Extension<Pass>) -> Answer {
     let inner = ctx.node.inner();
     let groups: Vec<Value> = ctx
         .node
@@ -77,7 +78,7 @@ pub async fn network(State(ctx): State<Context>) -> Answer {
         "nat_enabled": false,
         "addrs": ctx.node.listen_addrs(),
         "groups": groups,
-        "unreachable": peers::unreachable(&ctx),
+        "unreachable": peers::unreachable(&ctx, &pass),
         "node": { "network": inner.config.network.name, "peers": inner.network.peers().len() },
     })))
 }

@@ -1,18 +1,17 @@
 //! The API for light clients of quorum before version 2: the group is the last part of the path, and
 //! requests are encrypted with the group's cipher key.
 
-use axum::Json;
 use axum::extract::{Path, State};
+use axum::response::Response;
+use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{TrxType, decrypt_payload};
-use quorate_replica::api::Command;
 use serde_json::{Value, json};
 
-use super::access::Access::Group as OfGroup;
-use super::content::accepted;
+use super::access::Pass;
 use super::input::{Input, Params};
 use super::routes::{Endpoint, endpoint, must};
 use super::{Answer, ApiError, Context, announce, config, light, producers};
@@ -21,17 +20,17 @@ use crate::group::Group;
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
-        endpoint!(POST "/api/v1/node/trx/{gid}", OfGroup, send,
+        endpoint!(POST "/api/v1/node/trx/{gid}", Forward, send,
             "Older form of node/{gid}/trx", [must("TrxItem", "string")], "trx_id"),
-        endpoint!(POST "/api/v1/node/groupctn/{gid}", OfGroup, content,
+        endpoint!(POST "/api/v1/node/groupctn/{gid}", Light, content,
             "Older form of node/{gid}/groupctn", [must("Req", "string")], "trxs"),
-        endpoint!(POST "/api/v1/node/getchaindata/{gid}", OfGroup, chain_data,
+        endpoint!(POST "/api/v1/node/getchaindata/{gid}", Light, chain_data,
             "Older form of the light-node reads", [must("ReqType", "string"), must("Req", "string")],
             "as the path that ReqType stands for"),
-        endpoint!(POST "/api/v1/node/announce/{gid}", OfGroup, announce_alone,
+        endpoint!(POST "/api/v1/node/announce/{gid}", Forward, announce_alone,
             "Older form of node/{gid}/announce; says how it is done now", [must("Req", "string")],
             "always an error"),
-        endpoint!(GET "/api/v1/node/getencryptpubkeys/{gid}", OfGroup, light::encrypt_keys,
+        endpoint!(GET "/api/v1/node/getencryptpubkeys/{gid}", Light, light::encrypt_keys,
             "Older form of node/{gid}/encryptpubkeys", [], "keys"),
     ]
 }
@@ -53,7 +52,12 @@ fn request(group: &Group, input: &Input, name: &str) -> Result<Input, ApiError> 
 }
 
 /// `POST /api/v1/node/trx/:gid`
-async fn send(State(ctx): State<Context>, Path(gid): Path<String>, input: Input) -> Answer {
+async fn send(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Pass>,
+    Path(gid): Path<String>,
+    input: Input,
+) -> Answer {
     let group = ctx.group(&gid)?;
     let item = request(&group, &input, "TrxItem")?;
     let trx = STANDARD.decode(item.required_text("trxbytes")?).ok();
@@ -62,15 +66,20 @@ async fn send(State(ctx): State<Context>, Path(gid): Path<String>, input: Input)
     if !matches!(trx.trx_type(), Some(TrxType::Post | TrxType::Announce)) {
         return Err(ApiError::invalid("light clients send trxs of types POST and ANNOUNCE only"));
     }
-    accepted(group.command(Command::SubmitSigned(Box::new(trx))).await?)
+    light::forward(&ctx, &pass, &group, trx).await
 }
 
 /// `POST /api/v1/node/groupctn/:gid`
-async fn content(State(ctx): State<Context>, Path(gid): Path<String>, input: Input) -> Answer {
+async fn content(
+    State(ctx): State<Context>,
+    pass: Extension<Pass>,
+    Path(gid): Path<String>,
+    input: Input,
+) -> Result<Response, ApiError> {
     let group = ctx.group(&gid)?;
     let outer = request(&group, &input, "Req")?;
     let params = Params::of(outer.object("req")?);
-    light::content(State(ctx), Path(gid), params).await
+    light::content(State(ctx), pass, Path(gid), params).await
 }
 
 /// `POST /api/v1/node/getchaindata/:gid`

@@ -100,6 +100,9 @@ fn item(endpoint: &Endpoint) -> PathItem {
     }
     if endpoint.access != Access::Everybody {
         operation = operation.security(SecurityRequirement::new("token", Vec::<String>::new()));
+        let roles: String =
+            endpoint.access.roles().iter().flat_map(|role| [", ", role.name()]).collect();
+        operation = operation.description(Some(format!("Roles: chain{roles}.")));
     }
     for parameter in parameters(endpoint) {
         operation = operation.parameter(parameter);
@@ -127,7 +130,7 @@ pub fn document<'a>(endpoints: impl Iterator<Item = &'a Endpoint>) -> Value {
         .description(Some(
             "The API of a quorate node. Paths accept a trailing slash, keys of requests match \
              without regard to case, GET bodies are ignored. Callers on the node's own machine \
-             need no token unless api.require_token is set; what a proxy passes on does.",
+             need no token unless api.require_token is set; proxies and pages of other origins do.",
         ))
         .build();
     let paths = endpoints

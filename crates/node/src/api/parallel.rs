@@ -22,7 +22,6 @@ use serde_json::{Value, json};
 use super::input::{Input, Params, texts};
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{Answer, ApiError, Context};
-use crate::api::access::Access::Chain;
 use crate::node::{Hosted, NodeError};
 use crate::parallel::{FollowError, Follower, Unanswered, ask, chains_of, submit};
 
@@ -33,16 +32,16 @@ const EMPTY_BLOCK_INTERVAL: u32 = 4;
 /// The paths of parallel chains.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
-        endpoint!(GET "/api/v1/group/{gid}/parallel", Chain, list, "The parallel chains of a group", [],
+        endpoint!(GET "/api/v1/group/{gid}/parallel", Status, list, "The parallel chains of a group", [],
             "chains [{title, start, empty_block_interval, members, final, here}]"),
         endpoint!(POST "/api/v1/group/{gid}/parallel", Chain, change,
             "Founds a parallel chain, follows it on this node, or changes its members",
             [must("action", "string"), must("title", "string"), may("member", "string"),
              may("members", "array"), may("empty_block_interval", "integer"),
              may("proposal", "string"), may("approve", "boolean")], "group_id, title, action, trx_id"),
-        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}", Chain, show, "One parallel chain", [],
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}", Status, show, "One parallel chain", [],
             "title, start, empty_block_interval, members, final, next {height, commits}, proposals, here"),
-        endpoint!(POST "/api/v1/group/{gid}/parallel/{title}/write", Chain, write,
+        endpoint!(POST "/api/v1/group/{gid}/parallel/{title}/write", Post, write,
             "Writes to the maps of a parallel chain, and of its main group if that is wanted",
             [must("entries", "array"), may("main", "array")], "trx_id"),
         endpoint!(POST "/api/v1/group/{gid}/assets", Chain, pay,
@@ -50,17 +49,17 @@ pub fn endpoints() -> Vec<Endpoint> {
             [must("action", "string"), must("asset", "string"), must("amount", "integer"),
              may("to", "string"), may("title", "string"), may("entries", "array")],
             "group_id, action, trx_id"),
-        endpoint!(GET "/api/v1/group/{gid}/assets/{asset}", Chain, balance,
+        endpoint!(GET "/api/v1/group/{gid}/assets/{asset}", Read, balance,
             "What a member has of an asset", [may("member", "string")],
             "asset, member, amount, chains {title: amount}"),
-        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/value", Chain, value,
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/value", Read, value,
             "The value of a key on this node", [must("map", "string"), must("key", "string")],
             "map, key, value, height"),
-        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/block/{height}", Chain, block,
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/block/{height}", Read, block,
             "One block of a parallel chain", [], "height, hash, previous, main, timestamp, trxs, final"),
-        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/final/{height}", Chain, settled,
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/final/{height}", Read, settled,
             "A final height: one of the last 1000", [], "outcome, block_id, agreed, members"),
-        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/trx/{trx_id}", Chain, trx,
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/trx/{trx_id}", Read, trx,
             "What became of a trx in a parallel chain", [], "trx_id, height, done, final"),
     ]
 }

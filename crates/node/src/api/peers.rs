@@ -11,7 +11,7 @@ use quorate_replica::api::{Answer as Found, Query};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::access::Access::{Chain, Group};
+use super::access::Pass;
 use super::input::Input;
 use super::routes::{Endpoint, endpoint, must};
 use super::{Answer, ApiError, Context};
@@ -28,17 +28,17 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
-        endpoint!(GET "/api/v1/peers", Chain, list,
+        endpoint!(GET "/api/v1/peers", Operate, list,
             "Connected peers, those kept in the address book, and members of groups", [],
             "peers [{peer_id, connected, address, addresses, agent, kept, groups, last_seen, reason, message}], members [{group_id, member, role, connected, peer_id, last_seen, reason, message}], seeds [{group_id, url, time_ms, members, error}]"),
-        endpoint!(POST "/api/v1/peers", Chain, add,
+        endpoint!(POST "/api/v1/peers", Operate, add,
             "Connects to multiaddrs, and keeps them in the address book",
             [must("addresses", "array")],
             "added [{address, peer_id, kept, connected, error}]"),
-        endpoint!(POST "/api/v1/peers/remove", Chain, remove,
+        endpoint!(POST "/api/v1/peers/remove", Operate, remove,
             "Forgets a peer's addresses and closes its connections", [must("peer_id", "string")],
             "peer_id, known"),
-        endpoint!(GET "/api/v1/node/{gid}/peers", Group, introduce,
+        endpoint!(GET "/api/v1/node/{gid}/peers", Join, introduce,
             "Where members of the group are, for a node that joins", [],
             "network, peer_id, addresses, members [signed presence item, base64]"),
     ]
@@ -55,10 +55,10 @@ fn with_reach(mut shown: Value, reach: &Reachability) -> Value {
 }
 
 /// The members that this node knows and cannot reach. Asks no group, so it answers at once.
-pub fn unreachable(ctx: &Context) -> Vec<Value> {
+pub fn unreachable(ctx: &Context, pass: &Pass) -> Vec<Value> {
     let network = &ctx.node.inner().network;
     let mut missing = Vec::new();
-    for group in ctx.node.groups() {
+    for group in ctx.node.groups().into_iter().filter(|group| pass.sees(group.id())) {
         for member in network.known_members(group.id()) {
             let reach = network.reachability(group.id(), &member);
             if !reach.connected {

@@ -8,7 +8,6 @@ use quorate_ledger::proto::AnnounceType;
 use quorate_replica::api::{Answer as Found, Query};
 use serde_json::{Value, json};
 
-use super::access::Access::{Chain, Group as OfGroup};
 use super::announce::{announced, key_of};
 use super::content::unexpected;
 use super::input::Input;
@@ -21,11 +20,11 @@ use crate::node::NodeError;
 pub fn endpoints() -> Vec<Endpoint> {
     let shown = "[{ProducerPubkey, OwnerPubkey, OwnerSign, TimeStamp, BlockProduced}]";
     let mut all = vec![
-        endpoint!(GET "/api/v1/group/{gid}/producers", Chain, list, "Who orders the group", [], ""),
-        endpoint!(GET "/api/v1/node/{gid}/producers", OfGroup, list, "Who orders the group", [], ""),
+        endpoint!(GET "/api/v1/group/{gid}/producers", Status, list, "Who orders the group", [], ""),
+        endpoint!(GET "/api/v1/node/{gid}/producers", Light, list, "Who orders the group", [], ""),
     ];
     all.iter_mut().for_each(|endpoint| endpoint.answer = shown);
-    all.push(endpoint!(POST "/api/v1/group/producer", Chain, declare,
+    all.push(endpoint!(POST "/api/v1/group/producer", Operate, declare,
         "Older way to add or remove a producer; says how it is done now",
         [must("group_id", "string"), must("producer_pubkey", "string"), must("action", "string"),
          may("memo", "string")], "always an error"));

@@ -11,7 +11,6 @@ use quorate_ledger::proto::Trx;
 use quorate_replica::api::{Answer as Found, Query, QueryError};
 use serde_json::{Value, json};
 
-use super::access::Access::Chain;
 use super::content::{trx_json, unexpected};
 use super::input::{Input, Params};
 use super::routes::{Endpoint, endpoint, may, must};
@@ -35,7 +34,7 @@ const SUCCESS: &str = "SUCCESS";
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
-        endpoint!(GET "/api/v1/group/{gid}/pubqueue", Chain, list,
+        endpoint!(GET "/api/v1/group/{gid}/pubqueue", Read, list,
             "Trxs of this node that wait for their block, and the latest ones that have arrived",
             [may("trx", "string"), may("status", "string")],
             "GroupId, Data [{GroupId, State, RetryCount, UpdateAt, Trx, StorageType}]"),

@@ -9,7 +9,6 @@ use axum::extract::State;
 use libp2p::PeerId;
 use serde_json::json;
 
-use super::access::Access::Chain;
 use super::input::{Input, Params};
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{Answer, ApiError, Context};
@@ -21,18 +20,18 @@ pub fn endpoints() -> Vec<Endpoint> {
 
 fn below(root: &str) -> Vec<Endpoint> {
     let mut all = vec![
-        endpoint!(POST "/forbid", Chain, forbid, "Refuses a peer from now on, also after a restart",
+        endpoint!(POST "/forbid", Operate, forbid, "Refuses a peer from now on, also after a restart",
             [must("peer", "string")], "ok"),
-        endpoint!(POST "/disconnect", Chain, disconnect,
+        endpoint!(POST "/disconnect", Operate, disconnect,
             "Closes the connections of peers; they may connect again",
             [must("from_peer", "string"), may("to_peer", "string")], "ok"),
-        endpoint!(GET "/permissions", Chain, permissions, "Whether a peer may connect",
+        endpoint!(GET "/permissions", Operate, permissions, "Whether a peer may connect",
             [must("peer", "string")], "AllowReserve, AllowConnect"),
-        endpoint!(GET "/blacklist", Chain, list, "The peers that this node refuses",
+        endpoint!(GET "/blacklist", Operate, list, "The peers that this node refuses",
             [may("peer", "string")], "peers"),
-        endpoint!(POST "/blacklist", Chain, refuse, "Refuses a peer, as forbid",
+        endpoint!(POST "/blacklist", Operate, refuse, "Refuses a peer, as forbid",
             [may("from_peer", "string"), must("to_peer", "string")], "ok"),
-        endpoint!(DELETE "/blacklist", Chain, admit, "Admits a peer again",
+        endpoint!(DELETE "/blacklist", Operate, admit, "Admits a peer again",
             [may("from_peer", "string"), must("to_peer", "string")], "ok"),
     ];
     for endpoint in &mut all {

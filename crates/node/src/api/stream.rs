@@ -20,7 +20,6 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, interval_at};
 
-use super::access::Access::Chain;
 use super::access::Pass;
 use super::input::Params;
 use super::routes::{Endpoint, endpoint, may};
@@ -42,16 +41,16 @@ const HEARTBEAT: Duration = Duration::from_secs(10);
 /// The path of this module.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
-        endpoint!(GET "/api/v1/group/{gid}/stream", Chain, stream,
+        endpoint!(GET "/api/v1/group/{gid}/stream", Read, stream,
         "What happens in a group, as server-sent events, from any place on",
         [may("from", "string"), may("map", "string"), may("prefix", "string"), may("type", "string"),
          may("proof", "boolean"), may("follow", "boolean"), may("state", "boolean"), may("known", "integer")],
         "events post, write, block, missing, state, state_end, heartbeat; the id of an event is the offset to go on \
          from"),
-        endpoint!(GET "/api/v1/group/{gid}/epochs", Chain, epochs,
+        endpoint!(GET "/api/v1/group/{gid}/epochs", Status, epochs,
             "What the last epochs have included, as far as this node has ordered them", [may("num", "integer")],
             "epochs [{epoch, block, included [{member, trxs}]}], newest first"),
-        endpoint!(GET "/api/v1/group/{gid}/leaders", Chain, leaders,
+        endpoint!(GET "/api/v1/group/{gid}/leaders", Status, leaders,
             "Who has led the committee of a bft group, as far as this node has seen it as a producer", [],
             "leaders [{view, regency, leader, since}], newest first; since in milliseconds since the Unix epoch"),
     ]
@@ -234,8 +233,10 @@ struct Telling {
 impl Telling {
     async fn run(mut self) {
         let mut stop = self.ctx.node.inner().stop.subscribe();
+        let (pass, ctx) = (self.pass.clone(), self.ctx.clone());
         tokio::select! {
             _ = self.tell() => {}
+            () = pass.ended(&ctx) => {}
             () = stopped(&mut stop) => {}
         }
     }
@@ -269,9 +270,6 @@ impl Telling {
                         Err(error) => return self.fail(&error).await,
                     },
                     _ = heartbeat.tick() => {
-                        if !self.pass.still_holds(&self.ctx) {
-                            return Err(Gone);
-                        }
                         self.add("heartbeat", Some(self.from), &format!("{{\"last\":{}}}", head(&self.group)));
                         self.flush().await?;
                         continue;
@@ -411,6 +409,9 @@ impl Telling {
     async fn flush(&mut self) -> Result<(), Gone> {
         if self.part.is_empty() {
             return Ok(());
+        }
+        if !self.pass.still_holds(&self.ctx) {
+            return Err(Gone);
         }
         self.sender.send(std::mem::take(&mut self.part)).await.map_err(|_| Gone)
     }

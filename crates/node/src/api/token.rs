@@ -1,102 +1,69 @@
-//! Access tokens: JWTs signed with HMAC-SHA-256, which quorum also uses in seeds.
+//! Makes, checks and revokes access tokens.
 //!
-//! A token is valid if this node's key signed it, it has not expired, and it is not revoked. Revoked tokens,
-//! and those made on request, are listed in a file of the data directory (`register`). Tokens in seeds are
-//! not listed, because every seed has a new one.
+//! A token is valid if this node's key signed it, it has not expired, and it is neither revoked nor suspended. Revoked
+//! tokens, and those made on request, are listed in a file of the data directory (`register`). Tokens in seeds are not
+//! listed, because every seed has a new one. No token outlives the token with which its caller made it.
 
+mod claims;
 mod register;
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use quorate_crypto::hash::sha256;
+use arc_swap::ArcSwap;
 use quorate_crypto::mac::MacKey;
 use quorate_ledger::ids::GroupId;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-pub use register::Entry;
-use register::{Content, Register};
+pub use claims::{Claims, Role};
+use register::{Content, Register, Restore};
+pub use register::{Entry, Holder, Membership};
 
 use crate::config::NodeConfig;
-use crate::keystore::Keystore;
-use crate::node::NodeError;
+use crate::keystore::{Keystore, KeystoreError};
 
+/// Shortest `api.jwt_key`, in bytes: the size of the hash (RFC 7518, section 3.2). Every seed contains a signature,
+/// against which its holder can try keys offline.
+const MIN_KEY: usize = 32;
 /// How long a token in a seed is valid: five years, in seconds.
 const SEED_SECONDS: i64 = 5 * 365 * 24 * 3600;
-/// How long a refreshed token is valid: 30 days, in seconds, as in quorum.
+/// How long a refreshed token is valid at most: 30 days, in seconds, as in quorum.
 const REFRESH_SECONDS: i64 = 30 * 24 * 3600;
-/// Longest accepted token, in bytes.
-const MAX_TOKEN: usize = 4096;
-/// Largest number of groups in a token, so that it stays shorter than `MAX_TOKEN`.
+/// Largest number of groups in a token, so that it fits into a header.
 const MAX_GROUPS: usize = 20;
 /// Longest name, in characters.
 const MAX_NAME: usize = 100;
-/// Largest number of listed tokens. When it is reached, no further token can be made.
+/// Largest number of listed tokens that are not revoked. When it is reached, no further token can be made.
 const MAX_MADE: usize = 5000;
 /// Largest number of tokens in the list, with the revoked ones. When it is reached, no token
 /// outside the list can be revoked on its own.
 const MAX_LISTED: usize = 10_000;
 
-/// The content of a token. Both spellings of the groups are read and written.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Claims {
-    /// The groups of a node token.
-    #[serde(rename = "allowGroups", default, skip_serializing_if = "Vec::is_empty")]
-    pub allow_groups: Vec<String>,
-    /// The one group of a node token, as later versions of quorum write it.
-    #[serde(rename = "allowGroup", default, skip_serializing_if = "String::is_empty")]
-    pub allow_group: String,
-    /// When the token expires, in seconds since the Unix epoch.
-    pub exp: i64,
-    /// A name for people.
-    #[serde(default)]
-    pub name: String,
-    /// `chain` allows everything. `node` allows reading the trxs, and the light-node API, of its
-    /// groups.
-    pub role: String,
-    /// The id under which the token is listed and revoked. Tokens in seeds have none.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub jti: String,
+/// The rights of a token that this node has signed.
+#[derive(Clone, Debug)]
+pub struct Grant {
+    /// The id under which it is revoked.
+    pub id: String,
+    /// Its content.
+    pub claims: Claims,
+    /// The time that neither a refresh nor a token made with it may pass, in seconds since the Unix epoch.
+    pub end: i64,
+    /// The member to which it belongs.
+    pub holder: Option<Holder>,
+    /// Whether it comes from a seed.
+    pub of_seed: bool,
 }
 
-impl Claims {
-    /// Whether the token allows everything.
+impl Grant {
+    /// For a seed's token: entries of the deny list up to this time are older than the seed. In nanoseconds since the
+    /// Unix epoch.
     #[must_use]
-    pub fn is_chain(&self) -> bool {
-        self.role == "chain"
-    }
-
-    /// Whether the token is for this group.
-    #[must_use]
-    pub fn is_for(&self, group: &str) -> bool {
-        self.role == "node"
-            && (self.allow_groups.iter().any(|g| g == group) || self.allow_group == group)
-    }
-
-    /// The groups, each once.
-    fn groups(&self) -> Vec<String> {
-        let mut groups = self.allow_groups.clone();
-        if !self.allow_group.is_empty() && !groups.contains(&self.allow_group) {
-            groups.push(self.allow_group.clone());
-        }
-        groups
-    }
-
-    fn of(id: &str, entry: &Entry) -> Self {
-        Self {
-            allow_groups: entry.groups.clone(),
-            allow_group: entry.groups.first().cloned().unwrap_or_default(),
-            exp: entry.expires_at,
-            name: entry.name.clone(),
-            role: entry.role.clone(),
-            jti: id.to_owned(),
-        }
+    pub fn denials_before_seed(&self) -> Option<i64> {
+        let made_at = self.end.saturating_sub(SEED_SECONDS).saturating_mul(1_000_000_000);
+        self.of_seed.then(|| self.claims.dny.unwrap_or(made_at))
     }
 }
 
@@ -115,6 +82,22 @@ pub enum TokenError {
     /// It was revoked.
     #[error("revoked jwt: this token was revoked on this node")]
     Revoked,
+    /// The node was restored from a backup, which cannot tell whether the token was revoked later.
+    #[error(
+        "suspended jwt: this node was restored from a backup, and its operator has not resumed this token"
+    )]
+    Suspended(Box<Grant>),
+    /// The group has removed the member to which it belongs.
+    #[error("revoked jwt: the group has removed the member to which this token belongs")]
+    Removed,
+    /// The node has left the group of the token's member, or has not caught up with it.
+    #[error(
+        "this token belongs to a member of a group whose present members this node does not know"
+    )]
+    MemberUnknown,
+    /// The key that signs tokens cannot be read or stored.
+    #[error(transparent)]
+    Key(Arc<KeystoreError>),
     /// The request for a new token has an invalid field.
     #[error("{0}")]
     Invalid(String),
@@ -142,17 +125,25 @@ pub enum TokenError {
     },
 }
 
+impl From<KeystoreError> for TokenError {
+    fn from(error: KeystoreError) -> Self {
+        Self::Key(Arc::new(error))
+    }
+}
+
 /// The fields of a new token.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct NewToken {
     /// A name by which operators recognise the token, also to revoke it. 1 to 100 characters.
     pub name: String,
-    /// `chain` or `node`.
-    pub role: String,
-    /// Groups of a node token; none for the role `chain`.
+    /// What it allows.
+    pub role: Role,
+    /// Its groups, if the role is for groups.
     pub groups: Vec<String>,
     /// When the token expires, seconds since the Unix epoch.
     pub expires_at: i64,
+    /// The member to which it belongs.
+    pub holder: Option<Holder>,
 }
 
 /// A listed token.
@@ -162,12 +153,10 @@ pub struct Listed {
     pub id: String,
     /// What the list has about it.
     pub entry: Entry,
-    /// The token itself.
-    pub token: String,
 }
 
 impl Listed {
-    /// What the API and the command line show of it: everything but the token.
+    /// What the API and the command line show of it.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let entry = &self.entry;
@@ -180,11 +169,15 @@ impl Listed {
             "created_at": Some(entry.created_at).filter(|at| *at != 0).and_then(text_of),
             "expires_at": text_of(entry.expires_at),
             "revoked_at": entry.revoked_at.and_then(text_of),
+            "suspended": entry.suspended,
+            "made_by": entry.made_by,
+            "member": entry.holder.as_ref().map(|holder| &holder.member),
+            "member_of": entry.holder.as_ref().map(|holder| holder.group),
         })
     }
 }
 
-/// The tokens to refuse from now on.
+/// The tokens to refuse from now on, with all that were made with them.
 #[derive(Clone, Debug)]
 pub enum Revoke {
     /// One token, and all that were refreshed from it.
@@ -195,95 +188,151 @@ pub enum Revoke {
     Seeds(GroupId),
 }
 
+/// The suspended tokens to accept again.
+#[derive(Clone, Debug)]
+pub enum Resume {
+    /// A listed token, by its name or id.
+    Named(String),
+    /// The tokens in seeds, and others that the node has never listed.
+    Seeds,
+    /// All.
+    All,
+}
+
 /// Makes and checks tokens.
 pub struct Tokens {
-    key: MacKey,
+    /// The signing key, with the number of rotations that the list showed when it was read.
+    key: ArcSwap<(u64, MacKey)>,
+    /// `None` if `api.jwt_key` is the key.
+    keystore: Option<Arc<Keystore>>,
     register: Register,
 }
 
 impl Tokens {
-    /// Opens the list in a data directory. `key` is the HMAC key.
-    ///
-    /// # Errors
-    /// [`TokenError::File`].
-    pub fn open(dir: &Path, key: &[u8]) -> Result<Self, TokenError> {
-        Ok(Self { key: MacKey::new(key), register: Register::open(dir)? })
-    }
-
     /// The tokens of a node, with the key from its configuration or keystore.
     ///
     /// # Errors
     /// If the key or the list cannot be read.
-    pub fn of(config: &NodeConfig, keystore: &Keystore) -> Result<Self, NodeError> {
-        let key = match &config.api.jwt_key {
-            Some(key) => key.expose().as_bytes().to_vec(),
-            None => keystore.token_key()?,
+    pub fn of(config: &NodeConfig, keystore: Arc<Keystore>) -> Result<Self, TokenError> {
+        let register = Register::open(&config.data_dir)?;
+        let rotations = register.content().rotations;
+        let mut configured = config.api.jwt_key.as_ref().map(|key| key.expose().as_bytes());
+        // A refusal to start would take a producer out of its groups during an update.
+        if configured.take_if(|key| key.len() < MIN_KEY).is_some() {
+            tracing::error!(
+                "api.jwt_key has fewer than {MIN_KEY} bytes and can be guessed, so the node refuses its tokens and \
+                 signs with the key in the keystore; remove the setting, or use `openssl rand -hex 32`"
+            );
+        }
+        let (key, keystore) = match configured {
+            Some(key) => (MacKey::new(key), None),
+            None => (MacKey::new(&keystore.token_key()?), Some(keystore)),
         };
-        Ok(Self::open(&config.data_dir, &key)?)
+        Ok(Self { key: ArcSwap::from_pointee((rotations, key)), keystore, register })
     }
 
-    /// Makes the token for a seed.
-    #[must_use]
-    pub fn for_seed(&self, group: GroupId) -> String {
-        let group = group.to_string();
-        // Revoking a group's seeds refuses all their tokens that expire by a certain time, so a new one
-        // expires later.
-        let revoked = self.register.content().seeds.get(&group).copied().unwrap_or_default();
-        self.make(&Claims {
-            allow_groups: vec![group.clone()],
-            exp: now().saturating_add(SEED_SECONDS).max(revoked + 1),
-            name: format!("allow-{group}"),
-            allow_group: group,
-            role: "node".to_owned(),
-            jti: String::new(),
+    /// The signing key. Reads it again if the list shows that another process has replaced it.
+    fn key(&self, content: &Content) -> Result<Arc<(u64, MacKey)>, TokenError> {
+        let mut key = self.key.load_full();
+        if let Some(keystore) = self.keystore.as_ref().filter(|_| key.0 != content.rotations) {
+            key = Arc::new((content.rotations, MacKey::new(&keystore.token_key()?)));
+            self.key.store(Arc::clone(&key));
+        }
+        Ok(key)
+    }
+
+    /// Replaces the signing key, which ends all tokens, also those in seeds. Returns the ids of the listed ones. Waits
+    /// for the disk.
+    ///
+    /// # Errors
+    /// [`TokenError::Invalid`] if `api.jwt_key` is the key; [`TokenError::Key`], [`TokenError::File`].
+    pub fn rotate_key(&self) -> Result<Vec<String>, TokenError> {
+        let Some(keystore) = &self.keystore else {
+            let advice = "api.jwt_key signs the tokens of this node: change that setting, and start the node again";
+            return Err(TokenError::Invalid(advice.to_owned()));
+        };
+        self.register.change(now(), |content| {
+            keystore.replace_token_key()?;
+            content.rotations += 1;
+            let valid = content.tokens.iter_mut().filter(|(_, entry)| entry.revoked_at.is_none());
+            let revoke = |(id, entry): (&String, &mut Entry)| {
+                entry.revoked_at = Some(now());
+                id.clone()
+            };
+            Ok(valid.map(revoke).collect())
         })
     }
 
-    /// Makes a token and lists it. The list is durable when this returns. Waits for the disk.
+    /// Makes the token for a seed, for a caller with the token `by`. `denial` is the time of the newest entry of the
+    /// group's deny list.
     ///
     /// # Errors
-    /// [`TokenError::Invalid`], [`TokenError::Full`], [`TokenError::File`].
-    pub fn create(&self, new: NewToken) -> Result<Listed, TokenError> {
-        check_new(&new, now())?;
-        let NewToken { name, role, groups, expires_at } = new;
-        let entry = Entry {
-            name,
-            role,
-            groups,
-            created_at: now(),
-            expires_at,
-            revoked_at: None,
-            removed: false,
+    /// [`TokenError::Key`].
+    pub fn for_seed(
+        &self,
+        group: GroupId,
+        denial: Option<i64>,
+        by: Option<&Grant>,
+    ) -> Result<String, TokenError> {
+        let (group, content) = (group.to_string(), self.register.content());
+        let exp = content.end_of_new_seed(&group, now());
+        let claims = Claims {
+            by: by.map(|by| (by.id.clone(), by.end)),
+            dny: Some(denial.unwrap_or_default()),
+            ..Claims::new(format!("allow-{group}"), Role::Node, vec![group], exp)
         };
+        Ok(claims.sign(&self.key(&content)?.1))
+    }
+
+    /// Makes a token for a caller with the token `by`, and returns it with its entry. It ends with `by` at the latest.
+    /// The list is durable when this returns. Waits for the disk.
+    ///
+    /// # Errors
+    /// [`TokenError`].
+    pub fn create(
+        &self,
+        new: NewToken,
+        by: Option<&Grant>,
+    ) -> Result<(String, Listed), TokenError> {
+        check_new(&new, now())?;
+        let NewToken { name, role, groups, expires_at, holder } = new;
+        let exp = by.map_or(expires_at, |by| by.end.min(expires_at));
         let id = hex::encode(rand::random::<[u8; 8]>());
+        let claims = Claims { jti: id.clone(), ..Claims::new(name, role, groups, exp) };
+        let entry = Entry {
+            created_at: now(),
+            made_by: by.map(|by| by.id.clone()),
+            holder: holder.or_else(|| by?.holder.clone()),
+            ..Entry::of(&claims)
+        };
         self.register.change(now(), |content| {
-            if content.tokens.len() >= MAX_MADE {
+            // Another thread may have revoked the caller's token since the check.
+            if by.is_some_and(|by| content.is_revoked(&by.id)) {
+                return Err(TokenError::Revoked);
+            }
+            let valid = content.tokens.values().filter(|entry| entry.revoked_at.is_none()).count();
+            if valid >= MAX_MADE || content.tokens.len() >= MAX_LISTED {
                 return Err(TokenError::Full(content.tokens.len()));
             }
             content.tokens.insert(id.clone(), entry.clone());
-            Ok(())
-        })?;
-        Ok(self.listed(id, entry))
+            Ok((claims.sign(&self.key(content)?.1), Listed { id, entry }))
+        })
     }
 
-    /// Makes a token with the same rights that is valid for 30 days from now. Revoking one of the two revokes
-    /// both. Waits for the disk.
+    /// Makes a token with the same rights that is valid for 30 days from now, or until the end of the first one if
+    /// that is earlier. Revoking one of the two revokes both.
     ///
     /// # Errors
-    /// If the token is not valid, or the list cannot be stored.
-    pub fn refresh(&self, token: &str) -> Result<String, TokenError> {
-        let (claims, id) = self.check_at(token, now())?;
-        let exp = now().saturating_add(REFRESH_SECONDS);
-        let listed = self.register.content().tokens.get(&id).map(|entry| entry.expires_at);
-        if listed.is_some_and(|until| until < exp) {
-            self.register.change(now(), |content| {
-                if let Some(entry) = content.tokens.get_mut(&id) {
-                    entry.expires_at = entry.expires_at.max(exp);
-                }
-                Ok(())
-            })?;
-        }
-        Ok(self.make(&Claims { exp, jti: id, ..claims }))
+    /// [`TokenError::Key`].
+    pub fn refresh(&self, grant: Grant) -> Result<String, TokenError> {
+        let content = self.register.content();
+        let claims = Claims {
+            exp: grant.end.min(now().saturating_add(REFRESH_SECONDS)),
+            end: (!content.tokens.contains_key(&grant.id)).then_some(grant.end),
+            jti: grant.id,
+            ..grant.claims
+        };
+        Ok(claims.sign(&self.key(&content)?.1))
     }
 
     /// The tokens that were made on request or revoked and have not expired, the oldest first.
@@ -293,122 +342,133 @@ impl Tokens {
         let shown =
             content.tokens.iter().filter(|(_, entry)| !entry.removed && entry.expires_at > now());
         let mut listed: Vec<Listed> =
-            shown.map(|(id, entry)| self.listed(id.clone(), entry.clone())).collect();
+            shown.map(|(id, entry)| Listed { id: id.clone(), entry: entry.clone() }).collect();
         listed.sort_by_cached_key(|one| (one.entry.created_at, one.entry.name.clone()));
         listed
     }
 
-    fn listed(&self, id: String, entry: Entry) -> Listed {
-        let token = self.make(&Claims::of(&id, &entry));
-        Listed { id, entry, token }
+    /// The ids of the tokens that belong to members and have not ended, with these members.
+    pub(crate) fn holders(&self) -> Vec<(String, Holder)> {
+        // `content` would log an error for a damaged file with each of these frequent calls.
+        let (content, now) = (self.register.last_content(), now());
+        let all = content.tokens.iter();
+        let valid = all.filter(|(_, entry)| entry.revoked_at.is_none() && entry.expires_at > now);
+        valid.filter_map(|(id, entry)| Some((id.clone(), entry.holder.clone()?))).collect()
     }
 
     /// Revokes tokens, and returns their ids. This is durable when it returns. With `remove`,
-    /// [`Self::list`] leaves them out. Waits for the disk.
+    /// [`Self::list`] leaves the named one out. Waits for the disk.
     ///
     /// # Errors
     /// [`TokenError`].
     pub fn revoke(&self, what: &Revoke, remove: bool) -> Result<Vec<String>, TokenError> {
         let now = now();
-        let given = match what {
-            Revoke::Token(token) => Some(self.verified(token)?),
-            _ => None,
-        };
         self.register.change(now, |content| {
-            let id = match (what, given) {
-                (Revoke::Seeds(group), _) => {
-                    content.seeds.insert(group.to_string(), now.saturating_add(SEED_SECONDS));
+            let id = match what {
+                Revoke::Seeds(group) => {
+                    let until = content.end_of_new_seed(&group.to_string(), now);
+                    content.seeds.insert(group.to_string(), until);
                     return Ok(Vec::new());
                 }
-                (Revoke::Named(name), _) => named(content, name)?,
-                (_, Some((claims, id))) => {
-                    let room = content.tokens.len() < MAX_LISTED;
-                    if !content.tokens.contains_key(&id) {
-                        if !room {
-                            return Err(TokenError::Full(content.tokens.len()));
-                        }
-                        let entry = Entry {
-                            groups: claims.groups(),
-                            name: claims.name,
-                            role: claims.role,
-                            created_at: 0,
-                            // The token may have been refreshed until now, and a refreshed one is valid for
-                            // so long.
-                            expires_at: claims.exp.max(now.saturating_add(REFRESH_SECONDS)),
-                            revoked_at: None,
-                            removed: false,
-                        };
-                        content.tokens.insert(id.clone(), entry);
+                Revoke::Named(name) => named(content, name)?,
+                // Clients of quorum send back what the list shows in place of the token.
+                Revoke::Token(id) if content.tokens.contains_key(id) => id.clone(),
+                Revoke::Token(token) => {
+                    let Grant { id, claims, end, .. } = self.verified(content, token)?;
+                    if !content.tokens.contains_key(&id) && content.tokens.len() >= MAX_LISTED {
+                        return Err(TokenError::Full(content.tokens.len()));
                     }
+                    // Tokens that an earlier release has refreshed can be valid beyond `end`.
+                    let expires_at = end.max(now.saturating_add(REFRESH_SECONDS));
+                    content
+                        .tokens
+                        .entry(id.clone())
+                        .or_insert(Entry { expires_at, ..Entry::of(&claims) });
                     id
                 }
-                (Revoke::Token(_), None) => return Err(TokenError::Malformed),
             };
-            if let Some(entry) = content.tokens.get_mut(&id) {
-                entry.revoked_at.get_or_insert(now);
-                entry.removed |= remove;
-            }
-            Ok(vec![id])
+            content.tokens.entry(id.clone()).and_modify(|entry| entry.removed |= remove);
+            Ok(content.revoke(id, now))
         })
     }
 
-    /// A token with these claims.
-    #[must_use]
-    pub fn make(&self, claims: &Claims) -> String {
-        let header = URL_SAFE_NO_PAD.encode(br#"{"alg":"HS256","typ":"JWT"}"#);
-        let body = serde_json::to_vec(claims).expect("claims are JSON");
-        let signed = format!("{header}.{}", URL_SAFE_NO_PAD.encode(body));
-        let tag = self.key.tag(signed.as_bytes());
-        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(tag))
-    }
-
-    /// Checks a token.
+    /// Accepts suspended tokens again, and returns the ids of the listed ones. Revoked ones stay revoked. Waits for the
+    /// disk.
     ///
     /// # Errors
     /// [`TokenError`].
-    pub fn check(&self, token: &str) -> Result<Claims, TokenError> {
-        self.check_at(token, now()).map(|(claims, _)| claims)
+    pub fn resume(&self, what: &Resume) -> Result<Vec<String>, TokenError> {
+        self.register.change(now(), |content| {
+            let mut ids = match what {
+                Resume::Named(name) => vec![named(content, name)?],
+                Resume::Seeds => Vec::new(),
+                Resume::All => content.tokens.keys().cloned().collect(),
+            };
+            ids.retain(|id| {
+                let valid = content.tokens.get_mut(id).filter(|entry| entry.revoked_at.is_none());
+                valid.is_some_and(|entry| std::mem::take(&mut entry.suspended))
+            });
+            if let (Resume::Seeds | Resume::All, Some(restore)) = (what, &mut content.restore) {
+                restore.suspends_unlisted = false;
+            }
+            Ok(ids)
+        })
     }
 
-    fn check_at(&self, token: &str, now: i64) -> Result<(Claims, String), TokenError> {
-        let (claims, id) = self.verified(token)?;
-        if claims.exp <= now {
-            return Err(TokenError::Expired);
-        }
-        if is_revoked(&self.register.content(), &claims, &id) {
-            return Err(TokenError::Revoked);
-        }
-        Ok((claims, id))
+    /// Checks a token, but not whether its holder is still a member.
+    ///
+    /// # Errors
+    /// [`TokenError`].
+    pub fn check(&self, token: &str) -> Result<Grant, TokenError> {
+        self.check_at(token, now())
     }
 
-    /// The fields and the id of a token, if this node has signed it.
-    fn verified(&self, token: &str) -> Result<(Claims, String), TokenError> {
-        #[derive(Deserialize)]
-        struct Header {
-            alg: String,
+    fn check_at(&self, token: &str, now: i64) -> Result<Grant, TokenError> {
+        let content = self.register.content();
+        let grant = self.verified(&content, token)?;
+        let claims = &grant.claims;
+        if claims.exp <= now || claims.by.as_ref().is_some_and(|(_, end)| *end <= now) {
+            Err(TokenError::Expired)
+        } else if content.revokes(&grant) {
+            Err(TokenError::Revoked)
+        } else if content.suspends(&grant) {
+            Err(TokenError::Suspended(Box::new(grant)))
+        } else {
+            Ok(grant)
         }
-        if token.len() > MAX_TOKEN {
-            return Err(TokenError::Malformed);
-        }
-        let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
-        let (header, body) = signed.split_once('.').ok_or(TokenError::Malformed)?;
-        let decode = |text: &str| URL_SAFE_NO_PAD.decode(text).map_err(|_| TokenError::Malformed);
-        let parsed: Header =
-            serde_json::from_slice(&decode(header)?).map_err(|_| TokenError::Malformed)?;
-        if parsed.alg != "HS256" {
-            return Err(TokenError::Malformed);
-        }
-        if !self.key.verify(signed.as_bytes(), &decode(signature)?) {
-            return Err(TokenError::Signature);
-        }
-        let claims: Claims =
-            serde_json::from_slice(&decode(body)?).map_err(|_| TokenError::Malformed)?;
-        let id = match claims.jti.as_str() {
-            "" => hex::encode(&sha256(signed.as_bytes()).0[..8]),
-            id => id.to_owned(),
-        };
-        Ok((claims, id))
     }
+
+    /// The rights of a token that this node has signed, whether it is still valid or not.
+    fn verified(&self, content: &Content, token: &str) -> Result<Grant, TokenError> {
+        let (claims, id) = Claims::verify(token, &self.key(content)?.1)?;
+        let entry = content.tokens.get(&id);
+        let named_as_seed =
+            claims.name.strip_prefix("allow-").is_some_and(|group| claims.covers(group));
+        Ok(Grant {
+            end: entry.map(|entry| entry.expires_at).or(claims.end).unwrap_or(claims.exp),
+            holder: entry.and_then(|entry| entry.holder.clone()),
+            of_seed: entry.is_none() && claims.role == Role::Node && named_as_seed,
+            id,
+            claims,
+        })
+    }
+}
+
+/// Marks the list in a data directory as restored from a backup. From then on the node refuses the tokens that it made
+/// after the backup. With `suspend` it also refuses all others until [`Tokens::resume`] names them.
+pub(crate) fn note_restore(dir: &Path, suspend: bool) -> Result<(), TokenError> {
+    Register::open(dir)?.change(now(), |content| {
+        for entry in content.tokens.values_mut().filter(|entry| entry.revoked_at.is_none()) {
+            entry.suspended |= suspend;
+        }
+        // Each revocation of seeds can move the end of the next one by a second. A minute covers that, and a small
+        // difference between the clocks of the lost machine and this one.
+        let seeds_until = now().saturating_add(SEED_SECONDS + 60);
+        let earlier = content.restore.as_ref().map_or(0, |earlier| earlier.seeds_until + 60);
+        content.restore =
+            Some(Restore { seeds_until: seeds_until.max(earlier), suspends_unlisted: suspend });
+        Ok(())
+    })
 }
 
 fn check_new(new: &NewToken, now: i64) -> Result<(), TokenError> {
@@ -417,15 +477,9 @@ fn check_new(new: &NewToken, now: i64) -> Result<(), TokenError> {
     if characters == 0 || characters > MAX_NAME || new.name.chars().any(char::is_control) {
         return wrong(format!("name must have 1 to {MAX_NAME} visible characters"));
     }
-    match new.role.as_str() {
-        "chain" if !new.groups.is_empty() => {
-            return wrong("allow_groups field must be empty for chain jwt".to_owned());
-        }
-        "node" if new.groups.is_empty() => {
-            return wrong("allow_groups field must not be empty for node jwt".to_owned());
-        }
-        "chain" | "node" => {}
-        _ => return wrong("role must be one of [node chain]".to_owned()),
+    if new.role.is_for_groups() == new.groups.is_empty() {
+        let must = if new.groups.is_empty() { "must not" } else { "must" };
+        return wrong(format!("allow_groups field {must} be empty for {} jwt", new.role.name()));
     }
     if new.groups.len() > MAX_GROUPS {
         return wrong(format!("a token is for at most {MAX_GROUPS} groups"));
@@ -454,15 +508,6 @@ fn named(content: &Content, name: &str) -> Result<String, TokenError> {
     }
 }
 
-fn is_revoked(content: &Content, claims: &Claims, id: &str) -> bool {
-    if let Some(entry) = content.tokens.get(id) {
-        return entry.revoked_at.is_some();
-    }
-    // Tokens in seeds are not listed: a group's are revoked together, up to a time of expiry.
-    let group = claims.name.strip_prefix("allow-").filter(|_| !claims.is_chain());
-    group.and_then(|group| content.seeds.get(group)).is_some_and(|until| claims.exp <= *until)
-}
-
 /// Seconds since the Unix epoch as text (RFC 3339); `None` beyond the calendar.
 #[must_use]
 pub fn text_of(seconds: i64) -> Option<String> {
@@ -475,7 +520,8 @@ pub fn seconds_of(text: &str) -> Option<i64> {
     OffsetDateTime::parse(text, &Rfc3339).ok().map(OffsetDateTime::unix_timestamp)
 }
 
-fn now() -> i64 {
+/// The wall clock, in seconds since the Unix epoch.
+pub(crate) fn now() -> i64 {
     crate::node::now_ns() / 1_000_000_000
 }
 

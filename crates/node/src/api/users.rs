@@ -10,7 +10,6 @@ use quorate_replica::api::{Answer as Found, Command, Query, Reply};
 use quorate_replica::executor::users::{UserError, member};
 use serde_json::{Value, json};
 
-use super::access::Access::Chain;
 use super::content::{to_json, unexpected};
 use super::input::Input;
 use super::routes::{Endpoint, endpoint, may, must};
@@ -27,7 +26,7 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/group/user", Chain, update, "As upduser",
             [must("group_id", "string"), must("user_pubkey", "string"), must("action", "string"),
              may("memo", "string")], "group_id, user_pubkey, action, memo, trx_id"),
-        endpoint!(GET "/api/v1/group/{gid}/users", Chain, list,
+        endpoint!(GET "/api/v1/group/{gid}/users", Read, list,
             "Approved users of a private group", [],
             "users [{GroupId, UserPubkey, EncryptPubkey, ProofTrxId, Memo}]"),
     ]

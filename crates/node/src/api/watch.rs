@@ -45,9 +45,11 @@ pub async fn trxs(
 async fn follow(ctx: Context, pass: Pass, mut socket: WebSocket, mut reader: Reader) {
     let mut stop = ctx.node.inner().stop.subscribe();
     let mut pulse = Pulse::new(ctx.connections.limits());
+    let mut token_ended = std::pin::pin!(pass.ended(&ctx));
     loop {
         tokio::select! {
             texts = reader.next() => match texts {
+                Ok(_) if !pass.still_holds(&ctx) => return dismiss(socket).await,
                 Ok(texts) => {
                     let begun = Instant::now();
                     if !write(&mut socket, &texts, &ctx.feed.turns).await {
@@ -63,10 +65,8 @@ async fn follow(ctx: Context, pass: Pass, mut socket: WebSocket, mut reader: Rea
                 Some(Ok(_)) => pulse.heard(),
                 _ => return,
             },
+            () = &mut token_ended => return dismiss(socket).await,
             () = pulse.due() => {
-                if !pass.still_holds(&ctx) {
-                    return close(socket, close_code::POLICY, "the token is not valid any more").await;
-                }
                 if !pulse.beat(&mut socket).await {
                     return;
                 }
@@ -156,6 +156,11 @@ impl Pulse {
 pub async fn stopped<T>(stop: &mut watch::Receiver<Option<T>>) {
     // An error means that the node has ended.
     let _ = stop.wait_for(Option::is_some).await;
+}
+
+/// Closes a websocket whose token has ended.
+pub async fn dismiss(socket: WebSocket) {
+    close(socket, close_code::POLICY, "the token is not valid any more").await;
 }
 
 /// Closes a websocket with a reason.

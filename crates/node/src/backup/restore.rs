@@ -24,6 +24,7 @@ use crate::config::Secret;
 use crate::group::trx_ids;
 use crate::host::rng;
 use crate::keystore::{Keystore, open_backup_key};
+use crate::{audit, token};
 
 /// The temporary directory.
 const HALF: &str = "restoring";
@@ -102,12 +103,21 @@ pub fn restore_with(
     fs::create_dir_all(&half).map_err(io(&half))?;
     let done = write(file, password, &half)
         .and_then(|()| add(&half, &mut contents))
+        .and_then(|()| note_restore(&half, &contents))
         .and_then(|()| settle(&half, dir));
     if done.is_err() {
         // The directory was empty before, so the leftovers are ours, and useless.
         let _ = fs::remove_dir_all(&half);
     }
     done.map(|()| contents)
+}
+
+/// Tells the list of tokens and the audit log that they lack what happened after the backup.
+fn note_restore(half: &Path, contents: &Contents) -> Result<(), BackupError> {
+    token::note_restore(half, contents.suspends_tokens)?;
+    let details =
+        serde_json::json!({ "made_at": token::text_of(contents.made_at / 1_000_000_000) });
+    audit::Record::of_command("restore backup", details).store(half).map_err(io(half))
 }
 
 fn write(file: &Path, password: &Secret, half: &Path) -> Result<(), BackupError> {

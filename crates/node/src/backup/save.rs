@@ -285,7 +285,14 @@ fn write(
     }
     let release = env!("CARGO_PKG_VERSION").to_owned();
     let left_out = from.left_out();
-    let contents = Contents { format: FORMAT, release, made_at: now_ns(), groups, left_out };
+    let contents = Contents {
+        format: FORMAT,
+        release,
+        made_at: now_ns(),
+        groups,
+        left_out,
+        suspends_tokens: true,
+    };
     let contents = serde_json::to_vec(&contents).expect("texts and numbers are JSON");
     sealer.item(CONTENTS, &contents).map_err(BackupError::Write)?;
     for (name, bytes) in keystore.key_files()? {
@@ -390,6 +397,9 @@ fn settings(config: &NodeConfig) -> String {
     if let Some(url) = &api.public_url {
         of_api.insert("public_url".into(), Value::String(url.clone()));
     }
+    if !api.allowed_origins.is_empty() {
+        of_api.insert("allowed_origins".into(), api.allowed_origins.clone().into());
+    }
     if api.require_token {
         of_api.insert("require_token".into(), Value::Boolean(true));
     }
@@ -447,13 +457,14 @@ mod tests {
         config.service.read_only_directories = vec!["/archive".into(), "/more".into()];
         config.archive = ArchiveConfig { to: Some("s3://bucket/path".into()), interval_ms: 60_000 };
         config.max_ledger = 5 << 30;
+        config.api.allowed_origins = vec!["http://localhost:3000".into()];
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("quorate.toml");
         for config in [NodeConfig::default(), config] {
             fs::write(&path, settings(&config)).expect("written");
             let read = NodeConfig::load(Some(&path), std::iter::empty(), Overrides::default());
             let read = read.expect("good settings");
-            assert_eq!(read.service, config.service);
+            assert_eq!((read.api, read.service), (config.api, config.service));
             assert_eq!((read.archive, read.max_ledger), (config.archive, config.max_ledger));
         }
     }

@@ -218,3 +218,19 @@ fn a_file_that_an_editor_of_windows_saved_reads_the_same() {
     let error = NodeConfig::load(Some(&path), [], Overrides::default()).expect_err("refused");
     assert!(error.to_string().contains("line 1 is not UTF-8"), "{error}");
 }
+
+#[test]
+fn origins_are_spelled_as_browsers_send_them() {
+    let origins = |text: &str| {
+        let variable = ("QUORATE_API_ALLOWED_ORIGINS".to_owned(), text.to_owned());
+        NodeConfig::load(None, [variable], Overrides::default())
+            .map(|config| config.api.allowed_origins)
+    };
+    assert_eq!(
+        origins("http://LocalHost:3000/, https://app.example:443,tauri://localhost").expect("good"),
+        ["http://localhost:3000", "https://app.example", "tauri://localhost"]
+    );
+    for wrong in ["*", "null", "localhost:3000", "https://*.example", "https://app.example/feed"] {
+        assert!(origins(wrong).expect_err(wrong).to_string().contains("without a path"));
+    }
+}

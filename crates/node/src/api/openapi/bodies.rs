@@ -87,7 +87,7 @@ fn words(endpoint: &Endpoint, name: &str) -> Option<&'static [&'static str]> {
             &["create", "add", "remove", "join", "quit", "vote", "cancel", "follow", "recommit"]
         }
         ("/assets", "action") => &["issue", "pay", "deposit", "withdraw"],
-        ("/app/api/v1/token" | "/app/api/v1/token/create", "role") => &["node", "chain"],
+        ("/app/api/v1/token" | "/app/api/v1/token/create", "role") => &crate::token::Role::NAMES,
         ("/api/v1/backup", "ledgers") => &["needed", "all", "none"],
         (path, "wait") if path.starts_with("/app/") => &["response", "committed"],
         (path, "consistency") if path.starts_with("/app/") => {

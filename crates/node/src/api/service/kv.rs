@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::body::{Body, Bytes, to_bytes};
+use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
@@ -24,12 +24,13 @@ use quorate_replica::cft::api::{
 };
 
 use super::names::{bytes_of, map_of};
-use super::target::{admit, find};
+use super::target::find;
 use super::{
-    COMMIT_WAIT_MS, MAX_WAIT_MS, REPLAYED, Refusal, Served, TRANSACTION, idempotency, session,
-    status_name, tx_header,
+    COMMIT_WAIT_MS, MAX_WAIT_MS, REPLAYED, Refusal, Served, TRANSACTION, idempotency, refusal_of,
+    session, status_name, tx_header,
 };
-use crate::api::{Context, MAX_BODY};
+use crate::api::access::{Access, allowed};
+use crate::api::{Context, input};
 use crate::cft::{Service, unexpected};
 
 const AT_ROOT: &str = "/app/kv/";
@@ -83,11 +84,11 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
         (None, Some(gid)) => (gid, None),
         (None, None) => return Err(Refusal::not_found("the path names no key")),
     };
-    let service = match gid {
-        None => find(context, None)?,
-        Some(gid) => find(context, Some(gid))?,
-    };
-    admit(context, peer, &service, parts)?;
+    // The fast path does not go through the router and its guard.
+    let reads = matches!(parts.method, Method::GET | Method::HEAD);
+    let access = if reads { Access::ServiceRead } else { Access::Post };
+    let pass = allowed(context, access, peer.ip(), gid, parts).map_err(refusal_of)?;
+    let service = find(context, gid)?;
     let (map, key) = match name {
         Some((map, key)) => (map_name(map)?, percent_decode_str(key).collect()),
         None => {
@@ -108,7 +109,10 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
                 return Err(Refusal::reserved(&map));
             }
             let value = match parts.method {
-                Method::PUT => Some(value(body).await?),
+                Method::PUT => {
+                    let bytes = pass.receive(context, body).await.map_err(refusal_of)?;
+                    Some(state::Value::from(&*bytes))
+                }
                 _ => None,
             };
             write(&service, &parts.headers, query, Arc::from(&*map), key, value).await
@@ -125,28 +129,12 @@ pub fn map_name(text: &str) -> Result<Cow<'_, str>, Refusal> {
     percent_decode_str(text).decode_utf8().map_err(|_| Refusal::input("a map's name is UTF-8"))
 }
 
-async fn value(body: Body) -> Result<state::Value, Refusal> {
-    let bytes = body_of(body).await?;
-    Ok(state::Value::from(&*bytes))
-}
-
 /// A request's body.
 ///
 /// # Errors
 /// If it is too large, or does not come.
 pub async fn body_of(body: Body) -> Result<Bytes, Refusal> {
-    to_bytes(body, MAX_BODY).await.map_err(|error| {
-        let mut cause: &dyn std::error::Error = &error;
-        while let Some(next) = cause.source() {
-            cause = next;
-        }
-        // The limit is the innermost cause; everything else is a broken connection.
-        if cause.to_string().contains("length limit exceeded") {
-            Refusal::too_large(MAX_BODY)
-        } else {
-            Refusal::input(format!("the body could not be read: {error}"))
-        }
-    })
+    input::bytes_of(body).await.map_err(refusal_of)
 }
 
 /// The answer that redirects a write to the leader, if this node is configured to redirect.

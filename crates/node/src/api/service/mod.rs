@@ -39,6 +39,7 @@ use serde_json::Value;
 
 pub use kv::{is_key, serve as serve_key};
 use refusal::Refusal;
+pub use refusal::refusal_of;
 use target::Target;
 
 /// Header with the transaction on which an answer is based.

@@ -6,6 +6,8 @@ use quorate_replica::cft::api::{Code, Error, TxId};
 use serde_json::{Value, json};
 
 use super::{TRANSACTION, tx_header};
+use crate::api::error::challenge;
+use crate::api::{ApiError, MAX_BODY};
 
 /// An error answer: `{"error": {"code", "message", "hint", "details"?}}`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -157,6 +159,19 @@ impl From<Error> for Refusal {
     }
 }
 
+/// An error from the check of a caller, in the form of this API.
+pub fn refusal_of(error: ApiError) -> Refusal {
+    let (status, message, hint) = error.parts();
+    let code = match status {
+        StatusCode::BAD_REQUEST => return Refusal::input(message),
+        StatusCode::PAYLOAD_TOO_LARGE => return Refusal::too_large(MAX_BODY),
+        StatusCode::UNAUTHORIZED => "Unauthorized",
+        StatusCode::FORBIDDEN => "Forbidden",
+        _ => Code::NodeCannotHandleRequest.name(),
+    };
+    Refusal::new(status, code, message, hint)
+}
+
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         let body = axum::Json(json!({ "error": self.to_json() }));
@@ -173,6 +188,6 @@ impl IntoResponse for Refusal {
         if let Some(tx) = self.tx {
             headers.insert(TRANSACTION, tx_header(tx));
         }
-        response
+        challenge(response)
     }
 }

@@ -25,6 +25,22 @@ struct Path {
     handler: MethodRouter<Context>,
 }
 
+impl Path {
+    fn access(&self) -> Access {
+        let has_content = ["/app/kv", "/app/batch", "/node/ledger_chunk", "/node/snapshot"];
+        let has_content = has_content.iter().any(|root| self.path.starts_with(root))
+            || self.path.contains("/receipt");
+        match (self.method, has_content) {
+            // A stream also carries writes.
+            _ if self.path == "/app/stream" => Access::Post,
+            (Method::Get | Method::Head, true) => Access::ServiceRead,
+            (Method::Get | Method::Head, false) => Access::ServiceStatus,
+            (_, true) => Access::Post,
+            (_, false) => Access::Operate,
+        }
+    }
+}
+
 fn path<H, T>(
     method: Method,
     path: &'static str,
@@ -352,12 +368,11 @@ pub fn endpoints() -> Vec<Endpoint> {
         "/node/receipt/cose",
     ]));
     for path in of_applications.chain(of_nodes).chain(of_operators()) {
-        let reads = matches!(path.method, Method::Get | Method::Head);
         for root in ROOTS {
             all.push(Endpoint {
                 path: format!("{root}{}", path.path).into(),
                 method: path.method,
-                access: if reads { Access::Group } else { Access::Chain },
+                access: path.access(),
                 summary: path.summary,
                 fields: path.fields,
                 answer: path.answer,

@@ -12,6 +12,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
@@ -27,7 +28,8 @@ use super::ops::{Encoding, Operation, Shown, Text, json_of, operations};
 use super::{
     COMMIT_WAIT_MS, MAX_WAIT_MS, Refusal, Served, Target, good_idempotency_key, status_name,
 };
-use crate::api::watch::{Pulse, close, stopped};
+use crate::api::access::Pass;
+use crate::api::watch::{Pulse, close, dismiss, stopped};
 use crate::api::{Context, MAX_BODY};
 use crate::cft::{Line, Outcome, Service, patience, unanswered, unexpected};
 
@@ -44,6 +46,7 @@ const LOOK: Duration = Duration::from_secs(1);
 /// `GET /app/stream`
 pub async fn open(
     State(context): State<Context>,
+    Extension(pass): Extension<Pass>,
     target: Target,
     parts: Parts,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
@@ -58,11 +61,11 @@ pub async fn open(
     let upgrade = upgrade.max_message_size(MAX_BODY).max_frame_size(MAX_BODY);
     let upgrade = upgrade.read_buffer_size(READ);
     let service = target.service;
-    Ok(upgrade.on_upgrade(move |socket| serve(context, service, socket)))
+    Ok(upgrade.on_upgrade(move |socket| serve(context, pass, service, socket)))
 }
 
-/// Serves a stream until it or the node ends.
-async fn serve(context: Context, service: Arc<Service>, mut socket: WebSocket) {
+/// Serves a stream until it, its token or the node ends.
+async fn serve(context: Context, pass: Pass, service: Arc<Service>, mut socket: WebSocket) {
     let mut stop = context.node.inner().stop.subscribe();
     let (line, mut outcomes) = mpsc::unbounded_channel();
     let mut desk = Desk { service, line, under_way: HashMap::new(), next: 0, unsaid: Vec::new() };
@@ -79,6 +82,9 @@ async fn serve(context: Context, service: Arc<Service>, mut socket: WebSocket) {
             }
             message = socket.recv(), if desk.under_way.len() < MAX_UNDER_WAY => match message {
                 Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) => {
+                    if !pass.still_holds(&context) {
+                        return dismiss(socket).await;
+                    }
                     pulse.heard();
                     desk.take(&message.into_data());
                 }
@@ -89,7 +95,12 @@ async fn serve(context: Context, service: Arc<Service>, mut socket: WebSocket) {
                     return close(socket, close_code::SIZE, "a message has at most 1 MiB").await;
                 }
             },
-            _ = look.tick() => desk.give_up(Instant::now()),
+            _ = look.tick() => {
+                if !pass.still_holds(&context) {
+                    return dismiss(socket).await;
+                }
+                desk.give_up(Instant::now());
+            }
             () = pulse.due() => {
                 // With so many requests in progress the node reads nothing, so this time does not
                 // count as the client's silence.

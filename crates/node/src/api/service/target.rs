@@ -1,16 +1,14 @@
-//! Finds the service to which a request goes, and checks its caller.
+//! Finds the service to which a request goes.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::extract::{ConnectInfo, FromRequestParts, RawPathParams};
+use axum::extract::{FromRequestParts, RawPathParams};
+use axum::http::StatusCode;
 use axum::http::request::Parts;
-use axum::http::{Method, StatusCode, header};
 use quorate_ledger::ids::GroupId;
 
 use super::Refusal;
 use crate::api::Context;
-use crate::api::access::{Access, allowed, is_local};
 use crate::api::error::RECOVER;
 use crate::cft::Service;
 use crate::node::{Hosted, Node};
@@ -65,32 +63,6 @@ pub fn find(context: &Context, gid: Option<&str>) -> Result<Arc<Service>, Refusa
     }
 }
 
-/// Checks whether the caller may send this request. Callers on this machine may do everything,
-/// others need a token. A token for the group allows reading.
-///
-/// # Errors
-/// 401 or 403.
-pub fn admit(
-    context: &Context,
-    peer: SocketAddr,
-    service: &Service,
-    parts: &Parts,
-) -> Result<(), Refusal> {
-    if is_local(context, peer.ip(), parts) {
-        return Ok(());
-    }
-    // Whoever opens a stream may also write on it.
-    let reads = matches!(parts.method, Method::GET | Method::HEAD)
-        && !parts.headers.contains_key(header::UPGRADE);
-    let access = if reads { Access::Group } else { Access::Chain };
-    let group = service.id().to_string();
-    allowed(context, access, peer.ip(), Some(&group), parts).map(drop).map_err(|error| {
-        let (status, message, hint) = error.parts();
-        let code = if status == StatusCode::UNAUTHORIZED { "Unauthorized" } else { "Forbidden" };
-        Refusal::new(status, code, message, hint)
-    })
-}
-
 impl FromRequestParts<Context> for Target {
     type Rejection = Refusal;
 
@@ -100,10 +72,7 @@ impl FromRequestParts<Context> for Target {
         let parameters: Vec<(String, String)> =
             path.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let gid = parameters.iter().find(|(name, _)| name == "gid").map(|(_, id)| id.as_str());
-        let peer = ConnectInfo::<SocketAddr>::from_request_parts(parts, context).await;
-        let ConnectInfo(peer) = peer.map_err(|error| Refusal::input(error.to_string()))?;
         let service = find(context, gid)?;
-        admit(context, peer, &service, parts)?;
         let root = gid.map(|gid| format!("/api/v1/group/{gid}")).unwrap_or_default();
         Ok(Self { node: context.node.clone(), service, root, parameters })
     }

@@ -354,10 +354,14 @@ async fn strangers_need_a_token_and_one_of_the_group_reads_only() {
     let service = Service::start().await;
     let seed = service.host.good(&format!("/api/v1/group/{}/seed", service.gid)).await;
     let seed = seed["seed"].as_str().expect("a text").to_owned();
-    let jwt = seed.split("jwt%3D").nth(1).and_then(|rest| rest.split('&').next()).expect("a token");
+    let of_seed = seed.split("jwt%3D").nth(1).and_then(|rest| rest.split('&').next());
+    let new = json!({ "name": "n", "role": "node", "group_id": service.gid, "expires_at": "2999-01-01T00:00:00Z" });
+    let made = service.host.good_post("/app/api/v1/token", new).await;
+    let jwt = made["token"].as_str().expect("a token");
     service.put("/app/kv/m/k?wait=committed", "v").await;
     for (method, path, token, expected) in [
         (Method::GET, "/app/kv/m/k", None, 401),
+        (Method::GET, "/app/kv/m/k", of_seed, 403),
         (Method::GET, "/app/kv/m/k", Some(jwt), 200),
         (Method::GET, "/node/commit", Some(jwt), 200),
         (Method::PUT, "/app/kv/m/k", Some(jwt), 403),

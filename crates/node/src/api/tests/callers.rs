@@ -58,7 +58,7 @@ async fn what_a_proxy_passes_on_needs_a_token() {
     // A browser on this machine shows a page from another site.
     let page = [("host", "localhost:8002"), ("origin", "https://app.example")];
     let ask = request(Method::GET, "/api/v1/groups", &page, &Value::Null);
-    assert_eq!(host.send(HERE, ask).await.0, StatusCode::OK);
+    assert_eq!(host.send(HERE, ask).await.0, StatusCode::UNAUTHORIZED);
     host.stop().await;
 }
 
@@ -91,9 +91,9 @@ async fn tokens_are_made_listed_refreshed_and_revoked_as_in_the_reference() {
     let token = made["token"].as_str().expect("a token").to_owned();
     let chain = json!({ "name": "allow-chain", "role": "chain", "group_id": null,
         "expires_at": "2031-04-28T08:10:36.675204+00:00" });
-    let all = host.good_post("/app/api/v1/token/create", chain).await["token"].clone();
+    let all = host.good_post("/app/api/v1/token/create", chain).await["id"].clone();
     let listed = host.good("/app/api/v1/token/list").await;
-    let item = json!({ "remark": format!("allow-{gid}"), "token": token });
+    let item = json!({ "remark": format!("allow-{gid}"), "token": made["id"] });
     assert_eq!(listed["node"][&gid], json!({ "normal": [item], "revoke": [] }));
     assert_eq!(listed["chain"]["normal"][0]["token"], all);
     assert!(listed.get("key").is_none());
@@ -134,7 +134,10 @@ async fn tokens_are_made_listed_refreshed_and_revoked_as_in_the_reference() {
     assert_eq!(with(jwt, &info, Method::GET).await.0, StatusCode::UNAUTHORIZED);
     for (body, message) in [
         (json!({}), "name is a required field"),
-        (json!({ "name": "a", "role": "x" }), "role must be one of [node chain]"),
+        (
+            json!({ "name": "a", "role": "x" }),
+            "role must be one of [node chain read post monitor backup operate]",
+        ),
         (json!({ "name": "a", "role": "node" }), "expires_at is a required field"),
         (
             json!({ "name": "a", "role": "node", "expires_at": "2031-04-28T08:10:36Z" }),
@@ -188,11 +191,12 @@ async fn websockets_are_pinged_and_end_with_their_peer_or_its_token() {
     let tokens = &host.node.inner().tokens;
     let new = |name: &str| super::super::token::NewToken {
         name: name.to_owned(),
-        role: "chain".to_owned(),
+        role: super::super::token::Role::Chain,
+        holder: None,
         groups: Vec::new(),
         expires_at: i64::from(u32::MAX),
     };
-    let token = tokens.create(new("watcher")).expect("made").token;
+    let token = tokens.create(new("watcher"), None).expect("made").0;
     let path = format!("/api/v1/ws/trx?jwt={token}");
 
     // A client that neither reads nor answers after the handshake.

@@ -9,11 +9,12 @@ use std::path::{Path, PathBuf};
 use axum::body::Body;
 use axum::http::{Request, Uri, header};
 use quorate_crypto::hash::sha256;
+use quorate_crypto::mac::MacKey;
 use serde_json::{Map, Value, json};
 
 use super::super::routes::{Endpoint, Field, Method, endpoints};
 use super::super::service;
-use super::super::token::{Claims, Tokens};
+use super::super::token::{Claims, Role};
 use super::{Host, config};
 use crate::config::Secret;
 use crate::node::NodeKind;
@@ -21,7 +22,7 @@ use crate::node::NodeKind;
 const HERE: [u8; 4] = [127, 0, 0, 1];
 const ELSEWHERE: [u8; 4] = [192, 0, 2, 7];
 /// The key with which the node under test signs its tokens.
-const TOKEN_KEY: &str = "the key of the tokens";
+const TOKEN_KEY: &str = "the key of the tokens, which is long enough";
 /// A version 4 UUID that is no group, trx or request.
 const UNKNOWN: &str = "aaaaaaaa-aaaa-4aaa-8aaa-aaaaaaaaaaaa";
 const KEY: &str = "AqdrgpUpRj41BBZmpcfu8VahwZ9IXx8yJl0iaCPW3b7B";
@@ -343,23 +344,17 @@ async fn every_route_refuses_bad_input_and_nothing_changes() {
 async fn every_route_refuses_callers_without_a_good_token() {
     let world = World::start().await;
     let before = world.state().await;
-    let claims = |role: &str, exp: i64| Claims {
-        allow_groups: vec![UNKNOWN.to_owned()],
-        allow_group: UNKNOWN.to_owned(),
-        exp,
-        name: "a token".to_owned(),
-        role: role.to_owned(),
-        jti: String::new(),
+    let signed = |key: &str, role, exp| {
+        let claims = Claims::new("a token".to_owned(), role, vec![UNKNOWN.to_owned()], exp);
+        Some(claims.sign(&MacKey::new(key.as_bytes())))
     };
-    let elsewhere = tempfile::tempdir().expect("a directory");
-    let tokens = |key: &str| Tokens::open(elsewhere.path(), key.as_bytes()).expect("a list");
     let later = i64::from(u32::MAX);
     for (what, token) in [
         ("no token", None),
         ("no JWT", Some("rubbish".to_owned())),
-        ("a token of another node", Some(tokens("another key").make(&claims("chain", later)))),
-        ("an expired token", Some(tokens(TOKEN_KEY).make(&claims("chain", 1000)))),
-        ("a token for another group", Some(tokens(TOKEN_KEY).make(&claims("node", later)))),
+        ("a token of another node", signed("another key", Role::Chain, later)),
+        ("an expired token", signed(TOKEN_KEY, Role::Chain, 1000)),
+        ("a token for another group", signed(TOKEN_KEY, Role::Node, later)),
     ] {
         for endpoint in all_endpoints() {
             if endpoint.access == super::super::access::Access::Everybody {

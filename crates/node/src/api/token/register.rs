@@ -4,18 +4,19 @@
 //! at the same time: a process that changes it holds `tokens.lock`, reads the file again, and replaces it.
 //! The node checks for a new file each time it checks a token.
 
-use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use rustix::fs::{FlockOperation, flock};
+use quorate_ledger::ids::GroupId;
 use serde::{Deserialize, Serialize};
 
-use super::TokenError;
+use super::{Claims, Grant, Role, SEED_SECONDS, TokenError};
+use crate::private_file;
 
 /// The format that this release writes, and the newest that it reads.
 const VERSION: u32 = 1;
@@ -26,15 +27,15 @@ const NAME: &str = "tokens.json";
 pub struct Entry {
     /// A name by which operators recognise the token.
     pub name: String,
-    /// `chain` or `node`.
-    pub role: String,
-    /// The groups of a node token.
+    /// What it allows.
+    pub role: Role,
+    /// Its groups, if the role is for groups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<String>,
     /// When this node made the token, seconds since the Unix epoch; 0 if the token was not listed before it
     /// was revoked.
     pub created_at: i64,
-    /// When the last token refreshed from it expires, seconds since the Unix epoch.
+    /// When it and all tokens refreshed from it expire, seconds since the Unix epoch.
     pub expires_at: i64,
     /// Since when the token is refused, in seconds since the Unix epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -42,6 +43,71 @@ pub struct Entry {
     /// Whether lists leave the token out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub removed: bool,
+    /// Whether the node refuses the token until its operator resumes it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub suspended: bool,
+    /// Id of the token with which its caller made it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub made_by: Option<String>,
+    /// The member to which it belongs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holder: Option<Holder>,
+}
+
+impl Entry {
+    /// The entry of a valid token of which the node knows only the claims.
+    pub(super) fn of(claims: &Claims) -> Self {
+        Self {
+            name: claims.name.clone(),
+            role: claims.role,
+            groups: claims.groups(),
+            created_at: 0,
+            expires_at: claims.exp,
+            revoked_at: None,
+            removed: false,
+            suspended: false,
+            made_by: None,
+            holder: None,
+        }
+    }
+}
+
+/// The member to which a token belongs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holder {
+    /// The member's group.
+    pub group: GroupId,
+    /// The member's key; in a `cft` group the id of its node.
+    pub member: String,
+    /// The group's last block or entry when the token was made.
+    pub since: u64,
+    /// How the member belonged to the group then. The token ends when it loses one of these.
+    pub memberships: BTreeSet<Membership>,
+}
+
+/// A way to belong to a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Membership {
+    /// The group's lists permit the member POST.
+    Posts,
+    /// The group's lists permit the member REQ_BLOCK.
+    Reads,
+    /// The member is an approved user of a private group.
+    User,
+    /// The member orders the group, or can be elected to.
+    Producer,
+    /// The member is a trusted node of a `cft` group.
+    Node,
+}
+
+/// What the latest restore from a backup means for tokens that the list does not have.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Restore {
+    /// Tokens of seeds from before the restore expire at this time or earlier, in seconds since the Unix epoch.
+    pub seeds_until: i64,
+    /// Whether these are suspended, and with them the tokens that other programs have signed with `api.jwt_key`.
+    pub suspends_unlisted: bool,
 }
 
 /// The content of the file.
@@ -54,9 +120,69 @@ pub struct Content {
     /// or earlier.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub seeds: BTreeMap<String, i64>,
+    /// How often the signing key was replaced. A running node reads the key again when this changes.
+    #[serde(default)]
+    pub rotations: u64,
+    /// `None` if the node was never restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Restore>,
 }
 
 impl Content {
+    /// When the token of a seed expires that the node makes at `now`: after all that are revoked or suspended.
+    pub fn end_of_new_seed(&self, group: &str, now: i64) -> i64 {
+        let suspended = self.restore.as_ref().map(|restore| restore.seeds_until);
+        let refused = self.seeds.get(group).copied().max(suspended).unwrap_or_default();
+        now.saturating_add(SEED_SECONDS).max(refused + 1)
+    }
+
+    /// Whether the list has a revoked token with this id.
+    pub fn is_revoked(&self, id: &str) -> bool {
+        self.tokens.get(id).is_some_and(|entry| entry.revoked_at.is_some())
+    }
+
+    /// Whether a token is revoked, by itself or with others.
+    pub fn revokes(&self, grant: &Grant) -> bool {
+        let claims = &grant.claims;
+        if grant.of_seed {
+            let until = claims.name.strip_prefix("allow-").and_then(|group| self.seeds.get(group));
+            return until.is_some_and(|until| grant.end <= *until)
+                || claims.by.as_ref().is_some_and(|(id, _)| self.is_revoked(id));
+        }
+        // The lost node listed this token after the backup, so the operator can neither see nor revoke it.
+        let lost = self.restore.is_some() && !claims.jti.is_empty() && claims.end.is_none();
+        self.tokens.get(&grant.id).map_or(lost, |entry| entry.revoked_at.is_some())
+    }
+
+    /// Whether a token is suspended.
+    pub fn suspends(&self, grant: &Grant) -> bool {
+        match (self.tokens.get(&grant.id), &self.restore) {
+            (Some(entry), _) => entry.suspended,
+            (None, Some(Restore { seeds_until, suspends_unlisted: true })) => {
+                !grant.of_seed || grant.end <= *seeds_until
+            }
+            (None, _) => false,
+        }
+    }
+
+    /// Revokes a token and all that were made with it, directly or not. Returns their ids, `id` first.
+    pub fn revoke(&mut self, id: String, now: i64) -> Vec<String> {
+        let (mut revoked, mut pending) = (Vec::new(), vec![id]);
+        while let Some(id) = pending.pop() {
+            for (other, entry) in
+                self.tokens.iter_mut().filter(|(_, entry)| entry.revoked_at.is_none())
+            {
+                if *other == id {
+                    entry.revoked_at = Some(now);
+                } else if entry.made_by.as_ref() == Some(&id) {
+                    pending.push(other.clone());
+                }
+            }
+            revoked.push(id);
+        }
+        revoked
+    }
+
     /// Removes tokens that have expired.
     fn prune(&mut self, now: i64) {
         self.tokens.retain(|_, entry| entry.expires_at > now);
@@ -125,8 +251,13 @@ impl Register {
     pub fn content(&self) -> Arc<Content> {
         self.look().unwrap_or_else(|error| {
             tracing::error!(%error, "the list of tokens cannot be read; the last one is used");
-            Arc::clone(&self.seen.load().content)
+            self.last_content()
         })
+    }
+
+    /// The content of the file when this process last read or wrote it.
+    pub fn last_content(&self) -> Arc<Content> {
+        Arc::clone(&self.seen.load().content)
     }
 
     /// Changes the file; the change is durable when this returns. Waits for other processes that are changing
@@ -137,33 +268,15 @@ impl Register {
         change: impl FnOnce(&mut Content) -> Result<T, TokenError>,
     ) -> Result<T, TokenError> {
         let error = |source| self.error(source);
-        // Closing the file releases the lock.
-        let lock = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .mode(0o600)
-            .open(self.dir.join("tokens.lock"))
-            .map_err(error)?;
-        flock(&lock, FlockOperation::LockExclusive).map_err(|errno| error(errno.into()))?;
+        let _lock = private_file::lock(&self.dir, "tokens.lock").map_err(error)?;
         let mut content = Content::clone(&*self.look()?);
         content.prune(now);
         content.version = VERSION;
         let result = change(&mut content)?;
-        self.write(&content).map_err(error)?;
+        let bytes = serde_json::to_vec_pretty(&content).expect("the list is JSON");
+        private_file::replace(&self.dir, NAME, &bytes).map_err(error)?;
         self.look()?;
         Ok(result)
-    }
-
-    fn write(&self, content: &Content) -> io::Result<()> {
-        let half = self.dir.join(format!("{NAME}.new"));
-        let bytes = serde_json::to_vec_pretty(content).expect("the list is JSON");
-        let mut file =
-            OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&half)?;
-        file.write_all(&bytes)?;
-        file.sync_all()?;
-        fs::rename(&half, self.path())?;
-        File::open(&self.dir)?.sync_all()
     }
 }
 

@@ -1,12 +1,36 @@
-use quorate_ledger::ids::GroupId;
 use tempfile::TempDir;
 
-use super::{Claims, NewToken, Revoke, TokenError, Tokens, now};
+use super::*;
+use crate::config::Secret;
 
 const GROUP: GroupId = GroupId(uuid::Uuid::from_u128(5));
+const KEY: &str = "0123456789abcdef0123456789abcdef";
+
+fn open(dir: &TempDir, jwt_key: Option<&str>) -> Result<Tokens, TokenError> {
+    let mut config = NodeConfig { data_dir: dir.path().to_owned(), ..NodeConfig::default() };
+    config.api.jwt_key = jwt_key.map(Secret::new);
+    let keystore = Keystore::open(config.keystore_dir(), &Secret::new("password"), Some(2))?;
+    Tokens::of(&config, Arc::new(keystore))
+}
 
 fn tokens(dir: &TempDir) -> Tokens {
-    Tokens::open(dir.path(), b"key").expect("a list")
+    open(dir, Some(KEY)).expect("a list")
+}
+
+fn signed(claims: &Claims) -> String {
+    claims.sign(&MacKey::new(KEY.as_bytes()))
+}
+
+fn seed(tokens: &Tokens, group: GroupId) -> String {
+    tokens.for_seed(group, None, None).expect("made")
+}
+
+fn create(tokens: &Tokens, new: NewToken) -> String {
+    tokens.create(new, None).expect("made").0
+}
+
+fn refresh(tokens: &Tokens, token: &str) -> Result<String, TokenError> {
+    tokens.refresh(tokens.check(token)?)
 }
 
 fn dir() -> TempDir {
@@ -16,37 +40,31 @@ fn dir() -> TempDir {
 fn new(name: &str) -> NewToken {
     NewToken {
         name: name.to_owned(),
-        role: "chain".to_owned(),
+        role: Role::Chain,
+        holder: None,
         groups: Vec::new(),
-        expires_at: now() + 1000,
+        expires_at: now() + 2 * REFRESH_SECONDS,
     }
 }
 
 #[test]
-fn a_seed_token_is_for_its_group_only() {
+fn a_seed_token_covers_its_group_only() {
     let dir = dir();
     let tokens = tokens(&dir);
-    let claims = tokens.check(&tokens.for_seed(GROUP)).expect("good");
-    assert!(claims.is_for(&GROUP.to_string()) && !claims.is_chain());
-    assert!(!claims.is_for(&GroupId(uuid::Uuid::from_u128(6)).to_string()));
+    let claims = tokens.check(&seed(&tokens, GROUP)).expect("good").claims;
+    assert!(claims.covers(&GROUP.to_string()) && claims.role == Role::Node);
+    assert!(!claims.covers(&GroupId(uuid::Uuid::from_u128(6)).to_string()));
 }
 
 #[test]
 fn forged_altered_and_old_tokens_are_refused() {
     let dir = dir();
     let tokens = tokens(&dir);
-    let claims = Claims {
-        allow_groups: Vec::new(),
-        allow_group: String::new(),
-        exp: 1000,
-        name: String::new(),
-        role: "chain".to_owned(),
-        jti: String::new(),
-    };
-    let token = tokens.make(&claims);
-    assert_eq!(tokens.check_at(&token, 999).expect("in time").0, claims);
+    let claims = Claims::new(String::new(), Role::Chain, Vec::new(), 1000);
+    let token = signed(&claims);
+    assert_eq!(tokens.check_at(&token, 999).expect("in time").claims, claims);
     assert!(matches!(tokens.check_at(&token, 1000), Err(TokenError::Expired)));
-    let other = Tokens::open(dir.path(), b"other").expect("a list");
+    let other = open(&dir, None).expect("a list");
     assert!(matches!(other.check_at(&token, 0), Err(TokenError::Signature)));
     // An unsigned token, in the form that careless verifiers accept.
     let none = "eyJhbGciOiJub25lIn0.eyJyb2xlIjoiY2hhaW4iLCJleHAiOjk5OTl9.";
@@ -63,26 +81,26 @@ fn forged_altered_and_old_tokens_are_refused() {
 fn revoked_tokens_stay_revoked_with_all_that_were_refreshed_from_them() {
     let dir = dir();
     let tokens = tokens(&dir);
-    let made = tokens.create(new("laptop")).expect("made");
-    let kept = tokens.create(new("tablet")).expect("made");
-    let refreshed = tokens.refresh(&made.token).expect("refreshed");
-    assert_ne!(refreshed, made.token);
+    let made = create(&tokens, new("laptop"));
+    let kept = create(&tokens, new("tablet"));
+    let refreshed = refresh(&tokens, &made).expect("refreshed");
+    assert_ne!(refreshed, made);
     // Another process revokes it, as the command line does.
-    let elsewhere = Tokens::open(dir.path(), b"key").expect("a list");
+    let elsewhere = open(&dir, Some(KEY)).expect("a list");
     let ids = elsewhere.revoke(&Revoke::Named("laptop".to_owned()), false).expect("revoked");
-    assert_eq!(ids, [made.id]);
-    for tokens in [&tokens, &elsewhere, &Tokens::open(dir.path(), b"key").expect("a list")] {
-        for token in [&made.token, &refreshed] {
+    assert_eq!(ids, [tokens.list()[0].id.clone()]);
+    for tokens in [&tokens, &elsewhere, &open(&dir, Some(KEY)).expect("a list")] {
+        for token in [&made, &refreshed] {
             assert!(matches!(tokens.check(token), Err(TokenError::Revoked)));
-            assert!(tokens.refresh(token).is_err());
+            assert!(refresh(tokens, token).is_err());
         }
-        tokens.check(&kept.token).expect("still good");
+        tokens.check(&kept).expect("still good");
         let listed: Vec<bool> =
             tokens.list().iter().map(|one| one.entry.revoked_at.is_some()).collect();
         assert_eq!(listed, [true, false]);
     }
-    tokens.revoke(&Revoke::Token(kept.token.clone()), true).expect("removed");
-    assert!(matches!(tokens.check(&kept.token), Err(TokenError::Revoked)));
+    tokens.revoke(&Revoke::Token(kept.clone()), true).expect("removed");
+    assert!(matches!(tokens.check(&kept), Err(TokenError::Revoked)));
     assert_eq!(tokens.list().len(), 1, "a removed token is not listed");
 }
 
@@ -91,10 +109,10 @@ fn tokens_of_seeds_are_revoked_alone_or_all_that_there_are() {
     let dir = dir();
     let tokens = tokens(&dir);
     // Tokens as an earlier release made them: without an id, and not listed.
-    let first = tokens.for_seed(GROUP);
-    let claims = tokens.check(&first).expect("good");
-    let second = tokens.make(&Claims { exp: claims.exp - 100, ..claims });
-    let refreshed = tokens.refresh(&second).expect("refreshed");
+    let first = seed(&tokens, GROUP);
+    let claims = tokens.check(&first).expect("good").claims;
+    let second = signed(&Claims { exp: claims.exp - 100, ..claims });
+    let refreshed = refresh(&tokens, &second).expect("refreshed");
     tokens.revoke(&Revoke::Token(first.clone()), false).expect("revoked");
     assert!(matches!(tokens.check(&first), Err(TokenError::Revoked)));
     tokens.check(&second).expect("another one");
@@ -102,8 +120,8 @@ fn tokens_of_seeds_are_revoked_alone_or_all_that_there_are() {
     for token in [&second, &refreshed] {
         assert!(matches!(tokens.check(token), Err(TokenError::Revoked)));
     }
-    tokens.check(&tokens.for_seed(GROUP)).expect("seeds from now on are good");
-    tokens.check(&tokens.for_seed(GroupId(uuid::Uuid::from_u128(6)))).expect("another group's");
+    tokens.check(&seed(&tokens, GROUP)).expect("seeds from now on are good");
+    tokens.check(&seed(&tokens, GroupId(uuid::Uuid::from_u128(6)))).expect("another group's");
 }
 
 #[test]
@@ -111,7 +129,7 @@ fn names_and_requests_are_checked() {
     let dir = dir();
     let tokens = tokens(&dir);
     let node = |groups: &[&str]| NewToken {
-        role: "node".to_owned(),
+        role: Role::Node,
         groups: groups.iter().map(|group| (*group).to_owned()).collect(),
         ..new("n")
     };
@@ -119,19 +137,19 @@ fn names_and_requests_are_checked() {
     for (request, why) in [
         (new(""), "name must have"),
         (new("a\u{1b}[2J"), "name must have"),
-        (NewToken { role: "king".to_owned(), ..new("n") }, "role must be one of [node chain]"),
+        (NewToken { role: Role::Read, ..new("n") }, "must not be empty for read"),
         (NewToken { groups: vec![group.clone()], ..new("n") }, "must be empty for chain"),
         (node(&[]), "must not be empty for node"),
         (node(&["x"]), "no group id"),
         (NewToken { expires_at: now(), ..new("n") }, "in the future"),
     ] {
-        let error = tokens.create(request).expect_err(why).to_string();
+        let error = tokens.create(request, None).expect_err(why).to_string();
         assert!(error.contains(why), "{error}: {why}");
     }
-    let made = tokens.create(node(&[&group])).expect("made");
-    assert!(tokens.check(&made.token).expect("good").is_for(&group));
-    tokens.create(new("twice")).expect("made");
-    tokens.create(new("twice")).expect("made");
+    let made = create(&tokens, node(&[&group]));
+    assert!(tokens.check(&made).expect("good").claims.covers(&group));
+    create(&tokens, new("twice"));
+    create(&tokens, new("twice"));
     let named = |name: &str| tokens.revoke(&Revoke::Named(name.to_owned()), false);
     assert!(matches!(named("twice"), Err(TokenError::Ambiguous { ids, .. }) if ids.len() == 2));
     assert!(matches!(named("nobody"), Err(TokenError::Unknown(_))));
@@ -143,18 +161,84 @@ fn a_list_that_cannot_be_read_is_no_empty_list() {
     let path = dir.path().join("tokens.json");
     for (text, why) in [("{", "damaged"), ("{\"version\": 9}", "later release")] {
         std::fs::write(&path, text).expect("written");
-        let error = Tokens::open(dir.path(), b"key").err().expect(why).to_string();
+        let error = open(&dir, Some(KEY)).err().expect(why).to_string();
         assert!(error.contains(why) && error.contains("tokens.json"), "{error}");
     }
     std::fs::remove_file(&path).expect("removed");
     let tokens = tokens(&dir);
-    let made = tokens.create(new("laptop")).expect("made");
-    tokens.revoke(&Revoke::Token(made.token.clone()), false).expect("revoked");
+    let made = create(&tokens, new("laptop"));
+    tokens.revoke(&Revoke::Token(made.clone()), false).expect("revoked");
     for damage in [Some("{"), None] {
         match damage {
             Some(text) => std::fs::write(&path, text).expect("written"),
             None => std::fs::remove_file(&path).expect("removed"),
         }
-        assert!(matches!(tokens.check(&made.token), Err(TokenError::Revoked)));
+        assert!(matches!(tokens.check(&made), Err(TokenError::Revoked)));
     }
+}
+
+#[test]
+fn every_role_has_its_name() {
+    for name in Role::NAMES {
+        assert_eq!(Role::from_name(name).map(Role::name), Some(name));
+    }
+}
+
+#[test]
+fn no_token_outlives_the_one_that_it_comes_from() {
+    let dir = dir();
+    let tokens = tokens(&dir);
+    let end = now() + 1000;
+    let listed = create(&tokens, NewToken { expires_at: end, ..new("guest") });
+    let unlisted = signed(&Claims::new("of a script".to_owned(), Role::Chain, Vec::new(), end));
+    for first in [listed, unlisted] {
+        let refreshed = refresh(&tokens, &first).expect("refreshed");
+        let by = tokens.check(&refreshed).expect("good");
+        let (child, _) = tokens.create(new("child"), Some(&by)).expect("made");
+        let of_child = tokens.check(&child).expect("good");
+        let (grandchild, _) = tokens.create(new("grandchild"), Some(&of_child)).expect("made");
+        let of_seed = tokens.for_seed(GROUP, None, Some(&of_child)).expect("made");
+        let mut derived = vec![refreshed, child, grandchild, of_seed];
+        derived.extend(
+            derived.clone().iter().map(|token| refresh(&tokens, token).expect("refreshed")),
+        );
+        for token in &derived {
+            tokens.check_at(token, end - 1).expect("in time");
+            assert!(matches!(tokens.check_at(token, end), Err(TokenError::Expired)));
+        }
+        assert_eq!(tokens.revoke(&Revoke::Token(first), false).expect("revoked").len(), 3);
+        for token in &derived {
+            assert!(matches!(tokens.check(token), Err(TokenError::Revoked)));
+        }
+        assert!(matches!(tokens.create(new("late"), Some(&by)), Err(TokenError::Revoked)));
+    }
+}
+
+#[test]
+fn seeds_can_be_revoked_again_at_once_and_refreshed_afterwards() {
+    let dir = dir();
+    let tokens = tokens(&dir);
+    for _ in 0..3 {
+        let token = refresh(&tokens, &seed(&tokens, GROUP)).expect("refreshed");
+        assert!(tokens.check(&token).expect("newer than the revocation").of_seed);
+        tokens.revoke(&Revoke::Seeds(GROUP), false).expect("revoked");
+        assert!(matches!(tokens.check(&token), Err(TokenError::Revoked)));
+    }
+}
+
+#[test]
+fn a_short_key_signs_nothing() {
+    let dir = dir();
+    let claims = Claims::new(String::new(), Role::Chain, Vec::new(), i64::MAX);
+    for key in ["", &KEY[1..]] {
+        let tokens = open(&dir, Some(key)).expect("the node starts");
+        let guessed = claims.sign(&MacKey::new(key.as_bytes()));
+        assert!(matches!(tokens.check(&guessed), Err(TokenError::Signature)));
+        tokens.check(&create(&tokens, new("laptop"))).expect("the keystore's key signs");
+    }
+}
+
+#[test]
+fn a_configured_key_is_not_rotated() {
+    assert!(matches!(tokens(&dir()).rotate_key(), Err(TokenError::Invalid(_))));
 }

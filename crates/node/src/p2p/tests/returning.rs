@@ -372,7 +372,7 @@ async fn a_seed_alone_is_enough_to_join() {
         consensus: Protocol::Poa,
     };
     let group = nodes[0].create_group(new).await.expect("made");
-    let seed = nodes[0].seed(&group, true).expect("a seed");
+    let seed = nodes[0].seed(&group, true, None).expect("a seed");
     nodes[1].join_group(&seed, false).await.expect("joined");
     let network = &nodes[1].inner().network;
     let met = async {

@@ -1,0 +1,139 @@
+//! The audit log: who has done which administrative act, and when.
+//!
+//! Each record is a line of JSON in `<data>/audit.jsonl`, and a line of the node's log. Commands that work on the data
+//! directory append to the same file. Records name tokens by id and name, and never contain them.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::private_file;
+use crate::token::{now, text_of};
+
+const CURRENT: &str = "audit.jsonl";
+const PREVIOUS: &str = "audit.1.jsonl";
+/// Size in bytes at which the current file replaces the previous one. A file holds some 15,000 records, and both
+/// are small enough to be part of every backup.
+const MAX_FILE: u64 = 4 << 20;
+
+/// One administrative act.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    /// When it was done (RFC 3339, UTC).
+    pub time: String,
+    /// What was done, for example `revoke token`.
+    pub act: String,
+    /// The caller's address, or the user who ran a command on the data directory.
+    pub caller: String,
+    /// Name of the token with which the node admitted the caller.
+    pub token_name: Option<String>,
+    /// Id of that token.
+    pub token_id: Option<String>,
+    /// An object that names what the act concerned: groups, members, tokens.
+    pub details: Value,
+}
+
+impl Record {
+    /// An act that a caller without a token does now.
+    #[must_use]
+    pub fn new(act: &str, caller: impl Into<String>, details: Value) -> Self {
+        let (time, act) = (text_of(now()).unwrap_or_default(), act.to_owned());
+        Self { time, act, caller: caller.into(), token_name: None, token_id: None, details }
+    }
+
+    /// An act that this process does now on a data directory, without the API.
+    #[must_use]
+    pub fn of_command(act: &str, details: Value) -> Self {
+        Self::new(act, format!("uid {}", rustix::process::getuid().as_raw()), details)
+    }
+
+    /// Logs the record, and appends it to the audit log of a data directory. Waits for the disk.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn store(&self, dir: &Path) -> io::Result<()> {
+        let Self { act, caller, token_name, token_id, details, .. } = self;
+        tracing::info!(act, caller, token_name, token_id, %details, "administrative act");
+        append(dir, self, MAX_FILE)
+    }
+
+    /// As [`Self::store`], for a running node. A full disk must not keep an operator from clearing a group, so a
+    /// failure is only logged.
+    pub(crate) async fn store_or_warn(self, dir: &Path) {
+        let dir = dir.to_owned();
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || self.store(&dir)).await {
+            tracing::warn!(%error, "{CURRENT} cannot be written, and lacks this act");
+        }
+    }
+}
+
+fn append(dir: &Path, record: &Record, max_file: u64) -> io::Result<()> {
+    let _lock = private_file::lock(dir, "audit.lock")?;
+    if fs::metadata(dir.join(CURRENT)).is_ok_and(|file| file.len() >= max_file) {
+        fs::rename(dir.join(CURRENT), dir.join(PREVIOUS))?;
+    }
+    let mut file = private_file::open(dir, CURRENT)?;
+    let mut last = [b'\n'];
+    match file.metadata()?.len().checked_sub(1) {
+        Some(offset) => file.read_exact_at(&mut last, offset)?,
+        None => File::open(dir)?.sync_all()?,
+    }
+    // A crash or a full disk may have left half a line.
+    let mut line = if last == [b'\n'] { Vec::new() } else { vec![b'\n'] };
+    serde_json::to_writer(&mut line, record)?;
+    line.push(b'\n');
+    file.write_all(&line)?;
+    file.sync_data()
+}
+
+/// The latest `count` records of a data directory, oldest first. Skips lines that were not written completely.
+///
+/// # Errors
+/// If a file cannot be read.
+pub fn latest(dir: &Path, count: usize) -> io::Result<Vec<Record>> {
+    let mut records: Vec<Record> = Vec::new();
+    for name in [CURRENT, PREVIOUS] {
+        let bytes = match fs::read(dir.join(name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            other => other?,
+        };
+        let lines = bytes.rsplit(|byte| *byte == b'\n');
+        let whole = lines.filter_map(|line| serde_json::from_slice::<Record>(line).ok());
+        records.extend(whole.take(count - records.len()));
+    }
+    records.reverse();
+    Ok(records)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn acts(dir: &Path, count: usize) -> Vec<String> {
+        latest(dir, count).expect("readable").into_iter().map(|record| record.act).collect()
+    }
+
+    #[test]
+    fn the_log_keeps_two_files() {
+        let dir = tempfile::tempdir().expect("a directory");
+        for act in ["a", "b", "c"] {
+            append(dir.path(), &Record::new(act, "test", json!({})), 1).expect("written");
+        }
+        assert_eq!(acts(dir.path(), 10), ["b", "c"]);
+        assert_eq!(acts(dir.path(), 1), ["c"]);
+    }
+
+    #[test]
+    fn half_a_line_does_not_take_the_next_record_with_it() {
+        let dir = tempfile::tempdir().expect("a directory");
+        fs::write(dir.path().join(CURRENT), "{\"time\":").expect("written");
+        Record::new("a\nb", "test", json!({})).store(dir.path()).expect("written");
+        assert_eq!(acts(dir.path(), 10), ["a\nb"]);
+    }
+}

@@ -1,0 +1,100 @@
+//! Who belongs to a group and what its lists permit, for the API. The API asks with each request of a light client,
+//! so it reads a copy of the certified state and does not wait for the group's thread.
+
+use std::sync::{Arc, OnceLock};
+
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::ids::BlockId;
+use quorate_ledger::proto::TrxAuthMode;
+use quorate_ledger::state::State;
+use quorate_ledger::trx::{Sender, TrxType};
+use quorate_ledger::view::View;
+use quorate_replica::executor::committee::Roster;
+use quorate_replica::executor::{ChainConfig, ListEntry, chain_config, permitted};
+
+use super::{Group, Host};
+
+const USERS: &str = "quorate.users";
+
+/// The members and lists of a group after one block.
+pub struct Permissions {
+    /// That block.
+    pub head: BlockId,
+    state: State,
+    view: Arc<View>,
+    /// Decoded at the first use, by the thread that needs them.
+    lists: OnceLock<ChainConfig>,
+}
+
+impl Group {
+    /// The members and lists in force. `None` until the node has the group's first documents.
+    #[must_use]
+    pub fn permissions(&self) -> Option<Arc<Permissions>> {
+        self.port.permissions.load_full()
+    }
+}
+
+impl Host {
+    /// Brings [`Group::permissions`] up to the replica's last certified block.
+    pub(super) fn publish_permissions(&self) {
+        let replica = self.driver.replica();
+        let (Some(state), Some(view)) = (replica.state(), replica.view()) else { return };
+        let head = replica.status().head;
+        if self.port.permissions.load().as_ref().is_none_or(|known| known.head != head) {
+            let (state, view, lists) = (state.clone(), Arc::clone(view), OnceLock::new());
+            self.port.permissions.store(Some(Arc::new(Permissions { head, state, view, lists })));
+        }
+    }
+}
+
+impl Permissions {
+    fn lists(&self) -> &ChainConfig {
+        self.lists.get_or_init(|| chain_config(&self.state))
+    }
+
+    /// Whether the lists let a member send trxs of this type.
+    #[must_use]
+    pub fn permit(&self, member: MemberPublicKey, kind: TrxType) -> bool {
+        permitted(&self.state, &Sender::Key(member), kind)
+    }
+
+    /// Whether only the members on the allow list may send trxs of this type.
+    #[must_use]
+    pub fn follow_allow_list(&self, kind: TrxType) -> bool {
+        self.lists().mode(kind) == TrxAuthMode::FollowAlwList
+    }
+
+    /// Whether the owner has named a sender: on the allow list for this type, or as a user of a private group.
+    #[must_use]
+    pub fn name(&self, sender: &Sender, kind: TrxType) -> bool {
+        let listed = self.lists().allow.iter().filter(|entry| concerns(entry, kind));
+        let mut listed = listed.filter_map(|entry| Sender::parse(&entry.rule.pubkey));
+        listed.any(|listed| listed == *sender)
+            || matches!(sender, Sender::Key(key) if self.is_user(key))
+    }
+
+    /// The owner's time of the newest entry of the deny list for a type, or for any type, in nanoseconds since the
+    /// Unix epoch.
+    #[must_use]
+    pub fn latest_denial(&self, kind: Option<TrxType>) -> Option<i64> {
+        let entries = self.lists().deny.iter();
+        let entries = entries.filter(|entry| kind.is_none_or(|kind| concerns(entry, kind)));
+        entries.map(|entry| entry.item.time_stamp).max()
+    }
+
+    /// Whether the owner of a private group has approved a member.
+    #[must_use]
+    pub fn is_user(&self, member: &MemberPublicKey) -> bool {
+        self.state.get(USERS, member.as_bytes()).is_some()
+    }
+
+    /// Whether a member orders the group, or can be elected to.
+    #[must_use]
+    pub fn is_producer(&self, member: &MemberPublicKey) -> bool {
+        Roster::of(&self.state, &self.view).members.contains_key(member)
+    }
+}
+
+fn concerns(entry: &ListEntry, kind: TrxType) -> bool {
+    entry.rule.r#type.contains(&(kind as i32))
+}
