@@ -95,6 +95,7 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
         "docs/use/producers.md",
         "docs/use/proxy.md",
         "docs/use/running-nodes.md",
+        "docs/use/tokens.md",
         "docs/use/two-machines.md",
     ] {
         let text = std::fs::read_to_string(root().join(name)).expect("a document can be read");
