@@ -1,5 +1,9 @@
 //! Which callers a node admits: tokens, proxies, many and silent connections.
 
+mod lifetime;
+mod matrix;
+mod members;
+
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
@@ -15,6 +19,7 @@ use quorate_cli::cluster::{Cluster, Group, Role, note};
 use quorate_cli::wait::{Look, until};
 use quorate_crypto::ec::EcKey;
 use quorate_crypto::x509::{Validity, issue_node, issue_service};
+use quorate_ledger::seed::Seed;
 use quorate_tests::{binary, json_of, network, quorate_with, root, run};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
@@ -29,9 +34,18 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 const LIMIT: Duration = Duration::from_secs(60);
 /// The name of the proxy, which leads to this machine.
 const HOST: &str = "localhost";
+/// A header by which the node takes the caller for a remote one.
+const PROXIED: (&str, &str) = ("x-forwarded-for", "203.0.113.9");
 
 async fn one_node(cluster: &mut Cluster) {
     cluster.spawn("p1", Role::Producer).expect("a node starts");
+    cluster.ready().await.expect("the node is ready");
+}
+
+/// Kills the node if it runs, and starts it again.
+async fn restart(cluster: &mut Cluster) {
+    cluster.node_mut("p1").kill();
+    cluster.node_mut("p1").start().expect("it starts again");
     cluster.ready().await.expect("the node is ready");
 }
 
@@ -46,6 +60,41 @@ fn on_its_machine(cluster: &Cluster, arguments: &[&str]) -> Value {
         .output()
         .expect("the program under test starts");
     json_of(&output)
+}
+
+/// Makes a token with the command line, which gets `flags` besides the name.
+fn token(cluster: &Cluster, name: &str, flags: &[&str]) -> String {
+    let made = on_its_machine(cluster, &[&["token", "create", "--name", name], flags].concat());
+    made["token"].as_str().unwrap_or_else(|| panic!("no token: {made}")).to_owned()
+}
+
+/// The token in a new seed of a group.
+fn seed_token(cluster: &Cluster, group: &str) -> String {
+    let seed = on_its_machine(cluster, &["group", "seed", group]);
+    let seed = Seed::parse(seed["seed"].as_str().expect("a text")).expect("a seed");
+    seed.urls[0].jwt.clone().expect("a token")
+}
+
+fn client() -> reqwest::Client {
+    let client = reqwest::Client::builder().no_proxy().tls_certs_only([]).timeout(LIMIT);
+    client.redirect(reqwest::redirect::Policy::none()).build().expect("a client")
+}
+
+/// Calls the node as a proxy does for a remote caller: by POST if there is a body, else by GET.
+async fn remote(
+    cluster: &Cluster,
+    token: &str,
+    path: &str,
+    body: Option<Value>,
+) -> reqwest::Response {
+    let url = format!("{}{path}", cluster.node("p1").info().api);
+    let request = body.map_or_else(|| client().get(&url), |body| client().post(&url).json(&body));
+    request.header(PROXIED.0, PROXIED.1).bearer_auth(token).send().await.expect("an answer")
+}
+
+/// The status that a remote caller gets for a GET.
+async fn code(cluster: &Cluster, token: &str, path: &str) -> u16 {
+    remote(cluster, token, path, None).await.status().as_u16()
 }
 
 fn status<T: std::fmt::Debug>(result: &Result<T, ApiError>) -> Option<u16> {
@@ -87,11 +136,9 @@ fn a_node_that_demands_tokens_from_everybody_gets_its_first_one_from_its_keystor
         on_its_machine(&cluster, &["token", "revoke", "first", "--data-dir", &dir]);
 
         // Revoked tokens stay revoked, also after a crash of the node.
-        for restart in [false, true] {
-            if restart {
-                cluster.node_mut("p1").kill();
-                cluster.node_mut("p1").start().expect("it starts again");
-                cluster.ready().await.expect("the node is ready");
+        for crashed in [false, true] {
+            if crashed {
+                restart(&mut cluster).await;
             }
             for api in [&api, &second] {
                 let error = api.node().await.expect_err("it is revoked");

@@ -22,7 +22,8 @@ function onPath(name: string): string {
   throw new Error(`there is no ${name} on the PATH: .ci/setup web installs it`);
 }
 
-export const launch = (): Promise<Browser> => chromium.launch({ executablePath: onPath("chromium") });
+export const launch = (...args: string[]): Promise<Browser> =>
+  chromium.launch({ executablePath: onPath("chromium"), args });
 
 export interface Look {
   page: Page;
