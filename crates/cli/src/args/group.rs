@@ -211,7 +211,8 @@ pub struct ChangeArgs {
     /// Length of an epoch in milliseconds, at least 500. Without it as before.
     #[arg(long, value_name = "MS")]
     pub epoch_tick: Option<u64>,
-    /// Length of a round of the agreement in milliseconds, at least 1000.
+    /// Length of the first round of the agreement in milliseconds, at least 1000. Later ones grow while all
+    /// participants answer.
     #[arg(long, default_value_t = 1000, value_name = "MS")]
     pub agreement_tick: u64,
     /// Rounds of the agreement, at least 10.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_replica::change::limits::MAX_ATTEMPT_TICKS;
 use serde_json::Value;
 
 use super::NodeProcess;
@@ -160,7 +161,8 @@ impl Group {
     pub async fn change(&self, change: &Change) -> Result<Formed> {
         let started = self.owner().api.change_consensus(&self.id, change).await?;
         let trx_id = text(&started, "trx_id").to_owned();
-        let limit = LIMIT + Duration::from_millis(change.agreement_tick * change.agreement_count);
+        let ticks = change.agreement_count * MAX_ATTEMPT_TICKS;
+        let limit = LIMIT + Duration::from_millis(change.agreement_tick * ticks);
         let known = self.proofs(self.owner()).await?.len();
         for member in &self.members {
             let what = format!("the consensus change on {}", member.name);

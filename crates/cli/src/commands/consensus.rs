@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_replica::change::limits::MAX_ATTEMPT_TICKS;
 use serde_json::Value;
 
 use super::standing;
@@ -137,10 +138,10 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     }
     let before = api.proof(&args.group, "history").await?;
     let known = before["proofs"].as_array().map_or(0, Vec::len);
-    let limit = Duration::from_millis(change.agreement_tick * change.agreement_count)
-        + Duration::from_secs(30);
+    let ticks_ms = change.agreement_tick * change.agreement_count;
+    let limit = Duration::from_millis(ticks_ms) + Duration::from_secs(30);
     let bar = spinner("waiting for the agreement");
-    let ended = until("the end of the agreement", limit, || async {
+    let look = || async {
         // Either the promised trx is ordered, or the history has a new entry that is no success.
         if let Ok(Some(_)) = api.trx(&args.group, &trx).await {
             return Look::Done("SUCCESS".to_owned());
@@ -156,8 +157,16 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
             }
             _ => Look::NotYet(format!("{} proofs", proofs.len())),
         }
-    })
-    .await;
+    };
+    let mut ended = until("the end of the agreement", limit, look).await;
+    if ended.is_err()
+        && api.own(&args.group, "status").await.is_ok_and(|status| status["waiting_for"].is_null())
+    {
+        // No member is missing, so the attempts have grown.
+        let more = Duration::from_millis(ticks_ms.saturating_mul(MAX_ATTEMPT_TICKS - 1));
+        let again = until("the end of the agreement", more, look).await;
+        ended = again.map_err(|late| Late { limit: limit + more, ..late });
+    }
     bar.finish_and_clear();
     let result = match ended {
         Ok(result) => result,
@@ -175,9 +184,24 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     started["missing_producer"] = last["missing_producer"].clone();
     let missing = unanswered(&last);
     let text = format!("the agreement ended with {result}{missing}; nothing has changed");
-    Err(CliError::failed(text)
-        .hint("all listed producers must be running and reachable: start them, or leave them out")
-        .with(started))
+    Err(CliError::failed(text).hint(advice(&result, &last, change.agreement_tick)).with(started))
+}
+
+/// What helps after a change that has ended with this result and proof. `tick` is in milliseconds.
+fn advice(result: &str, proof: &Value, tick: u64) -> String {
+    if result != "TIMEOUT" {
+        "a newer change has replaced this one, or a participant's answer was wrong or its release is too old; \
+         update the nodes of all participants, and repeat the change".to_owned()
+    } else if proof["missing_producer"].as_array().is_some_and(Vec::is_empty) {
+        format!(
+            "all participants have answered the owner, but they are slow or do not reach each other: repeat the \
+             change with `--agreement-tick {}`, and look at `quorate peer list` on their nodes",
+            (4 * tick).min(quorate_ledger::change::MAX_TICK_MS)
+        )
+    } else {
+        "all listed producers must be running and reachable: start them, or leave them out"
+            .to_owned()
+    }
 }
 
 /// The error for a change that has not ended in time, with the members that the group waits for.
@@ -236,7 +260,7 @@ mod tests {
     use clap::Parser as _;
     use serde_json::{Value, json};
 
-    use super::{committee, unfinished};
+    use super::{advice, committee, unfinished};
     use crate::args::{Cli, Command, ConsensusCommand};
     use crate::wait::Late;
 
@@ -256,6 +280,16 @@ mod tests {
         assert!(text("hint").contains("goes on by itself"), "{error}");
         let error = after(Value::Null);
         assert!(error["error"]["hint"].to_string().contains("consensus history G"), "{error}");
+    }
+
+    #[test]
+    fn only_missing_producers_are_to_be_started() {
+        let after = |result, missing: &[&str]| {
+            advice(result, &json!({ "missing_producer": missing }), 1000)
+        };
+        assert!(after("TIMEOUT", &["A"]).contains("start them"));
+        assert!(after("TIMEOUT", &[]).contains("--agreement-tick 4000"));
+        assert!(after("FAILED", &[]).contains("a newer change"));
     }
 
     #[test]

@@ -32,6 +32,11 @@ pub const MIN_TICK_LENGTH: u64 = 1_000;
 /// Smallest number of agreement ticks.
 pub const MIN_TICK_COUNT: u64 = 10;
 
+/// Longest attempt, in agreement ticks. While all participants answer, each attempt lasts twice as
+/// long as the one before, up to this. With the shortest tick that suffices for messages that take a
+/// second each.
+pub const MAX_ATTEMPT_TICKS: u64 = 8;
+
 /// Shortest epoch interval, in milliseconds.
 pub const MIN_EPOCH_TICK: u64 = 500;
 

@@ -24,11 +24,12 @@
 //!   all know.
 //! * CHG-7: A participant with a response reliably broadcasts its proof (request, response) in the
 //!   attempt in progress.
-//! * CHG-8: Attempt 0 begins with the request, and another one begins every agreement tick. A
-//!   participant gives up an attempt when it leaves it. If it learns that the owner or `f + 1`
-//!   participants are in a later attempt, it enters that one.
+//! * CHG-8: Attempt 0 begins with the request and lasts one agreement tick. While all participants
+//!   answer, attempt `k` lasts `2^k` ticks, at most [`limits::MAX_ATTEMPT_TICKS`]; otherwise one. A
+//!   participant gives up an attempt when it leaves it. If it learns that another participant is in
+//!   a later attempt, it enters that one.
 //! * CHG-9: For a participant the change ends when it has all proofs of one attempt, or with the
-//!   last tick. The owner checks the proofs: if all are good, the result is SUCCESS, otherwise
+//!   last attempt. The owner checks the proofs: if all are good, the result is SUCCESS, otherwise
 //!   FAILED. If no attempt was complete in time, it is TIMEOUT.
 //! * CHG-10: After a restart a participant continues where its notes and secrets end. It repeats
 //!   what it has sent before, and never contradicts it.

@@ -73,8 +73,6 @@ pub(super) struct Round<G> {
     verdict: Option<Verdict>,
     /// When each participant was last heard.
     heard: silence::Heard,
-    /// The latest attempt in which each participant has sent a message.
-    seen: BTreeMap<usize, u64>,
     /// When to ask for missing messages next. The pause after that is in `ask_pause`.
     ask_at: Time,
     ask_pause: u64,
@@ -113,7 +111,6 @@ impl<G: KeyGeneration> Round<G> {
             phase: Phase::Running,
             verdict: None,
             heard: silence::Heard::new(turn.env.now),
-            seen: BTreeMap::new(),
             ask_at: began.after(pause),
             ask_pause: pause,
             answered: BTreeMap::new(),
@@ -244,10 +241,6 @@ impl<G: KeyGeneration> Round<G> {
 
     fn others(&self) -> Vec<usize> {
         (0..self.participants.len()).filter(|index| *index != self.me).collect()
-    }
-
-    fn committee(&self) -> Committee {
-        Committee::new(self.participants.len())
     }
 
     fn send(&self, turn: &mut Turn<'_, '_>, to: usize, message: ChangeMessage) {

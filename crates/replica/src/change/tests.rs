@@ -156,6 +156,34 @@ fn a_producer_that_comes_late_is_waited_for() {
 }
 
 #[test]
+fn attempts_grow_until_slow_participants_agree() {
+    for (seed, n, delay) in [(1, 2, 700), (2, 4, 400), (3, 4, 1_000), (4, 7, 500)] {
+        let mut world = World::<Hashed>::new(seed, n);
+        world.delay = delay;
+        let (promised, req_id) = world.start(&all(n)).expect("started");
+        world.run();
+        assert_eq!(world.result(&req_id), Some((promised, ChangeResult::Success)), "seed {seed}");
+        world.assert_keys(1, &all(n));
+        world.assert_clean();
+    }
+}
+
+#[test]
+fn slow_participants_follow_one_whose_attempts_were_shorter() {
+    let mut world = World::<Hashed>::new(1, 4);
+    world.delay = 400;
+    world.filter = Some(Box::new(|from, to, _| (from, to) != (3, 2)));
+    let healed = world.now.after(6 * TICK);
+    let (promised, req_id) = world.start(&all(4)).expect("started");
+    while world.now < healed {
+        assert!(world.turn());
+    }
+    world.filter = None;
+    world.run();
+    assert_eq!(world.result(&req_id), Some((promised, ChangeResult::Success)));
+}
+
+#[test]
 fn a_response_in_a_false_name_fails_the_change() {
     for seed in 0..5 {
         let mut world = World::<Hashed>::new(seed, 4);

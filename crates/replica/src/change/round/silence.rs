@@ -42,22 +42,27 @@ impl<G: KeyGeneration> Round<G> {
         if now < since.after(SILENT_AFTER) {
             return None;
         }
+        let silent = self.others().into_iter().filter(|member| !self.answers(*member, now));
+        Some(silent.map(|member| (member, at.get(&member).copied().unwrap_or(*since))).collect())
+    }
+
+    /// Whether this process has lately heard every other participant.
+    pub(super) fn all_answer(&self, now: Time) -> bool {
+        self.others().into_iter().all(|member| self.answers(member, now))
+    }
+
+    fn answers(&self, member: usize, now: Time) -> bool {
         // If a tick is shorter than the first pause, participants never ask each other again. Then
         // it is enough that a participant was heard once.
         let pause = ASK_PAUSE + ASK_PAUSE_PER_PARTICIPANT * self.participants.len() as u64;
         let asks = pause < self.request.agreement_tick_len_in_ms;
-        let spoke = |member: &usize| match at.get(member) {
-            Some(last) => !asks || now < last.after(SILENT_AFTER),
-            None => false,
-        };
-        let silent = self.others().into_iter().filter(|member| !spoke(member));
-        Some(silent.map(|member| (member, at.get(&member).copied().unwrap_or(*since))).collect())
+        self.heard.at.get(&member).is_some_and(|last| !asks || now < last.after(SILENT_AFTER))
     }
 
-    /// When the change began, calculated from the tick in progress.
+    /// When the change began. After a restart this is an estimate from the attempt in progress.
     pub(in super::super) fn began(&self) -> Time {
         let earlier = self.tick.attempt.saturating_mul(self.request.agreement_tick_len_in_ms);
-        Time(self.tick.began.0.saturating_sub(earlier))
+        Time(self.tick.began.0.saturating_sub(earlier)).min(self.heard.since)
     }
 
     pub(in super::super) fn is_running(&self) -> bool {

@@ -9,15 +9,16 @@ use quorate_crypto::keygen::KeyGeneration;
 use quorate_ledger::codec::Canonical as _;
 
 use super::super::attempt::{Attempt, Said};
-use super::super::limits::{ANSWER_PAUSE, ASK_PAUSE, ASK_PAUSE_PER_PARTICIPANT, MAX_ASK_PAUSE};
+use super::super::limits::{
+    ANSWER_PAUSE, ASK_PAUSE, ASK_PAUSE_PER_PARTICIPANT, MAX_ASK_PAUSE, MAX_ATTEMPT_TICKS,
+};
 use super::super::message::ChangeMessage;
 use super::super::notes::{self, Kind, Tick};
 use super::super::{Turn, proof};
 use super::{Phase, Round, Verdict};
 
 impl<G: KeyGeneration> Round<G> {
-    /// CHG-8: handles a message about an attempt. Takes part if it is the attempt in progress, the
-    /// one before or the next one, and remembers which participants are in later ones.
+    /// CHG-8: handles a message about an attempt. Ignores attempts before the previous one.
     pub(super) fn on_proof(
         &mut self,
         turn: &mut Turn<'_, '_>,
@@ -29,9 +30,7 @@ impl<G: KeyGeneration> Round<G> {
             self.accuse(turn, from, Fault::OutOfWindow, "an attempt that is not to be");
             return;
         }
-        let seen = self.seen.entry(from).or_default();
-        *seen = attempt.max(*seen);
-        self.follow(turn);
+        self.follow(turn, attempt);
         let current = self.tick.attempt;
         if attempt + 1 < current || attempt > current + 1 {
             return;
@@ -45,19 +44,22 @@ impl<G: KeyGeneration> Round<G> {
         }
     }
 
-    /// CHG-8: enters a later attempt as soon as the owner or `f + 1` participants are in it.
-    fn follow(&mut self, turn: &mut Turn<'_, '_>) {
-        if self.is_owner() || self.phase == Phase::Superseded {
-            return;
+    /// CHG-8: enters the later attempt in which another participant is. Participants may disagree on
+    /// the length of an attempt, and none succeeds without all of them. A faulty participant gains
+    /// nothing by hurrying: it can prevent the change by silence, too.
+    fn follow(&mut self, turn: &mut Turn<'_, '_>, attempt: u64) {
+        let decided = self.is_owner() && self.phase != Phase::Running;
+        if attempt > self.tick.attempt && !decided && self.phase != Phase::Superseded {
+            self.enter(turn, attempt, turn.env.now);
         }
-        let by_owner = self.seen.get(&self.owner).copied().unwrap_or(0);
-        let mut ahead: Vec<u64> = self.seen.values().copied().collect();
-        ahead.sort_unstable_by(|a, b| b.cmp(a));
-        let by_crowd = ahead.get(self.committee().faulty()).copied().unwrap_or(0);
-        let target = by_owner.max(by_crowd);
-        if target > self.tick.attempt {
-            self.enter(turn, target, turn.env.now);
-        }
+    }
+
+    /// CHG-8: length of the attempt in progress, in milliseconds. More time helps only if all
+    /// participants answer.
+    fn attempt_length(&self, now: Time) -> u64 {
+        let doublings = self.tick.attempt.min(MAX_ATTEMPT_TICKS.ilog2().into());
+        let ticks = if self.all_answer(now) { 1 << doublings } else { 1 };
+        self.request.agreement_tick_len_in_ms.saturating_mul(ticks)
     }
 
     /// CHG-8: begins an attempt, and gives up all earlier ones.
@@ -174,9 +176,9 @@ impl<G: KeyGeneration> Round<G> {
         }
     }
 
-    /// CHG-8: at the end of a tick, begins the next attempt, or ends the change with a timeout.
+    /// CHG-8: at the end of an attempt, begins the next one, or ends the change with a timeout.
     fn end_tick(&mut self, turn: &mut Turn<'_, '_>) {
-        let length = self.request.agreement_tick_len_in_ms;
+        let length = self.attempt_length(turn.env.now);
         let passed = turn.env.now.0.saturating_sub(self.tick.began.0) / length;
         if passed == 0 {
             return;
@@ -226,7 +228,7 @@ impl<G: KeyGeneration> Round<G> {
         if self.phase != Phase::Running {
             return None;
         }
-        let end = self.tick.began.after(self.request.agreement_tick_len_in_ms);
+        let end = self.tick.began.after(self.attempt_length(now));
         let mut at = end.min(self.ask_at);
         if self.response.is_none() && self.half_tick() > now {
             at = at.min(self.half_tick());

@@ -179,6 +179,8 @@ pub struct World<G: Scheme> {
     /// Messages that are lost and messages that arrive twice, in percent.
     pub loss: u64,
     pub doubled: u64,
+    /// Additional time that every message takes, in milliseconds.
+    pub delay: u64,
     /// Decides which messages arrive at all.
     pub filter: Option<Filter>,
     pub crash: Option<Crash>,
@@ -258,6 +260,7 @@ impl<G: Scheme> World<G> {
             ordering: true,
             loss: 0,
             doubled: 0,
+            delay: 0,
             filter: None,
             crash: None,
             crashed: false,
@@ -395,7 +398,7 @@ impl<G: Scheme> World<G> {
         }
         let copies = 1 + u64::from(self.below(100) < self.doubled);
         for _ in 0..copies {
-            let due = self.now.after(1 + self.below(20));
+            let due = self.now.after(self.delay + 1 + self.below(20));
             self.flight.push(Flight { from, to, message: message.clone(), due });
         }
     }
