@@ -39,4 +39,6 @@ mod replica;
 pub mod testing;
 pub mod wire;
 
-pub use replica::{Assumed, LastWord, OpenError, Replica, genesis_note, genesis_of, returned};
+pub use replica::{
+    Assumed, LastWord, OpenError, Replay, Replica, genesis_note, genesis_of, returned,
+};

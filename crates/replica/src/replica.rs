@@ -13,6 +13,7 @@ mod pruning;
 mod recall;
 mod recovery;
 mod refusal;
+mod replay;
 pub(crate) mod succession;
 mod sync;
 mod waiting;
@@ -34,6 +35,7 @@ use quorate_ledger::view::View;
 
 pub use recall::{LastWord, genesis_note, genesis_of, returned};
 pub use recovery::{Assumed, OpenError};
+pub use replay::Replay;
 
 use crate::api::{Address, GroupConfig, GroupStatus, Input, Output, PeerRef};
 use crate::author::Author;
@@ -198,6 +200,12 @@ impl<C: Core> Replica<C> {
     #[must_use]
     pub fn view(&self) -> Option<&Arc<View>> {
         self.chain.as_ref().map(Chain::view)
+    }
+
+    /// All views in order; the last one is in force. Empty until the genesis documents have arrived.
+    #[must_use]
+    pub fn views(&self) -> &[Arc<View>] {
+        self.chain.as_ref().map_or(&[], |chain| &chain.views)
     }
 
     /// Trxs that this node has accepted from its clients and that are not certified yet. For tests

@@ -11,7 +11,7 @@ use quorate_crypto::view::ViewKey;
 use quorate_ledger::announce;
 use quorate_ledger::change;
 use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::{DocumentsError, GenesisDocuments};
+use quorate_ledger::group::{DocumentsError, GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::{BlockId, Epoch};
 use quorate_ledger::proto::KeyMaterial;
 use quorate_ledger::view::View;
@@ -85,10 +85,10 @@ pub(crate) fn deal_alone<G: KeyGeneration>(
 impl<C: Core> Replica<C> {
     /// The ledger that begins with these documents, after verifying them.
     pub(super) fn begin(
-        config: &GroupConfig,
+        descriptor: &GroupDescriptor,
         documents: GenesisDocuments,
     ) -> Result<Chain, DocumentsError> {
-        let genesis = &config.descriptor.genesis;
+        let genesis = &descriptor.genesis;
         let view = documents.verify::<C::Generation>(genesis)?;
         let head = genesis_head(&view, genesis.timestamp);
         Ok(Chain {
@@ -104,7 +104,7 @@ impl<C: Core> Replica<C> {
         if self.chain.is_some() {
             return;
         }
-        match Self::begin(&self.config, documents) {
+        match Self::begin(&self.config.descriptor, documents) {
             Err(error) => {
                 let text = format!("genesis documents of a peer are wrong: {error}");
                 out.trace(Trace::said("GENESIS", text));

@@ -14,9 +14,9 @@ use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::codec::{Canonical as _, Reader};
-use quorate_ledger::group::GenesisDocuments;
+use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::{BlockId, Epoch, ViewNumber};
-use quorate_ledger::state::State;
+use quorate_ledger::state::{State, WriteSet};
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
 
@@ -245,7 +245,7 @@ impl<C: Core> Replica<C> {
             this.fetch_genesis(env.now, &mut out);
             return Ok((this, out));
         };
-        let documents = Self::begin(&this.config, documents)
+        let documents = Self::begin(&this.config.descriptor, documents)
             .map_err(|error| OpenError::Documents(error.to_string()))?;
         let mut chain = this.replay_chain(journal, documents, snapshot, last_certificate)?;
         let assumes = assumed.is_some();
@@ -344,28 +344,38 @@ impl<C: Core> Replica<C> {
         }
         while chain.head.id < last {
             let block = Self::read_block(journal, chain.head.id.next())?;
-            let (writes, next_view) = self.redo(&chain, &block)?;
-            let hash = block.hash();
-            chain.state.apply(&writes);
-            chain.head = Head::after(&block.header, hash, next_view.is_some());
-            if let Some(view) = next_view {
-                chain.views.push(Arc::new(View { parent: (block.header.id, hash), ..view }));
-            }
+            Self::replay_block(&self.config.descriptor, &mut chain, &block)?;
         }
         Ok(chain)
     }
 
+    /// Extends the chain by a block of this member's ledger. Returns what the block writes.
+    pub(super) fn replay_block(
+        descriptor: &GroupDescriptor,
+        chain: &mut Chain,
+        block: &Block,
+    ) -> Result<WriteSet, OpenError> {
+        let (writes, next_view) = Self::redo(descriptor, chain, block)?;
+        let hash = block.hash();
+        chain.state.apply(&writes);
+        chain.head = Head::after(&block.header, hash, next_view.is_some());
+        if let Some(view) = next_view {
+            chain.views.push(Arc::new(View { parent: (block.header.id, hash), ..view }));
+        }
+        Ok(writes)
+    }
+
     /// Executes a block of this member's ledger again.
     fn redo(
-        &self,
+        descriptor: &GroupDescriptor,
         chain: &Chain,
         block: &Block,
-    ) -> Result<(quorate_ledger::state::WriteSet, Option<View>), OpenError> {
+    ) -> Result<(WriteSet, Option<View>), OpenError> {
         let id = block.header.id;
         if block.header.previous != chain.head.hash || id != chain.head.id.next() {
             return Err(damaged(format!("block {id} does not follow the one before it")));
         }
-        let ground = Self::ground(&self.config, chain);
+        let ground = executor::Ground { descriptor, state: &chain.state };
         let writes = executor::redo(&ground, chain.view(), block)
             .map_err(|error| damaged(format!("block {id}: {error}")))?;
         let made = writes.iter().any(|(map, _, _)| map == executor::VIEWS);
@@ -376,14 +386,14 @@ impl<C: Core> Replica<C> {
         state.apply(&writes);
         let entry = executor::views(&state).next_back();
         let entry = entry.ok_or_else(|| damaged(format!("block {id} makes no view")))?;
-        let view = self.derive(&state, chain.view(), &entry)?;
+        let view = Self::derive(descriptor, &state, chain.view(), &entry)?;
         Ok((writes, Some(view)))
     }
 
     /// The view that an entry of the state and its proof describe, still without the hash of its
     /// parent.
     fn derive(
-        &self,
+        descriptor: &GroupDescriptor,
         state: &State,
         previous: &View,
         entry: &executor::ViewEntry,
@@ -395,7 +405,7 @@ impl<C: Core> Replica<C> {
         let wrong = |why: String| damaged(format!("view {number}: {why}"));
         let proof = executor::proof(state, entry.nonce)
             .ok_or_else(|| wrong("its proof is missing".to_owned()))?;
-        let ground = executor::Ground { descriptor: &self.config.descriptor, state };
+        let ground = executor::Ground { descriptor, state };
         let bundle = &proof.bundle;
         let view = executor::next_view::<C::Generation>(&ground, previous, bundle, &entry.trx_id)
             .map_err(|error| wrong(error.to_string()))?;
@@ -415,7 +425,7 @@ impl<C: Core> Replica<C> {
         let mut views = vec![Arc::clone(&chain.views[0])];
         for entry in executor::views(&state).skip(1) {
             let previous = views.last().expect("there is the genesis view");
-            let view = self.derive(&state, previous, &entry)?;
+            let view = Self::derive(&self.config.descriptor, &state, previous, &entry)?;
             let hash = match self.before.link(entry.number) {
                 Some(link) => link.header().hash(),
                 None => Self::read_block(journal, entry.block)?.hash(),
@@ -448,7 +458,7 @@ impl<C: Core> Replica<C> {
         // journal already has.
         let block = Self::read_block(journal, last_certificate.next())?;
         let chain = self.chain.as_ref().expect("blocks follow a chain");
-        let (writes, next_view) = self.redo(chain, &block)?;
+        let (writes, next_view) = Self::redo(&self.config.descriptor, chain, &block)?;
         self.pending = Some(Pending::new(block, writes, next_view));
         Ok(())
     }

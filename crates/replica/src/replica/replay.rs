@@ -1,0 +1,41 @@
+//! Executes a member's own blocks again outside a replica, to learn what each has written.
+
+use std::marker::PhantomData;
+
+use quorate_consensus::core::Core;
+use quorate_ledger::block::Block;
+use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
+use quorate_ledger::state::WriteSet;
+
+use super::{Chain, OpenError, Replica};
+
+/// A ledger that is executed from its first block on. It checks links and write sets, but no
+/// signatures, so the blocks must come from a trusted source, such as a backup.
+pub struct Replay<C> {
+    descriptor: GroupDescriptor,
+    chain: Chain,
+    core: PhantomData<fn() -> C>,
+}
+
+impl<C: Core> Replay<C> {
+    /// Begins before the first block.
+    ///
+    /// # Errors
+    /// [`OpenError::Documents`] if the documents are not those of this group.
+    pub fn new(
+        descriptor: GroupDescriptor,
+        documents: GenesisDocuments,
+    ) -> Result<Self, OpenError> {
+        let chain = Replica::<C>::begin(&descriptor, documents)
+            .map_err(|error| OpenError::Documents(error.to_string()))?;
+        Ok(Self { descriptor, chain, core: PhantomData })
+    }
+
+    /// Executes the next block, and returns what it writes.
+    ///
+    /// # Errors
+    /// [`OpenError::Damaged`] if it is not the next one, or writes something else than its header says.
+    pub fn execute(&mut self, block: &Block) -> Result<WriteSet, OpenError> {
+        Replica::<C>::replay_block(&self.descriptor, &mut self.chain, block)
+    }
+}
