@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_cli::cluster::Role;
+use quorate_cli::cluster::{Cluster, Group, Role, ServiceGroup};
 use quorate_cli::wait::{Look, until};
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
@@ -118,5 +118,59 @@ fn nodes_need_no_name_server() {
         let (code, added) = json_run(&["peer", "add", &address, "--api", api]);
         assert_eq!((code, &added["added"][0]["connected"]), (0, &json!(true)), "{added}");
         cluster.stop().await.expect("they stop well");
+    });
+}
+
+/// Waits until the first node warns of so many members.
+async fn warns_of(cluster: &Cluster, count: usize) {
+    until("the warnings", LIMIT, async || {
+        let node = cluster.node("p1").api().node().await.expect("an answer");
+        let missing = node["unreachable"].as_array().expect("a list");
+        if missing.len() == count { Look::Done(()) } else { Look::NotYet(node.to_string()) }
+    })
+    .await
+    .expect("in time");
+}
+
+#[test]
+fn the_warnings_end_when_a_dead_member_is_taken_out() {
+    run(async {
+        let mut cluster = network();
+        cluster.start_peers(4).await.expect("the nodes start");
+        let service = ServiceGroup::form(cluster.nodes(), "service").await.expect("a service");
+        let mut group =
+            Group::create_of("bft", cluster.node("p1"), "blocks").await.expect("a group");
+        let others = ["p2", "p3", "p4"].map(str::to_owned);
+        for name in &others {
+            group.join(cluster.node(name)).await.expect("it joins");
+        }
+        group.announce(&others).await.expect("announced");
+        let api = cluster.node("p1").info().api.clone();
+        let at_first = |arguments: &[&str]| {
+            let (code, said) = json_run(&[arguments, &["--api", &api]].concat());
+            assert_eq!(code, 0, "{said}");
+        };
+        let [two, three, four] = others.map(|name| format!("={}", group.member(&name).key));
+        let [two, three, add] = [&two, &three, &four].map(|key| format!("--add{key}"));
+        at_first(&["consensus", "change", &group.id, &two, &three, &add, "--wait"]);
+
+        cluster.node_mut("p4").kill();
+        warns_of(&cluster, 2).await;
+        at_first(&["consensus", "change", &group.id, &format!("--remove{four}"), "--wait"]);
+        warns_of(&cluster, 1).await;
+        at_first(&[
+            "member",
+            "remove",
+            &service.node("p4").node_id,
+            "--group",
+            &service.id,
+            "--yes",
+        ]);
+        warns_of(&cluster, 0).await;
+        // The address book still has the dead node.
+        cluster.node_mut("p1").stop().await.expect("it stops");
+        cluster.node_mut("p1").start().expect("it starts again");
+        cluster.node_mut("p1").ready().await.expect("it is ready");
+        warns_of(&cluster, 0).await;
     });
 }

@@ -58,7 +58,7 @@ use crate::verify::Recent;
 use crate::waiting::{self, now_ms};
 pub use permissions::Permissions;
 
-type Ordering = ordering::Ordering<BlsGeneration>;
+pub(crate) type Ordering = ordering::Ordering<BlsGeneration>;
 /// The messages of the ordering protocols.
 pub type Message = <Ordering as Core>::Message;
 type GroupDriver = Driver<Ordering, GroupStore<RealDisk>>;
@@ -749,7 +749,10 @@ impl Host {
                 // There may be no watcher.
                 let _ = self.events.send(Committed { group, block, certificate });
             }
-            Notice::Views(views) => self.port.set_views(views),
+            Notice::Views(views) => {
+                self.network.expect_producers(self.group, self.driver.replica().views());
+                self.port.set_views(views);
+            }
             Notice::ViewInstalled(view) => {
                 tracing::info!(
                     group = %self.group,

@@ -376,6 +376,7 @@ impl Host {
                 tracing::info!(group = %self.group, role, view, leader, "role");
             }
             Notice::Nodes(nodes) => {
+                self.network.expect_nodes(self.group, &nodes);
                 for node in &nodes {
                     self.network.connect(&node.peer);
                 }

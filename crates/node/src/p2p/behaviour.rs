@@ -132,10 +132,12 @@ impl Behaviour {
                 // No cache, because the swarm task has better addresses: a peer also names some at which only
                 // its own machine reaches it, and one wrong answer ends a dial.
                 .with_cache_size(0);
+        let relayed_peers = if settings.relay { relays::MAX_RESERVATIONS } else { 0 };
+        let peers = settings.max_peers.saturating_add(relayed_peers);
         let limits = ConnectionLimits::default()
             .with_max_pending_incoming(Some(MAX_PENDING))
             .with_max_pending_outgoing(Some(64))
-            .with_max_established(Some(settings.max_peers.saturating_mul(2)))
+            .with_max_established(Some(peers.saturating_mul(2)))
             .with_max_established_per_peer(Some(4));
         Ok(Self {
             limits: connection_limits::Behaviour::new(limits),

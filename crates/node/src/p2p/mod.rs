@@ -18,6 +18,8 @@
 mod arrivals;
 mod behaviour;
 mod book;
+mod circuits;
+mod expected;
 mod frame;
 mod inbound;
 mod known;
@@ -230,6 +232,8 @@ struct Member {
 
 /// The state that all parts of the network share.
 pub(crate) struct Shared {
+    /// Apart from `groups`, because a group reads its ledger before it joins the network.
+    expected: Mutex<BTreeMap<GroupId, expected::Expected>>,
     groups: RwLock<BTreeMap<GroupId, Member>>,
     peers: RwLock<BTreeMap<PeerId, PeerInfo>>,
     contacts: Mutex<Contacts>,
@@ -318,6 +322,7 @@ impl Network {
         let stream_protocol = behaviour::protocol(&settings.name, "packets/1");
         let (commands, receiver) = mpsc::channel(MAX_COMMANDS);
         let shared = Arc::new(Shared {
+            expected: Mutex::default(),
             groups: RwLock::default(),
             peers: RwLock::default(),
             contacts: Mutex::default(),
@@ -441,6 +446,7 @@ impl Network {
     /// [`NetworkError::Stopped`].
     pub async fn leave(&self, group: GroupId) -> Result<(), NetworkError> {
         self.shared.groups.write().remove(&group);
+        self.shared.expected.lock().remove(&group);
         self.command(Command::Leave(group)).await
     }
 

@@ -213,8 +213,14 @@ impl Table {
         self.wanted.iter()
     }
 
-    /// Forgets that members are at this peer.
+    /// Notes that this node has no more to send to these members.
+    pub fn release(&mut self, members: &BTreeSet<MemberPublicKey>) {
+        self.wanted.retain(|member| !members.contains(member));
+    }
+
+    /// Forgets the members at this peer.
     pub fn forget(&mut self, peer: &PeerId) {
+        self.wanted.retain(|member| self.members.get(member).is_none_or(|item| item.peer != *peer));
         self.members.retain(|_, item| item.peer != *peer);
     }
 

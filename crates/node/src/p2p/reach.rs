@@ -271,13 +271,19 @@ impl Network {
     }
 
     /// The members of a group that this node has sent something to or whose peer it knows, except its own.
+    /// A member that the group has taken out is listed only while it is connected.
     #[must_use]
     pub fn known_members(&self, group: GroupId) -> Vec<MemberPublicKey> {
         let groups = self.shared.groups.read();
         let Some(entry) = groups.get(&group) else { return Vec::new() };
         let known = entry.table.iter().map(|presence| presence.member);
         let all: BTreeSet<_> = known.chain(entry.table.wanted().copied()).collect();
-        all.into_iter().filter(|member| *member != entry.key).collect()
+        let counts = |member: &MemberPublicKey| {
+            let peer = entry.table.get(member).map(|presence| presence.peer);
+            peer.is_some_and(|peer| entry.peers.contains(&peer))
+                || self.shared.expects(group, member, peer)
+        };
+        all.into_iter().filter(|member| *member != entry.key && counts(member)).collect()
     }
 
     /// Forgets where members at this peer are, in all groups.

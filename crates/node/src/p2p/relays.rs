@@ -4,6 +4,7 @@
 //! A node reserves a place at a relay and announces an address that leads through it. A relay has
 //! limits for all that it passes on. When a circuit reaches one, it ends, and members connect anew.
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use libp2p::multiaddr::Protocol;
@@ -14,16 +15,36 @@ use super::swarm::Command;
 use super::{Network, NetworkError};
 
 /// Most nodes that have a place at this relay.
-const MAX_RESERVATIONS: usize = 256;
+pub(super) const MAX_RESERVATIONS: u32 = 256;
 /// Most connections that this relay passes on at the same time.
 const MAX_CIRCUITS: usize = 256;
-/// Most of them that one node has begun. A node opens one to each member that it cannot reach
-/// directly.
-const MAX_CIRCUITS_OF_ONE: usize = 32;
+/// Most of them that one node has. A node has one to each member that it cannot reach directly, and two
+/// if both have dialed at once.
+const MAX_CIRCUITS_OF_ONE: usize = 64;
+/// Most places of one node: one for each connection that it may have.
+const MAX_RESERVATIONS_OF_ONE: usize = 4;
+/// A place ends after this time, unless its node renews it.
+const RESERVATION: Duration = Duration::from_secs(3600);
 /// A circuit ends after this time.
 const MAX_DURATION: Duration = Duration::from_secs(3600);
 /// A circuit ends after so many bytes in one direction.
 const MAX_BYTES: u64 = 1024 * 1024 * 1024;
+
+/// How many requests a relay takes at once, and the time after which it takes one more.
+type Rate = (NonZeroU32, Duration);
+
+const fn rate(burst: u32, per_second: u64) -> Rate {
+    (NonZeroU32::new(burst).expect("not 0"), Duration::from_micros(1_000_000 / per_second))
+}
+
+/// Requests of a node for circuits, refused ones included. Enough to redial 100 absent members.
+const CIRCUITS_OF_NODE: Rate = rate(256, 50);
+/// The same for an IP address, which all nodes behind one NAT share.
+const CIRCUITS_OF_ADDRESS: Rate = rate(2048, 500);
+/// Requests of a node for a place. It asks at most once a second.
+const RESERVATIONS_OF_NODE: Rate = rate(30, 1);
+/// The same for an IP address. After a restart of the relay all nodes ask at once.
+const RESERVATIONS_OF_ADDRESS: Rate = rate(2 * MAX_RESERVATIONS, 50);
 
 /// Receives the result of a request for a place.
 pub(super) type Reserved = oneshot::Sender<Result<(), NetworkError>>;
@@ -31,13 +52,20 @@ pub(super) type Reserved = oneshot::Sender<Result<(), NetworkError>>;
 /// The limits of a relay.
 pub(super) fn limits() -> relay::Config {
     relay::Config {
-        max_reservations: MAX_RESERVATIONS,
+        max_reservations: MAX_RESERVATIONS as usize,
+        max_reservations_per_peer: MAX_RESERVATIONS_OF_ONE,
+        reservation_duration: RESERVATION,
         max_circuits: MAX_CIRCUITS,
         max_circuits_per_peer: MAX_CIRCUITS_OF_ONE,
         max_circuit_duration: MAX_DURATION,
         max_circuit_bytes: MAX_BYTES,
-        ..relay::Config::default()
+        reservation_rate_limiters: Vec::new(),
+        circuit_src_rate_limiters: Vec::new(),
     }
+    .circuit_src_per_peer(CIRCUITS_OF_NODE.0, CIRCUITS_OF_NODE.1)
+    .circuit_src_per_ip(CIRCUITS_OF_ADDRESS.0, CIRCUITS_OF_ADDRESS.1)
+    .reservation_rate_per_peer(RESERVATIONS_OF_NODE.0, RESERVATIONS_OF_NODE.1)
+    .reservation_rate_per_ip(RESERVATIONS_OF_ADDRESS.0, RESERVATIONS_OF_ADDRESS.1)
 }
 
 /// The address at which a node can be reached through the relay with this address.
@@ -75,7 +103,26 @@ impl Network {
 
 #[cfg(test)]
 mod tests {
-    use super::relay_of;
+    use std::time::{Duration, Instant};
+
+    use super::{limits, relay_of};
+
+    #[test]
+    fn a_relay_admits_the_redials_of_nodes_behind_one_nat_but_no_flood() {
+        let mut limiters = limits().circuit_src_rate_limiters;
+        let nat = "/ip4/192.0.2.1/tcp/1".parse().expect("an address");
+        let mut admits =
+            |node, now| limiters.iter_mut().all(|limit| limit.try_next(node, &nat, now));
+        let nodes = [(); 10].map(|()| libp2p::PeerId::random());
+        let mut now = Instant::now();
+        for round in 0..20 {
+            now += Duration::from_secs(3);
+            for node in nodes {
+                assert!((0..100).all(|_| admits(node, now)), "round {round}");
+            }
+        }
+        assert!(!(0..1000).all(|_| admits(nodes[0], now)));
+    }
 
     #[test]
     fn a_relay_is_named_by_its_whole_address() {

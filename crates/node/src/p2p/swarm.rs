@@ -565,6 +565,10 @@ impl Task {
     fn behaviour_event(&mut self, event: BehaviourEvent) {
         match event {
             BehaviourEvent::Gossip(event) => self.gossip_event(event),
+            BehaviourEvent::Relay(
+                relay::Event::ReservationReqAccepted { src_peer_id, .. }
+                | relay::Event::CircuitReqAccepted { src_peer_id, .. },
+            ) => self.relays_for(src_peer_id),
             BehaviourEvent::Ping(event) => self.pinged(&event),
             BehaviourEvent::Kad(kad::Event::OutboundQueryProgressed {
                 result:

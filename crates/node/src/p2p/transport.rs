@@ -14,7 +14,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use libp2p::core::muxing::StreamMuxerBox;
@@ -29,6 +29,7 @@ use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 
 use super::NetworkError;
 use super::arrivals::Arrivals;
+use super::circuits::{self, Circuits};
 use super::traffic::{Counted, Traffic};
 
 /// A TCP connection is closed when the other end has acknowledged nothing for this long. That is
@@ -53,6 +54,7 @@ type Muxed = (PeerId, StreamMuxerBox);
 #[derive(Clone)]
 pub struct Transport {
     inner: Arc<Mutex<Boxed<Muxed>>>,
+    circuits: Arc<Circuits>,
 }
 
 /// Builds the transport of a node.
@@ -89,7 +91,7 @@ pub fn build(
     });
     let direct = tcp.or_transport(quic).map(|either, _| either.into_inner()).boxed();
     let all = relayed.or_transport(direct).map(|either, _| either.into_inner()).boxed();
-    let named = Transport { inner: Arc::new(Mutex::new(all)) };
+    let named = Transport { inner: Arc::new(Mutex::new(all)), circuits: Arc::default() };
     Ok(TransportTimeout::new(named, SETUP).boxed())
 }
 
@@ -179,6 +181,15 @@ async fn resolve(
 
 impl Transport {
     async fn dial_at(self, address: Multiaddr, opts: DialOpts) -> io::Result<Muxed> {
+        match circuits::route(&address) {
+            Some(route) => {
+                self.circuits.open(route, Instant::now, self.dial_now(address, opts)).await
+            }
+            None => self.dial_now(address, opts).await,
+        }
+    }
+
+    async fn dial_now(&self, address: Multiaddr, opts: DialOpts) -> io::Result<Muxed> {
         let dial = self.inner.lock().dial(address, opts);
         match dial {
             Ok(dial) => dial.await,
@@ -236,6 +247,9 @@ impl libp2p::Transport for Transport {
         opts: DialOpts,
     ) -> Result<Self::Dial, TransportError<Self::Error>> {
         match host_name(&address) {
+            None if circuits::route(&address).is_some() => {
+                Ok(Box::pin(self.clone().dial_at(address, opts)))
+            }
             None => self.inner.lock().dial(address, opts),
             Some((at, name)) => Ok(Box::pin(self.clone().dial_by_name(address, at, name, opts))),
         }

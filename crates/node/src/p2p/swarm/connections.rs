@@ -21,6 +21,7 @@ use libp2p::{PeerId, ping};
 use quorate_ledger::ids::GroupId;
 
 use super::{Task, topic};
+use crate::p2p::relays::MAX_RESERVATIONS;
 use crate::p2p::transport::SETUP;
 
 /// How often a connection is pinged.
@@ -43,7 +44,7 @@ const LOST: Duration = if cfg!(test) { SETTLED } else { SETUP };
 /// that, this node assumes that it has left the group.
 const MAX_TRIES: u32 = 3;
 /// A peer in no group of this node may be disconnected after this time, if there are many.
-const STRANGER: Duration = Duration::from_secs(10);
+const STRANGER: Duration = SETTLED.saturating_mul(2);
 
 #[derive(Debug)]
 struct Connection {
@@ -114,6 +115,8 @@ impl Check {
 pub struct Connections {
     open: BTreeMap<PeerId, Vec<Connection>>,
     checks: BTreeMap<PeerId, Check>,
+    /// Connected peers that use this node as their relay.
+    relayed: BTreeSet<PeerId>,
 }
 
 impl Task {
@@ -138,7 +141,16 @@ impl Task {
             connections.retain(|connection| connection.id != id);
             if connections.is_empty() {
                 self.connections.open.remove(&peer);
+                self.connections.relayed.remove(&peer);
             }
+        }
+    }
+
+    /// Notes that a peer uses this node as its relay, so that [`Task::make_room`] keeps it.
+    pub(super) fn relays_for(&mut self, peer: PeerId) {
+        let Connections { open, relayed, .. } = &mut self.connections;
+        if open.contains_key(&peer) && relayed.len() < MAX_RESERVATIONS as usize {
+            relayed.insert(peer);
         }
     }
 
@@ -244,6 +256,7 @@ impl Task {
                 groups.values().any(|member| member.peers.contains(peer))
                     || self.bootstrap.iter().any(|node| node.peer == Some(*peer))
                     || self.is_relay(peer)
+                    || self.connections.relayed.contains(peer)
                     || book.get(peer).is_some()
             };
             let all = self.connections.open.iter().filter(|(peer, _)| !known(peer));

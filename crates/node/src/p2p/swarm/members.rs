@@ -288,6 +288,7 @@ impl Task {
                 }
                 keys.remove(&member.key);
                 let place = |key: &MemberPublicKey| member.table.get(key).map(|item| item.peer);
+                keys.retain(|key| self.shared.expects(id, key, place(key)));
                 states.extend(keys.into_iter().map(|key| (id, key, place(&key))));
             }
         }

@@ -1,6 +1,7 @@
 //! Nodes that can only be reached through a relay.
 
 use super::{Settings, connected, group, key, packet, sink};
+use crate::p2p::swarm::SETTLED;
 use crate::p2p::{Network, NetworkError, relay_of};
 
 /// A node that other nodes cannot dial directly, because it does not listen.
@@ -25,7 +26,8 @@ async fn relay(n: u8, serves: bool) -> Network {
         listen: vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")],
         external: Vec::new(),
         bootstrap: Vec::new(),
-        max_peers: 50,
+        // The places of a relay come on top of this.
+        max_peers: 1,
         mdns: false,
         relay: serves,
         relays: Vec::new(),
@@ -69,4 +71,40 @@ async fn a_node_that_is_no_relay_gives_no_place() {
     assert!(node.listen_addresses().is_empty());
     node.stop().await;
     other.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_relay_with_groups_keeps_more_nodes_than_max_peers() {
+    let relay = relay(1, true).await;
+    relay.join(group(), key(11), sink().0).await.expect("joined");
+    let through = relay_of(relay.listen_addresses()[0].clone()).expect("a whole address");
+    let mut nodes = Vec::new();
+    for n in 2..6 {
+        let node = behind_nat(n, &relay).await;
+        let placed = tokio::time::timeout(30 * SETTLED, node.reserve(through.clone())).await;
+        placed.expect("the relay takes the connection").expect("it has room");
+        nodes.push(node);
+    }
+    // By then the relay has closed the connections of peers that it has no use for.
+    tokio::time::sleep(3 * SETTLED).await;
+    for node in &nodes {
+        let lost = relay.shared.contacts.lock().get(&node.peer_id()).last_seen;
+        assert_eq!(lost, None, "the relay has never lost the node");
+    }
+    for network in nodes.iter().chain([&relay]) {
+        network.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_understands_that_its_relay_lacks_a_peer() {
+    let relay = relay(1, true).await;
+    let node = behind_nat(2, &relay).await;
+    let through = relay_of(relay.listen_addresses()[0].clone()).expect("a whole address");
+    node.reserve(through.clone()).await.expect("the relay has room");
+    let absent = through.with_p2p(libp2p::PeerId::random()).expect("it names no peer yet");
+    let error = node.dial_peer(absent).await.expect_err("the peer has no place");
+    assert!(error.to_string().contains("not connected to its relay"), "{error}");
+    node.stop().await;
+    relay.stop().await;
 }
