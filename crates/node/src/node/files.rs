@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
@@ -67,14 +68,36 @@ pub fn lock(root: &Path) -> Result<File, NodeError> {
     }
 }
 
+/// Makes a directory if there is none, and takes all rights to it from other users.
+///
+/// A directory with the sticky bit, such as `/tmp`, is shared on purpose and keeps its mode. If the mode
+/// cannot be changed, as on a container's volume that root owns, the log says so.
+///
+/// # Errors
+/// If the directory cannot be made.
+pub fn make_private(dir: &Path) -> io::Result<()> {
+    const OTHERS: u32 = 0o077;
+    const STICKY: u32 = 0o1000;
+    fs::create_dir_all(dir)?;
+    let mode = fs::metadata(dir)?.permissions().mode();
+    if mode & OTHERS != 0
+        && mode & STICKY == 0
+        && let Err(error) = fs::set_permissions(dir, fs::Permissions::from_mode(mode & !OTHERS))
+    {
+        let dir = dir.display();
+        tracing::warn!(%dir, %error, "other users can open this directory: give it to the node's user");
+    }
+    Ok(())
+}
+
 impl Files {
-    /// Opens and locks the data directory, or makes it.
+    /// Opens and locks the data directory, or makes it. Only the node's user can read it afterwards.
     ///
     /// # Errors
     /// [`NodeError::Locked`], [`NodeError::Io`].
     pub fn open(root: &Path) -> Result<Self, NodeError> {
         for dir in [root.to_owned(), root.join("descriptors"), root.join("groups")] {
-            fs::create_dir_all(&dir).map_err(error(&dir))?;
+            make_private(&dir).map_err(error(&dir))?;
         }
         let file = lock(root)?;
         Ok(Self { root: root.to_owned(), lock: Mutex::new(Some(file)) })
@@ -164,7 +187,12 @@ impl Files {
         let half = path.with_extension("new");
         let bytes = serde_json::to_vec_pretty(record).expect("a record is JSON");
         let write = || -> io::Result<()> {
-            let mut file = File::create(&half)?;
+            let mut file = OpenOptions::new()
+                .write(true)
+                .create(true)
+                .truncate(true)
+                .mode(0o600)
+                .open(&half)?;
             file.write_all(&bytes)?;
             file.sync_all()?;
             fs::rename(&half, &path)?;
@@ -213,6 +241,24 @@ mod tests {
         assert!(!files.store(id).exists() && files.all().expect("readable").is_empty());
         files.unlock();
         Files::open(dir.path()).expect("free again");
+    }
+
+    #[test]
+    fn an_existing_directory_becomes_private_unless_it_is_shared() {
+        use std::os::unix::fs::PermissionsExt as _;
+        for (before, after) in [(0o755, 0o700), (0o1777, 0o1777)] {
+            let dir = tempfile::tempdir().expect("a temporary directory");
+            for (name, mode) in [("", before), ("descriptors", 0o755)] {
+                let path = dir.path().join(name);
+                std::fs::create_dir_all(&path).expect("made");
+                std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).expect("set");
+            }
+            Files::open(dir.path()).expect("opened");
+            let mode = |name| {
+                dir.path().join(name).metadata().expect("there").permissions().mode() & 0o7777
+            };
+            assert_eq!(["", "descriptors", "groups"].map(mode), [after, 0o700, 0o700]);
+        }
     }
 
     #[test]
