@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::args::Global;
 use crate::error::{CliError, Kind};
 
-/// How long a request may take. The node itself gives up after 30 s.
+/// How long a node may take to begin its answer, or to go on with it. The node itself gives up after 30 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// How the TLS library begins the reason for which it refuses a server's certificate.
@@ -364,13 +364,37 @@ impl Api {
         request.send().await.map_err(|error| self.unreachable(&error))
     }
 
+    async fn within<T>(
+        &self,
+        limit: Duration,
+        step: impl Future<Output = T>,
+    ) -> Result<T, ApiError> {
+        tokio::time::timeout(limit, step).await.map_err(|_| ApiError::Unreachable {
+            url: self.base.clone(),
+            reason: "operation timed out".to_owned(),
+        })
+    }
+
+    /// Reads an answer for as long as its bytes keep coming: a block may take minutes over a slow line.
+    async fn body(&self, mut response: reqwest::Response) -> Result<Vec<u8>, ApiError> {
+        let mut body = Vec::new();
+        loop {
+            match self.within(REQUEST_TIMEOUT, response.chunk()).await? {
+                Ok(Some(part)) => body.extend_from_slice(&part),
+                Ok(None) => return Ok(body),
+                Err(error) => return Err(self.unreachable(&error)),
+            }
+        }
+    }
+
     async fn send(&self, path: &str, request: reqwest::RequestBuilder) -> Result<Answer, ApiError> {
-        let response = self.open(request).await?;
+        let response =
+            self.within(REQUEST_TIMEOUT, self.open(request.timeout(Duration::MAX))).await??;
         let status = response.status();
         let header = |name| response.headers().get(name).and_then(|v| v.to_str().ok());
         let transaction_id = header(TRANSACTION_ID).map(str::to_owned);
         let replayed = header(REPLAYED).is_some();
-        let body = response.bytes().await.map_err(|error| self.unreachable(&error))?.to_vec();
+        let body = self.body(response).await?;
         if status.is_success() {
             return Ok(Answer { status: status.as_u16(), transaction_id, replayed, body });
         }

@@ -33,7 +33,7 @@ use std::process::ExitCode;
 
 use clap::Parser as _;
 
-use crate::args::{Cli, Format};
+use crate::args::{Cli, Command, Format};
 
 /// Runs the command line of this process.
 ///
@@ -51,7 +51,11 @@ pub fn main() -> ExitCode {
     };
     let cli = Cli::parse_from(arguments);
     notes.iter().for_each(|note| output::print_note(note));
-    let format = cli.global.output;
+    let format = match &cli.command {
+        // An error in JSON would go to standard output, into the backup.
+        Command::Backup(args) if args.is_piped() => Format::Human,
+        _ => cli.global.output,
+    };
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

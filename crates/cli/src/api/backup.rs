@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{Api, ApiError, innermost, refusal};
+use super::{Api, ApiError, refusal};
 
-/// How long a backup may take: a large ledger on a slow disk takes hours.
-const BACKUP_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+/// How long a node may send nothing of a backup. It opens all ledgers before the first part, which takes long
+/// on a slow disk.
+const BACKUP_SILENCE: Duration = Duration::from_secs(60 * 60);
 
 impl Api {
     /// A backup of the node, to be read part by part.
@@ -16,20 +17,25 @@ impl Api {
     /// [`ApiError`].
     pub async fn backup(&self, ledgers: &str) -> Result<reqwest::Response, ApiError> {
         let path = format!("/api/v1/backup?ledgers={ledgers}");
-        let mut request = self.http.get(format!("{}{path}", self.base)).timeout(BACKUP_TIMEOUT);
-        if let Some(token) = &self.token {
-            request = request.bearer_auth(token);
-        }
-        let unreachable = |error: reqwest::Error| ApiError::Unreachable {
-            url: self.base.clone(),
-            reason: innermost(&error),
-        };
-        let response = request.send().await.map_err(unreachable)?;
+        let request = self.http.get(format!("{}{path}", self.base)).timeout(Duration::MAX);
+        let response = self.within(BACKUP_SILENCE, self.open(request)).await??;
         let status = response.status();
         if status.is_success() {
             return Ok(response);
         }
-        Err(refusal(&path, status, &response.bytes().await.map_err(unreachable)?))
+        Err(refusal(&path, status, &self.body(response).await?))
+    }
+
+    /// The next part of a backup; `None` at its end.
+    ///
+    /// # Errors
+    /// [`ApiError::Unreachable`].
+    pub async fn backup_part(
+        &self,
+        backup: &mut reqwest::Response,
+    ) -> Result<Option<Vec<u8>>, ApiError> {
+        let part = self.within(BACKUP_SILENCE, backup.chunk()).await?;
+        Ok(part.map_err(|error| self.unreachable(&error))?.map(Vec::from))
     }
 
     /// What the node's archive has of each group.

@@ -20,7 +20,7 @@ pub enum BackupLedgers {
 /// The password of the keystore opens the file. It has the keys, the groups, the peers and the settings.
 #[derive(Args, Clone, Debug)]
 pub struct BackupArgs {
-    /// The file to write. There must be none.
+    /// The file to write, which must not exist; `-` for standard output.
     pub file: PathBuf,
     /// Data directory of a node that does not run; otherwise the running node at --api is asked.
     #[arg(long, value_name = "DIR")]
@@ -36,13 +36,22 @@ pub struct BackupArgs {
     pub ledgers: BackupLedgers,
 }
 
+impl BackupArgs {
+    /// Whether the backup goes to standard output.
+    #[must_use]
+    pub fn is_piped(&self) -> bool {
+        self.file.as_os_str() == "-"
+    }
+}
+
 /// `quorate restore`.
 #[derive(Args, Clone, Debug)]
 pub struct RestoreArgs {
-    /// The backup.
+    /// The backup; `-` for standard input.
     #[arg(required_unless_present_any = ["resume", "from_archive"], conflicts_with = "resume")]
     pub file: Option<PathBuf>,
-    /// The archive in which the node was saved, as its setting archive.to names it.
+    /// The archive in which the node was saved: a directory or s3://BUCKET/PATH. The restored node
+    /// goes on using it there.
     #[arg(long, value_name = "TO", conflicts_with_all = ["file", "resume"])]
     pub from_archive: Option<String>,
     /// The node to restore, by the beginning of its id, if the archive has several.

@@ -1,7 +1,7 @@
 //! `quorate backup` and `quorate restore`.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufReader, BufWriter, Write as _};
+use std::io::{self, BufReader, BufWriter, IsTerminal as _, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -78,20 +78,68 @@ pub async fn save(api: &Api, args: &BackupArgs) -> Result<Report> {
     let bytes = fs::metadata(target).map_err(|e| CliError::file("read", target, &e))?.len();
     let value = json!({ "file": target, "bytes": bytes, "left_out": left_out });
     if !left_out.is_empty() {
-        let message = format!(
-            "{} lacks these groups, whose descriptors cannot be read: {}",
-            target.display(),
-            left_out.join(", ")
-        );
-        let hint =
-            "join each of them again by its seed, which keeps its data, and make another backup";
-        return Err(CliError::failed(message).hint(hint).with(value));
+        return Err(lacks(&target.display().to_string(), &left_out).with(value));
     }
     let human = format!(
         "{} ({bytes} bytes); the password of the keystore opens it: keep that elsewhere",
         target.display()
     );
     Ok(Report::new(value, human))
+}
+
+fn lacks(backup: &str, groups: &[String]) -> CliError {
+    let groups = groups.join(", ");
+    CliError::failed(format!(
+        "{backup} lacks these groups, whose descriptors cannot be read: {groups}"
+    ))
+    .hint("join each of them again by its seed, which keeps its data, and make another backup")
+}
+
+/// Writes to standard output, and to the thread that checks whether the backup is complete.
+struct Checked(io::PipeWriter);
+
+impl Write for Checked {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        io::stdout().write_all(bytes)?;
+        // If the check has ended early, its result says why.
+        let _ = self.0.write_all(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stdout().flush()
+    }
+}
+
+/// `quorate backup -`.
+pub async fn pipe(api: &Api, args: &BackupArgs) -> Result<()> {
+    if io::stdout().is_terminal() {
+        return Err(CliError::usage("a backup is binary, and standard output is a terminal")
+            .hint("name a file, or pipe the backup into another program"));
+    }
+    let unwritten = |error| CliError::file("write", &args.file, &error);
+    let (reader, writer) = io::pipe().map_err(unwritten)?;
+    let check = std::thread::spawn(move || file::is_whole(BufReader::new(reader)));
+    let left_out = match &args.data_dir {
+        Some(dir) => of_stopped(args, dir, Checked(writer))?,
+        None => of_running(api, args, Checked(writer)).await?,
+    };
+    io::stdout().flush().map_err(unwritten)?;
+    check.join().expect("the check does not panic").map_err(|error| {
+        CliError::failed(error.to_string()).hint("look at the node's log, and try again")
+    })?;
+    if left_out.is_empty() { Ok(()) } else { Err(lacks("the backup", &left_out)) }
+}
+
+/// Copies standard input to a file, because a restore reads its backup twice.
+fn from_input() -> Result<tempfile::NamedTempFile> {
+    if io::stdin().is_terminal() {
+        return Err(CliError::usage("standard input is a terminal").hint("name the backup's file"));
+    }
+    let unwritten = |error| CliError::file("write", &std::env::temp_dir(), &error);
+    let mut file = tempfile::NamedTempFile::new().map_err(unwritten)?;
+    io::copy(&mut io::stdin(), &mut file).map_err(unwritten)?;
+    Ok(file)
 }
 
 const fn ledgers(wanted: BackupLedgers) -> Ledgers {
@@ -103,7 +151,7 @@ const fn ledgers(wanted: BackupLedgers) -> Ledgers {
 }
 
 /// Writes the backup that the node at `api` makes. Returns the groups that it lacks.
-async fn of_running(api: &Api, args: &BackupArgs, mut out: &File) -> Result<Vec<String>> {
+async fn of_running(api: &Api, args: &BackupArgs, mut out: impl Write) -> Result<Vec<String>> {
     let wanted = match args.ledgers {
         BackupLedgers::Needed => "needed",
         BackupLedgers::All => "all",
@@ -113,7 +161,7 @@ async fn of_running(api: &Api, args: &BackupArgs, mut out: &File) -> Result<Vec<
     let left_out = parts.headers().get(LEFT_OUT).and_then(|ids| ids.to_str().ok());
     let left_out =
         left_out.map_or_else(Vec::new, |ids| ids.split(',').map(str::to_owned).collect());
-    while let Some(part) = parts.chunk().await.map_err(|error| {
+    while let Some(part) = api.backup_part(&mut parts).await.map_err(|error| {
         CliError::failed(format!("the node did not finish the backup: {error}"))
             .hint("its log says why")
     })? {
@@ -136,7 +184,7 @@ fn config(
 }
 
 /// Writes a backup of a node that does not run. Returns the groups that it lacks.
-fn of_stopped(args: &BackupArgs, dir: &Path, out: &File) -> Result<Vec<String>> {
+fn of_stopped(args: &BackupArgs, dir: &Path, out: impl Write) -> Result<Vec<String>> {
     let settings =
         args.config.clone().or_else(|| Some(dir.join(SETTINGS)).filter(|own| own.exists()));
     if settings.is_none() {
@@ -178,6 +226,9 @@ pub async fn restore(api: &Api, args: &RestoreArgs) -> Result<Report> {
     // Not asked for on a terminal: it would be taken for that of a new keystore.
     let password = password_of(&config).map_err(|e| CliError::usage(e.to_string()))?;
     let contents = match (&args.file, &args.from_archive) {
+        (Some(file), _) if file.as_os_str() == "-" => {
+            restoring::restore(from_input()?.path(), &password, dir).map_err(failed)?
+        }
         (Some(file), _) => restoring::restore(file, &password, dir).map_err(failed)?,
         (None, Some(from)) => from_archive(from, args.node.as_deref(), password, dir).await?,
         (None, None) => {
@@ -197,7 +248,7 @@ async fn from_archive(
     let unusable = |error: ArchiveError| {
         let hint = match error {
             ArchiveError::Nodes(ref nodes) if !nodes.is_empty() => "choose one with --node ID",
-            _ => "name the archive as archive.to in the node's settings does",
+            _ => "name the place where the archive is now: a directory or s3://BUCKET/PATH",
         };
         CliError::failed(error.to_string()).hint(hint)
     };

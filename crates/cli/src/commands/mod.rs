@@ -86,6 +86,10 @@ pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
         Command::Token(command) => token::run(&api, command).await?,
         Command::Seed(command) => seed::run(command)?,
         Command::Verify(command) => verify::run(command)?,
+        Command::Backup(args) if args.is_piped() => {
+            backup::pipe(&api, &args).await?;
+            return Ok(None);
+        }
         Command::Backup(args) => backup::save(&api, &args).await?,
         Command::Archive => archive::run(&api).await?,
         Command::Restore(args) => backup::restore(&api, &args).await?,
