@@ -2,12 +2,12 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Output;
+use std::process::{Command, Output};
 use std::time::Duration;
 
-use quorate_cli::cluster::{Cluster, Group, note};
+use quorate_cli::cluster::{Cluster, Group, Role, note};
 use quorate_cli::wait::{Look, until};
-use quorate_tests::{json_of, network, quorate_with, run};
+use quorate_tests::{binary, json_of, network, quorate_with, run};
 use serde_json::json;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -294,5 +294,119 @@ fn a_node_without_an_archive_says_so() {
         let why = String::from_utf8_lossy(&refused.stderr).into_owned();
         assert!(!refused.status.success() && why.contains("archive.to"), "{why}");
         cluster.stop().await.expect("it stops well");
+    });
+}
+
+#[test]
+fn an_empty_mount_point_or_another_disk_is_not_the_archive() {
+    run(async {
+        let mut lost = Lost::node().await;
+        let group = Group::create(lost.cluster.node("p1"), "unmounted").await.expect("a group");
+        lost.run(&["trx", "post", &group.id, r#"{"n": 1}"#, "--wait"]);
+        lost.run(&["archive"]);
+        lost.cluster.node_mut("p1").kill();
+        let (archive, away) = (PathBuf::from(&lost.archive), lost.cluster.dir().join("away"));
+        fs::rename(&archive, &away).expect("moved");
+        lost.start().await;
+        let refused = |why: &str| {
+            for command in [
+                &["archive"][..],
+                &["group", "prune", &group.id],
+                &["restore", "--resume", &group.id],
+            ] {
+                let said = json_of(&lost.try_run(command));
+                assert!(said["error"]["message"].to_string().contains(why), "{command:?}: {said}");
+            }
+        };
+        refused("no longer there");
+        fs::create_dir(&archive).expect("the node has not made it");
+        refused("no longer there");
+        assert!(files(&archive, "").is_empty());
+        fs::write(archive.join("archive-id"), "other").expect("written");
+        refused("another archive");
+
+        fs::remove_dir_all(&archive).expect("removed");
+        fs::rename(&away, &archive).expect("moved back");
+        lost.run(&["archive"]);
+        // The operator gives the archive up, as the message says.
+        fs::remove_dir_all(&archive).expect("removed");
+        fs::remove_file(Path::new(&lost.dir()).join("archive.json")).expect("removed");
+        lost.run(&["archive"]);
+        assert_eq!(files(&archive.join(&group.id), "blocks_").len(), 1);
+    });
+}
+
+#[test]
+fn a_restored_node_tells_what_was_written_when() {
+    run(async {
+        let mut lost = Lost::node().await;
+        let group =
+            Group::create_of("bft", lost.cluster.node("p1"), "history").await.expect("a group");
+        let api = lost.cluster.node("p1").api();
+        lost.run(&["consensus", "change", &group.id, "--epoch-tick", "500", "--wait"]);
+        // The archive gets the state after block 256.
+        while api.own(&group.id, "status").await.expect("a status")["head"].as_u64() < Some(280) {
+            api.post_content(&group.id, &note("old")).await.expect("posted");
+        }
+        lost.run(&["trx", "post", &group.id, r#"{"n": 1}"#, "--wait"]);
+        let stream = ["stream", &group.id, "--from", "genesis", "--once"];
+        let history = lost.try_run(&stream).stdout;
+        assert!(
+            String::from_utf8_lossy(&history).contains("quorate.views"),
+            "the change has written"
+        );
+        assert!(lost.run(&["archive"])["groups"][&group.id]["state"].is_string());
+        let piped = lost.try_run(&["backup", "-"]);
+        assert!(piped.status.success());
+        let work = lost.cluster.dir().to_owned();
+        fs::write(work.join("backup"), piped.stdout).expect("written");
+
+        for source in [&["-"][..], &["--from-archive", "moved"]] {
+            lost.cluster.node_mut("p1").kill();
+            let failed = lost.try_run(&["backup", "-"]);
+            assert!(!failed.status.success() && failed.stdout.is_empty(), "{failed:?}");
+            fs::remove_dir_all(lost.dir()).expect("removed");
+            fs::rename(&lost.archive, work.join("moved")).expect("moved");
+            let restored = Command::new(binary())
+                .args(["restore", "--data-dir", &lost.dir()])
+                .args(source)
+                .env("QUORATE_KEYSTORE_PASSWORD", lost.cluster.password())
+                .current_dir(&work)
+                .stdin(fs::File::open(work.join("backup")).expect("there"))
+                .output()
+                .expect("it starts");
+            assert!(restored.status.success(), "{restored:?}");
+            // The cluster starts its nodes with its own settings.
+            fs::rename(work.join("moved"), &lost.archive).expect("moved back");
+            lost.start().await;
+            lost.run(&["archive"]);
+            assert!(lost.try_run(&stream).stdout == history, "another history after {source:?}");
+        }
+        let settings =
+            fs::read_to_string(Path::new(&lost.dir()).join("quorate.toml")).expect("there");
+        let settings: toml::Table = settings.parse().expect("TOML");
+        assert_eq!(settings["archive"]["to"].as_str(), work.join("moved").to_str());
+    });
+}
+
+#[test]
+fn an_archive_needs_no_hard_links() {
+    run(async {
+        let mut cluster = network();
+        let source = "#include <errno.h>\nint link() { errno = EPERM; return -1; }\nint linkat() { return link(); }";
+        fs::write(cluster.dir().join("fat.c"), source).expect("written");
+        let arguments = ["-shared", "-fPIC", "-o", "fat.so", "fat.c"];
+        let built = Command::new("gcc").args(arguments).current_dir(cluster.dir()).status();
+        assert!(built.expect("gcc starts").success());
+        let archive = cluster.dir().join("archive").display().to_string();
+        cluster.set_settings(&[("archive.to", &archive)]);
+        let wrapper = ["env".to_owned(), format!("LD_PRELOAD={}/fat.so", cluster.dir().display())];
+        cluster.spawn_wrapped("p1", Role::Producer, &wrapper).expect("a node");
+        cluster.ready().await.expect("it is ready");
+        let mut lost = Lost { cluster, archive };
+        let group = Group::create(lost.cluster.node("p1"), "on FAT").await.expect("a group");
+        lost.run(&["trx", "post", &group.id, r#"{"n": 1}"#, "--wait"]);
+        assert_eq!(lost.run(&["archive"])["groups"][&group.id]["last"], 1);
+        assert_eq!(lost.lose_and_restore()["groups"][0]["group_id"], group.id);
     });
 }

@@ -3,6 +3,8 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`place`] | reads and writes the files of an archive |
+//! | `bucket`, `disk` | what S3-compatible stores and file systems need for that |
+//! | `identity` | recognises the node's archive by its content |
 //! | `parts` | the parts of one ledger, and the manifest that names them |
 //! | `blocks` | sends the blocks of `poa` and `bft` groups, and gives them to a group that lacks them |
 //! | `states` | sends the stored states of these groups, and rebuilds a ledger with one |
@@ -12,14 +14,17 @@
 //! its keystore opens it.
 
 mod blocks;
+mod bucket;
+mod disk;
 mod files;
+mod identity;
 mod parts;
 pub mod place;
 mod states;
 
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -27,7 +32,7 @@ use quorate_ledger::ids::{BlockId, GroupId};
 
 use self::parts::Parts;
 use self::place::Place;
-use crate::backup::{BackupError, Contents, Ledgers, Role, save};
+use crate::backup::{BackupError, Contents, Ledgers, Role, SETTINGS, io, save};
 use crate::config::{ArchiveConfig, Secret};
 use crate::group::Group;
 use crate::keystore::Keystore;
@@ -83,9 +88,12 @@ pub struct Progress {
 #[derive(Debug, Default)]
 pub struct Archive {
     config: ArchiveConfig,
+    data_dir: PathBuf,
     groups: Mutex<BTreeMap<GroupId, Progress>>,
     /// Why the last run could not save the node itself.
     error: Mutex<Option<String>>,
+    /// Whether a run of this process has looked at all groups.
+    surveyed: AtomicBool,
     /// How many runs have begun.
     begun: AtomicU64,
     /// The last run that has ended.
@@ -96,8 +104,8 @@ pub struct Archive {
 impl Archive {
     /// That of a node with these settings.
     #[must_use]
-    pub fn new(config: ArchiveConfig) -> Self {
-        Self { config, ..Self::default() }
+    pub fn new(config: ArchiveConfig, data_dir: &Path) -> Self {
+        Self { config, data_dir: data_dir.to_owned(), ..Self::default() }
     }
 
     /// As the operator has named it; `None` if the node has none.
@@ -138,7 +146,7 @@ impl Archive {
     /// [`ArchiveError`], if the archive cannot be used or lacks a part that it should have.
     pub async fn removable(&self, group: GroupId, first: BlockId) -> Result<BlockId, ArchiveError> {
         let Some(to) = self.name() else { return Ok(BlockId(u64::MAX)) };
-        let place = Place::open(to)?;
+        let place = identity::open(to, &self.data_dir).await?;
         let parts = Parts::read(&place, group).await?;
         parts.are_there(first.0).await?;
         Ok(BlockId(parts.last()))
@@ -156,7 +164,8 @@ impl Archive {
     /// [`ArchiveError`], if the archive has more or cannot be read.
     pub async fn is_taken(&self, group: &Group) -> Result<(), ArchiveError> {
         let Some(to) = self.name() else { return Ok(()) };
-        let last = Parts::read(&Place::open(to)?, group.id()).await?.last();
+        let place = identity::open(to, &self.data_dir).await?;
+        let last = Parts::read(&place, group.id()).await?.last();
         let head = group.live().status.head;
         if last <= head.0 {
             return Ok(());
@@ -208,17 +217,34 @@ pub async fn keep(node: Node) {
 
 async fn run(node: &Node, to: &str) {
     let archive = &node.inner().archive;
-    let saved = match Place::create(to) {
-        Err(error) => Err(error),
-        Ok(place) => match send_groups(node, &place).await {
-            Ok(()) => save_node(node, &place).await,
-            Err(error) => Err(error),
-        },
-    };
+    let saved = send(node, to).await;
     if let Err(error) = &saved {
         tracing::error!(%error, "the archive lacks the latest state of this node");
     }
     *archive.error.lock() = saved.err().map(|error| error.to_string());
+}
+
+async fn send(node: &Node, to: &str) -> Result<(), ArchiveError> {
+    let archive = &node.inner().archive;
+    let place = identity::open_or_begin(to, &archive.data_dir).await?;
+    // Ledgers may take days over a slow line, so new keys go first. But a node that has just started keeps
+    // its last backup, which says more about the archive than the node knows yet.
+    let known = archive.groups();
+    let is_new = node.groups().iter().any(|group| !known.contains_key(&group.id()));
+    if is_new
+        && (archive.surveyed.load(Ordering::Relaxed)
+            || place.length(&backup_name(node)).await?.is_none())
+        && let Err(error) = save_node(node, &place).await
+    {
+        tracing::warn!(%error, "the keys of this node go to the archive after its ledgers");
+    }
+    send_groups(node, &place).await?;
+    archive.surveyed.store(true, Ordering::Relaxed);
+    save_node(node, &place).await
+}
+
+fn backup_name(node: &Node) -> String {
+    format!("{NODES}/{}", node.peer_id())
 }
 
 /// Sends what is new of each group. Fails only if the archive itself cannot be used; then the other groups would have
@@ -238,8 +264,9 @@ async fn send_groups(node: &Node, place: &Place) -> Result<(), ArchiveError> {
                 last.map(|last| (last, None))
             }
         };
-        if let Err(error @ ArchiveError::Place { .. }) = done {
-            return Err(error);
+        if matches!(done, Err(ArchiveError::Place { .. })) {
+            // If the archive still answers, the fault concerns only this group's files.
+            identity::open(place.name(), &archive.data_dir).await?;
         }
         archive.note(group.id(), done);
     }
@@ -271,7 +298,7 @@ async fn save_node(node: &Node, place: &Place) -> Result<(), ArchiveError> {
     });
     let saved = saved.await.map_err(|error| failed(error.to_string()))?;
     let bytes = saved.map_err(|error: BackupError| failed(error.to_string()))?;
-    place.put(&format!("{NODES}/{}", node.peer_id()), bytes).await
+    place.put(&backup_name(node), bytes).await
 }
 
 /// The backup of a node in an archive. `wanted` is the node's id, or the beginning of it; without it the archive
@@ -304,6 +331,7 @@ pub async fn bring_back(
     contents: &mut Contents,
     data_dir: &Path,
 ) -> Result<(), BackupError> {
+    follow(place, data_dir).await?;
     let keystore = Keystore::open(data_dir.join("keystore"), password, None)?;
     for saved in &mut contents.groups {
         let group: GroupId = saved.id.parse().map_err(|_| BackupError::Damaged)?;
@@ -322,7 +350,7 @@ pub async fn bring_back(
                 Err(BackupError::Archive(error @ ArchiveError::Damaged { .. })) => {
                     saved.without_state = Some(error.to_string());
                     if dir.exists() {
-                        std::fs::remove_dir_all(&dir).map_err(crate::backup::io(&dir))?;
+                        std::fs::remove_dir_all(&dir).map_err(io(&dir))?;
                     }
                 }
                 Err(error) => return Err(error),
@@ -333,4 +361,28 @@ pub async fn bring_back(
         }
     }
     Ok(())
+}
+
+/// Makes the settings of a restored node name the archive where it is now.
+async fn follow(place: &Place, data_dir: &Path) -> Result<(), BackupError> {
+    let (path, to) = (data_dir.join(SETTINGS), place.full_name());
+    let text = std::fs::read_to_string(&path).map_err(io(&path))?;
+    let mut settings: toml::Table = text.parse().map_err(|_| BackupError::Damaged)?;
+    let archive = settings.get_mut("archive").and_then(toml::Value::as_table_mut);
+    let old = archive.ok_or(BackupError::Damaged)?.insert("to".to_owned(), to.into());
+    // A `cft` group may read its old ledger files from the archive.
+    let directories = settings.get_mut("service").and_then(|service| {
+        service.get_mut("ledger")?.get_mut("read_only_directories")?.as_array_mut()
+    });
+    let moved = |dir: &toml::Value| {
+        let below = Path::new(dir.as_str()?).strip_prefix(old.as_ref()?.as_str()?).ok()?;
+        Some(Path::new(to).join(below)).filter(|dir| dir.is_dir())
+    };
+    for dir in directories.into_iter().flatten() {
+        if let Some(new) = moved(dir) {
+            *dir = new.display().to_string().into();
+        }
+    }
+    disk::replace(&path, settings.to_string().as_bytes()).map_err(io(&path))?;
+    Ok(identity::adopt(place, to, data_dir).await?)
 }

@@ -48,7 +48,7 @@ use crate::telemetry;
 use crate::verify::Verifier;
 pub use address::address_of;
 pub use files::lock;
-pub(crate) use files::{Files, Record};
+pub(crate) use files::{Files, Record, make_private};
 use groups::stop_group;
 pub use hosted::Hosted;
 pub(crate) use opening::ends_node;
@@ -252,7 +252,7 @@ impl Node {
             .map_err(|source| NodeError::Io { path: PathBuf::from("threads"), source })?;
         let stop = watch::Sender::new(None);
         let parallel = Followers::new(config.parallel.clone(), stop.clone());
-        let archive = Arc::new(Archive::new(config.archive.clone()));
+        let archive = Arc::new(Archive::new(config.archive.clone(), &config.data_dir));
         let inner = Arc::new(Inner {
             kind,
             config,

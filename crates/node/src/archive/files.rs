@@ -1,5 +1,6 @@
 //! Sends the ledger files of a `cft` group to the archive, and brings them back for a recovery.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -75,9 +76,9 @@ async fn send_newest(
     for (name, bytes) in &open {
         place.put(&format!("{}/{name}", newest(group)), bytes.clone()).await?;
     }
-    for name in before.iter().filter(|name| open.iter().all(|(other, _)| other != *name)) {
-        place.remove(&format!("{}/{name}", newest(group))).await?;
-    }
+    let outdated = before.iter().filter(|name| open.iter().all(|(other, _)| other != *name));
+    let outdated = outdated.map(|name| format!("{}/{name}", newest(group))).collect();
+    place.discard(outdated).await;
     Ok(())
 }
 
@@ -112,10 +113,12 @@ pub async fn bring_back(
     if next <= last {
         return Err(parts.missing(next));
     }
-    for name in open {
-        // A run that was cut short may have left a file here that is complete by now.
-        let complete = first(&name).is_none_or(|first| first < next);
-        if !complete && let Some(bytes) = place.get(&format!("{}/{name}", newest(group))).await? {
+    // Outdated files stay if the node may not delete them. The name of a file only grows when the file is
+    // completed, so the last of the sorted names with the same first entry is the newest.
+    let mut open: BTreeMap<_, _> =
+        open.into_iter().filter_map(|name| Some((first(&name)?, name))).collect();
+    for name in open.split_off(&next).into_values() {
+        if let Some(bytes) = place.get(&format!("{}/{name}", newest(group))).await? {
             write(&name, &bytes)?;
         }
     }

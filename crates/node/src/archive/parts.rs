@@ -189,7 +189,7 @@ impl<'a> Parts<'a> {
         } else {
             let other = self.line(first).await?;
             if other.file != part.file {
-                self.place.remove(&self.name(&part.file)).await?;
+                self.place.discard(vec![self.name(&part.file)]).await;
             }
             other
         };

@@ -1,26 +1,32 @@
 //! The files of an archive, in a directory or in a bucket of an S3-compatible store.
 
-use std::path::Path as FilePath;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path as FilePath, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{Error, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload, RetryConfig};
+use object_store::{Error, ObjectStore, ObjectStoreExt as _, PutMode};
 
-use super::ArchiveError;
+use super::bucket::{Bucket, explain, upload_limit};
+use super::{ArchiveError, disk};
 
-/// How long a request to a store is repeated that does not answer.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// The file with the id of an archive.
+pub(super) const ID: &str = "archive-id";
 
 /// An archive.
 #[derive(Clone, Debug)]
 pub struct Place {
     to: String,
     store: Arc<dyn ObjectStore>,
+    /// The same store, for uploads.
+    writer: Arc<dyn ObjectStore>,
     root: Path,
+    /// The archive's directory; `None` for a bucket.
+    dir: Option<PathBuf>,
+    /// Whether the archive is known to have the file [`ID`].
+    identified: bool,
 }
 
 impl Place {
@@ -30,19 +36,24 @@ impl Place {
     /// # Errors
     /// [`ArchiveError::Place`].
     pub fn create(to: &str) -> Result<Self, ArchiveError> {
-        if !to.contains("://") && !FilePath::new(to).is_dir() {
-            std::fs::create_dir(to).map_err(|error| ArchiveError::Place {
-                to: to.to_owned(),
-                why: error.to_string(),
-            })?;
+        if Self::is_missing(to)
+            && let Err(error) = std::fs::DirBuilder::new().mode(0o700).create(to)
+            // Another node may have made it meanwhile.
+            && Self::is_missing(to)
+        {
+            return Err(ArchiveError::Place { to: to.to_owned(), why: error.to_string() });
         }
         Self::open(to)
     }
 
+    /// Whether `to` names a directory that does not exist.
+    pub(super) fn is_missing(to: &str) -> bool {
+        !to.contains("://") && matches!(FilePath::new(to).try_exists(), Ok(false))
+    }
+
     /// The archive at `to`, a directory or `s3://BUCKET/PATH`.
     ///
-    /// Access to a bucket comes from the environment variables that S3 clients have in common
-    /// (`AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_REGION`, `AWS_ENDPOINT_URL`).
+    /// Access to a bucket comes from the environment variables that S3 clients have in common.
     ///
     /// # Errors
     /// [`ArchiveError::Place`].
@@ -51,8 +62,22 @@ impl Place {
         if let Some(rest) = to.strip_prefix("s3://") {
             let (bucket, root) = rest.split_once('/').unwrap_or((rest, ""));
             let root = Path::parse(root).map_err(|error| wrong(error.to_string()))?;
-            let store = bucket_of(bucket).map_err(wrong)?;
-            return Ok(Self { to: to.to_owned(), store, root });
+            let plain = |c: char| c.is_ascii_alphanumeric() || "-._:".contains(c);
+            if bucket.is_empty() || !bucket.chars().all(plain) {
+                return Err(wrong(
+                    "the name of a bucket has letters, digits, `-` and `.`".to_owned(),
+                ));
+            }
+            let Bucket { reader, writer } = Bucket::open(bucket).map_err(wrong)?;
+            let (store, writer) = (Arc::new(reader), Arc::new(writer));
+            return Ok(Self {
+                to: to.to_owned(),
+                store,
+                writer,
+                root,
+                dir: None,
+                identified: false,
+            });
         }
         if to.contains("://") {
             return Err(wrong("name a directory or s3://BUCKET/PATH".to_owned()));
@@ -60,7 +85,18 @@ impl Place {
         let store =
             LocalFileSystem::new_with_prefix(to).map_err(|error| wrong(innermost(&error)))?;
         let (store, root) = (Arc::new(store.with_fsync(true)), Path::default());
-        Ok(Self { to: to.to_owned(), store, root })
+        let dir = Some(std::path::absolute(to).map_err(|error| wrong(error.to_string()))?);
+        Ok(Self { to: to.to_owned(), writer: store.clone(), store, root, dir, identified: false })
+    }
+
+    /// Writes to a directory only while it has the file [`ID`], because a disk can go during a run.
+    pub(super) fn identified(self) -> Self {
+        Self { identified: true, ..self }
+    }
+
+    /// A name of the archive that does not depend on the working directory.
+    pub(super) fn full_name(&self) -> &str {
+        self.dir.as_deref().and_then(FilePath::to_str).unwrap_or(&self.to)
     }
 
     /// As the operator has named it.
@@ -73,24 +109,54 @@ impl Place {
         self.root.parts().chain(Path::from(name).parts()).collect()
     }
 
+    fn unusable(&self, why: impl ToString) -> ArchiveError {
+        ArchiveError::Place { to: self.to.clone(), why: why.to_string() }
+    }
+
     fn failed(&self, error: &Error) -> ArchiveError {
-        ArchiveError::Place { to: self.to.clone(), why: innermost(error) }
+        self.unusable(explain(&innermost(error)))
+    }
+
+    /// Returns the answer of the store, if it gives one.
+    async fn upload(
+        &self,
+        name: &str,
+        bytes: Vec<u8>,
+        mode: PutMode,
+    ) -> Result<Result<(), Error>, ArchiveError> {
+        if let Some(dir) = self.dir.as_ref().filter(|_| self.identified)
+            && let Err(error) = tokio::fs::metadata(dir.join(ID)).await
+        {
+            return Err(self.unusable(format!("{ID}: {error}; mount the archive's disk again")));
+        }
+        let (path, limit) = (self.path(name), upload_limit(bytes.len()));
+        let upload = self.writer.put_opts(&path, bytes.into(), mode.into());
+        match tokio::time::timeout(limit, upload).await {
+            Ok(answer) => Ok(answer.map(drop)),
+            Err(_) => {
+                Err(self.unusable(format!("{name} was not stored after {} s", limit.as_secs())))
+            }
+        }
     }
 
     /// Writes a file, and replaces an earlier one. Returns when it is durable.
     pub(super) async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), ArchiveError> {
-        let done = self.store.put(&self.path(name), PutPayload::from(bytes)).await;
-        done.map(drop).map_err(|error| self.failed(&error))
+        self.upload(name, bytes, PutMode::Overwrite).await?.map_err(|error| self.failed(&error))
     }
 
     /// Writes a file unless there is one, which of several nodes at once only one can do. Returns whether this
     /// call has written it.
     pub(super) async fn put_new(&self, name: &str, bytes: Vec<u8>) -> Result<bool, ArchiveError> {
-        let payload = PutPayload::from(bytes);
-        match self.store.put_opts(&self.path(name), payload, PutMode::Create.into()).await {
-            Ok(_) => Ok(true),
-            Err(Error::AlreadyExists { .. }) => Ok(false),
-            Err(error) => Err(self.failed(&error)),
+        let error = match self.upload(name, bytes.clone(), PutMode::Create).await? {
+            Ok(()) => return Ok(true),
+            Err(Error::AlreadyExists { .. }) => return Ok(false),
+            Err(error) => self.failed(&error),
+        };
+        let Some(path) = self.dir.as_ref().map(|dir| dir.join(name)) else { return Err(error) };
+        // The file system may lack hard links. Each has its own error for that.
+        match tokio::task::spawn_blocking(move || disk::create(&path, &bytes)).await {
+            Ok(Ok(written)) => Ok(written),
+            _ => Err(error),
         }
     }
 
@@ -113,11 +179,25 @@ impl Place {
         }
     }
 
-    /// Removes a file.
-    pub(super) async fn remove(&self, name: &str) -> Result<(), ArchiveError> {
-        match self.store.delete(&self.path(name)).await {
-            Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
-            Err(error) => Err(self.failed(&error)),
+    /// Removes files that the archive no longer needs, until the store refuses one. They do no harm if they
+    /// stay, and many accounts have no right to delete.
+    pub(super) async fn discard(&self, names: Vec<String>) {
+        for name in names {
+            match self.store.delete(&self.path(&name)).await {
+                Ok(()) | Err(Error::NotFound { .. }) => {}
+                Err(Error::PermissionDenied { .. }) => {
+                    tracing::debug!(
+                        name,
+                        "an outdated file stays in the archive: no right to delete"
+                    );
+                    return;
+                }
+                Err(error) => {
+                    let why = explain(&innermost(&error));
+                    tracing::warn!(name, why, "an outdated file stays in the archive");
+                    return;
+                }
+            }
         }
     }
 
@@ -139,25 +219,8 @@ impl Place {
     }
 }
 
-fn bucket_of(bucket: &str) -> Result<Arc<dyn ObjectStore>, String> {
-    let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket);
-    let set =
-        |key: AmazonS3ConfigKey| builder.get_config_value(&key).is_some_and(|v| !v.is_empty());
-    // Without them the library would ask the metadata service of a cloud, which most machines lack.
-    if !set(AmazonS3ConfigKey::AccessKeyId) || !set(AmazonS3ConfigKey::SecretAccessKey) {
-        return Err("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the node".to_owned());
-    }
-    let endpoint = builder.get_config_value(&AmazonS3ConfigKey::Endpoint).unwrap_or_default();
-    if endpoint.starts_with("http://") {
-        builder = builder.with_allow_http(true);
-    }
-    let retry = RetryConfig { retry_timeout: PATIENCE, ..RetryConfig::default() };
-    let store = builder.with_retry(retry).build();
-    Ok(Arc::new(store.map_err(|error| innermost(&error))?))
-}
-
 /// The last cause of an error. The others only say which call has failed.
-fn innermost(error: &dyn std::error::Error) -> String {
+pub(super) fn innermost(error: &dyn std::error::Error) -> String {
     let mut last = error;
     while let Some(source) = last.source() {
         last = source;

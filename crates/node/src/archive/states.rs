@@ -1,4 +1,4 @@
-//! The stored states of groups in an archive. With one, a restored node need not execute the blocks before it.
+//! The stored states of groups in an archive. With one, a restored node need not verify the blocks before it.
 //!
 //! ```text
 //! <group>/states/<block>_<hash>              which parts a state has, with their hashes
@@ -6,7 +6,7 @@
 //! <group>/restore/<node>                     the states that the last two backups of a node name
 //! ```
 //! The backup of a node names the state by a hash that covers everything a restored node takes over without
-//! executing it: the genesis documents, the state, and the hash of the block before it. The password of the
+//! verifying it: the genesis documents, the state, and the hash of the block before it. The password of the
 //! keystore protects the backup. So a program that can only write to the archive cannot give a restored node another state
 //! or other blocks. The hash does not cover the certificates: other nodes check those that they fetch.
 
@@ -65,7 +65,13 @@ pub async fn send(
     };
     let list = format!("{id}/restore/{node}");
     let named = place.get(&list).await?.unwrap_or_default();
-    let before = String::from_utf8_lossy(&named).lines().last().map(str::to_owned);
+    // The list may end with a state whose upload has failed.
+    let mut before = None;
+    for name in String::from_utf8_lossy(&named).lines() {
+        if place.length(&format!("{}/{name}", states(id))).await?.is_some() {
+            before = Some(name.to_owned());
+        }
+    }
     let Answer::Checkpoints(stored) = ask(Query::Checkpoints).await? else {
         unreachable!("the group answers what it is asked")
     };
@@ -91,6 +97,7 @@ pub async fn send(
                 let query = Query::Segment(checkpoint.block, index);
                 let Answer::Segment(Some(segment)) = ask(query).await? else {
                     // The group has replaced the state by a later one, which the next run sends.
+                    tidy(place, id).await?;
                     return Ok(before);
                 };
                 bytes.extend_from_slice(&segment);
@@ -111,11 +118,9 @@ async fn tidy(place: &Place, group: GroupId) -> Result<(), ArchiveError> {
         let list = place.get(&format!("{group}/restore/{node}")).await?.unwrap_or_default();
         named.extend(String::from_utf8_lossy(&list).lines().map(str::to_owned));
     }
-    for file in files {
-        if !named.iter().any(|name| file.starts_with(name)) {
-            place.remove(&format!("{}/{file}", states(group))).await?;
-        }
-    }
+    let outdated = files.iter().filter(|file| !named.iter().any(|name| file.starts_with(name)));
+    let outdated = outdated.map(|file| format!("{}/{file}", states(group))).collect();
+    place.discard(outdated).await;
     Ok(())
 }
 

@@ -12,18 +12,21 @@ use std::path::{Component, Path, PathBuf};
 use quorate_consensus::core::{Durable as _, Record};
 use quorate_ledger::block::Block;
 use quorate_ledger::codec::{Canonical as _, Reader};
+use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_ledger::seed::Seed;
 use quorate_ledger::state::State;
-use quorate_replica::{genesis_note, returned};
+use quorate_replica::{Replay, genesis_note, returned};
 use quorate_storage::disk::RealDisk;
 use quorate_storage::store::{GroupStore, Options};
 
 use super::file::{MAX_ITEM, Opener};
 use super::{BackupError, CONTENTS, Contents, FORMAT, io, service};
 use crate::config::Secret;
-use crate::group::trx_ids;
+use crate::group::{Ordering, trx_ids};
 use crate::host::rng;
 use crate::keystore::{Keystore, open_backup_key};
+use crate::node::{Files, make_private};
 use crate::{audit, token};
 
 /// The temporary directory.
@@ -100,7 +103,7 @@ pub fn restore_with(
         return Err(BackupError::NotEmpty(dir.to_owned()));
     }
     let half = dir.join(HALF);
-    fs::create_dir_all(&half).map_err(io(&half))?;
+    make_private(dir).and_then(|()| make_private(&half)).map_err(io(&half))?;
     let done = write(file, password, &half)
         .and_then(|()| add(&half, &mut contents))
         .and_then(|()| note_restore(&half, &contents))
@@ -208,11 +211,22 @@ fn settle(half: &Path, dir: &Path) -> Result<(), BackupError> {
     done
 }
 
+/// Begins to execute the ledger of a group whose descriptor is in `half`. `None` if descriptor or documents are
+/// wrong, which the node reports when it opens the group.
+fn replay(half: &Path, group: GroupId, documents: &[u8]) -> Option<Replay<Ordering>> {
+    let (_, record) = Files::records(half).ok()?.into_iter().find(|(id, _)| *id == group)?;
+    let seed = Seed::parse(&record.ok()?.seed).ok()?;
+    Replay::new(seed.group, GenesisDocuments::from_bytes(documents).ok()?).ok()
+}
+
 /// A ledger that is being written.
 pub(crate) struct Ledger {
     group: GroupId,
     store: GroupStore<RealDisk>,
     next: u64,
+    /// Derives what each block has written, which neither backups nor archives hold. `None` after a block that
+    /// cannot be executed: that must not keep the keys and the other groups from being restored.
+    replay: Option<Replay<Ordering>>,
 }
 
 impl Ledger {
@@ -234,7 +248,7 @@ impl Ledger {
         if let Some(keys) = keystore.producer_keys(group)? {
             records.extend(returned(keys.view(), keys.secret.clone(), keys.last_word()));
         }
-        let mut this = Self { group, store, next: 1 };
+        let mut this = Self { group, store, next: 1, replay: replay(half, group, documents) };
         this.append(&records)?;
         Ok(this)
     }
@@ -261,6 +275,12 @@ impl Ledger {
             }
             self.next += 1;
             records.push(Record::Block { id, bytes: bytes.into(), trx_ids: trx_ids(bytes) });
+            match self.replay.as_mut().and_then(|replay| replay.execute(&block).ok()) {
+                Some(writes) => {
+                    records.push(Record::Writes { id, bytes: writes.to_bytes().into() })
+                }
+                None => self.replay = None,
+            }
             records.push(Record::Certificate { id, bytes: certificate.into() });
         }
         self.append(&records)

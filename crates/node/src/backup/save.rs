@@ -410,6 +410,8 @@ fn settings(config: &NodeConfig) -> String {
         ("bootstrap".to_owned(), texts(&network.bootstrap)),
         ("max_peers".to_owned(), Value::Integer(network.max_peers.into())),
         ("mdns".to_owned(), Value::Boolean(network.mdns)),
+        ("relay".to_owned(), Value::Boolean(network.relay)),
+        ("relays".to_owned(), texts(&network.relays)),
     ]);
     let mut of_service = Table::new();
     if let Some(group) = config.service.group {
@@ -457,6 +459,9 @@ mod tests {
         config.service.read_only_directories = vec!["/archive".into(), "/more".into()];
         config.archive = ArchiveConfig { to: Some("s3://bucket/path".into()), interval_ms: 60_000 };
         config.max_ledger = 5 << 30;
+        let relay = format!("/ip4/192.0.2.1/tcp/1/p2p/{}/p2p-circuit", libp2p::PeerId::random());
+        config.network.relays = vec![relay.parse().expect("an address")];
+        config.network.relay = true;
         config.api.allowed_origins = vec!["http://localhost:3000".into()];
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("quorate.toml");
@@ -464,6 +469,7 @@ mod tests {
             fs::write(&path, settings(&config)).expect("written");
             let read = NodeConfig::load(Some(&path), std::iter::empty(), Overrides::default());
             let read = read.expect("good settings");
+            assert_eq!(read.network, config.network);
             assert_eq!((read.api, read.service), (config.api, config.service));
             assert_eq!((read.archive, read.max_ledger), (config.archive, config.max_ledger));
         }
