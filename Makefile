@@ -77,7 +77,7 @@ test-web: ## The dashboard: lints, its checks of proofs, and a browser on real n
 	    QUORATE_BIN=$(CURDIR)/target/debug/quorate npm run test-all
 
 test-services: ## Copies into real servers (PostgreSQL, NATS) that are killed again and again.
-	.ci/setup build services
+	.ci/setup build services buckets
 	cargo build --locked --bin quorate
 	QUORATE_BIN=$(CURDIR)/target/debug/quorate cargo test --locked --workspace --test suite -- \
 	    --ignored --test-threads 1 services::

@@ -1,6 +1,8 @@
 //! Copies into real servers: each event arrives exactly once, while the copy, the server and the
 //! node are killed again and again (`make test-services`).
 
+mod buckets;
+
 use std::os::unix::fs::chown;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};

@@ -1,0 +1,378 @@
+//! Archives in a real S3-compatible server (MinIO): strict buckets, credentials, certificates and bad lines.
+//!
+//! Every program here gets an environment of its own, in which all endpoints are on loopback.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
+
+use quorate_cli::cluster::{Cluster, Group, Role};
+use quorate_cli::wait::{Look, until};
+use quorate_tests::{binary, json_of, network, root, run};
+use serde_json::{Value, json};
+
+const LIMIT: Duration = Duration::from_secs(60);
+const TO: &str = "s3://ledgers/quorate";
+const KEYS: [&str; 2] = ["AWS_ACCESS_KEY_ID=node", "AWS_SECRET_ACCESS_KEY=node-secret"];
+
+fn listener() -> (TcpListener, u16) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let port = listener.local_addr().expect("it is bound").port();
+    (listener, port)
+}
+
+fn done(command: &mut Command) -> String {
+    let output = command.output().expect("the program starts");
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    String::from_utf8(output.stdout).expect("text")
+}
+
+/// A server whose bucket has Object Lock, with an account that may not delete.
+struct Store {
+    server: Child,
+    dir: tempfile::TempDir,
+    port: u16,
+    url: String,
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        // It may have ended.
+        let _ = self.server.kill();
+        let _ = self.server.wait();
+    }
+}
+
+/// A program of MinIO, where `.ci/setup` puts it.
+fn minio(name: &str, dir: &tempfile::TempDir) -> Command {
+    let mut command = Command::new(root().join("target/minio/bin").join(name));
+    command.env_clear().env("HOME", dir.path()).current_dir(dir.path()).arg("--quiet");
+    command
+}
+
+impl Store {
+    async fn start(scheme: &str) -> Self {
+        let (dir, port) = (tempfile::tempdir().expect("a directory"), listener().1);
+        if scheme == "https" {
+            let request = "req -x509 -newkey rsa:2048 -nodes -keyout private.key -out public.crt -subj /CN=store \
+                           -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
+            done(Command::new("openssl").current_dir(dir.path()).args(request.split(' ')));
+        }
+        let server = minio("minio", &dir)
+            .args(["server", "--certs-dir", ".", "--address", &format!("127.0.0.1:{port}"), "data"])
+            .envs([("MINIO_ROOT_USER", "admin"), ("MINIO_ROOT_PASSWORD", "admin-secret")])
+            .envs([("MINIO_UPDATE", "off"), ("MINIO_BROWSER", "off")])
+            .stdout(Stdio::null())
+            .spawn()
+            .expect("`.ci/setup buckets` has installed MinIO");
+        let store = Self { server, dir, port, url: format!("{scheme}://127.0.0.1:{port}") };
+        until("the store", LIMIT, async || {
+            let added =
+                store.admin("admin user add store node node-secret").output().expect("it starts");
+            if added.status.success() { Look::Done(()) } else { Look::NotYet(format!("{added:?}")) }
+        })
+        .await
+        .expect("it starts");
+        done(&mut store.admin("mb --with-lock store/ledgers"));
+        done(&mut store.admin("retention set --default compliance 1d store/ledgers"));
+        store.refuse_writes("nothing");
+        done(&mut store.admin("admin policy attach store archive --user node"));
+        store
+    }
+
+    fn admin(&self, line: &str) -> Command {
+        let mut command = minio("mc", &self.dir);
+        command.env("MC_HOST_store", self.url.replace("//", "//admin:admin-secret@"));
+        command.arg("--insecure").args(line.split(' '));
+        command
+    }
+
+    /// Gives the account the rights that the manual names, except for writing below one path of the archive.
+    fn refuse_writes(&self, path: &str) {
+        let rule = |effect, actions: &[&str], below: &str| json!({ "Effect": effect, "Action": actions, "Resource": [format!("arn:aws:s3:::ledgers{below}")] });
+        let rules = [
+            rule("Allow", &["s3:ListBucket"], ""),
+            rule("Allow", &["s3:GetObject", "s3:PutObject"], "/quorate/*"),
+            rule("Deny", &["s3:PutObject"], &format!("/quorate/{path}/*")),
+        ];
+        let policy = json!({ "Version": "2012-10-17", "Statement": rules });
+        fs::write(self.dir.path().join("policy"), policy.to_string()).expect("written");
+        done(&mut self.admin("admin policy create store archive policy"));
+    }
+
+    fn files(&self) -> String {
+        done(&mut self.admin("find store/ledgers"))
+    }
+}
+
+/// A TCP proxy in front of a store.
+#[derive(Default)]
+struct Line {
+    /// Bytes a second, for each connection and direction. 0: any.
+    speed: AtomicU64,
+    /// Whether the next large transfer falls silent for ever, on a connection that stays open.
+    stalls: AtomicBool,
+    uploads: AtomicU64,
+    checksums: AtomicU64,
+}
+
+impl Line {
+    /// Returns the line, and the URL of the store through it.
+    fn to(store: &Store) -> (Arc<Self>, String) {
+        let (line, (listener, port), target) = (Arc::new(Self::default()), listener(), store.port);
+        let shared = Arc::clone(&line);
+        std::thread::spawn(move || {
+            for near in listener.incoming().flatten() {
+                let Ok(far) = TcpStream::connect(("127.0.0.1", target)) else { return };
+                let (near, far) = (Arc::new(near), Arc::new(far));
+                for (from, to) in [(Arc::clone(&near), Arc::clone(&far)), (far, near)] {
+                    let line = Arc::clone(&shared);
+                    std::thread::spawn(move || line.carry(&from, &to));
+                }
+            }
+        });
+        (line, format!("http://127.0.0.1:{port}"))
+    }
+
+    fn carry(&self, mut from: &TcpStream, mut to: &TcpStream) {
+        let (mut buffer, mut carried) = ([0; 16384], 0);
+        while let Ok(count @ 1..) = from.read(&mut buffer) {
+            let bytes = &buffer[..count];
+            if bytes.starts_with(b"PUT /") {
+                let checksum = String::from_utf8_lossy(bytes).contains("\nx-amz-checksum-sha256:");
+                self.uploads.fetch_add(1, SeqCst);
+                self.checksums.fetch_add(checksum.into(), SeqCst);
+            }
+            carried += count;
+            if carried > 500_000 && self.stalls.swap(false, SeqCst) {
+                return;
+            }
+            let pause = (count as u64 * 1_000_000).checked_div(self.speed.load(SeqCst));
+            std::thread::sleep(Duration::from_micros(pause.unwrap_or_default()));
+            if to.write_all(bytes).is_err() {
+                break;
+            }
+        }
+        // The other end may have gone.
+        let _ = to.shutdown(Shutdown::Write);
+    }
+}
+
+/// A node with an archive, on a machine without CA certificates.
+struct Node {
+    cluster: Cluster,
+}
+
+impl Node {
+    async fn start(url: &str, variables: &[&str]) -> Self {
+        let mut node = Self { cluster: network() };
+        let wrapper = node.wrapper(url, variables);
+        node.cluster.spawn_wrapped("p1", Role::Producer, &wrapper).expect("a node starts");
+        node.cluster.ready().await.expect("it is ready");
+        node
+    }
+
+    fn wrapper(&self, url: &str, variables: &[&str]) -> Vec<String> {
+        let common = [
+            "env",
+            "-i",
+            "SSL_CERT_FILE=/dev/null",
+            "QUORATE_SERVICE_LEDGER_CHUNK_SIZE=10KB",
+            &format!("QUORATE_ARCHIVE_TO={TO}"),
+            &format!("QUORATE_KEYSTORE_PASSWORD={}", self.cluster.password()),
+            &format!("AWS_ENDPOINT_URL_S3={url}"),
+            // Keeps the library on loopback even if it ignores the credentials.
+            &format!("AWS_METADATA_ENDPOINT={url}"),
+        ];
+        common.iter().chain(variables).map(|&word| word.to_owned()).collect()
+    }
+
+    fn try_run(&self, arguments: &[&str]) -> Output {
+        let api = &self.cluster.node("p1").info().api;
+        let variables =
+            [("QUORATE_API", api.as_str()), ("QUORATE_KEYSTORE_PASSWORD", self.cluster.password())];
+        quorate_tests::quorate_with(&[arguments, &["--output", "json"]].concat(), &variables)
+    }
+
+    fn run(&self, arguments: &[&str]) -> Value {
+        let output = self.try_run(arguments);
+        assert!(output.status.success(), "{arguments:?}: {output:?}");
+        json_of(&output)
+    }
+
+    /// The command that restores the node into the directory `name`.
+    fn restore(&self, name: &str, url: &str, variables: &[&str]) -> Command {
+        let mut command = Command::new("env");
+        command.args(&self.wrapper(url, variables)[1..]).arg(binary());
+        command
+            .args(["restore", "--from-archive", TO, "--data-dir"])
+            .arg(self.cluster.dir().join(name));
+        command
+    }
+
+    async fn group(&self) -> Group {
+        let group =
+            Group::create_of("bft", self.cluster.node("p1"), "archived").await.expect("a group");
+        // Waits for the run that a new group starts.
+        self.run(&["archive"]);
+        group
+    }
+}
+
+/// Orders posts of 200 kB each.
+async fn fill(group: &Group, posts: usize) {
+    let (api, mut ids) = (&group.owner().api, Vec::new());
+    for _ in 0..posts {
+        let post = json!({ "text": "x".repeat(200_000) });
+        ids.push(api.post_content(&group.id, &post).await.expect("posted"));
+    }
+    group.packaged(api, &ids, LIMIT).await.expect("ordered");
+}
+
+#[test]
+#[ignore = "needs MinIO: make test-services"]
+fn a_locked_bucket_from_which_nothing_is_deleted_restores_a_service() {
+    run(async {
+        let store = Store::start("http").await;
+        let (line, url) = Line::to(&store);
+        let mut node = Node::start(&url, &KEYS).await;
+        let made = node.run(&["group", "create", "--name", "service", "--consensus", "cft"]);
+        for key in 0..6 {
+            node.run(&["kv", "put", "map", &key.to_string(), &format!("value {key}").repeat(500)]);
+            node.run(&["archive"]);
+        }
+        assert!(store.files().matches("/newest/").count() > 1, "outdated files stay");
+        // Amazon refuses each upload without a checksum in such a bucket; MinIO checks those that come.
+        assert!(line.uploads.load(SeqCst) > 6);
+        assert_eq!(line.checksums.load(SeqCst), line.uploads.load(SeqCst));
+
+        node.cluster.node_mut("p1").kill();
+        let dir = node.cluster.node("p1").dir().display().to_string();
+        fs::remove_dir_all(&dir).expect("removed");
+        done(&mut node.restore("p1", &url, &KEYS));
+        let group = made["group_id"].as_str().expect("an id");
+        node.run(&["recover", "--data-dir", &dir, "--group", group, "--yes"]);
+        node.cluster.node_mut("p1").start().expect("it starts again");
+        node.cluster.ready().await.expect("it is ready");
+        for key in ["0", "5"] {
+            assert!(
+                node.run(&["kv", "get", "map", key]).to_string().contains(&format!("value {key}"))
+            );
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs MinIO: make test-services"]
+fn a_refused_state_holds_up_nothing_else_and_is_sent_later() {
+    run(async {
+        let store = Store::start("http").await;
+        let node = Node::start(&store.url, &KEYS).await;
+        let mut groups = [node.group().await, node.group().await];
+        groups.sort_by(|one, other| one.id.cmp(&other.id));
+        let [first, second] = groups;
+        store.refuse_writes(&format!("{}/states", first.id));
+        let api = &first.owner().api;
+        // The producer stores a state after 256 blocks.
+        while api.own(&first.id, "status").await.expect("a status")["head"].as_u64() < Some(280) {
+            api.post_content(&first.id, &json!({ "n": 1 })).await.expect("posted");
+        }
+        fill(&second, 1).await;
+        done(&mut store.admin("rm --recursive --force store/ledgers/quorate/nodes"));
+        let refused = json_of(&node.try_run(&["archive"]));
+        assert!(
+            refused["groups"][&first.id]["error"].to_string().contains("s3:PutObject"),
+            "{refused}"
+        );
+        let files = store.files();
+        assert!(
+            files.contains(&format!("{}/blocks_", second.id)) && files.contains("/nodes/"),
+            "{files}"
+        );
+
+        store.refuse_writes("nothing");
+        let sent = node.run(&["archive"]);
+        let state = sent["groups"][&first.id]["state"].as_str().expect("a state");
+        assert!(store.files().contains(state));
+    });
+}
+
+#[test]
+#[ignore = "needs MinIO: make test-services"]
+fn slow_transfers_take_their_time_and_a_silent_one_is_repeated() {
+    run(async {
+        let store = Store::start("http").await;
+        let ((slow, slow_url), (silent, silent_url)) = (Line::to(&store), Line::to(&store));
+        let node = Node::start(&slow_url, &KEYS).await;
+        let group = node.group().await;
+        fill(&group, 7).await;
+        node.run(&["archive"]);
+        fill(&group, 7).await;
+        // A part takes 35 s, which is longer than a store may be silent.
+        slow.speed.store(40_000, SeqCst);
+        silent.stalls.store(true, SeqCst);
+        std::thread::scope(|threads| {
+            for (name, url) in [("slow", &slow_url), ("silent", &silent_url)] {
+                let mut restore = node.restore(name, url, &KEYS);
+                threads.spawn(move || done(&mut restore));
+            }
+            node.run(&["archive"]);
+        });
+        assert!(!silent.stalls.load(SeqCst), "a download has stalled");
+        assert_eq!(store.files().matches("/blocks_").count(), 2);
+    });
+}
+
+/// Serves the account's keys as the agent of a container or of a virtual machine does. Returns its URL.
+fn agent() -> String {
+    let (listener, port) = listener();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: String = lines.take_while(|line| !line.is_empty()).collect();
+            let keys = r#"{"AccessKeyId": "node", "SecretAccessKey": "node-secret", "Token": "",
+                           "Expiration": "2100-01-01T00:00:00Z"}"#;
+            let body = match head.split(' ').nth(1).unwrap_or_default() {
+                "/pod" if head.contains("authorization: pod-token") => keys,
+                "/open" | "/latest/meta-data/iam/security-credentials/role" => keys,
+                _ => "role",
+            };
+            write!(stream, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{body}").expect("written");
+        }
+    });
+    format!("http://127.0.0.1:{port}")
+}
+
+#[test]
+#[ignore = "needs MinIO: make test-services"]
+fn credentials_of_containers_and_private_certificates_work() {
+    run(async {
+        let (store, agent) = (Store::start("https").await, agent());
+        let dir = store.dir.path().display();
+        fs::write(store.dir.path().join("token"), "pod-token").expect("written");
+        let ca = format!("AWS_CA_BUNDLE={dir}/public.crt");
+        let pod = format!("AWS_CONTAINER_CREDENTIALS_FULL_URI={agent}/pod");
+        let token = format!("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE={dir}/token");
+        // Templates of containers leave variables empty that are not used.
+        let node = Node::start(&store.url, &[&ca, &pod, &token, "AWS_ACCESS_KEY_ID="]).await;
+        let group = node.group().await;
+        for (name, source) in [
+            ("container", format!("AWS_CONTAINER_CREDENTIALS_FULL_URI={agent}/open")),
+            ("machine", format!("AWS_EC2_METADATA_SERVICE_ENDPOINT={agent}/")),
+        ] {
+            assert!(done(&mut node.restore(name, &store.url, &[&ca, &source])).contains(&group.id));
+        }
+        for (variables, advice) in [
+            (&KEYS[..], "AWS_CA_BUNDLE"),
+            (&[&ca, KEYS[0], "AWS_SECRET_ACCESS_KEY=wrong"], "check AWS_ACCESS_KEY_ID"),
+        ] {
+            let refused =
+                node.restore("refused", &store.url, variables).output().expect("it starts");
+            assert!(String::from_utf8_lossy(&refused.stderr).contains(advice), "{refused:?}");
+        }
+    });
+}
