@@ -25,7 +25,9 @@ const STEPS: [&str; 12] = [
 
 /// Runs `quorate dev` with its temporary files in a directory of ours.
 fn dev(tmp: &Path, arguments: &[&str]) -> Command {
-    let mut command = Command::new(binary());
+    let mut command = Command::new("env");
+    // A shell starts background jobs, perhaps these tests, with SIGINT ignored.
+    command.arg("--default-signal=INT").arg(binary());
     command.arg("dev").args(arguments).env("TMPDIR", tmp);
     command
 }

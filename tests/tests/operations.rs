@@ -9,10 +9,11 @@ use std::process::{Child, ChildStderr, Command, Output, Stdio};
 use std::time::Duration;
 
 use quorate_cli::api::Api;
-use quorate_cli::cluster::{Ready, note};
+use quorate_cli::cluster::{Group, Ready, Role, note};
 use quorate_cli::wait::{Look, until};
-use quorate_tests::{binary, json_of, quorate, run};
+use quorate_tests::{binary, json_of, network, quorate, run};
 use rustix::fs::{Mode, OFlags};
+use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, tcgetattr};
 
@@ -438,5 +439,24 @@ fn a_node_takes_all_the_open_files_it_may_have_and_says_when_they_are_few() {
             }
         }
         assert!(refused > 0, "groups need open files");
+    });
+}
+
+#[test]
+fn signals_that_were_ignored_at_the_start_stay_ignored() {
+    run(async {
+        let mut cluster = network();
+        let wrapper = ["env", "--ignore-signal=INT", "nohup"].map(str::to_owned);
+        cluster.spawn_wrapped("p1", Role::Producer, &wrapper).expect("a node starts");
+        cluster.ready().await.expect("it is ready");
+        let node = cluster.node("p1");
+        let group = Group::create(node, "nohup").await.expect("a group");
+        let pid = node.pid().and_then(|pid| Pid::from_raw(pid.try_into().ok()?)).expect("it runs");
+        for signal in [Signal::HUP, Signal::INT] {
+            kill_process(pid, signal).expect("sent");
+            let post = node.api().post_content(&group.id, &note("alive")).await.expect("accepted");
+            group.packaged(&node.api(), &[post], LIMIT).await.expect("ordered");
+        }
+        cluster.stop().await.expect("it stops well");
     });
 }

@@ -1,18 +1,32 @@
-//! SIGINT and SIGTERM.
+//! The signals that stop this process: SIGINT, SIGTERM and SIGHUP.
+
+use std::task::Poll;
 
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Ends when this process is asked to stop.
+/// Ends when this process is asked to stop. A signal that the process was started to ignore, as SIGHUP
+/// under `nohup`, stays ignored.
 ///
 /// # Panics
 /// If the operating system refuses signal handlers.
 pub async fn stop() {
-    let mut interrupt = signal(SignalKind::interrupt()).expect("SIGINT can be handled");
-    let mut terminate = signal(SignalKind::terminate()).expect("SIGTERM can be handled");
-    let mut hangup = signal(SignalKind::hangup()).expect("SIGHUP can be handled");
-    tokio::select! {
-        _ = interrupt.recv() => {}
-        _ = terminate.recv() => {}
-        _ = hangup.recv() => {}
-    }
+    let ignored = ignored().unwrap_or_default();
+    let mut signals: Vec<_> =
+        [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()]
+            .into_iter()
+            .filter(|kind| ignored & (1 << (kind.as_raw_value() - 1)) == 0)
+            .map(|kind| signal(kind).expect("the signal can be handled"))
+            .collect();
+    std::future::poll_fn(|context| {
+        let arrived = signals.iter_mut().any(|signal| signal.poll_recv(context).is_ready());
+        if arrived { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+}
+
+/// The signals that this process ignores: bit `n - 1` for signal `n`. Asking `sigaction` would need unsafe code.
+fn ignored() -> Option<u128> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
+    u128::from_str_radix(mask.trim(), 16).ok()
 }
