@@ -116,6 +116,8 @@ struct Line {
     speed: AtomicU64,
     /// Whether the next large transfer falls silent for ever, on a connection that stays open.
     stalls: AtomicBool,
+    /// Whether the line answers uploads with a checksum itself, as a store that does not know them.
+    refuses_checksums: AtomicBool,
     uploads: AtomicU64,
     checksums: AtomicU64,
 }
@@ -146,6 +148,13 @@ impl Line {
                 let checksum = String::from_utf8_lossy(bytes).contains("\nx-amz-checksum-sha256:");
                 self.uploads.fetch_add(1, SeqCst);
                 self.checksums.fetch_add(checksum.into(), SeqCst);
+                if checksum && self.refuses_checksums.load(SeqCst) {
+                    let refusal = "HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+                    from.write_all(refusal.as_bytes()).expect("the node waits for an answer");
+                    // Unread bytes would reset the connection before the node has read the answer.
+                    let _ = std::io::copy(&mut from, &mut std::io::sink());
+                    break;
+                }
             }
             carried += count;
             if carried > 500_000 && self.stalls.swap(false, SeqCst) {
@@ -374,5 +383,19 @@ fn credentials_of_containers_and_private_certificates_work() {
                 node.restore("refused", &store.url, variables).output().expect("it starts");
             assert!(String::from_utf8_lossy(&refused.stderr).contains(advice), "{refused:?}");
         }
+    });
+}
+
+#[test]
+#[ignore = "needs MinIO: make test-services"]
+fn a_store_that_refuses_checksums_gets_its_files_without() {
+    run(async {
+        let store = Store::start("http").await;
+        let (line, url) = Line::to(&store);
+        line.refuses_checksums.store(true, SeqCst);
+        let node = Node::start(&url, &KEYS).await;
+        fill(&node.group().await, 1).await;
+        node.run(&["archive"]);
+        assert!(line.checksums.load(SeqCst) > 0 && store.files().contains("/blocks_"));
     });
 }

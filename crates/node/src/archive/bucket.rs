@@ -22,13 +22,15 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The environment variables that begin with `AWS_` and are not empty.
 type Variables = BTreeMap<String, String>;
 
-/// Two clients for one bucket. The HTTP library starts its read timeout with the request and not at the end
+/// The clients for one bucket. The HTTP library starts its read timeout with the request and not at the end
 /// of the request's body, so a client that has one cannot upload over a slow line.
 pub struct Bucket {
     /// For all requests without a body.
     pub reader: AmazonS3,
     /// For uploads, which the caller limits by [`upload_limit`].
     pub writer: AmazonS3,
+    /// For uploads with a checksum, which buckets with Object Lock require and some stores refuse.
+    pub checksummed: AmazonS3,
 }
 
 /// How long this node waits for the answer to an upload of so many bytes.
@@ -54,9 +56,13 @@ impl Bucket {
         let timeout = Key::Client(ClientConfigKey::ReadTimeout);
         let reader = builder.clone().with_config(timeout, format!("{}s", SILENCE.as_secs()));
         let reader = reader.build().map_err(failed)?;
-        let writer =
-            builder.with_credentials(reader.credentials().clone()).build().map_err(failed)?;
-        Ok(Self { reader, writer })
+        let writer = builder.with_credentials(reader.credentials().clone());
+        let checksummed = writer.clone().with_checksum_algorithm(Checksum::SHA256).build();
+        Ok(Self {
+            reader,
+            writer: writer.build().map_err(failed)?,
+            checksummed: checksummed.map_err(failed)?,
+        })
     }
 }
 
@@ -69,11 +75,6 @@ fn builder(variables: &Variables) -> Result<AmazonS3Builder, String> {
         .with_retry(retry)
         // Not all stores have the request that removes several files.
         .with_config(Key::DisableBulkDelete, "true");
-    let checksums = variables.get("AWS_REQUEST_CHECKSUM_CALCULATION");
-    if !checksums.is_some_and(|when| when.eq_ignore_ascii_case("when_required")) {
-        // Buckets with Object Lock refuse files without a checksum.
-        builder = builder.with_checksum_algorithm(Checksum::SHA256);
-    }
     for (name, value) in variables {
         if let Ok(key) = name.to_ascii_lowercase().parse() {
             builder = builder.with_config(key, value);
@@ -153,8 +154,16 @@ fn with_credentials(
     }
 }
 
+/// Whether an upload may have failed because the store does not know checksums. Stores have no common code for that.
+pub fn may_lack_checksums(error: &object_store::Error) -> bool {
+    let text = innermost(error);
+    ["400 Bad Request", "501 Not Implemented", "x-amz-checksum"]
+        .iter()
+        .any(|words| text.contains(words))
+}
+
 /// Words in the errors of stores and of TLS, and what helps then.
-const ADVICE: [(&[&str], &str); 9] = [
+const ADVICE: [(&[&str], &str); 8] = [
     (&["NoSuchBucket"], "create the bucket first"),
     (
         &["InvalidAccessKeyId", "SignatureDoesNotMatch"],
@@ -175,10 +184,6 @@ const ADVICE: [(&[&str], &str); 9] = [
         "make the store's certificate with `-addext basicConstraints=CA:FALSE`",
     ),
     (&["not valid for name"], "the store's certificate needs its host name in subjectAltName"),
-    (
-        &["x-amz-checksum-sha256"],
-        "for a store without checksums set AWS_REQUEST_CHECKSUM_CALCULATION=when_required",
-    ),
 ];
 
 /// An error of a store as one short line, with what helps.

@@ -4,12 +4,14 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path as FilePath, PathBuf};
 use std::sync::Arc;
 
+use arc_swap::ArcSwapOption;
 use futures::TryStreamExt as _;
+use object_store::aws::AmazonS3;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{Error, ObjectStore, ObjectStoreExt as _, PutMode};
+use object_store::{Error, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload};
 
-use super::bucket::{Bucket, explain, upload_limit};
+use super::bucket::{Bucket, explain, may_lack_checksums, upload_limit};
 use super::{ArchiveError, disk};
 
 /// The file with the id of an archive.
@@ -22,6 +24,8 @@ pub struct Place {
     store: Arc<dyn ObjectStore>,
     /// The same store, for uploads.
     writer: Arc<dyn ObjectStore>,
+    /// The client that uploads try first, until the store has refused a file with a checksum and taken it without.
+    checksummed: Arc<ArcSwapOption<AmazonS3>>,
     root: Path,
     /// The archive's directory; `None` for a bucket.
     dir: Option<PathBuf>,
@@ -68,12 +72,13 @@ impl Place {
                     "the name of a bucket has letters, digits, `-` and `.`".to_owned(),
                 ));
             }
-            let Bucket { reader, writer } = Bucket::open(bucket).map_err(wrong)?;
+            let Bucket { reader, writer, checksummed } = Bucket::open(bucket).map_err(wrong)?;
             let (store, writer) = (Arc::new(reader), Arc::new(writer));
             return Ok(Self {
                 to: to.to_owned(),
                 store,
                 writer,
+                checksummed: Arc::new(ArcSwapOption::from_pointee(checksummed)),
                 root,
                 dir: None,
                 identified: false,
@@ -86,7 +91,15 @@ impl Place {
             LocalFileSystem::new_with_prefix(to).map_err(|error| wrong(innermost(&error)))?;
         let (store, root) = (Arc::new(store.with_fsync(true)), Path::default());
         let dir = Some(std::path::absolute(to).map_err(|error| wrong(error.to_string()))?);
-        Ok(Self { to: to.to_owned(), writer: store.clone(), store, root, dir, identified: false })
+        Ok(Self {
+            to: to.to_owned(),
+            writer: store.clone(),
+            checksummed: Arc::default(),
+            store,
+            root,
+            dir,
+            identified: false,
+        })
     }
 
     /// Writes to a directory only while it has the file [`ID`], because a disk can go during a run.
@@ -117,6 +130,18 @@ impl Place {
         self.unusable(explain(&innermost(error)))
     }
 
+    async fn send(&self, path: &Path, payload: PutPayload, mode: PutMode) -> Result<(), Error> {
+        if let Some(writer) = self.checksummed.load_full() {
+            match writer.put_opts(path, payload.clone(), mode.clone().into()).await {
+                Err(error) if may_lack_checksums(&error) => {}
+                answer => return answer.map(drop),
+            }
+        }
+        self.writer.put_opts(path, payload, mode.into()).await?;
+        self.checksummed.store(None);
+        Ok(())
+    }
+
     /// Returns the answer of the store, if it gives one.
     async fn upload(
         &self,
@@ -130,9 +155,9 @@ impl Place {
             return Err(self.unusable(format!("{ID}: {error}; mount the archive's disk again")));
         }
         let (path, limit) = (self.path(name), upload_limit(bytes.len()));
-        let upload = self.writer.put_opts(&path, bytes.into(), mode.into());
+        let upload = self.send(&path, bytes.into(), mode);
         match tokio::time::timeout(limit, upload).await {
-            Ok(answer) => Ok(answer.map(drop)),
+            Ok(answer) => Ok(answer),
             Err(_) => {
                 Err(self.unusable(format!("{name} was not stored after {} s", limit.as_secs())))
             }
