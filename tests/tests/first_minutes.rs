@@ -90,6 +90,38 @@ fn the_debian_package_holds_a_service_and_settings_that_a_node_reads() {
     assert!(node.wait().expect("it ends").success());
 }
 
+/// Runs the package's script in a copy of `/etc` that only the script sees.
+#[test]
+fn the_debian_package_takes_over_a_user_or_group_that_exists() {
+    if !rustix::process::geteuid().is_root() {
+        eprintln!("not tried: only root can make users");
+        return;
+    }
+    for before in ["true", "useradd --system --gid users quorate", "groupadd quorate"] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let script = format!(
+            "cp -a /etc etc
+             mount --bind etc /etc
+             for hidden in /var/lib /var/log /run; do mount -t tmpfs none $hidden; done
+             sed -i /^quorate:/d /etc/passwd /etc/shadow /etc/group /etc/gshadow
+             mkdir -p /etc/quorate
+             {before}
+             sh \"$0\" configure
+             sh \"$0\" configure
+             setpriv --reuid quorate --regid $(id -g quorate) --init-groups test -r /etc/quorate/password
+             stat -c %U:%G /var/lib/quorate"
+        );
+        let mut command = Command::new("unshare");
+        command
+            .args(["--mount", "sh", "-ec", &script])
+            .arg(root().join("packaging/debian/postinst"));
+        assert!(
+            done(command.current_dir(dir.path())).stdout.ends_with(b"quorate:quorate\n"),
+            "{before}"
+        );
+    }
+}
+
 async fn two_nodes() -> (Cluster, String, String) {
     let mut cluster = network();
     cluster.start(1, 1).await.expect("the network starts");
