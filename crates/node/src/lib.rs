@@ -12,6 +12,7 @@
 //! | [`parallel`] | one thread per parallel chain that this node follows |
 //! | `host` | what the threads of all groups have in common |
 //! | [`node`] | starts everything, holds the groups, stops everything |
+//! | [`post`] | which posts are JSON |
 //! | `api` | HTTP |
 //! | [`audit`] | records administrative acts |
 //! | `private_file` | writes files that only the node's user may read |
@@ -39,6 +40,7 @@ pub mod open_files;
 pub mod p2p;
 mod page;
 pub mod parallel;
+pub mod post;
 mod private_file;
 pub mod stream;
 pub mod telemetry;

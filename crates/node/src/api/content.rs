@@ -8,7 +8,7 @@ use quorate_replica::api::{Query, Reply};
 use quorate_replica::query::search::Found as Post;
 use serde_json::{Value, json};
 
-use super::input::{Input, Params};
+use super::input::{Params, Posted};
 use super::{Answer, ApiError, Context};
 
 /// Largest posted object, as JSON text.
@@ -17,9 +17,9 @@ const MAX_POST: usize = 300 * 1024;
 const DEFAULT_NUM: usize = 20;
 
 /// `POST /api/v1/group/:gid/content`
-pub async fn post(State(ctx): State<Context>, Path(gid): Path<String>, input: Input) -> Answer {
+pub async fn post(State(ctx): State<Context>, Path(gid): Path<String>, posted: Posted) -> Answer {
     let group = ctx.group(&gid)?;
-    accepted(group.post(payload(input.posted("data")?)?).await?)
+    accepted(group.post(payload(posted.text()?)?).await?)
 }
 
 /// The bytes that go to the ledger for a posted object: its text as it was posted. Only if that is
@@ -30,7 +30,7 @@ fn payload(posted: &str) -> Result<Vec<u8>, ApiError> {
     if fits(posted) {
         return Ok(posted.into());
     }
-    let shorter = without_spaces_and_escapes(posted)?;
+    let shorter = without_spaces_and_escapes(posted);
     if fits(&shorter) {
         Ok(shorter.into())
     } else {
@@ -41,8 +41,7 @@ fn payload(posted: &str) -> Result<Vec<u8>, ApiError> {
 
 /// The same JSON without white space between its parts, and with the characters themselves instead
 /// of escapes.
-fn without_spaces_and_escapes(json: &str) -> Result<String, ApiError> {
-    let unreadable = |error| ApiError::body(format!("data cannot be written: {error}"));
+fn without_spaces_and_escapes(json: &str) -> String {
     let mut shorter = String::with_capacity(json.len());
     let mut rest = json;
     while let Some(start) = rest.find('"') {
@@ -55,12 +54,15 @@ fn without_spaces_and_escapes(json: &str) -> Result<String, ApiError> {
             ends
         });
         let end = end.map_or(rest.len(), |end| start + 1 + end + 1);
-        let text: String = serde_json::from_str(&rest[start..end]).map_err(unreadable)?;
-        shorter += &serde_json::to_string(&text).map_err(unreadable)?;
+        match serde_json::from_str::<Value>(&rest[start..end]) {
+            Ok(text) => shorter += &text.to_string(),
+            // Only an escape can stand for half of a surrogate pair.
+            Err(_) => shorter += &rest[start..end],
+        }
         rest = &rest[end..];
     }
     shorter.extend(rest.split_ascii_whitespace());
-    Ok(shorter)
+    shorter
 }
 
 /// The answer to a trx that will be ordered.

@@ -2,7 +2,7 @@
 //!
 //! Error messages are those of quorum's validator, with the JSON name of the field.
 //!
-//! Values that the node stores are taken from the text of the request ([`Input::posted`]). Parsing
+//! Values that the node stores are taken from the text of the request ([`Posted`]). Parsing
 //! them and writing them again would lose digits of long numbers, the order of keys, and all but
 //! one of several equal keys.
 
@@ -20,6 +20,7 @@ use serde_json::{Map, Value};
 use super::routes::{Endpoint, Field, Method};
 use super::{ApiError, MAX_BODY};
 use crate::config::text;
+use crate::post;
 
 /// Longest text of a field, in bytes. The longest that a handler can use is an encrypted post in
 /// base64, 400 KiB.
@@ -81,8 +82,6 @@ impl Declared {
 pub struct Input {
     /// Keys in lower case.
     fields: BTreeMap<String, Value>,
-    /// The text of the request.
-    text: Bytes,
 }
 
 /// Reads the body of a request.
@@ -105,20 +104,32 @@ pub async fn bytes_of(body: Body) -> Result<Bytes, ApiError> {
     })
 }
 
-/// Reads the body as JSON, whatever its content type says.
-async fn body(request: Request) -> Result<(Value, Bytes), ApiError> {
+/// Reads the body as UTF-8, whatever its content type says.
+async fn body(request: Request) -> Result<Bytes, ApiError> {
     let bytes = bytes_of(request.into_body()).await?;
-    let bytes = match text::json(&bytes) {
-        Ok(Cow::Borrowed(json)) => bytes.slice_ref(json),
-        Ok(Cow::Owned(json)) => json.into(),
-        Err(error) => return Err(ApiError::body(format!("Syntax error: {error}"))),
-    };
-    if bytes.iter().all(u8::is_ascii_whitespace) {
-        return Ok((Value::Object(Map::new()), Bytes::new()));
+    match text::json(&bytes) {
+        Ok(Cow::Borrowed(json)) => Ok(bytes.slice_ref(json)),
+        Ok(Cow::Owned(json)) => Ok(json.into()),
+        Err(error) => Err(ApiError::body(format!("Syntax error: {error}"))),
     }
-    let value = serde_json::from_slice(&bytes)
-        .map_err(|error| ApiError::body(format!("Syntax error: {error}")))?;
-    Ok((value, bytes))
+}
+
+/// The JSON value of a body. An empty body stands for an empty object.
+fn value_of(body: &[u8]) -> Result<Value, ApiError> {
+    if body.iter().all(u8::is_ascii_whitespace) {
+        return Ok(Value::Object(Map::new()));
+    }
+    serde_json::from_slice(body).map_err(|error| ApiError::body(format!("Syntax error: {error}")))
+}
+
+fn input_of(body: &[u8]) -> Result<Input, ApiError> {
+    match value_of(body)? {
+        Value::Object(map) => Ok(Input { fields: fields(map) }),
+        other => Err(ApiError::body(format!(
+            "Unmarshal type error: expected=object, got={}",
+            type_name(&other)
+        ))),
+    }
 }
 
 impl<S: Send + Sync> FromRequest<S> for Input {
@@ -126,17 +137,42 @@ impl<S: Send + Sync> FromRequest<S> for Input {
 
     async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
         let declared = request.extensions().get::<Declared>().copied();
-        match body(request).await? {
-            (Value::Object(map), text) => {
-                let input = Self { fields: fields(map), text };
-                declared.map_or(Ok(()), |declared| declared.check_body(&input))?;
-                Ok(input)
-            }
-            (other, _) => Err(ApiError::body(format!(
-                "Unmarshal type error: expected=object, got={}",
-                type_name(&other)
-            ))),
-        }
+        let input = input_of(&body(request).await?)?;
+        declared.map_or(Ok(()), |declared| declared.check_body(&input))?;
+        Ok(input)
+    }
+}
+
+/// A request that has a post in its field `data`.
+#[derive(Debug)]
+pub struct Posted(Bytes);
+
+impl<S: Send + Sync> FromRequest<S> for Posted {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
+        body(request).await.map(Self)
+    }
+}
+
+impl Posted {
+    /// The text of the post, exactly as it was sent.
+    ///
+    /// # Errors
+    /// If it is absent, no object, or no JSON by the rule of [`post::json`].
+    pub fn text(&self) -> Result<&str, ApiError> {
+        let texts: BTreeMap<String, &RawValue> =
+            serde_json::from_slice(&self.0).unwrap_or_default();
+        let text = fields(texts).remove("data").map(RawValue::get);
+        let Some(text) = text.filter(|text| text.starts_with('{')) else {
+            // The reader of all other requests names what is wrong.
+            input_of(&self.0)?.object("data")?;
+            return Err(required("data"));
+        };
+        post::json(text.as_bytes()).map(RawValue::get).ok_or_else(|| {
+            ApiError::body(format!("data has more than {} levels", post::MAX_DEPTH))
+                .hint("nest fewer arrays and objects")
+        })
     }
 }
 
@@ -148,7 +184,7 @@ impl<S: Send + Sync> FromRequest<S> for Raw {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
-        body(request).await.map(|(value, _)| Self(value))
+        value_of(&body(request).await?).map(Self)
     }
 }
 
@@ -189,7 +225,7 @@ impl From<Params> for Input {
     fn from(params: Params) -> Self {
         let entries: Map<String, Value> =
             params.0.into_iter().map(|(name, value)| (name, value.into())).collect();
-        Self { fields: fields(entries), text: Bytes::new() }
+        Self { fields: fields(entries) }
     }
 }
 
@@ -200,9 +236,7 @@ impl Input {
     /// If it is none.
     pub fn read(json: &[u8]) -> Result<Self, ApiError> {
         match serde_json::from_slice(json) {
-            Ok(Value::Object(map)) => {
-                Ok(Self { fields: fields(map), text: Bytes::copy_from_slice(json) })
-            }
+            Ok(Value::Object(map)) => Ok(Self { fields: fields(map) }),
             Ok(other) => Err(wrong_type("object", &other, "request")),
             Err(error) => Err(ApiError::body(format!("Syntax error: {error}"))),
         }
@@ -216,18 +250,6 @@ impl Input {
     /// The value of a field. `null` counts as absent.
     pub fn value(&self, name: &str) -> Option<&Value> {
         self.fields.get(name).filter(|value| !value.is_null())
-    }
-
-    /// The text of an object in the request, exactly as it was posted.
-    ///
-    /// # Errors
-    /// If the field is absent or no object.
-    pub fn posted(&self, name: &str) -> Result<&str, ApiError> {
-        self.object(name)?;
-        let texts: BTreeMap<String, &RawValue> = serde_json::from_slice(&self.text)
-            .map_err(|error| ApiError::body(format!("Syntax error: {error}")))?;
-        let text = fields(texts).get(name).copied().ok_or_else(|| required(name))?;
-        Ok(text.get())
     }
 
     /// A text; empty if absent.
@@ -362,7 +384,7 @@ impl Input {
         let value: Value = serde_json::from_str(&text)
             .map_err(|error| ApiError::invalid(format!("{name} is not JSON: {error}")))?;
         match value {
-            Value::Object(map) => Ok(Self { fields: fields(map), text: Bytes::new() }),
+            Value::Object(map) => Ok(Self { fields: fields(map) }),
             _ => Err(ApiError::invalid(format!("{name} must hold a JSON object"))),
         }
     }
@@ -455,7 +477,7 @@ impl Params {
 
 #[cfg(test)]
 mod tests {
-    use super::{Input, Params, fields};
+    use super::{Input, Params, Posted, fields};
     use serde_json::{Value, json};
 
     fn input(value: Value) -> Input {
@@ -464,7 +486,7 @@ mod tests {
 
     fn read(text: &str) -> Input {
         let map: serde_json::Map<String, Value> = serde_json::from_str(text).expect("an object");
-        Input { fields: fields(map), text: text.to_owned().into() }
+        Input { fields: fields(map) }
     }
 
     #[test]
@@ -472,11 +494,12 @@ mod tests {
         let data = r#"{"z": 12345678901234567890123, "a":0.10000000000000000001,
             "z": -0.0, "b":[1E2,{"y":1,"x":"\u00e9 \"}"}] }"#;
         let request = format!(r#"{{"memo":1,"DATA":{{}},"Data": {{"no": 1}}, "data" : {data} }}"#);
-        assert_eq!(read(&request).posted("data").expect("an object"), data);
-        let other = read(r#"{"memo":"{","Data": {"a":1.0} }"#);
-        assert_eq!(other.posted("data").expect("an object"), r#"{"a":1.0}"#);
+        let posted = |text: &str| Posted(text.to_owned().into());
+        assert_eq!(posted(&request).text().expect("an object"), data);
+        let other = posted(r#"{"memo":"{","Data": {"a":1.0} }"#);
+        assert_eq!(other.text().expect("an object"), r#"{"a":1.0}"#);
         for wrong in ["{}", r#"{"data": null}"#, r#"{"data": 5}"#] {
-            assert!(read(wrong).posted("data").is_err(), "{wrong}");
+            assert!(posted(wrong).text().is_err(), "{wrong}");
         }
     }
 

@@ -186,8 +186,7 @@ pub fn write_json(map: &str, key: &[u8], value: Option<&[u8]>) -> String {
 
 fn post_json(trx: &Trx, opener: Option<&Opener>) -> String {
     let plain = opener.and_then(|opener| opener.open(&trx.data));
-    let text = plain.as_deref().and_then(|plain| std::str::from_utf8(plain).ok());
-    let content = text.and_then(|text| serde_json::from_str::<&RawValue>(text).ok());
+    let content = plain.as_deref().and_then(crate::post::json);
     let bytes = || STANDARD.encode(plain.as_deref().unwrap_or(&trx.data));
     json(&Post {
         trx_id: &trx.trx_id,
