@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use quorate_crypto::hash::{Digest, sha256};
 use quorate_ledger::block::Block;
 use quorate_ledger::ccf::Transaction;
 use quorate_ledger::codec::Canonical as _;
@@ -56,6 +57,16 @@ impl Entry {
         match self {
             Self::Block { block, .. } => block.header.id.0,
             Self::Transaction { transaction, .. } => transaction.id.seqno,
+        }
+    }
+
+    /// The hash of the block, or of the transaction's bytes. It is the same on all nodes, and differs from that
+    /// of an entry which takes this number after a restore or recovery.
+    #[must_use]
+    pub fn hash(&self) -> Digest {
+        match self {
+            Self::Block { block, .. } => block.hash(),
+            Self::Transaction { bytes, .. } => sha256(bytes),
         }
     }
 }
@@ -154,6 +165,21 @@ pub fn is_missing(error: &AskError) -> bool {
         AskError::Query(QueryError::NotFound(_)) => true,
         AskError::Service(error) => error.code == cft::Code::ResourceNotFound,
         _ => false,
+    }
+}
+
+/// The final entry with a number; `None` if this node does not have it.
+///
+/// # Errors
+/// [`AskError`].
+pub async fn entry(group: &Hosted, number: u64) -> Result<Option<Entry>, AskError> {
+    if number == 0 {
+        return Ok(None);
+    }
+    match read(group, number).await {
+        Ok(mut entries) => Ok(entries.pop_front().filter(|entry| entry.number() == number)),
+        Err(error) if is_missing(&error) => Ok(None),
+        Err(error) => Err(error),
     }
 }
 

@@ -85,6 +85,16 @@ impl ApiError {
         Self::new(StatusCode::BAD_REQUEST, "not_found", message)
     }
 
+    /// The caller has read another block with this number than the one that this node has.
+    pub fn other_history(block: u64) -> Self {
+        let message = format!(
+            "this node has another history: its block {block} is not the one that was read before"
+        );
+        Self::new(StatusCode::BAD_REQUEST, "other_history", message).hint(
+            "a restore or recovery has replaced blocks; read again from an offset before them",
+        )
+    }
+
     /// This node has no block with such a trx.
     pub fn no_trx() -> Self {
         Self::missing("Trx id not found").hint(

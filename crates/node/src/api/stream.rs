@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
-use axum::http::{HeaderMap, HeaderName, header};
+use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
+use quorate_crypto::hash::Digest;
+use quorate_replica::api::QueryError;
 use quorate_replica::cft::api as cft;
 use quorate_replica::query::search::Opener;
 use serde_json::{Value, json};
@@ -28,7 +30,7 @@ use super::{Answer, ApiError, Context};
 use crate::group::AskError;
 use crate::node::Hosted;
 use crate::stream::events::{self, Event, Filter, Kind, Offset};
-use crate::stream::{Entry, Reader, is_missing, state};
+use crate::stream::{Entry, Reader, entry, is_missing, state};
 
 /// Largest number of parts of the answer that wait for the client. When there are so many, the node
 /// stops reading the ledger.
@@ -37,6 +39,8 @@ const PARTS: usize = 8;
 const PART_BYTES: usize = 64 * 1024;
 /// How often a reader receives a heartbeat when nothing happens.
 const HEARTBEAT: Duration = Duration::from_secs(10);
+/// The header with which browsers reopen a stream.
+const LAST_EVENT_ID: &str = "last-event-id";
 
 /// The path of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -44,7 +48,8 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/stream", Read, stream,
         "What happens in a group, as server-sent events, from any place on",
         [may("from", "string"), may("map", "string"), may("prefix", "string"), may("type", "string"),
-         may("proof", "boolean"), may("follow", "boolean"), may("state", "boolean"), may("known", "integer")],
+         may("proof", "boolean"), may("follow", "boolean"), may("state", "boolean"), may("known", "integer"),
+         may("hashes", "boolean"), may("hash", "string")],
         "events post, write, block, missing, state, state_end, heartbeat; the id of an event is the offset to go on \
          from"),
         endpoint!(GET "/api/v1/group/{gid}/epochs", Status, epochs,
@@ -87,44 +92,67 @@ fn head(group: &Hosted) -> u64 {
     }
 }
 
-/// The place at which a reader wants to begin.
-async fn place(
-    ctx: &Context,
-    group: &Hosted,
-    params: &Params,
-    headers: &HeaderMap,
-) -> Result<Offset, ApiError> {
-    let head = head(group);
-    let last = headers.get("last-event-id").and_then(|id| id.to_str().ok());
-    let offset = match last.or_else(|| params.get("from")) {
-        None | Some("" | "latest") => return Ok(Offset::after(head)),
-        Some("genesis") => return Ok(Offset::default()),
-        Some(text) => text.parse::<Offset>().map_err(|error| {
+/// The offset after which a reader wants to begin; `None` for `latest`.
+fn wanted_offset(params: &Params, headers: &HeaderMap) -> Result<Option<Offset>, ApiError> {
+    let last = headers.get(LAST_EVENT_ID).and_then(|id| id.to_str().ok());
+    match last.or_else(|| params.get("from")) {
+        None | Some("" | "latest") => Ok(None),
+        Some("genesis") => Ok(Some(Offset::default())),
+        Some(text) => text.parse::<Offset>().map(Some).map_err(|error| {
             ApiError::invalid(error.to_string()).hint("from may also be genesis or latest")
-        })?,
-    };
+        }),
+    }
+}
+
+/// Checks that the ledger has an offset, in a block with the `expected` hash. Returns the block's hash if this
+/// node has the block and the check or the reader (`wants_hash`) needs it.
+async fn check_offset(
+    group: &Hosted,
+    offset: Offset,
+    expected: Option<Digest>,
+    wants_hash: bool,
+) -> Result<Option<Digest>, ApiError> {
+    let head = head(group);
     if offset.block > head {
         return Err(ApiError::missing(format!(
             "there is no such offset: the ledger ends with {head} on this node"
         ))
         .hint("use an offset that a stream of this group has given, or ask again when the node has caught up"));
     }
-    if offset.event != u32::MAX && offset.block > 0 {
-        let mut reader =
-            Reader::new(group.clone(), offset.block, ctx.node.inner().events.subscribe());
-        if let Ok(Some(entry)) = reader.next(false).await
-            && entry.number() == offset.block
-            && offset.event > events::count(&entry)
-        {
-            let count = events::count(&entry);
-            return Err(ApiError::invalid(format!(
-                "there is no offset {offset}: {} has {count} events",
-                offset.block
-            ))
-            .hint("use an offset that a stream of this group has given"));
-        }
+    let needs_hash = wants_hash || expected.is_some();
+    if offset.event == u32::MAX && !needs_hash {
+        return Ok(None);
     }
-    Ok(offset)
+    let entry = match entry(group, offset.block).await {
+        Ok(Some(entry)) => entry,
+        Err(error) if needs_hash => return Err(error.into()),
+        _ => return Ok(None),
+    };
+    let (hash, count) = (entry.hash(), events::count(&entry));
+    if expected.is_some_and(|expected| expected != hash) {
+        return Err(ApiError::other_history(offset.block));
+    }
+    if offset.event != u32::MAX && offset.event > count {
+        let message = format!("there is no offset {offset}: {} has {count} events", offset.block);
+        return Err(
+            ApiError::invalid(message).hint("use an offset that a stream of this group has given")
+        );
+    }
+    Ok(Some(hash))
+}
+
+/// The number of the first entry that can have events after an offset.
+const fn next_entry(offset: Offset) -> u64 {
+    if offset.event == u32::MAX || offset.block == 0 { offset.block + 1 } else { offset.block }
+}
+
+/// Whether the same read may succeed later.
+fn may_pass(error: &AskError) -> bool {
+    match error {
+        AskError::Query(QueryError::Storage(_)) => false,
+        AskError::Service(error) => error.code != cft::Code::InternalError,
+        _ => true,
+    }
 }
 
 /// `GET /api/v1/group/:gid/stream`
@@ -145,11 +173,28 @@ pub async fn stream(
             text.parse().map_err(|_| ApiError::invalid("known must be the number of a block"))?
         }
     };
-    let from = place(&ctx, &group, &params, &headers).await?;
+    let hashes = flag(&params, "hashes", false)?;
+    let reopened = headers.contains_key(LAST_EVENT_ID);
+    // `hash` belongs to `from`, which the header replaces.
+    let expected = params.get("hash").filter(|hash| !hash.is_empty() && !reopened);
+    let expected = expected.map(str::parse).transpose();
+    let expected = expected.map_err(|_| ApiError::invalid("hash must be 64 hexadecimal digits"))?;
+    let wanted = wanted_offset(&params, &headers)?;
+    let from = wanted.unwrap_or_else(|| Offset::after(head(&group)));
+    let hash = check_offset(&group, from, expected, hashes).await?;
+    // A browser reopens every stream that ends, until it gets another status than 200.
+    if reopened
+        && let Err(error) = entry(&group, next_entry(from)).await
+        && !may_pass(&error)
+    {
+        return Err(error.into());
+    }
+    let is_event_source =
+        reopened || headers.get(header::ACCEPT).is_some_and(|kind| kind == "text/event-stream");
     let (sender, mut parts) = mpsc::channel(PARTS);
     let opener = Opener::new(group.descriptor(), &group.keys().encrypt);
     let until = if follow { u64::MAX } else { head(&group) };
-    let telling = Telling {
+    let mut telling = Telling {
         ctx,
         pass: pass.0,
         group,
@@ -159,13 +204,29 @@ pub async fn stream(
         sends_state: state,
         state_until: known,
         from,
+        hash,
+        hashes,
+        ends_with_heartbeat: hashes,
         until,
         sender,
         part: String::new(),
     };
+    if (hashes && (follow || !reopened)) || (follow && wanted.is_none()) {
+        telling.add_heartbeat();
+    }
+    let stop = telling.ctx.node.inner().stop.subscribe();
     tokio::spawn(telling.run());
+    // The first bytes are sent at once, so that the client knows that it is connected.
+    let mut first = ": quorate\n\n".to_owned();
+    if is_event_source && !follow {
+        match parts.recv().await {
+            Some(part) => first += &part,
+            None if stop.borrow().is_some() => {}
+            None => return Ok(StatusCode::NO_CONTENT.into_response()),
+        }
+    }
     let parts = futures::stream::poll_fn(move |context| parts.poll_recv(context));
-    let parts = parts.map(Ok::<String, Infallible>);
+    let parts = futures::stream::iter([first]).chain(parts).map(Ok::<String, Infallible>);
     let headers = [
         (header::CONTENT_TYPE, "text/event-stream"),
         (header::CACHE_CONTROL, "no-store"),
@@ -224,6 +285,12 @@ struct Telling {
     /// The last entry whose writes are in the state that the reader has.
     state_until: u64,
     from: Offset,
+    /// The hash of the entry whose events the stream sends, or has sent last.
+    hash: Option<Digest>,
+    /// Whether each `id` comes with that hash.
+    hashes: bool,
+    /// Whether the reader needs the offset at which the stream ends.
+    ends_with_heartbeat: bool,
     /// The last entry that the stream reports.
     until: u64,
     sender: mpsc::Sender<String>,
@@ -242,12 +309,10 @@ impl Telling {
     }
 
     async fn tell(&mut self) -> Result<(), Gone> {
-        let next = if self.from.event == u32::MAX { self.from.block + 1 } else { self.from.block };
+        let (start, next) = (self.from, next_entry(self.from));
         let blocks = self.ctx.node.inner().events.subscribe();
         let mut reader = Reader::new(self.group.clone(), next, blocks);
         let mut heartbeat = interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
-        // The first bytes are sent at once, so that the client knows that it is connected.
-        self.part.push_str(": quorate\n\n");
         self.flush().await?;
         loop {
             let entry = if self.from >= Offset::after(self.until) {
@@ -263,24 +328,30 @@ impl Telling {
                             };
                             let (first, last) = (missing.start(), missing.end());
                             self.add("missing", None, &format!("{{\"first\":{first},\"last\":{last}}}"));
-                            self.from = Offset::after(*last);
+                            (self.from, self.hash) = (Offset::after(*last), None);
                             self.tell_state_for(*last).await?;
                             continue;
                         }
                         Err(error) => return self.fail(&error).await,
                     },
                     _ = heartbeat.tick() => {
-                        self.add("heartbeat", Some(self.from), &format!("{{\"last\":{}}}", head(&self.group)));
+                        self.add_heartbeat();
                         self.flush().await?;
                         continue;
                     }
                 }
             };
-            let Some(entry) = entry else { return self.flush().await };
+            let Some(entry) = entry else {
+                if self.ends_with_heartbeat && self.from != start {
+                    self.add_heartbeat();
+                }
+                return self.flush().await;
+            };
             let number = entry.number();
             if matches!(&entry, Entry::Block { writes: None, .. }) {
                 self.tell_state_for(number).await?;
             }
+            self.hash = self.hashes.then(|| entry.hash());
             self.tell_entry(entry, number <= self.state_until).await?;
             self.from = Offset::after(number);
             if self.part.len() >= PART_BYTES || number >= head(&self.group) {
@@ -390,18 +461,30 @@ impl Telling {
         }
         self.add("state_end", Some(self.from), &format!("{{\"last\":{last}}}"));
         self.state_until = last;
+        // A browser that reopens the stream at the offset of the state would get the state again.
+        self.ends_with_heartbeat = true;
         Ok(())
     }
 
     /// Sends the reason why the stream ends.
     async fn fail(&mut self, error: &AskError) -> Result<(), Gone> {
-        self.add("error", None, &json!({ "message": error.to_string() }).to_string());
+        let data = json!({ "message": error.to_string(), "retry": may_pass(error) });
+        self.add("error", Some(self.from), &data.to_string());
         self.flush().await
+    }
+
+    fn add_heartbeat(&mut self) {
+        let last = head(&self.group).min(self.until);
+        self.add("heartbeat", Some(self.from), &format!("{{\"last\":{last}}}"));
     }
 
     fn add(&mut self, event: &str, offset: Option<Offset>, data: &str) {
         use std::fmt::Write as _;
-        let id = offset.map(|offset| format!("id: {offset}\n")).unwrap_or_default();
+        let id = match (offset, self.hash.filter(|_| self.hashes)) {
+            (Some(offset), Some(hash)) => format!("id: {offset}\nhash: {hash}\n"),
+            (Some(offset), None) => format!("id: {offset}\n"),
+            (None, _) => String::new(),
+        };
         let written = write!(self.part, "{id}event: {event}\ndata: {data}\n\n");
         written.expect("a text takes all that is written");
     }
