@@ -18,12 +18,23 @@ export class Problem extends Error {
 const TOKEN = "quorate.token";
 const listeners = new Set<() => void>();
 
-/** The token that the reader entered. It is kept for this tab, until it is closed. */
+/** Uses the tab's storage. Browsers that block site data throw at every access to it. */
+function stored<T>(use: (storage: Storage) => T): T | undefined {
+  try {
+    return use(sessionStorage);
+  } catch {
+    return undefined;
+  }
+}
+
+let entered = stored((storage) => storage.getItem(TOKEN)) ?? "";
+
+/** The token that the reader entered. The tab keeps it until it is closed or, without storage, reloaded. */
 export const token = {
-  get: (): string => sessionStorage.getItem(TOKEN) ?? "",
+  get: (): string => entered,
   set(value: string): void {
-    if (value === "") sessionStorage.removeItem(TOKEN);
-    else sessionStorage.setItem(TOKEN, value);
+    entered = value;
+    stored((storage) => (value === "" ? storage.removeItem(TOKEN) : storage.setItem(TOKEN, value)));
     listeners.forEach((listener) => listener());
   },
   listen(listener: () => void): () => void {

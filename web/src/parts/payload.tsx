@@ -8,6 +8,7 @@ import { useMemo } from "preact/hooks";
 import type { Group, Trx } from "../answers";
 import { path } from "../api";
 import { bytes } from "../format";
+import { indented } from "../post";
 import { fromBase64, fromHex } from "../verify/bytes";
 import { openPayload } from "../verify/trx";
 import { useApi } from "../use";
@@ -39,18 +40,10 @@ export function saying(text: string): string {
   }
 }
 
-function pretty(text: string): string {
-  try {
-    return JSON.stringify(JSON.parse(text), null, 2);
-  } catch {
-    return text;
-  }
-}
-
 function Whole({ text }: { text: string }): JSX.Element {
   return (
     <pre class="payload">
-      <Foreign>{pretty(text)}</Foreign>
+      <Foreign>{indented(text)}</Foreign>
     </pre>
   );
 }

@@ -68,6 +68,20 @@ test("a node that demands a token of everybody gets it from the reader", async (
   await view.page.getByLabel("Token", { exact: true }).fill(token);
   await view.page.keyboard.press("Enter");
   await view.page.getByText("This node is in no group yet").waitFor();
+  await view.page.reload();
+  await view.page.getByText("This node is in no group yet").waitFor();
+  // What a browser does where site data are blocked.
+  await view.page.addInitScript(() => {
+    const get = (): never => {
+      throw new DOMException("Access is denied for this document.", "SecurityError");
+    };
+    for (const name of ["sessionStorage", "localStorage"]) Object.defineProperty(window, name, { get });
+  });
+  await view.page.reload();
+  await view.page.getByLabel("Token", { exact: true }).fill(token);
+  await view.page.keyboard.press("Enter");
+  await view.page.getByText("This node is in no group yet").waitFor();
+  expect(view.faults).toEqual([]);
   await view.close();
   await node.stop();
 });
@@ -120,6 +134,33 @@ test("a group whose members do not answer: what the node waits for", async () =>
   await checkPage(view);
   await view.open(`group/${group}/changes`);
   await view.page.getByText("The proofs could not be checked").waitFor();
+  await view.close();
+  await node.stop();
+});
+
+test("a post keeps its digits, and the browser does not reopen a stream that has ended", async () => {
+  const node = await startAlone("node");
+  const json = ["--output", "json", "--api", node.api];
+  const made = await quorate("group", "create", "--name", "digits", ...json);
+  const { group_id: group } = JSON.parse(made) as { group_id: string };
+  const posted = await quorate("trx", "post", group, '{"amount":9007199254740993}', "--wait", ...json);
+  const { trx_id: trx } = JSON.parse(posted) as { trx_id: string };
+  const view = await look(browser, node.api);
+  await view.open(`group/${group}/trx/${trx}`);
+  await view.page.getByText('"amount": 9007199254740993').waitFor();
+  const seen = await view.page.evaluate(
+    (url) =>
+      new Promise<string[]>((resolve) => {
+        const source = new EventSource(url);
+        const kinds: string[] = [];
+        for (const kind of ["open", "post"]) source.addEventListener(kind, () => kinds.push(kind));
+        source.onerror = () => {
+          if (source.readyState === EventSource.CLOSED || kinds.length > 2) resolve(kinds);
+        };
+      }),
+    `api/v1/group/${group}/stream?from=genesis&follow=false`,
+  );
+  expect(seen).toEqual(["open", "post"]);
   await view.close();
   await node.stop();
 });
