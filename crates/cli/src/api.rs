@@ -11,12 +11,10 @@ use serde_json::{Value, json};
 
 use crate::args::Global;
 use crate::error::{CliError, Kind};
+use crate::tls;
 
 /// How long a node may take to begin its answer, or to go on with it. The node itself gives up after 30 s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
-
-/// How the TLS library begins the reason for which it refuses a server's certificate.
-const BAD_CERTIFICATE: &str = "invalid peer certificate";
 
 /// Why a request has no result.
 #[derive(Debug, thiserror::Error)]
@@ -80,23 +78,24 @@ impl From<ApiError> for CliError {
     fn from(error: ApiError) -> Self {
         let message = error.to_string();
         match error {
-            ApiError::Unreachable { reason, .. } if reason.contains(BAD_CERTIFICATE) => {
-                Self::new(Kind::Unreachable, message).hint(
-                    "the server's certificate must be valid for the host in the URL, and from an authority \
-                     that this machine trusts; SSL_CERT_FILE=FILE names the certificates of others",
-                )
+            ApiError::Unreachable { reason, .. } => {
+                let usual = "start a node with `quorate node run`, or name a running one with --api URL or \
+                             QUORATE_API";
+                let advice = tls::advice(&reason, "SSL_CERT_FILE=FILE");
+                Self::new(Kind::Unreachable, message).hint(advice.as_deref().unwrap_or(usual))
             }
-            ApiError::Unreachable { .. } => Self::new(Kind::Unreachable, message).hint(
-                "start a node with `quorate node run`, or name a running one with --api URL or \
-                 QUORATE_API",
-            ),
             ApiError::Refused { status, code, hint, .. } => {
                 let error = Self::new(Kind::Refused, message)
                     .with(json!({ "status": status, "reason": code }));
                 match hint_for(status, &error.message) {
                     Some(hint) => error.hint(hint),
                     // The node's usual hints name documents of the API, which do not help users of commands.
-                    None if hint.is_empty() || hint.contains("/openapi.json") || hint.contains("api.md") => error,
+                    None if hint.is_empty()
+                        || hint.contains("/openapi.json")
+                        || hint.contains("api.md") =>
+                    {
+                        error
+                    }
                     None => error.hint(hint),
                 }
             }
@@ -280,7 +279,15 @@ impl Api {
                 .no_proxy()
         };
         // Only `https:` needs the certificates of the system, which some machines lack.
-        let with_system = base.starts_with("https:").then(|| client().build().ok()).flatten();
+        let secure = || match std::env::var_os("SSL_CERT_FILE") {
+            // The file may hold the server's own certificate, which the library's verifier refuses.
+            Some(_) => client()
+                .tls_backend_preconfigured(tls::Settings::default().config().ok()?)
+                .build()
+                .ok(),
+            None => client().build().ok(),
+        };
+        let with_system = base.starts_with("https:").then(secure).flatten();
         let http = with_system.unwrap_or_else(|| {
             let client = client().tls_certs_only([]).build();
             client.expect("an HTTP client without certificates needs nothing")
@@ -715,7 +722,7 @@ fn known(result: Result<Value, ApiError>) -> Result<Option<Value>, ApiError> {
 }
 
 /// The last cause of an error: "connection refused" says more than "error sending request".
-fn innermost(error: &dyn std::error::Error) -> String {
+pub(crate) fn innermost(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(next) = cause.source() {
         cause = next;

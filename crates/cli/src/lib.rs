@@ -27,6 +27,7 @@ pub mod quorum;
 pub mod service;
 mod signals;
 mod sim;
+mod tls;
 pub mod wait;
 
 use std::process::ExitCode;

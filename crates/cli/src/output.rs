@@ -21,7 +21,7 @@ pub struct Report {
     pub value: Value,
     /// For people.
     pub human: String,
-    /// The JSON text of `value`, if it has numbers with more digits than a [`Value`] can hold.
+    /// JSON text in place of `value`, for posts: a [`Value`] cannot hold every number and string of JSON.
     exact: Option<String>,
     /// Whether `human` is a value that pipes and files get as it is.
     verbatim: bool,
@@ -48,8 +48,7 @@ impl Report {
         let written = "a JSON value can be written";
         let exact = serde_json::to_string(value).expect(written);
         let human = human.unwrap_or_else(|| serde_json::to_string_pretty(value).expect(written));
-        let value = serde_json::to_value(value).expect(written);
-        Self { exact: Some(exact), ..Self::new(value, human) }
+        Self { exact: Some(exact), ..Self::new(Value::Null, human) }
     }
 
     /// A report whose words for people are a stored value. Only a terminal gets it without control characters.

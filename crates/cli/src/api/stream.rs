@@ -1,6 +1,10 @@
 //! Server-sent events of a node.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
+
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
 
 use super::{Api, ApiError, innermost, refusal};
 
@@ -14,10 +18,36 @@ const MAX_EVENT: usize = 256 * 1024 * 1024;
 pub struct Event {
     /// Where to go on after it, if it says so.
     pub offset: Option<String>,
+    /// The hash of the offset's block, if the request has asked for hashes and the node has the block.
+    pub hash: Option<String>,
     /// Its kind.
     pub kind: String,
     /// One object of JSON.
     pub data: String,
+}
+
+impl Event {
+    /// The fields of the data, and apart from them the text of `content`, which a [`Value`] may be unable to
+    /// hold. `None` if the data are no object.
+    #[must_use]
+    pub fn fields(&self) -> Option<(Value, Option<&str>)> {
+        let mut raw: BTreeMap<String, &RawValue> = serde_json::from_str(&self.data).ok()?;
+        let content = raw.remove("content").map(RawValue::get);
+        Some((serde_json::to_value(raw).ok()?, content))
+    }
+
+    /// A number in the data; 0 if there is none.
+    #[must_use]
+    pub fn number(&self, name: &str) -> u64 {
+        self.fields().and_then(|(data, _)| data[name].as_u64()).unwrap_or_default()
+    }
+
+    /// The object with `offset`, `event` and `data` that programs get. The data are the node's text.
+    #[must_use]
+    pub fn to_json(&self) -> String {
+        let (offset, kind) = (json!(self.offset), json!(self.kind));
+        format!(r#"{{"offset":{offset},"event":{kind},"data":{}}}"#, self.data)
+    }
 }
 
 /// An open stream.
@@ -33,6 +63,12 @@ impl Api {
     /// # Errors
     /// [`ApiError`].
     pub async fn events(&self, path: &str) -> Result<Events, ApiError> {
+        tokio::time::timeout(SILENCE, self.open_events(path)).await.unwrap_or_else(|_| {
+            Err(ApiError::Unreachable { url: self.base.clone(), reason: "it is silent".to_owned() })
+        })
+    }
+
+    async fn open_events(&self, path: &str) -> Result<Events, ApiError> {
         let request = self.http.get(format!("{}{path}", self.base)).timeout(Duration::MAX);
         let response = self.open(request).await?;
         let status = response.status();
@@ -83,6 +119,8 @@ fn parse(text: &[u8]) -> Option<Event> {
     for line in text.lines() {
         if let Some(id) = line.strip_prefix("id: ") {
             event.offset = Some(id.to_owned());
+        } else if let Some(hash) = line.strip_prefix("hash: ") {
+            event.hash = Some(hash.to_owned());
         } else if let Some(kind) = line.strip_prefix("event: ") {
             kind.clone_into(&mut event.kind);
         } else if let Some(data) = line.strip_prefix("data: ") {

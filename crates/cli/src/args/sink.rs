@@ -24,6 +24,9 @@ pub struct SinkArgs {
     /// copied.
     #[arg(long, default_value = "genesis")]
     pub from: String,
+    /// How long the target may take to answer. With --once also how long the command tries again.
+    #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    pub timeout: u64,
     /// Which events.
     #[command(flatten)]
     pub selection: Selection,
@@ -42,7 +45,7 @@ pub struct PostgresArgs {
     /// Schema of the tables. Copies of the same group with other selections need schemas of their own.
     #[arg(long, default_value = "quorate")]
     pub schema: String,
-    /// File with the authority that has certified the server, if the system does not know it.
+    /// File with the certificate of the server's authority, or with the server's self-signed certificate.
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
 }
@@ -53,16 +56,26 @@ pub struct NatsArgs {
     /// What to copy.
     #[command(flatten)]
     pub sink: SinkArgs,
-    /// The server: `nats://HOST:4222`, or `tls://HOST:4222`.
+    /// The servers, separated by commas: `nats://HOST:4222` or `tls://HOST:4222`. `USER:PASSWORD@` or `TOKEN@` may
+    /// stand before the host.
     #[arg(long, env = "QUORATE_NATS_URL", hide_env_values = true, value_name = "URL")]
     pub url: String,
     /// Name of the stream. Without it: `quorate-GROUP`.
     #[arg(long)]
     pub stream: Option<String>,
+    /// On how many servers of a cluster the command makes the stream.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=5))]
+    pub replicas: u8,
+    /// File with a client certificate, for servers that ask for one.
+    #[arg(long, value_name = "FILE", requires = "key")]
+    pub cert: Option<PathBuf>,
+    /// File with the key of the client certificate.
+    #[arg(long, value_name = "FILE", requires = "cert")]
+    pub key: Option<PathBuf>,
     /// File with credentials.
     #[arg(long, value_name = "FILE")]
     pub credentials: Option<PathBuf>,
-    /// File with the authority that has certified the server, if the system does not know it.
+    /// File with the certificate of the server's authority, or with the server's self-signed certificate.
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
 }

@@ -1,6 +1,7 @@
 //! Commands that follow a group.
 
 use clap::Args;
+use quorate_node::stream::events::{Filter, Kind};
 
 use super::ServiceArgs;
 
@@ -39,6 +40,19 @@ pub struct Selection {
     /// No state in place of writes that the node does not know.
     #[arg(skip)]
     pub without_state: bool,
+}
+
+impl Selection {
+    /// The filter that a node applies for this selection.
+    #[must_use]
+    pub fn filter(&self) -> Filter {
+        let kind = |name: &String| Kind::ALL.into_iter().find(|kind| kind.name() == name);
+        Filter {
+            kinds: self.kinds.iter().filter_map(kind).collect(),
+            map: self.map.clone().filter(|map| !map.is_empty()),
+            prefix: self.prefix.clone().unwrap_or_default().into_bytes(),
+        }
+    }
 }
 
 /// `quorate kv watch`.

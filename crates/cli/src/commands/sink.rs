@@ -1,23 +1,28 @@
 //! `quorate sink`: copies what happens in a group into another system, each event exactly once.
 //!
-//! The target stores with each event how far the copy has come, in one step. So whatever crashes,
-//! the command asks the target where to go on. The targets differ in how they do that:
+//! The target stores the [`Position`] of the copy. After any failure the command connects again, reads
+//! the position, compares it with the node's [`history`], and goes on from there.
 //!
-//! | target | remembers the place |
+//! | target | keeps the position |
 //! |---|---|
 //! | [`postgres`] | in a table, in the transaction that writes the events |
-//! | [`nats`] | as the id of the last message. The server takes a message only after the one that it names |
+//! | [`nats`] | in a second stream, before it publishes the events |
 
+mod history;
 mod nats;
+mod position;
 mod postgres;
+mod trouble;
 
-use std::error::Error;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_ledger::ids::GroupId;
+use quorate_node::stream::events::Offset;
 use serde_json::json;
 
-use super::stream::follower::{Follower, Told};
+use self::position::{Position, offset_of, selection_flags};
+use self::trouble::{Trouble, lasting, passing};
+use super::stream::follower::{Follower, is_behind, is_other_history, may_pass};
 use crate::api::Api;
 use crate::api::stream::Event;
 use crate::args::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};
@@ -30,169 +35,215 @@ const MOST_EVENTS: usize = 2_000;
 const MOST_BYTES: usize = 4 * 1024 * 1024;
 /// How long a copy waits for more events before it stores those it has.
 const LINGER: Duration = Duration::from_millis(20);
-/// First and longest pause before the target is tried again.
-const PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(15)];
+/// First and longest pause between two attempts.
+const PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(5)];
+/// How often the command repeats a note about the same failure.
+const REMINDER: Duration = Duration::from_secs(60);
 
-/// How far a copy has come.
-#[derive(Clone, Debug)]
-struct Position {
-    /// The offset of the last event in the target.
-    offset: String,
-    /// The last block in the state with which the copy has begun; 0 if it has begun without one.
-    known: u64,
-}
-
-/// A system that takes events.
+/// A system that takes events. After an error the command drops the value and opens another.
 trait Target: Sized {
-    /// How far the copy has come; `None` if the target has no events.
-    async fn position(&mut self) -> std::result::Result<Option<Position>, Trouble>;
+    /// The advice for a copy that cannot go on.
+    const ANOTHER_COPY: &str;
 
-    /// Stores events, and how far the copy has come. If the last one has no offset, nothing counts before the
-    /// batch that ends with one.
-    async fn store(&mut self, events: &[Event]) -> std::result::Result<(), Trouble>;
-}
+    /// How far the copy has come; `None` if it has not begun.
+    async fn position(&mut self) -> Result<Option<Position>, Trouble>;
 
-/// Why a target does not take events.
-enum Trouble {
-    /// It may do so later.
-    Passing(String),
-    /// For good.
-    Lasting(CliError),
-}
+    /// Checks that the target still has what this process has stored. A failover may lose events, and in a quiet
+    /// group no write would notice.
+    async fn check(&mut self) -> Result<(), Trouble>;
 
-/// The target has events, and this node does not know all that has happened since.
-fn lacks_events() -> Trouble {
-    let message =
-        "this node does not know all that has happened since the last event that was copied";
-    Trouble::Lasting(
-        CliError::failed(message)
-            .hint("name a node that knows it with --api URL, or begin another copy"),
-    )
-}
-
-/// Whether the certificate of a server was refused, so that trying again is of no use.
-fn is_certificate(error: &(dyn Error + 'static)) -> bool {
-    if let Some(rustls::Error::InvalidCertificate(_)) = error.downcast_ref() {
-        return true;
-    }
-    // An I/O error does not name the error in it as its source.
-    let inner = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
-    inner.is_some_and(|inner| is_certificate(inner)) || error.source().is_some_and(is_certificate)
-}
-
-/// Events to be stored in one step.
-#[derive(Default)]
-struct Batch {
-    events: Vec<Event>,
-    /// Events without an offset that came before this batch come again.
-    again: bool,
-    /// There are no more.
-    is_last: bool,
+    /// Stores the events that follow `before`, and the position after them. If the last event has no offset,
+    /// nothing counts before the batch that ends with one. A `heartbeat` only moves the position. A `rewind`
+    /// comes alone, and withdraws all events after its offset.
+    async fn store(&mut self, before: &Position, events: &[Event]) -> Result<(), Trouble>;
 }
 
 /// Runs the command.
 ///
 /// # Errors
-/// If the node or the target refuses for good.
+/// If the node or the target refuses for good; with `--once` also if one of them stays away.
 pub async fn run(api: &Api, command: SinkCommand) -> Result<Report> {
-    let (SinkCommand::Postgres(PostgresArgs { sink, .. })
-    | SinkCommand::Nats(NatsArgs { sink, .. })) = &command;
-    if sink.group.parse::<GroupId>().is_err() {
-        return Err(CliError::usage(format!("{} is no group id", sink.group))
+    let (SinkCommand::Postgres(PostgresArgs { sink: args, .. })
+    | SinkCommand::Nats(NatsArgs { sink: args, .. })) = &command;
+    if args.group.parse::<GroupId>().is_err() {
+        return Err(CliError::usage(format!("{} is no group id", args.group))
             .hint("`quorate group list` shows the ids"));
     }
-    let copied = match command {
-        SinkCommand::Postgres(args) => {
-            copy(api, &args.sink, || postgres::Tables::open(&args)).await?
-        }
-        SinkCommand::Nats(args) => copy(api, &args.sink, || nats::Stream::open(&args)).await?,
-    };
+    let mut copier = Copier { api, args, from: args.from.clone(), copied: 0, has_stored: false };
+    match &command {
+        SinkCommand::Postgres(args) => copier.run(|| postgres::Tables::open(args)).await?,
+        SinkCommand::Nats(args) => copier.run(|| nats::Stream::open(args)).await?,
+    }
+    let copied = copier.copied;
     Ok(Report::new(json!({ "copied": copied }), format!("copied {copied} events")))
 }
 
-/// Copies until there are no more events, which only `--once` lets happen. Returns their number.
-async fn copy<T: Target>(
-    api: &Api,
-    args: &SinkArgs,
-    open: impl AsyncFn() -> std::result::Result<T, Trouble>,
-) -> Result<u64> {
-    let (mut copied, mut pause) = (0, PAUSES[0]);
-    loop {
-        let before = copied;
-        let trouble = match open().await {
-            Ok(target) => match follow(api, args, target, &mut copied).await {
-                Ok(()) => return Ok(copied),
-                Err(trouble) => trouble,
-            },
-            Err(trouble) => trouble,
-        };
-        match trouble {
-            Trouble::Lasting(error) => return Err(error),
-            Trouble::Passing(why) => print_note(&format!("{why}; trying again")),
+/// The state of the command that outlasts its connections.
+struct Copier<'a> {
+    api: &'a Api,
+    args: &'a SinkArgs,
+    /// Where a new copy begins. The node's first answer replaces `latest` by an offset.
+    from: String,
+    /// The number of events that this process has stored.
+    copied: usize,
+    /// Whether the current attempt has moved the position.
+    has_stored: bool,
+}
+
+impl Copier<'_> {
+    /// Copies until there are no more events, which only `--once` lets happen.
+    async fn run<T: Target>(&mut self, open: impl AsyncFn() -> Result<T, Trouble>) -> Result<()> {
+        let (mut pause, mut stuck_since) = (PAUSES[0], Instant::now());
+        let mut said: Option<(String, Instant)> = None;
+        loop {
+            let error = match self.attempt(&open).await {
+                Ok(()) => return Ok(()),
+                Err(Trouble::Lasting(error)) => return Err(error),
+                Err(Trouble::Passing(error)) => error,
+            };
+            if std::mem::take(&mut self.has_stored) {
+                (pause, stuck_since, said) = (PAUSES[0], Instant::now(), None);
+            }
+            let left = Duration::from_secs(self.args.timeout).saturating_sub(stuck_since.elapsed());
+            if self.args.selection.once {
+                if left.is_zero() {
+                    return Err(error);
+                }
+                pause = pause.min(left);
+            }
+            if said
+                .as_ref()
+                .is_none_or(|(text, at)| *text != error.message || at.elapsed() > REMINDER)
+            {
+                print_note(&format!("{error}; trying again"));
+                said = Some((error.message, Instant::now()));
+            }
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(PAUSES[1]);
         }
-        pause = if copied > before { PAUSES[0] } else { pause };
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSES[1]);
+    }
+
+    async fn attempt<T: Target>(
+        &mut self,
+        open: &impl AsyncFn() -> Result<T, Trouble>,
+    ) -> Result<(), Trouble> {
+        let (api, args) = (self.api, self.args);
+        if self.from == "latest" {
+            // Before the target is asked, so that the copy gets what happens while the target is away.
+            let latest = history::latest(api, &args.group).await;
+            if let Some(offset) = latest.map_err(|error| of_node(args, error, false))? {
+                self.from = offset;
+            }
+        }
+        let mut target = open().await?;
+        let stored = target.position().await?;
+        let resumes = stored.is_some();
+        let start = self.from.parse().unwrap_or_default();
+        let mut position = stored.unwrap_or(Position { offset: start, ..Position::default() });
+        let selection = selection_flags(&args.selection);
+        if let Some(old) = position.selection.as_ref().filter(|old| **old != selection) {
+            let message = format!("this copy has another selection: {old}, not {selection}");
+            return Err(lasting(
+                message,
+                format!("give the same flags as before, or {}", T::ANOTHER_COPY),
+            ));
+        }
+        position.selection = Some(selection);
+        let rewind = history::rewind(api, args, &position, T::ANOTHER_COPY).await;
+        if let Some(rewind) = rewind.map_err(|error| of_node(args, error, resumes))? {
+            target.store(&position, std::slice::from_ref(&rewind)).await?;
+            position.take(&rewind);
+        }
+        self.follow(target, position, resumes).await
+    }
+
+    /// Stores the node's events in batches. `resumes` says whether the target has `position`.
+    async fn follow<T: Target>(
+        &mut self,
+        mut target: T,
+        mut position: Position,
+        resumes: bool,
+    ) -> Result<(), Trouble> {
+        let args = self.args;
+        let from = if resumes { position.offset.to_string() } else { self.from.clone() };
+        let (note, mut is_first) = (format!("copying from {from} on"), true);
+        let start =
+            if args.from == "genesis" { Some(Offset::default()) } else { args.from.parse().ok() };
+        let follower = Follower::new(self.api, &args.group, from, &args.selection).await;
+        let follower = follower.map_err(|error| of_node(args, error, resumes))?;
+        let mut follower = follower.resuming(position.hash().map(str::to_owned), position.known);
+        let mut begun = resumes;
+        loop {
+            let batch = next_batch(&mut follower).await;
+            let (told, is_last) = batch.map_err(|error| of_node(args, error, resumes))?;
+            if is_first {
+                print_note(&note);
+            }
+            let (mut events, mut after) = (Vec::new(), position.clone());
+            for event in told {
+                match event.kind.as_str() {
+                    "missing" | "state" | "state_end" if begun => return Err(lacks_events::<T>()),
+                    // A state may still follow, so this does not begin the copy.
+                    "heartbeat" if !begun && offset_of(&event) == start => position.take(&event),
+                    "heartbeat" if begun && after.is_in_block_of(&event) => continue,
+                    _ => begun |= event.offset.is_some(),
+                }
+                after.take(&event);
+                if begun || event.kind != "heartbeat" {
+                    events.push(event);
+                }
+            }
+            if let Some(last) = events.last() {
+                target.store(&position, &events).await?;
+                self.has_stored |= last.offset.is_some();
+                self.copied += events.iter().filter(|event| event.kind != "heartbeat").count();
+            } else if !is_first && !is_last {
+                target.check().await?;
+            }
+            (position, is_first) = (after, false);
+            if is_last {
+                return Ok(());
+            }
+        }
     }
 }
 
-async fn follow<T: Target>(
-    api: &Api,
-    args: &SinkArgs,
-    mut target: T,
-    copied: &mut u64,
-) -> std::result::Result<(), Trouble> {
-    let position = target.position().await?;
-    let from = position.as_ref().map_or(&args.from, |position| &position.offset).clone();
-    print_note(&format!("copying from {from} on"));
-    let mut follower =
-        Follower::new(api, &args.group, from, &args.selection).await.map_err(Trouble::Lasting)?;
-    if let Some(position) = position {
-        follower = follower.resuming(position.known);
-    }
-    loop {
-        let batch = next_batch(&mut follower).await.map_err(Trouble::Lasting)?;
-        if !batch.events.is_empty() {
-            target.store(&batch.events).await?;
-            *copied += batch.events.len() as u64;
-        }
-        if batch.is_last {
-            return Ok(());
-        }
-        if batch.again {
-            // What the target has begun to store and does not count yet is given up with it.
-            return Err(Trouble::Passing("going on from what is stored".to_owned()));
-        }
+/// Sorts an error of the node. `resumes` says whether the offset that it was asked for comes from the target.
+fn of_node(args: &SinkArgs, error: CliError, resumes: bool) -> Trouble {
+    let is_behind = resumes && is_behind(&error);
+    if !args.selection.once && (is_behind || may_pass(&error) || is_other_history(&error)) {
+        passing(error.message)
+    } else if is_behind {
+        Trouble::Lasting(error.hint(
+            "the copy is ahead of this node; it goes on when the node has caught up or, after a restore, has made new blocks",
+        ))
+    } else {
+        Trouble::Lasting(error)
     }
 }
 
-async fn next_batch(follower: &mut Follower<'_>) -> Result<Batch> {
-    let (mut batch, mut bytes) = (Batch::default(), 0);
-    while batch.events.len() < MOST_EVENTS && bytes < MOST_BYTES {
-        let told = if batch.events.is_empty() {
+fn lacks_events<T: Target>() -> Trouble {
+    lasting(
+        "this node does not know all that has happened since the last event that was copied",
+        format!("name a node that knows it with --api URL, or {}", T::ANOTHER_COPY),
+    )
+}
+
+/// The events to store in one step, and whether they are the last ones.
+async fn next_batch(follower: &mut Follower<'_>) -> Result<(Vec<Event>, bool)> {
+    let (mut events, mut bytes) = (Vec::new(), 0);
+    while events.len() < MOST_EVENTS && bytes < MOST_BYTES {
+        let event = if events.is_empty() {
             follower.next().await?
         } else {
             match tokio::time::timeout(LINGER, follower.next()).await {
-                Ok(told) => told?,
+                Ok(event) => event?,
                 Err(_) => break,
             }
         };
-        match told {
-            Told::Event(event) => {
-                bytes += event.data.len();
-                batch.events.push(event);
-            }
-            Told::Again => {
-                let counts = batch.events.iter().rposition(|event| event.offset.is_some());
-                batch.events.truncate(counts.map_or(0, |last| last + 1));
-                batch.again = true;
-                break;
-            }
-            Told::End => {
-                batch.is_last = true;
-                break;
-            }
-        }
+        let Some(event) = event else { return Ok((events, true)) };
+        bytes += event.data.len();
+        events.push(event);
     }
-    Ok(batch)
+    Ok((events, false))
 }

@@ -3,21 +3,18 @@
 pub mod checks;
 pub mod follower;
 
-use std::collections::BTreeMap;
-
 use quorate_ledger::ccf::TxId;
-use serde_json::value::RawValue;
-use serde_json::{Value, json};
+use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use self::follower::{Follower, Told, number};
+use self::follower::Follower;
 use super::trx::UNREADABLE;
 use crate::api::Api;
 use crate::api::stream::Event;
 use crate::args::{Format, HistoryArgs, Selection, ShowArgs, StreamArgs, WatchArgs};
 use crate::error::{CliError, Result};
-use crate::output::{print_line, text};
+use crate::output::{one_line, print_line, text};
 
 /// `quorate stream`.
 ///
@@ -30,13 +27,12 @@ pub async fn run(api: &Api, args: &StreamArgs, format: Format) -> Result<()> {
 
 /// Gives every event to `tell`.
 async fn each(mut follower: Follower<'_>, mut tell: impl FnMut(&Event)) -> Result<()> {
-    loop {
-        match follower.next().await? {
-            Told::Event(event) => tell(&event),
-            Told::Again => {}
-            Told::End => return Ok(()),
+    while let Some(event) = follower.next_reconnecting().await? {
+        if event.kind != "heartbeat" {
+            tell(&event);
         }
     }
+    Ok(())
 }
 
 /// The writes to a map.
@@ -92,7 +88,7 @@ pub async fn ledger(api: &Api, args: &ShowArgs, format: Format) -> Result<()> {
     let (mut inside, mut shown) = (Vec::new(), false);
     while let Some(event) = events.next().await? {
         if event.kind == "missing" {
-            let begins = number(&event, "last") + 1;
+            let begins = event.number("last") + 1;
             return Err(CliError::failed(format!("the ledger of this node begins with {begins}"))
                 .hint("ask another node with --api URL, or begin with a later entry"));
         }
@@ -186,10 +182,7 @@ pub async fn entry(api: &Api, group: Option<&str>, id: &str) -> Result<Value> {
 /// Prints an event in a line. `map`: the only one there is, which need not be said.
 fn print(event: &Event, format: Format, map: Option<&str>) {
     if format == Format::Json {
-        // The data as they came: a number may have more digits than this program can hold.
-        let (offset, kind) = (json!(event.offset), json!(event.kind));
-        let line = format!(r#"{{"offset":{offset},"event":{kind},"data":{}}}"#, event.data);
-        return print_line(&line);
+        return print_line(&one_line(&event.to_json()));
     }
     if let Some(line) = human(event, map) {
         print_line(&line);
@@ -198,7 +191,7 @@ fn print(event: &Event, format: Format, map: Option<&str>) {
 
 /// An event for people; `None` if it says nothing to them.
 fn human(event: &Event, map: Option<&str>) -> Option<String> {
-    let data: Value = serde_json::from_str(&event.data).unwrap_or_default();
+    let (data, content) = event.fields().unwrap_or_default();
     let bytes = |name: &str| match &data[name] {
         Value::String(text) => visible(text),
         _ => format!("base64:{}", text(&data, &format!("{name}_base64"))),
@@ -215,10 +208,8 @@ fn human(event: &Event, map: Option<&str>) -> Option<String> {
             }
         }
         "post" => {
-            let raw: BTreeMap<String, &RawValue> =
-                serde_json::from_str(&event.data).unwrap_or_default();
-            let content = match raw.get("content") {
-                Some(content) => visible(content.get()),
+            let content = match content {
+                Some(content) => visible(content),
                 None if data["unreadable"] == true => UNREADABLE.to_owned(),
                 None => format!("base64:{}", text(&data, "content_base64")),
             };

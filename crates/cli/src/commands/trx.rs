@@ -97,7 +97,7 @@ impl Post {
             let trx = trx.as_object().cloned().unwrap_or_default();
             return (Self { trx, content: None }, UNREADABLE.to_owned());
         }
-        let content: Option<Box<RawValue>> = serde_json::from_str(&text).ok();
+        let content = quorate_node::post::json(text.as_bytes()).map(RawValue::to_owned);
         let shown = if content.is_some() { one_line(&text) } else { text };
         let trx = trx.as_object().cloned().unwrap_or_default();
         (Self { trx, content }, shown)

@@ -1,93 +1,60 @@
 //! Publishes events in a stream of NATS JetStream.
 //!
-//! The id of a message is the offset of its event. Each message names the id of the one before it,
-//! and the server refuses it if another one is the last. So no event is missing, none is there
-//! twice, and two copies into one stream cannot mix.
+//! Messages expire and servers forget their ids, but a stream keeps its last sequence number. Before the command
+//! publishes messages, it writes a [`Record`] of the numbers that they will get into a second stream. Record and
+//! number give the position, wherever the command was interrupted. Each message names the number before it, and the
+//! server refuses it after another one. So no event is missing, and none is there twice.
+
+mod record;
+mod session;
 
 use async_nats::header::NATS_MESSAGE_ID;
-use async_nats::jetstream::context::{CreateStreamError, CreateStreamErrorKind, PublishErrorKind};
-use async_nats::jetstream::message::PublishMessage;
-use async_nats::jetstream::{self, stream};
-use async_nats::{ConnectErrorKind, ConnectOptions, ServerAddr};
-use percent_encoding::percent_decode_str;
-use serde_json::json;
+use async_nats::jetstream::message::{PublishMessage, StreamMessage};
+use async_nats::jetstream::stream;
+use quorate_node::stream::events::Offset;
 
-use super::{Position, Target, Trouble, is_certificate, lacks_events};
+use self::record::{Cursor, Record};
+use self::session::Session;
+use super::Target;
+use super::position::Position;
+use super::trouble::{Trouble, lasting};
 use crate::api::stream::Event;
 use crate::args::NatsArgs;
-use crate::error::CliError;
+use crate::output::print_note;
+
+/// Most messages that one record announces. It keeps a record below 64 kB.
+const MOST_MESSAGES: usize = 500;
+/// How many records the second stream keeps. Only the last is read.
+const KEPT_RECORDS: i64 = 4;
+/// Its size in bytes. Some accounts may only make streams that have one.
+const KEPT_BYTES: i64 = 1024 * 1024;
+/// Header with the hash of the event's block.
+const HASH: &str = "Quorate-Hash";
+/// Header with the selection of the copy.
+const SELECTION: &str = "Quorate-Selection";
 
 /// An open stream.
 pub struct Stream {
-    context: jetstream::Context,
+    session: Session,
     stream: stream::Stream,
+    /// Whether the command has just made the stream.
+    is_new: bool,
     /// Beginning of all subjects.
     subject: String,
-    /// The id of the last message.
-    last: Option<String>,
-}
-
-/// Whether the server may accept the same connection later.
-fn not_connected(error: &async_nats::ConnectError) -> Trouble {
-    let message = format!("NATS: {error}");
-    match error.kind() {
-        _ if is_certificate(error) => {
-            lasting(message).hint("give the authority that has certified the server with --ca FILE")
-        }
-        ConnectErrorKind::Dns | ConnectErrorKind::TimedOut | ConnectErrorKind::Io => {
-            Trouble::Passing(message)
-        }
-        _ => {
-            lasting(message).hint("look at the URL, its user and password, --credentials and --ca")
-        }
-    }
-}
-
-/// Whether the server may make the stream later.
-fn not_made(error: CreateStreamError) -> Trouble {
-    let message = format!("NATS: {error}");
-    match error.kind() {
-        CreateStreamErrorKind::JetStream(refused) if refused.code() < 500 => lasting(message).hint(
-            "look at the stream's name, the user's rights, and the subjects of other streams",
-        ),
-        CreateStreamErrorKind::InvalidStreamName | CreateStreamErrorKind::EmptyStreamName => {
-            lasting(message).hint("choose a name of letters, digits and -")
-        }
-        _ => Trouble::Passing(message),
-    }
-}
-
-fn passing(error: impl std::fmt::Display) -> Trouble {
-    Trouble::Passing(format!("NATS: {error}"))
-}
-
-fn lasting(message: impl Into<String>) -> Trouble {
-    Trouble::Lasting(CliError::failed(message))
+    /// The sequence number of the last message.
+    sequence: u64,
+    /// How often the copy has gone back.
+    rewinds: u64,
+    /// The subject of records and the sequence number of the last one; `None` if the account cannot keep any.
+    records: Option<(String, u64)>,
+    /// Whether `--from` is an offset, with which an operator replaces a lost position.
+    has_offset: bool,
 }
 
 impl Stream {
     /// Connects, and makes the stream if there is none.
     pub async fn open(args: &NatsArgs) -> Result<Self, Trouble> {
-        let mut options = ConnectOptions::new().name("quorate sink");
-        // The library ignores the user in a URL.
-        let address: ServerAddr = args.url.parse().map_err(|error: std::io::Error| {
-            lasting(error.to_string()).hint("write the URL as nats://USER:PASSWORD@HOST:4222")
-        })?;
-        if let Some(user) = address.username() {
-            let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-            let password = address.password().map(decoded).unwrap_or_default();
-            options = options.user_and_password(decoded(user), password);
-        }
-        if let Some(file) = &args.credentials {
-            let opened = options.credentials_file(file).await;
-            options = opened
-                .map_err(|error| lasting(format!("cannot read {}: {error}", file.display())))?;
-        }
-        if let Some(ca) = &args.ca {
-            options = options.add_root_certificates(ca.clone()).require_tls(true);
-        }
-        let client = options.connect(&args.url).await.map_err(|error| not_connected(&error))?;
-        let context = jetstream::new(client);
+        let session = Session::open(args).await?;
         let group = &args.sink.group;
         let usual = format!("quorate.{group}");
         // A server has no two streams with the same subjects.
@@ -99,92 +66,188 @@ impl Stream {
             name,
             subjects: vec![format!("{subject}.>")],
             description: Some(format!("what happens in the quorate group {group}")),
+            num_replicas: args.replicas.into(),
             ..stream::Config::default()
         };
-        let stream = context.get_or_create_stream(config).await.map_err(not_made)?;
+        let (stream, is_new) = session.stream(config).await?;
+        let info = stream.cached_info();
+        let hint = format!("give it the subjects {subject}.>, or {}", Self::ANOTHER_COPY);
         // An earlier release gave a stream with a name of its own the usual subjects.
-        let has = |subject: &String| {
-            stream.cached_info().config.subjects.contains(&format!("{subject}.>"))
-        };
+        let has = |subject: &String| info.config.subjects.contains(&format!("{subject}.>"));
         let Some(subject) = [subject, usual].into_iter().find(has) else {
-            return Err(lasting("the stream was not made for this group")
-                .hint("copy into another one with --stream NAME"));
+            return Err(lasting("the stream was not made for this group", hint));
         };
-        Ok(Self { context, stream, subject, last: None })
-    }
-}
-
-impl Target for Stream {
-    async fn position(&mut self) -> Result<Option<Position>, Trouble> {
-        let state = self.stream.info().await.map_err(passing)?.state.clone();
-        if state.last_sequence == 0 {
-            return Ok(None);
-        }
-        if state.messages == 0 {
-            return Err(lasting(
-                "the stream has lost its last message, so nobody knows where to go on",
-            )
-            .hint("copy into another one with --stream NAME"));
-        }
-        let message = self.stream.get_raw_message(state.last_sequence).await.map_err(passing)?;
-        let id = message.headers.get(NATS_MESSAGE_ID).map(|id| id.as_str().to_owned());
-        let id = id.ok_or_else(|| {
-            lasting("the last message of the stream is not one of quorate")
-                .hint("copy into another stream with --stream NAME")
-        })?;
-        self.last = Some(id.clone());
-        Ok(Some(Position { offset: id, known: 0 }))
+        let (sequence, has_offset) =
+            (info.state.last_sequence, args.sink.from.parse::<Offset>().is_ok());
+        Ok(Self {
+            session,
+            stream,
+            is_new,
+            subject,
+            sequence,
+            rewinds: 0,
+            records: None,
+            has_offset,
+        })
     }
 
-    async fn store(&mut self, events: &[Event]) -> Result<(), Trouble> {
-        let mut acknowledged = Vec::with_capacity(events.len());
-        let mut last = self.last.clone();
+    /// Opens the stream of records, and returns its last message.
+    async fn open_records(&mut self) -> Result<Option<StreamMessage>, Trouble> {
+        let stream::Config { name, num_replicas, .. } = &self.stream.cached_info().config;
+        let subject = format!("quorate.position.{name}");
+        let config = stream::Config {
+            name: format!("{name}-position"),
+            subjects: vec![subject.clone()],
+            description: Some(format!("how far the copy into {name} has come")),
+            max_messages: KEPT_RECORDS,
+            max_bytes: KEPT_BYTES,
+            num_replicas: *num_replicas,
+            ..stream::Config::default()
+        };
+        let (records, _) = self.session.stream(config).await?;
+        let info = records.cached_info();
+        if !info.config.subjects.contains(&subject) {
+            let message = format!("the stream {} has other subjects", info.config.name);
+            return Err(lasting(message, format!("give it the subject {subject}")));
+        }
+        self.records = Some((subject, info.state.last_sequence));
+        self.session.last_message(&records).await
+    }
+
+    /// Goes on without records if the account cannot keep them, because its rights cover one stream only.
+    fn do_without_records(&mut self, trouble: Trouble) -> Result<(), Trouble> {
+        let Trouble::Lasting(error) = trouble else { return Err(trouble) };
+        print_note(&format!(
+            "{error}; so the position lasts only as long as the stream's last message: {}",
+            error.hint.as_deref().unwrap_or_default()
+        ));
+        self.records = None;
+        Ok(())
+    }
+
+    /// Writes a record. `None` voids the last one.
+    async fn write_record(&mut self, record: Option<Record>) -> Result<(), Trouble> {
+        let Some((subject, last)) = &mut self.records else { return Ok(()) };
+        let json = record.map(|record| serde_json::json!(record).to_string()).unwrap_or_default();
+        let bytes = json.len();
+        let message = PublishMessage::build().payload(json.into());
+        let written = self.session.append(*last, vec![(subject.clone(), message)], bytes).await;
+        *last += 1;
+        written.or_else(|trouble| self.do_without_records(trouble))
+    }
+
+    /// The last record that belongs to this stream.
+    async fn read_record(&mut self) -> Result<Option<Record>, Trouble> {
+        let last = self.open_records().await;
+        let last = last.or_else(|trouble| self.do_without_records(trouble).map(|()| None))?;
+        let Some(last) = last.filter(|last| !last.payload.is_empty()) else { return Ok(None) };
+        if self.is_new {
+            // An operator has deleted the stream to which the record belongs.
+            return self.write_record(None).await.map(|()| None);
+        }
+        let hint = format!("update this program, or {}", Self::ANOTHER_COPY);
+        let record = Record::read(&last.payload);
+        record
+            .map(Some)
+            .ok_or_else(|| lasting("this release cannot read the position of the copy", hint))
+    }
+
+    /// The cursor after the stream's last message, with the older marks of `record`.
+    async fn cursor_in_stream(&self, record: Option<&Record>) -> Result<Option<Cursor>, Trouble> {
+        let Some(last) = self.session.last_message(&self.stream).await? else { return Ok(None) };
+        let header = |name: &str| last.headers.get(name).map(|value| value.as_str().to_owned());
+        let mut cursor =
+            record.and_then(|record| record.cursor_at(record.sequence)).unwrap_or_default();
+        cursor.position.selection = header(SELECTION).or(cursor.position.selection);
+        let id = last.headers.get(NATS_MESSAGE_ID).map(|id| id.as_str().to_owned());
+        let foreign =
+            || lasting("the last message of the stream is not one of quorate", Self::ANOTHER_COPY);
+        id.and_then(|id| cursor.after(&(id, header(HASH)))).map(Some).ok_or_else(foreign)
+    }
+
+    /// Announces events in a record, publishes them, and moves the cursor past them.
+    async fn publish(&mut self, cursor: &mut Cursor, events: &[Event]) -> Result<(), Trouble> {
+        let before = cursor.clone();
+        let (mut steps, mut messages, mut bytes) = (Vec::new(), Vec::new(), 0);
         for event in events {
-            // A selection may have no keys in the state. Then only the end of the state arrives, with an offset.
-            let Some(offset) = event.offset.as_ref().filter(|_| event.kind != "state_end") else {
-                return Err(match last {
-                    Some(_) => lacks_events(),
-                    None => lasting(
-                        "this node does not know all that has happened from the first block on",
-                    )
-                    .hint("name a node that knows it with --api URL, or copy --from latest"),
-                });
-            };
-            let (id, kind) = (json!(offset), json!(event.kind));
-            let payload = format!(r#"{{"offset":{id},"event":{kind},"data":{}}}"#, event.data);
+            cursor.position.take(event);
+            cursor.rewinds += u64::from(event.kind == "rewind");
+            let payload = event.to_json();
+            bytes += payload.len();
             let mut message =
-                PublishMessage::build().payload(payload.into()).message_id(offset.as_str());
-            if let Some(last) = &last {
-                message = message.expected_last_message_id(last);
+                PublishMessage::build().payload(payload.into()).message_id(cursor.id());
+            for (name, value) in [(HASH, &event.hash), (SELECTION, &cursor.position.selection)] {
+                if let Some(value) =
+                    value.as_deref().filter(|value| !value.contains(char::is_control))
+                {
+                    message = message.header(name, value);
+                }
             }
-            let subject = format!("{}.{}", self.subject, event.kind);
-            acknowledged.push(self.context.send_publish(subject, message).await.map_err(refused)?);
-            last = Some(offset.clone());
+            // If another publisher takes the number of one message, the number alone would admit the next.
+            if let Some((id, _)) = steps.last() {
+                message = message.expected_last_message_id(id);
+            }
+            steps.push((cursor.id(), event.hash.clone()));
+            messages.push((format!("{}.{}", self.subject, event.kind), message));
         }
-        for acknowledgement in acknowledged {
-            acknowledgement.await.map_err(refused)?;
-        }
-        self.last = last;
+        self.write_record(Some(Record::new(self.sequence, &before, steps))).await?;
+        self.session.append(self.sequence, messages, bytes).await?;
+        self.sequence += events.len() as u64;
+        self.rewinds = cursor.rewinds;
         Ok(())
     }
 }
 
-fn refused(error: jetstream::context::PublishError) -> Trouble {
-    match error.kind() {
-        PublishErrorKind::MaxPayloadExceeded => {
-            lasting("an event is larger than the messages that the server takes")
-                .hint("set max_payload of the server to 8 MB")
-        }
-        _ => passing(error),
-    }
-}
+impl Target for Stream {
+    const ANOTHER_COPY: &str = "begin another copy with --stream NAME";
 
-impl Trouble {
-    /// Adds what to do.
-    fn hint(self, hint: &str) -> Self {
-        match self {
-            Self::Lasting(error) => Self::Lasting(error.hint(hint)),
-            passing @ Self::Passing(_) => passing,
+    async fn position(&mut self) -> Result<Option<Position>, Trouble> {
+        let record = self.read_record().await?;
+        let in_stream = self.cursor_in_stream(record.as_ref()).await?;
+        // No record covers the last message if a release without records has published it, or if the server has
+        // lost the end of either stream.
+        match record.and_then(|record| record.cursor_at(self.sequence)).or(in_stream) {
+            Some(cursor) => {
+                self.rewinds = cursor.rewinds;
+                Ok(Some(cursor.position))
+            }
+            None if self.sequence == 0 || self.has_offset => Ok(None),
+            None => Err(lasting(
+                "the stream has lost its last message, and the server has no position for it",
+                format!(
+                    "name the last event that was copied with --from OFFSET, or {}",
+                    Self::ANOTHER_COPY
+                ),
+            )),
         }
+    }
+
+    async fn check(&mut self) -> Result<(), Trouble> {
+        self.session.check(&self.stream, self.sequence).await
+    }
+
+    async fn store(&mut self, before: &Position, events: &[Event]) -> Result<(), Trouble> {
+        if events
+            .iter()
+            .any(|event| matches!(event.kind.as_str(), "missing" | "state" | "state_end"))
+        {
+            return Err(lasting(
+                "this node does not know all that has happened from the first block on",
+                "name a node that knows it with --api URL, or copy --from latest",
+            ));
+        }
+        let mut cursor = Cursor { position: before.clone(), rewinds: self.rewinds };
+        let is_heartbeat = |event: &Event| event.kind == "heartbeat";
+        for run in events.chunk_by(|a, b| !is_heartbeat(a) && !is_heartbeat(b)) {
+            if is_heartbeat(&run[0]) {
+                cursor.position.take(&run[0]);
+                self.write_record(Some(Record::new(self.sequence, &cursor, Vec::new()))).await?;
+            } else {
+                for events in run.chunks(MOST_MESSAGES) {
+                    self.publish(&mut cursor, events).await?;
+                }
+            }
+        }
+        Ok(())
     }
 }

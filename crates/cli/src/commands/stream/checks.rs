@@ -36,12 +36,7 @@ pub(super) struct Checks {
 impl Checks {
     pub(super) async fn new(api: &Api, args: &Selection, seed: Seed) -> Result<Self> {
         let public = seed.group.encryption == Encryption::Public;
-        let kind = |name: &String| Kind::ALL.into_iter().find(|kind| kind.name() == name);
-        let filter = Filter {
-            kinds: args.kinds.iter().filter_map(kind).collect(),
-            map: args.map.clone(),
-            prefix: args.prefix.clone().unwrap_or_default().into_bytes(),
-        };
+        let filter = args.filter();
         let opener = public.then(|| Opener::Group(seed.group.cipher_key.clone()));
         let mut this = Self { seed, opener, views: Vec::new(), filter, last: None };
         this.learn(api).await?;
@@ -104,13 +99,15 @@ impl Checks {
             .into_iter()
             .map(|event| Event {
                 offset: Some(event.offset.to_string()),
+                hash: Some(hash.to_string()),
                 kind: event.kind.name().to_owned(),
                 data: event.data,
             })
             .collect();
         if self.filter.wants(Kind::Block) {
             let data = json!({ "block_id": id, "hash": hash, "verified": true }).to_string();
-            events.push(Event { offset: event.offset.clone(), kind: "block".to_owned(), data });
+            let (offset, hash) = (Some(Offset::after(id.0).to_string()), Some(hash.to_string()));
+            events.push(Event { offset, hash, kind: "block".to_owned(), data });
         }
         Ok(events)
     }

@@ -3,28 +3,19 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use serde_json::Value;
+use quorate_node::stream::events::Offset;
 
 use super::checks::Checks;
+use crate::api::Api;
 use crate::api::stream::{Event, Events};
-use crate::api::{Api, ApiError};
 use crate::args::Selection;
 use crate::commands::seed::anchor;
-use crate::error::{CliError, Result};
+use crate::error::{CliError, Kind, Result};
 use crate::output::{print_note, text};
+use crate::tls;
 
 /// Pause before a lost connection is opened again.
 const AGAIN: Duration = Duration::from_secs(1);
-
-/// What a follower has to tell.
-pub enum Told {
-    /// Something has happened.
-    Event(Event),
-    /// The connection was lost. Events that came after the last one with an offset come again.
-    Again,
-    /// There is nothing more now. Only a follower that was asked for what there is says this.
-    End,
-}
 
 /// Follows one group. Calls can be cancelled: nothing is lost then.
 pub struct Follower<'a> {
@@ -34,6 +25,10 @@ pub struct Follower<'a> {
     checks: Option<Checks>,
     /// The offset to go on from.
     from: String,
+    /// The hash of the block of `from`, by which a node with another history refuses to go on.
+    hash: Option<String>,
+    /// The last block of the node, as its latest heartbeat has named it.
+    head: u64,
     /// The last block whose writes are in a state that the node has told before `from`.
     known: u64,
     /// The same for a state that the node has told since.
@@ -45,7 +40,6 @@ pub struct Follower<'a> {
     /// An event that has not been checked yet.
     arrived: Option<Event>,
     ready: VecDeque<Event>,
-    again: bool,
 }
 
 impl<'a> Follower<'a> {
@@ -65,6 +59,7 @@ impl<'a> Follower<'a> {
         };
         let kinds = if checks.is_some() { "block".to_owned() } else { selection.kinds.join(",") };
         let mut query = vec![("type", kinds), ("follow", (!selection.once).to_string())];
+        query.push(("hashes", "true".to_owned()));
         if selection.without_state {
             query.push(("state", "false".to_owned()));
         }
@@ -74,47 +69,67 @@ impl<'a> Follower<'a> {
             query.extend(selection.map.clone().map(|map| ("map", map)));
             query.extend(selection.prefix.clone().map(|prefix| ("prefix", prefix)));
         }
-        let (group, once) = (group.to_owned(), selection.once);
-        let (events, arrived, ready, again) = (None, None, VecDeque::new(), false);
-        let (known, told, resumes) = (0, 0, false);
         Ok(Self {
             api,
-            group,
+            group: group.to_owned(),
             query,
             checks,
             from,
-            known,
-            told,
-            resumes,
-            once,
-            events,
-            arrived,
-            ready,
-            again,
+            hash: None,
+            head: 0,
+            known: 0,
+            told: 0,
+            resumes: false,
+            once: selection.once,
+            events: None,
+            arrived: None,
+            ready: VecDeque::new(),
         })
     }
 
-    /// Goes on where an earlier follower of this group has ended. `known`: the last block whose writes are in a state that
-    /// it has told; 0 if it has told none.
+    /// Goes on where an earlier follower of this group has ended, in a block with this `hash`. `known`: the last
+    /// block whose writes are in a state that it has told; 0 if it has told none.
     #[must_use]
-    pub fn resuming(self, known: u64) -> Self {
-        Self { known, resumes: true, ..self }
+    pub fn resuming(self, hash: Option<String>, known: u64) -> Self {
+        Self { hash, known, resumes: true, ..self }
     }
 
-    /// What comes next.
+    /// As [`Self::next`], but a follower without an end waits for a node that it has lost. Events that came after
+    /// the last one with an offset then come again.
     ///
     /// # Errors
-    /// If the node refuses or cannot go on, or if something does not verify.
-    pub async fn next(&mut self) -> Result<Told> {
+    /// If the node refuses for good, or if something does not verify.
+    pub async fn next_reconnecting(&mut self) -> Result<Option<Event>> {
+        let mut said = String::new();
         loop {
-            if std::mem::take(&mut self.again) {
-                return Ok(Told::Again);
-            }
-            if let Some(event) = self.ready.pop_front() {
-                if let Some(offset) = &event.offset {
-                    self.reach(offset.clone());
+            match self.next().await {
+                Err(error)
+                    if !self.once && (may_pass(&error) || (self.resumes && is_behind(&error))) =>
+                {
+                    if said != error.message {
+                        print_note(&format!(
+                            "{error}; trying again every second, from {}",
+                            self.from
+                        ));
+                        said = error.message;
+                    }
+                    (self.events, self.arrived, self.told) = (None, None, 0);
+                    tokio::time::sleep(AGAIN).await;
                 }
-                return Ok(Told::Event(event));
+                other => return other,
+            }
+        }
+    }
+
+    /// The next event, which may be a heartbeat. `None` after the last event of a selection with `once`.
+    ///
+    /// # Errors
+    /// If the node is lost, refuses or cannot go on, or if something does not verify.
+    pub async fn next(&mut self) -> Result<Option<Event>> {
+        loop {
+            if let Some(event) = self.ready.pop_front() {
+                self.reach(&event);
+                return Ok(Some(event));
             }
             if self.arrived.is_some() {
                 self.take_arrived().await?;
@@ -124,102 +139,79 @@ impl<'a> Follower<'a> {
                 self.connect().await?;
                 continue;
             };
-            match events.next().await {
-                Ok(Some(event)) => self.arrived = Some(event),
-                Ok(None) if self.once => return Ok(Told::End),
-                Ok(None) => self.lose("the node has ended the stream"),
-                Err(error) if self.once => return Err(error.into()),
-                Err(error) => self.lose(&error.to_string()),
+            match events.next().await? {
+                Some(event) => self.arrived = Some(event),
+                // A node that stops also ends its streams, before their last block.
+                None if self.once && self.offset().block >= self.head => return Ok(None),
+                None => return Err(interrupted("the node has ended the stream".to_owned())),
             }
         }
     }
 
-    /// Everything up to an offset has been told.
-    fn reach(&mut self, offset: String) {
-        self.from = offset;
-        self.known = self.known.max(std::mem::take(&mut self.told));
+    fn offset(&self) -> Offset {
+        self.from.parse().unwrap_or_default()
     }
 
-    fn lose(&mut self, why: &str) {
-        print_note(&format!("{why}; connecting again, from {}", self.from));
-        self.events = None;
-        self.told = 0;
-        self.again = true;
+    /// Notes that the caller has everything up to an event.
+    fn reach(&mut self, event: &Event) {
+        if let Some(offset) = &event.offset {
+            self.from.clone_from(offset);
+            self.hash.clone_from(&event.hash);
+            self.known = self.known.max(std::mem::take(&mut self.told));
+        }
     }
 
     async fn connect(&mut self) -> Result<()> {
-        let escaped = |text: &str| {
-            percent_encoding::utf8_percent_encode(text, percent_encoding::NON_ALPHANUMERIC)
-                .to_string()
+        let mut query = self.query.clone();
+        query.extend([("from", self.from.clone()), ("known", self.known.to_string())]);
+        query.extend(self.hash.clone().map(|hash| ("hash", hash)));
+        let pair = |(name, value): &(&str, String)| {
+            format!(
+                "{name}={}",
+                percent_encoding::utf8_percent_encode(value, percent_encoding::NON_ALPHANUMERIC)
+            )
         };
-        let query: Vec<String> =
-            self.query.iter().map(|(name, value)| format!("{name}={}", escaped(value))).collect();
-        let path = format!(
-            "/api/v1/group/{}/stream?from={}&known={}&{}",
-            self.group,
-            escaped(&self.from),
-            self.known,
-            query.join("&")
-        );
-        let mut told = false;
-        loop {
-            match self.api.events(&path).await {
-                Ok(events) => {
-                    self.events = Some(events);
-                    self.resumes = true;
-                    return Ok(());
-                }
-                Err(error) if !self.once && self.may_pass(&error) => {
-                    if !std::mem::replace(&mut told, true) {
-                        print_note(&format!("{error}; trying again every second"));
-                    }
-                    tokio::time::sleep(AGAIN).await;
-                }
-                Err(error) => return Err(error.into()),
-            }
-        }
-    }
-
-    /// Whether the node may give the events later.
-    fn may_pass(&self, error: &ApiError) -> bool {
-        match error {
-            ApiError::Unreachable { .. } => true,
-            ApiError::Refused { code, .. } => self.resumes && code == "not_found",
-            ApiError::Unexpected { .. } => false,
-        }
+        let query: Vec<String> = query.iter().map(pair).collect();
+        let path = format!("/api/v1/group/{}/stream?{}", self.group, query.join("&"));
+        self.events = Some(self.api.events(&path).await?);
+        self.resumes = true;
+        Ok(())
     }
 
     /// Checks the event that has arrived, and makes it ready.
     async fn take_arrived(&mut self) -> Result<()> {
         let Some(event) = self.arrived.clone() else { return Ok(()) };
-        if event.kind == "error" {
-            let data: Value = serde_json::from_str(&event.data).unwrap_or_default();
-            let message = format!("the node cannot go on: {}", text(&data, "message"));
-            return Err(CliError::failed(message));
-        }
         match event.kind.as_str() {
-            "state_end" => self.told = number(&event, "last"),
+            "error" => {
+                let (data, _) = event.fields().unwrap_or_default();
+                let message = format!("the node cannot go on: {}", text(&data, "message"));
+                return Err(if data["retry"] == true {
+                    interrupted(message)
+                } else {
+                    CliError::failed(message)
+                });
+            }
+            // Nodes that send no hashes do not say where a stream ends.
+            "heartbeat" if event.hash.is_some() || event.offset.as_deref() == Some("0:0") => {
+                self.head = event.number("last");
+            }
+            "state_end" => self.told = event.number("last"),
             "missing" => {
-                let (first, last) = (number(&event, "first"), number(&event, "last"));
+                let (first, last) = (event.number("first"), event.number("last"));
                 print_note(&format!(
                     "this node does not have the ledger from {first} to {last}; another node may have it (--api URL)"
                 ));
             }
             _ => {}
         }
+        let after = self.offset();
         let found = match (&mut self.checks, event.kind.as_str()) {
-            (Some(checks), "block") => {
-                let after = self.from.parse().unwrap_or_default();
-                checks.check(self.api, &event, after).await?
-            }
-            (_, "heartbeat") => Vec::new(),
-            (None, _) | (_, "missing") => vec![event.clone()],
+            (Some(checks), "block") => checks.check(self.api, &event, after).await?,
+            (None, _) | (_, "missing" | "heartbeat") => vec![event.clone()],
             _ => Vec::new(),
         };
-        if found.is_empty()
-            && let Some(offset) = event.offset
-        {
-            self.reach(offset);
+        if found.is_empty() {
+            self.reach(&event);
         }
         self.ready.extend(found);
         self.arrived = None;
@@ -227,8 +219,23 @@ impl<'a> Follower<'a> {
     }
 }
 
-/// A number in the data of an event; 0 if there is none.
-pub fn number(event: &Event, name: &str) -> u64 {
-    let data: Value = serde_json::from_str(&event.data).unwrap_or_default();
-    data[name].as_u64().unwrap_or_default()
+fn interrupted(message: String) -> CliError {
+    CliError::new(Kind::Unreachable, message).hint("run the command again when the node is ready")
+}
+
+/// Whether the node, or a proxy in front of it, may answer the same request later.
+pub fn may_pass(error: &CliError) -> bool {
+    let status = error.partial.get("status").and_then(serde_json::Value::as_u64);
+    matches!(status, Some(429 | 502..=504))
+        || (error.kind == Kind::Unreachable && tls::advice(&error.message, "").is_none())
+}
+
+/// Whether the node has refused an offset because its ledger ends before it.
+pub fn is_behind(error: &CliError) -> bool {
+    error.partial.get("reason").is_some_and(|code| code == "not_found")
+}
+
+/// Whether the node has refused an offset because it has another block there.
+pub fn is_other_history(error: &CliError) -> bool {
+    error.partial.get("reason").is_some_and(|code| code == "other_history")
 }

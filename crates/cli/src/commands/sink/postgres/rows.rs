@@ -1,0 +1,189 @@
+//! The rows of a batch of events, as one array for each column.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+use tokio_postgres::types::Type;
+
+use super::session::Session;
+use super::text::Charset;
+use crate::api::stream::Event;
+use crate::commands::sink::position::offset_of;
+use crate::commands::sink::trouble::{Trouble, lasting};
+use crate::output::text;
+
+/// What a batch adds to the tables.
+#[derive(Default)]
+pub struct Rows {
+    posts: Posts,
+    writes: Writes,
+    blocks: (Vec<i64>, Vec<String>),
+    /// The last value of each map and key; `None` for a deletion.
+    state: BTreeMap<(String, Vec<u8>), Option<Vec<u8>>>,
+}
+
+#[derive(Default)]
+struct Posts {
+    block: Vec<i64>,
+    event: Vec<i32>,
+    trx: Vec<String>,
+    sender: Vec<String>,
+    time: Vec<i64>,
+    content: Vec<Option<String>>,
+    bytes: Vec<Option<Vec<u8>>>,
+}
+
+#[derive(Default)]
+struct Writes {
+    block: Vec<i64>,
+    event: Vec<i32>,
+    map: Vec<String>,
+    key: Vec<Vec<u8>>,
+    value: Vec<Option<Vec<u8>>>,
+}
+
+impl Rows {
+    /// The rows of events, for a database with these characters.
+    pub fn of(events: &[Event], charset: &mut Charset) -> Result<Self, Trouble> {
+        let mut rows = Self::default();
+        for event in events {
+            rows.add(event, charset).ok_or_else(|| {
+                lasting(
+                    format!("the node has sent an unknown event of the kind {}", event.kind),
+                    "update this program",
+                )
+            })?;
+        }
+        Ok(rows)
+    }
+
+    fn add(&mut self, event: &Event, charset: &mut Charset) -> Option<()> {
+        let (data, posted) = event.fields()?;
+        let offset = offset_of(event).unwrap_or_default();
+        let (block, number) = (offset.block.try_into().ok()?, offset.event.try_into().ok());
+        match event.kind.as_str() {
+            "post" => {
+                let content = posted.and_then(|posted| charset.json(posted));
+                let posts = &mut self.posts;
+                posts.block.push(block);
+                posts.event.push(number?);
+                posts.trx.push(text(&data, "trx_id").to_owned());
+                posts.sender.push(charset.name(text(&data, "sender")));
+                posts.time.push(text(&data, "time").parse().unwrap_or_default());
+                posts.bytes.push(match posted {
+                    Some(posted) => (content.as_deref() != Some(posted)).then(|| posted.into()),
+                    None => bytes(&data, "content").filter(|bytes| !bytes.is_empty()),
+                });
+                posts.content.push(content);
+            }
+            "write" | "state" => {
+                let (map, key) = (charset.name(text(&data, "map")), bytes(&data, "key")?);
+                let value = if data["deleted"] == true { None } else { bytes(&data, "value") };
+                if event.kind == "write" {
+                    self.writes.block.push(block);
+                    self.writes.event.push(number?);
+                    self.writes.map.push(map.clone());
+                    self.writes.key.push(key.clone());
+                    self.writes.value.push(value.clone());
+                }
+                self.state.insert((map, key), value);
+            }
+            "block" => {
+                self.blocks.0.push(block);
+                self.blocks.1.push(event.data.clone());
+            }
+            "missing" | "state_end" | "heartbeat" => {}
+            _ => return None,
+        }
+        Some(())
+    }
+
+    /// Writes the rows of a group in the open transaction.
+    pub async fn write(self, session: &Session, group: &str) -> Result<(), Trouble> {
+        let Self { posts, writes, blocks, state } = self;
+        if !posts.block.is_empty() {
+            let sql = "insert into SCHEMA.posts select $1::uuid, block, event, trx::uuid, sender, \
+                       timestamptz 'epoch' + ns / 1000 * interval '1 microsecond', content::json, bytes \
+                       from unnest($2, $3, $4, $5, $6, $7, $8) as new(block, event, trx, sender, ns, content, bytes)";
+            session
+                .query(
+                    sql,
+                    &[
+                        (&group, Type::TEXT),
+                        (&posts.block, Type::INT8_ARRAY),
+                        (&posts.event, Type::INT4_ARRAY),
+                        (&posts.trx, Type::TEXT_ARRAY),
+                        (&posts.sender, Type::TEXT_ARRAY),
+                        (&posts.time, Type::INT8_ARRAY),
+                        (&posts.content, Type::TEXT_ARRAY),
+                        (&posts.bytes, Type::BYTEA_ARRAY),
+                    ],
+                )
+                .await?;
+        }
+        if !writes.block.is_empty() {
+            let sql =
+                "insert into SCHEMA.writes select $1::uuid, * from unnest($2, $3, $4, $5, $6)";
+            session
+                .query(
+                    sql,
+                    &[
+                        (&group, Type::TEXT),
+                        (&writes.block, Type::INT8_ARRAY),
+                        (&writes.event, Type::INT4_ARRAY),
+                        (&writes.map, Type::TEXT_ARRAY),
+                        (&writes.key, Type::BYTEA_ARRAY),
+                        (&writes.value, Type::BYTEA_ARRAY),
+                    ],
+                )
+                .await?;
+        }
+        if !blocks.0.is_empty() {
+            let sql = "insert into SCHEMA.blocks select $1::uuid, block, data::json \
+                       from unnest($2, $3) as new(block, data)";
+            session
+                .query(
+                    sql,
+                    &[
+                        (&group, Type::TEXT),
+                        (&blocks.0, Type::INT8_ARRAY),
+                        (&blocks.1, Type::TEXT_ARRAY),
+                    ],
+                )
+                .await?;
+        }
+        let (set, deleted): (Vec<_>, Vec<_>) =
+            state.into_iter().partition(|(_, value)| value.is_some());
+        let upsert = "insert into SCHEMA.state select $1::uuid, * from unnest($2, $3, $4) \
+                      on conflict (group_id, map, key) do update set value = excluded.value";
+        let delete = "delete from SCHEMA.state using unnest($2, $3, $4) as gone(map, key, value) \
+                      where group_id = $1::uuid and state.map = gone.map and state.key = gone.key";
+        for (sql, rows) in [(upsert, set), (delete, deleted)] {
+            let ((maps, keys), values): ((Vec<_>, Vec<_>), Vec<_>) = rows.into_iter().unzip();
+            if !maps.is_empty() {
+                session
+                    .query(
+                        sql,
+                        &[
+                            (&group, Type::TEXT),
+                            (&maps, Type::TEXT_ARRAY),
+                            (&keys, Type::BYTEA_ARRAY),
+                            (&values, Type::BYTEA_ARRAY),
+                        ],
+                    )
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A field that is text, or base64 under another name.
+fn bytes(data: &Value, name: &str) -> Option<Vec<u8>> {
+    match &data[name] {
+        Value::String(text) => Some(text.as_bytes().to_vec()),
+        _ => STANDARD.decode(text(data, &format!("{name}_base64"))).ok(),
+    }
+}

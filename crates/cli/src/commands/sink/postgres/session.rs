@@ -1,0 +1,185 @@
+//! A connection to PostgreSQL, with time limits and sorted errors.
+//!
+//! It keeps nothing on the server beyond a transaction: no named statements, settings or locks. So a pooler may
+//! give each transaction another connection.
+
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+use tokio_postgres::error::{DbError, SqlState};
+use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{Client, Config, Error, Row};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use super::{ANOTHER_COPY, url};
+use crate::api::innermost;
+use crate::args::PostgresArgs;
+use crate::commands::sink::trouble::{Trouble, first_of, lasting, passing, within};
+use crate::tls;
+
+const SERVER: &str = "PostgreSQL";
+const PASSWORD: &str =
+    "give the role and its password as postgres://USER:PASSWORD@HOST/DATABASE, or set PGPASSWORD";
+
+/// A parameter of a statement. With its type the statement needs no preparation.
+pub type Parameter<'a> = (&'a (dyn ToSql + Sync), Type);
+
+/// An open connection.
+pub struct Session {
+    client: Client,
+    connection: JoinHandle<Result<(), Error>>,
+    /// The quoted name of the schema, for which `SCHEMA` stands in statements.
+    pub schema: String,
+    /// How long the server may take for a small statement.
+    limit: Duration,
+    /// The time that the current statements get in addition.
+    pub extra_time: Duration,
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        // The task would keep the socket until a silent server answers.
+        self.connection.abort();
+    }
+}
+
+impl Session {
+    /// Connects to the first host of the URL that takes writes.
+    pub async fn open(args: &PostgresArgs) -> Result<Self, Trouble> {
+        let (hosts, tls) = url::read(&args.url, args.ca.as_deref())?;
+        let tls = MakeRustlsConnect::new(tls.config().map_err(Trouble::Lasting)?);
+        let schema = format!("\"{}\"", args.schema.replace('"', "\"\""));
+        let limit = Duration::from_secs(args.sink.timeout);
+        let connect = async |host: &Config| {
+            let limit = host.get_connect_timeout().copied().unwrap_or(limit);
+            within(SERVER, limit, host.connect(tls.clone()))
+                .await?
+                .map_err(|error| sort(&error, &schema))
+        };
+        let (client, connection) = first_of(&hosts, connect).await?;
+        let connection = tokio::spawn(connection);
+        Ok(Self { client, connection, schema, limit, extra_time: Duration::ZERO })
+    }
+
+    async fn answer<T>(
+        &self,
+        request: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Trouble> {
+        within(SERVER, self.limit + self.extra_time, request)
+            .await?
+            .map_err(|error| sort(&error, &self.schema))
+    }
+
+    /// Begins a transaction. The server ends it if the command vanishes, so that its locks do not block the next
+    /// attempt. The idle time is longer than that for which the command waits for a silent node.
+    pub async fn begin(&self) -> Result<(), Trouble> {
+        let seconds = self.limit.as_secs();
+        self.run(&format!(
+            "begin isolation level read committed; set local lock_timeout = '{seconds}s'; \
+             set local idle_in_transaction_session_timeout = '{}s'",
+            seconds + 60
+        ))
+        .await
+    }
+
+    /// Runs statements without parameters.
+    pub async fn run(&self, sql: &str) -> Result<(), Trouble> {
+        self.answer(self.client.batch_execute(&sql.replace("SCHEMA", &self.schema))).await
+    }
+
+    /// Runs one statement, and returns its rows.
+    pub async fn query(
+        &self,
+        sql: &str,
+        parameters: &[Parameter<'_>],
+    ) -> Result<Vec<Row>, Trouble> {
+        self.answer(self.client.query_typed(&sql.replace("SCHEMA", &self.schema), parameters)).await
+    }
+
+    /// Whether a query finds a row.
+    pub async fn finds(&self, sql: &str, parameters: &[Parameter<'_>]) -> Result<bool, Trouble> {
+        Ok(!self.query(sql, parameters).await?.is_empty())
+    }
+
+    /// Runs a statement in the open transaction. Returns `false` if the server answers with `refusal`; the
+    /// transaction goes on then.
+    pub async fn accepts(&self, sql: &str, refusal: &SqlState) -> Result<bool, Trouble> {
+        self.run("savepoint trial").await?;
+        let sql = sql.replace("SCHEMA", &self.schema) + "; release trial";
+        self.answer(async {
+            match self.client.batch_execute(&sql).await {
+                Err(error) if error.code() == Some(refusal) => self
+                    .client
+                    .batch_execute("rollback to trial; release trial")
+                    .await
+                    .map(|()| false),
+                other => other.map(|()| true),
+            }
+        })
+        .await
+    }
+}
+
+fn sort(error: &Error, schema: &str) -> Trouble {
+    if let Some(refusal) = error.as_db_error() {
+        return sort_refusal(refusal, schema);
+    }
+    let why = format!("{SERVER}: {}", innermost(error));
+    if let Some(advice) = tls::advice(&why, "--ca FILE") {
+        return lasting(why, advice);
+    }
+    // The library shows the kind of an error only as text.
+    let hint = match error.to_string().as_str() {
+        _ if why.contains("does not support TLS") => {
+            "set `ssl = on` at the server; in a network that you trust, add sslmode=disable to the URL"
+        }
+        _ if why.contains("password missing") => PASSWORD,
+        "authentication error" => {
+            "let pg_hba.conf ask for scram-sha-256; channel_binding=require also needs sslmode=require"
+        }
+        "invalid configuration"
+        | "unexpected message from server"
+        | "error parsing response from server"
+        | "error encoding message to server" => "check that the URL names a PostgreSQL server",
+        _ => return passing(why),
+    };
+    lasting(why, hint)
+}
+
+fn sort_refusal(refusal: &DbError, schema: &str) -> Trouble {
+    let (code, message) = (refusal.code().code(), refusal.message());
+    let why = format!("{SERVER}: {message} (SQLSTATE {code})");
+    let is = |classes: &[&str]| classes.iter().any(|class| code.starts_with(class));
+    // pgbouncer has one code for all its errors.
+    let pooler_says =
+        |parts: &[&str]| code == "08P01" && parts.iter().any(|part| message.contains(part));
+    let hint = if is(&["28P01"]) || pooler_says(&["authentication failed", "no such user"]) {
+        PASSWORD.to_owned()
+    } else if is(&["28"]) || pooler_says(&["SSL required", "login rejected"]) {
+        "check the role and the server's pg_hba.conf; it may ask for sslmode=require, or for sslcert=FILE and \
+         sslkey=FILE, in the URL".to_owned()
+    } else if is(&["3D"]) || pooler_says(&["no such database"]) {
+        "name a database that exists, or make it with `createdb -E UTF8 -T template0 NAME`"
+            .to_owned()
+    } else if pooler_says(&["bouncer config error"]) {
+        "check that the pooler's section [databases] has this database, and read its log".to_owned()
+    } else if pooler_says(&["unsupported startup parameter", "statement pooling"]) {
+        "run the pooler in transaction or session mode, and leave `options` out of the URL"
+            .to_owned()
+    } else if is(&["08", "25006", "25P03", "25P04", "40", "53", "55", "57", "58"]) {
+        // Connection, read-only server, timeouts, other transactions, resources, locks, shutdown, system.
+        return passing(why);
+    } else if is(&["42501"]) {
+        format!(
+            "the role needs CONNECT, and an administrator runs `create schema {schema} authorization ROLE` or, if it \
+             exists, `grant usage, create on schema {schema} to ROLE; grant select, insert, update, delete on all \
+             tables in schema {schema} to ROLE`"
+        )
+    } else if is(&["23", "42P01", "42703"]) {
+        // A row that exists, an unknown table or column.
+        format!("the tables are not as the command has left them: {ANOTHER_COPY}")
+    } else {
+        "look at the URL and the server's log".to_owned()
+    };
+    lasting(why, hint)
+}

@@ -1,0 +1,61 @@
+//! Errors of a copy, sorted by whether another attempt can help, and time limits.
+
+use std::time::Duration;
+
+use crate::error::CliError;
+
+/// Bytes per second of the slowest line that time limits allow for (128 kbit/s).
+const SLOWEST_LINE: usize = 16_000;
+
+/// Why a copy does not go on.
+#[derive(Debug)]
+pub enum Trouble {
+    /// Another attempt may succeed.
+    Passing(CliError),
+    /// An operator must change something.
+    Lasting(CliError),
+}
+
+/// An error after which the command tries again. Users see its hint when `--once` gives up.
+pub fn passing(message: impl Into<String>) -> Trouble {
+    let hint =
+        "check that the server in the URL runs and takes writes; --timeout SECONDS waits longer";
+    Trouble::Passing(CliError::failed(message).hint(hint))
+}
+
+/// An error that ends the command.
+pub fn lasting(message: impl Into<String>, hint: impl Into<String>) -> Trouble {
+    Trouble::Lasting(CliError::failed(message).hint(hint))
+}
+
+/// The time that sending so many bytes may add to a request.
+pub const fn transfer_time(bytes: usize) -> Duration {
+    Duration::from_secs((bytes / SLOWEST_LINE) as u64)
+}
+
+/// Waits for an answer of `server`, at most for `limit`.
+pub async fn within<T>(
+    server: &str,
+    limit: Duration,
+    answer: impl Future<Output = T>,
+) -> Result<T, Trouble> {
+    let late = |_| passing(format!("{server}: no answer within {} s (--timeout)", limit.as_secs()));
+    tokio::time::timeout(limit, answer).await.map_err(late)
+}
+
+/// Connects to the first server that accepts. If none does, a lasting error counts before passing ones: a standby
+/// that takes no writes must not hide that the primary refuses the password.
+pub async fn first_of<S, T>(
+    servers: &[S],
+    connect: impl AsyncFn(&S) -> Result<T, Trouble>,
+) -> Result<T, Trouble> {
+    let mut worst = None;
+    for server in servers {
+        match connect(server).await {
+            Ok(connection) => return Ok(connection),
+            Err(_) if matches!(worst, Some(Trouble::Lasting(_))) => {}
+            Err(trouble) => worst = Some(trouble),
+        }
+    }
+    Err(worst.unwrap_or_else(|| lasting("the URL names no server", "add a host to it")))
+}

@@ -1,0 +1,175 @@
+//! TLS to the servers that commands talk to: which certificates count, and what to do about the others.
+
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
+
+use crate::error::{CliError, Result};
+
+/// How a client checks a server and proves its own identity. All files are in PEM form.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Settings {
+    /// The trusted certificates; `None` for those of the system.
+    pub ca: Option<PathBuf>,
+    /// Whether a certificate that `ca` vouches for counts for every host. It has no effect without `ca`.
+    pub any_host: bool,
+    /// The client's certificate.
+    pub cert: Option<PathBuf>,
+    /// Its key; `None` if the certificate's file has it.
+    pub key: Option<PathBuf>,
+}
+
+impl Settings {
+    /// Reads the files.
+    ///
+    /// # Errors
+    /// If a file cannot be read or does not hold what it should.
+    pub fn config(&self) -> Result<ClientConfig> {
+        let trusted = match &self.ca {
+            Some(file) => certificates(file)?,
+            None => rustls_native_certs::load_native_certs().certs,
+        };
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(trusted.iter().cloned());
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let algorithms = provider.signature_verification_algorithms;
+        let any_host = self.any_host && self.ca.is_some();
+        let builder = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .expect("the provider supports TLS 1.3")
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(Verifier {
+                trusted,
+                roots,
+                any_host,
+                algorithms,
+            }));
+        let Some(cert) = &self.cert else { return Ok(builder.with_no_client_auth()) };
+        let file = self.key.as_ref().unwrap_or(cert);
+        let key = PrivateKeyDer::from_pem_file(file).map_err(|error| unusable(file, error))?;
+        builder.with_client_auth_cert(certificates(cert)?, key).map_err(|error| {
+            unusable(cert, error)
+                .hint("give a certificate of X.509 version 3, and the key that belongs to it")
+        })
+    }
+}
+
+fn unusable(file: &Path, why: impl Display) -> CliError {
+    CliError::failed(format!("{}: {why}", file.display())).hint("give a file in PEM form")
+}
+
+fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>> {
+    let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
+    let all: Vec<_> = read.map_err(|error| unusable(file, error))?;
+    if all.is_empty() { Err(unusable(file, "the file has no certificate")) } else { Ok(all) }
+}
+
+/// The checks of rustls, with two exceptions for a server that shows one of the trusted certificates itself: it may
+/// be marked as an authority, and it may name no host. `openssl req -x509` makes such certificates. The holder of
+/// their key could issue a certificate for any host, so the exceptions admit no further server.
+#[derive(Debug)]
+struct Verifier {
+    trusted: Vec<CertificateDer<'static>>,
+    roots: RootCertStore,
+    any_host: bool,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        shown: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        host: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let parsed = ParsedCertificate::try_from(shown)?;
+        let is_trusted = self.trusted.iter().any(|trusted| trusted.as_ref() == shown.as_ref());
+        let all = self.algorithms.all;
+        match verify_server_cert_signed_by_trust_anchor(
+            &parsed,
+            &self.roots,
+            intermediates,
+            now,
+            all,
+        ) {
+            // The library checks the dates before this. A test with an expired certificate guards that order.
+            Err(error) if is_trusted && error.to_string().contains("CaUsedAsEndEntity") => {}
+            other => other?,
+        }
+        match verify_server_name(&parsed, host) {
+            Err(_) if self.any_host => {}
+            Err(Error::InvalidCertificate(CertificateError::NotValidForNameContext {
+                presented,
+                ..
+            })) if is_trusted && presented.is_empty() => {}
+            other => other?,
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+/// What to do about a failed handshake; `None` if `reason` tells of none that would fail again. `option` is how
+/// the user names trusted certificates. Clients wrap the errors of rustls in several ways, so this reads their text.
+pub fn advice(reason: &str, option: &str) -> Option<String> {
+    const REISSUE: &str = "`openssl x509 -req -in server.csr -CA root.crt -CAkey root.key -days 365 \
+                           -extfile <(echo subjectAltName=DNS:HOST) -out server.crt`";
+    let says = |parts: &[&str]| parts.iter().any(|part| reason.contains(part));
+    Some(if says(&["UnsupportedCertVersion"]) {
+        format!("the server's certificate is of X.509 version 1; issue it again with {REISSUE}")
+    } else if says(&["not valid for name", "NotValidForName"]) {
+        format!(
+            "use a host in the URL that is a subjectAltName of the certificate, or issue it again with {REISSUE}"
+        )
+    } else if says(&["certificate expired", "certificate not valid yet", "certificate: Expired"]) {
+        "renew the server's certificate, or set the clock of this machine".to_owned()
+    } else if says(&["invalid peer certificate"]) {
+        format!(
+            "name the certificate of the server's authority, or its self-signed certificate, with {option}"
+        )
+    } else if says(&["alert: Certificate", "alert: BadCertificate", "alert: UnknownCA"]) {
+        "the server asks for a valid client certificate from an authority that it knows".to_owned()
+    } else if says(&[
+        "alert: HandshakeFailure",
+        "alert: ProtocolVersion",
+        "peer is incompatible",
+        "corrupt message",
+    ]) {
+        "check that the server offers TLS 1.2 or 1.3 at this port".to_owned()
+    } else {
+        return None;
+    })
+}
