@@ -2,6 +2,9 @@
 //! node are killed again and again (`make test-services`).
 
 mod buckets;
+mod nats;
+mod postgres;
+mod source;
 
 use std::os::unix::fs::chown;
 use std::path::{Path, PathBuf};
@@ -132,7 +135,14 @@ impl Database {
         }
         says(
             as_postgres(&programs.join("initdb"), is_root)
-                .args(["--auth=trust", "--username=postgres", "-D"])
+                .args([
+                    "--auth=trust",
+                    "--username=postgres",
+                    "--no-sync",
+                    "-EUTF8",
+                    "--locale=C",
+                    "-D",
+                ])
                 .arg(place.join("data"))
                 .current_dir("/"),
         );
@@ -366,7 +376,7 @@ async fn copy_encrypted(place: &Path, sink: &[&str], again: [&str; 2], refused: 
     let copy = |sink: &[&str], authority: &str| {
         let ca = place.join(authority);
         let ca = ca.to_str().expect("a text");
-        quorate(&[sink, &[&group.id, "--once", "--api", &api, "--ca", ca]].concat())
+        quorate(&[sink, &[&group.id, "--once", "--timeout=60", "--api", &api, "--ca", ca]].concat())
     };
     // The command waits until the server is there.
     for sink in [sink, &[sink, &again].concat()] {

@@ -219,3 +219,83 @@ fn a_receipt_says_what_was_written_and_a_ledger_where_it_begins() {
         assert_eq!(begins.split('.').nth(1), Some(first.to_string().as_str()));
     });
 }
+
+#[test]
+fn a_stream_says_where_it_begins_in_which_history_and_that_it_has_ended() {
+    run(async {
+        let mut cluster = network();
+        cluster.start_peers(1).await.expect("a node starts");
+        let group =
+            Group::create_of("bft", cluster.node("p1"), "positions").await.expect("a group");
+        let (api, path) = (cluster.node("p1").api(), format!("/api/v1/group/{}/stream", group.id));
+        let post = async || {
+            let trx = api.post_content(&group.id, &json!({ "n": 1 })).await.expect("accepted");
+            group.packaged(&api, &[trx], LIMIT).await.expect("ordered");
+        };
+        post().await;
+        let mut events = api.events(&path).await.expect("a stream");
+        post().await;
+        let first = events.next().await.expect("it goes on").expect("an event");
+        assert_eq!((first.kind.as_str(), first.offset.as_deref()), ("heartbeat", Some("1")));
+
+        let mut events = api.events(&format!("{path}?from=1&hashes=true")).await.expect("a stream");
+        let hash =
+            events.next().await.expect("it goes on").and_then(|event| event.hash).expect("a hash");
+        assert!(api.events(&format!("{path}?from=1:1&hash={hash}")).await.is_ok());
+        for from in ["2", "2:1", "2:99"] {
+            let refused = api.events(&format!("{path}?from={from}&hash={hash}")).await.err();
+            assert!(refused.expect("refused").to_string().contains("another history"), "{from}");
+        }
+
+        for (query, header, status) in [
+            ("", ("last-event-id", "1:1"), 200),
+            ("", ("last-event-id", "2:1"), 204),
+            ("&map=none", ("accept", "text/event-stream"), 204),
+            ("&map=none", ("accept", "*/*"), 200),
+        ] {
+            let path = format!("{path}?from=genesis&follow=false{query}");
+            let answer = api.call(reqwest::Method::GET, &path, Vec::new(), &[header]).await;
+            assert_eq!(answer.expect("an answer").status, status, "{query} {header:?}");
+        }
+        cluster.stop().await.expect("it stops well");
+    });
+}
+
+#[test]
+fn every_command_shows_every_post_as_it_was_sent() {
+    run(async {
+        let mut cluster = network();
+        cluster.start_peers(1).await.expect("a node starts");
+        let group =
+            Group::create_of("bft", cluster.node("p1"), "odd posts").await.expect("a group");
+        let (api, id) = (cluster.node("p1").api(), group.id.as_str());
+        let command = |arguments: &[&str], format| {
+            quorate(&[arguments, &["--api", api.url(), "--output", format]].concat())
+        };
+        let nested = |levels| format!(r#"{{"n":{}{}}}"#, "[".repeat(levels), "]".repeat(levels));
+        assert!(!command(&["trx", "post", id, &nested(128)], "json").status.success());
+        let long = format!(r#"{{"n":{}}}"#, "9".repeat(70_000));
+        for post in [r#"{"\ud83d":"\u0000"}"#, &long, &nested(127)] {
+            let posted = json_of(&command(&["trx", "post", id, post, "--wait"], "json"));
+            let trx = posted["trx_id"].as_str().expect("accepted");
+            for reader in [
+                &["trx", "list", id][..],
+                &["trx", "get", id, trx],
+                &["ledger", "show", id],
+                &["stream", id, "--from", "genesis", "--once"],
+            ] {
+                for format in ["human", "json"] {
+                    let output = command(reader, format);
+                    assert!(output.status.success(), "{reader:?}: {output:?}");
+                    // A table breaks very long lines.
+                    let shown = if format == "json" { post } else { &post[..post.len().min(1000)] };
+                    assert!(
+                        String::from_utf8_lossy(&output.stdout).contains(shown),
+                        "{reader:?} {format}"
+                    );
+                }
+            }
+        }
+        cluster.stop().await.expect("it stops well");
+    });
+}

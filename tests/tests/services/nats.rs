@@ -1,0 +1,249 @@
+//! Copies into NATS servers as operators run them.
+
+use std::process::Command;
+use std::time::Duration;
+
+use async_nats::jetstream::{self, Context, message::PublishMessage, stream::Config};
+use quorate_tests::run;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::source::{Paused, Source, becomes, fails, succeeds};
+use super::{Process, certify, free_port, says, start};
+
+const JETSTREAM: &str = "jetstream { store_dir: data }";
+
+struct Server {
+    process: Option<Process>,
+    address: String,
+    dir: TempDir,
+}
+
+impl Server {
+    async fn start(settings: &str) -> Self {
+        let (address, dir) = (format!("127.0.0.1:{}", free_port()), tempfile::tempdir());
+        let mut server = Self { process: None, address, dir: dir.expect("a folder") };
+        server.restart(settings).await;
+        server
+    }
+
+    /// Kills the server, and starts it with its data and these settings.
+    async fn restart(&mut self, settings: &str) {
+        self.process = None;
+        let settings = format!("listen: {}\n{settings}\n", self.address);
+        std::fs::write(self.dir.path().join("conf"), settings).expect("written");
+        self.process = Some(start(
+            Command::new("nats-server").args(["-c", "conf"]).current_dir(self.dir.path()),
+        ));
+        becomes("true", async || std::net::TcpStream::connect(&self.address).is_ok().to_string())
+            .await;
+    }
+
+    /// The arguments for a copy into the stream `events`.
+    fn sink(&self, account: &str) -> String {
+        format!("nats --stream events --url nats://{account}{}", self.address)
+    }
+
+    async fn context(&self) -> Context {
+        jetstream::new(async_nats::connect(&self.address).await.expect("it serves"))
+    }
+
+    /// The word of each post in the stream `events`, and kind and offset of other messages.
+    async fn words(&self) -> Result<String, async_nats::Error> {
+        let mut context = self.context().await;
+        context.set_timeout(Duration::from_secs(1));
+        let stream = context.get_stream("events").await?;
+        let (state, mut words) = (&stream.cached_info().state, Vec::new());
+        for sequence in state.first_sequence.max(1)..=state.last_sequence {
+            let event: Value =
+                serde_json::from_slice(&stream.get_raw_message(sequence).await?.payload)?;
+            let other = format!("{}@{}", event["event"], event["offset"]).replace('"', "");
+            words.push(event["data"]["content"]["n"].as_str().map_or(other, str::to_owned));
+        }
+        Ok(words.join(" "))
+    }
+
+    async fn has(&self, words: &str) {
+        becomes(words, async || self.words().await.unwrap_or_else(|error| error.to_string())).await;
+    }
+
+    /// Lets all messages of `events` and their ids expire. Later messages stay.
+    async fn expire(&self) {
+        let context = self.context().await;
+        let usual =
+            context.get_stream("events").await.expect("a stream").cached_info().config.clone();
+        let max_age = Duration::from_millis(200);
+        context
+            .update_stream(Config { max_age, duplicate_window: max_age, ..usual.clone() })
+            .await
+            .expect("changed");
+        self.has("").await;
+        context.update_stream(usual).await.expect("changed");
+    }
+}
+
+#[test]
+#[ignore = "needs nats-server: make test-services"]
+fn a_position_outlasts_messages_their_ids_and_a_silent_server() {
+    run(async {
+        let (mut server, source) = (Server::start(JETSTREAM).await, Source::start("bft").await);
+        let sink = server.sink("");
+        source.post("a b").await;
+        // What a release without records has left.
+        let (context, subject) = (server.context().await, format!("quorate.events.{}", source.id));
+        let config = Config {
+            name: "events".to_owned(),
+            subjects: vec![format!("{subject}.>")],
+            ..Config::default()
+        };
+        context.create_stream(config).await.expect("made");
+        let first = PublishMessage::build()
+            .message_id("1:1")
+            .payload(r#"{"data":{"content":{"n":"a"}}}"#.into());
+        context
+            .send_publish(format!("{subject}.post"), first)
+            .await
+            .expect("sent")
+            .await
+            .expect("stored");
+        succeeds(&source.copy(&sink), "copied 1 events");
+        server.has("a b").await;
+
+        server.expire().await;
+        server.restart(JETSTREAM).await;
+        fails(&source.copy(&format!("{sink} --type block")), "another selection");
+        let copying = source.keep_copying(&format!("{sink} --timeout 1"));
+        source.post("c").await;
+        server.has("c").await;
+        let paused = Paused::new(server.process.as_ref().expect("it runs").0.id());
+        source.post("d").await;
+        fails(&source.copy(&format!("{sink} --timeout 1")), "--timeout");
+        copying.notes("trying again").await;
+        drop(paused);
+        let second = source.keep_copying(&sink);
+        source.post("e f").await;
+        server.has("c d e f").await;
+        drop((copying, second));
+
+        server.expire().await;
+        let context = server.context().await;
+        context.delete_stream("events-position").await.expect("deleted");
+        fails(&source.copy(&sink), "--from OFFSET");
+        source.post("g").await;
+        succeeds(&source.copy(&format!("{sink} --from 6:1")), "copied 1 events");
+        context.delete_stream("events").await.expect("deleted");
+        succeeds(&source.copy(&sink), "copied 7 events");
+        context
+            .publish(format!("{subject}.post"), "other".into())
+            .await
+            .expect("sent")
+            .await
+            .expect("stored");
+        fails(&source.copy(&sink), "not one of quorate");
+    });
+}
+
+#[test]
+#[ignore = "needs nats-server: make test-services"]
+fn consumers_hear_of_another_history() {
+    run(async {
+        let (server, mut source) = (Server::start(JETSTREAM).await, Source::start("bft").await);
+        source.post("old").await;
+        source.back_up().await;
+        source.post("lost1 lost2").await;
+        succeeds(&source.copy(&server.sink("")), "copied 3 events");
+        source.restore().await;
+        source.post("new1").await;
+        succeeds(&source.copy(&server.sink("")), "another history");
+        source.post("new2 new3").await;
+        succeeds(&source.copy(&server.sink("")), "copied 2 events");
+        server.has("old lost1 lost2 rewind@1 new1 new2 new3").await;
+    });
+}
+
+#[test]
+#[ignore = "needs nats-server: make test-services"]
+fn a_copy_goes_on_when_the_leader_of_a_cluster_dies() {
+    run(async {
+        let ports = [(); 3].map(|()| free_port());
+        let routes = ports.clone().map(|port| format!("\"nats://127.0.0.1:{port}\"")).join(",");
+        let mut servers = Vec::new();
+        for (number, port) in ports.iter().enumerate() {
+            let cluster =
+                format!("cluster {{ name: c, listen: \"127.0.0.1:{port}\", routes: [{routes}] }}");
+            servers.push(
+                Server::start(&format!("{JETSTREAM}\nserver_name: \"{number}\"\n{cluster}")).await,
+            );
+        }
+        let source = Source::start("bft").await;
+        let copy = |servers: &[Server]| {
+            let urls: Vec<_> =
+                servers.iter().map(|server| format!("nats://{}", server.address)).collect();
+            source.keep_copying(&format!(
+                "nats --stream events --replicas 3 --timeout 2 --url {}",
+                urls.join(",")
+            ))
+        };
+        let copying = copy(&servers);
+        source.post("a").await;
+        servers[0].has("a").await;
+        drop(copying);
+        let stream = servers[0].context().await.get_stream("events").await.expect("a stream");
+        let leader = stream.cached_info().cluster.clone().and_then(|cluster| cluster.leader);
+        servers.swap(0, leader.expect("a leader").parse().expect("its number"));
+        let _copying = copy(&servers);
+        source.post("b").await;
+        servers[1].has("a b").await;
+        servers[0].process = None;
+        source.post("c d").await;
+        servers[1].has("a b c d").await;
+    });
+}
+
+#[test]
+#[ignore = "needs nats-server: make test-services"]
+fn accounts_and_certificates_work_or_the_error_says_what_helps() {
+    run(async {
+        let (mut server, source) = (Server::start("").await, Source::start("bft").await);
+        source.post("a").await;
+        fails(&source.copy(&server.sink("")), "--jetstream");
+
+        let one_stream =
+            r#"["quorate.>", "$JS.API.STREAM.*.events", "$JS.API.STREAM.MSG.GET.events"]"#;
+        let users = format!(
+            "{{ user: narrow, password: p, permissions: {{ publish: {one_stream} }} }}, \
+             {{ user: mute, password: p, permissions: {{ publish: other }} }}, \
+             {{ user: deaf, password: p, permissions: {{ subscribe: other }} }}, {{ user: open }}"
+        );
+        server.restart(&format!("{JETSTREAM}\nauthorization {{ users: [{users}] }}")).await;
+        for account in ["mute:p@", "deaf:p@"] {
+            fails(&source.copy(&server.sink(account)), "Permissions Violation");
+        }
+        succeeds(&source.copy(&server.sink("narrow:p@")), "the position lasts only");
+        source.post("b").await;
+        succeeds(&source.copy(&server.sink("narrow:p@")), "copied 1 events");
+        succeeds(&source.copy(&server.sink("open@")), "copied 0 events");
+
+        server.restart(&format!("{JETSTREAM}\nauthorization {{ token: s3cret }}")).await;
+        succeeds(&source.copy(&server.sink("s3cret@")), "copied 0 events");
+        fails(&source.copy(&server.sink("wrong@")), "token");
+        fails(&source.copy(&server.sink("s3cret@").replace("nats://", "tls://")), "TLS");
+
+        let place = server.dir.path().display().to_string();
+        certify(server.dir.path());
+        let own = "req -x509 -key server.key -subj /CN=nats -out own.pem";
+        says(Command::new("openssl").args(own.split(' ')).current_dir(&place));
+        let tls = "tls { cert_file: own.pem, key_file: server.key, ca_file: ca.pem, verify: true, timeout: 60 }";
+        server.restart(&format!("{JETSTREAM}\n{tls}")).await;
+        fails(&source.copy(&server.sink("")), "--ca FILE");
+        // The server's reset may overtake its alert, so the command may need a second attempt.
+        let refused = source.copy(&format!("{} --ca {place}/own.pem", server.sink("")));
+        assert!(
+            String::from_utf8_lossy(&refused.stderr).contains("client certificate"),
+            "{refused:?}"
+        );
+        let files =
+            format!("--ca {place}/own.pem --cert {place}/server.pem --key {place}/server.key");
+        succeeds(&source.copy(&format!("{} {files}", server.sink(""))), "copied 0 events");
+    });
+}

@@ -1,0 +1,346 @@
+//! Copies into PostgreSQL servers as operators run them.
+
+use std::os::unix::fs::{MetadataExt as _, chown};
+use std::process::Command;
+
+use quorate_tests::run;
+use tempfile::TempDir;
+
+use super::source::{Paused, Source, becomes, fails, succeeds};
+use super::{Database, Process, as_postgres, certify, free_port, says, start};
+
+/// A server that also listens on a port.
+struct Server {
+    process: Process,
+    database: Database,
+    port: String,
+    dir: TempDir,
+}
+
+impl Server {
+    async fn start() -> Self {
+        let dir = tempfile::tempdir().expect("a folder");
+        Self::serve(Database::make(dir.path()), dir).await
+    }
+
+    async fn serve(database: Database, dir: TempDir) -> Self {
+        let port = free_port();
+        let mut command = as_postgres(&database.programs.join("postgres"), database.is_root);
+        command.args(["-F", "-h", "127.0.0.1", "-p", &port, "-k", "", "-D", "data"]);
+        let process = start(command.current_dir(dir.path()));
+        let server = Self { process, database, port, dir };
+        becomes("1", async || server.ask("select 1")).await;
+        server
+    }
+
+    /// A standby with the data that this server has now. It receives nothing later, as one that lags.
+    async fn standby(&self) -> Self {
+        let dir = tempfile::tempdir().expect("a folder");
+        self.give(dir.path());
+        let (programs, is_root) = (self.database.programs.clone(), self.database.is_root);
+        let mut command = as_postgres(&programs.join("pg_basebackup"), is_root);
+        command.args([
+            "-h",
+            "127.0.0.1",
+            "-p",
+            &self.port,
+            "-U",
+            "postgres",
+            "-N",
+            "-cfast",
+            "-Ddata",
+        ]);
+        says(command.current_dir(dir.path()));
+        let signal = dir.path().join("data/standby.signal");
+        std::fs::write(&signal, "").expect("written");
+        self.give(&signal);
+        Self::serve(Database { programs, place: dir.path().to_owned(), is_root }, dir).await
+    }
+
+    /// Makes the server's user the owner of a file.
+    fn give(&self, path: &std::path::Path) {
+        let owner = self.dir.path().metadata().expect("a folder").uid();
+        chown(path, Some(owner), None).expect("allowed");
+    }
+
+    /// The arguments for a copy as `account`. `rest` follows the last slash of the URL.
+    fn sink(&self, account: &str, rest: &str) -> String {
+        format!("postgres --url postgres://{account}@127.0.0.1:{}/{rest}", self.port)
+    }
+
+    /// The rows of a query separated by spaces, or its error.
+    fn ask_at(&self, port: &str, database: &str, sql: &str) -> String {
+        let mut psql = Command::new(self.database.programs.join("psql"));
+        psql.args(["-XAtq", "-h", "127.0.0.1", "-p", port, "-U", "postgres", "-c", sql, database]);
+        let output = psql.env("PGCLIENTENCODING", "UTF8").output().expect("psql starts");
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().replace('\n', " ")
+    }
+
+    fn ask(&self, sql: &str) -> String {
+        self.ask_at(&self.port, "postgres", sql)
+    }
+
+    #[track_caller]
+    fn execute(&self, sql: &str) {
+        assert_eq!(self.ask(sql), "", "{sql}");
+    }
+
+    /// Changes a setting, and waits until new connections have it.
+    async fn set(&self, name: &str, value: &str) {
+        self.execute(&format!("alter system set {name} = '{value}'"));
+        self.ask("select pg_reload_conf()");
+        becomes(value, async || self.ask(&format!("show {name}"))).await;
+    }
+
+    async fn has(&self, words: &str) {
+        becomes(words, async || self.ask("select content->>'n' from quorate.posts order by block"))
+            .await;
+    }
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: make test-services"]
+fn a_copy_outlasts_a_server_that_is_read_only_silent_and_replaced() {
+    run(async {
+        let (primary, source) = (Server::start().await, Source::start("bft").await);
+        source.post("a").await;
+        let alone = primary.sink("postgres", "postgres");
+        succeeds(&source.copy(&alone), "copied 1 events");
+        let standby = primary.standby().await;
+        let hosts = format!("127.0.0.1:{},127.0.0.1:{}", primary.port, standby.port);
+        let copying = source.keep_copying(&format!(
+            "postgres --timeout 2 --url postgres://postgres@{hosts}/postgres"
+        ));
+        copying.notes("copying from").await;
+        primary.set("default_transaction_read_only", "on").await;
+        source.post("b").await;
+        copying.notes("trying again").await;
+        primary.set("default_transaction_read_only", "off").await;
+        primary.has("a b").await;
+
+        let backends =
+            primary.ask("select pid from pg_stat_activity where application_name = 'quorate sink'");
+        let ids =
+            backends.split_whitespace().map(|id| id.parse().expect("a process of the server"));
+        let _paused: Vec<_> = ids.chain([primary.process.0.id()]).map(Paused::new).collect();
+        fails(&source.copy(&format!("{alone} --timeout 1")), "no answer within 1 s");
+        assert_eq!(standby.ask("select pg_promote()"), "t");
+        standby.has("a b").await;
+        source.post("c").await;
+        standby.has("a b c").await;
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: make test-services"]
+fn a_copy_goes_back_to_the_last_block_that_a_restored_node_has() {
+    run(async {
+        let (server, mut source) = (Server::start().await, Source::start("bft").await);
+        let sink = server.sink("postgres", "postgres");
+        let seed = &source.group.as_ref().expect("a group").seed;
+        let checked = format!("{sink} --schema checked --seed {seed}");
+        let late = format!("{sink} --schema late --from latest");
+        source.post("old").await;
+        source.back_up().await;
+        let copying = source.keep_copying(&sink);
+        source.post("lost1").await;
+        succeeds(&source.copy(&late), "copied 0 events");
+        source.post("lost2").await;
+        succeeds(&source.copy(&late), "copied 1 events");
+        succeeds(&source.copy(&checked), "copied 3 events");
+        server.has("old lost1 lost2").await;
+        source.restore().await;
+        fails(&source.copy(&checked), "the copy is ahead of this node");
+        source.post("new1").await;
+        server.has("old new1").await;
+        copying.notes("another history").await;
+        source.post("new2 new3").await;
+        succeeds(&source.copy(&checked), "to block 1");
+        assert_eq!(
+            server.ask("select content->>'n' from checked.posts order by block"),
+            "old new1 new2 new3"
+        );
+        fails(&source.copy(&late), "no earlier block");
+
+        let mut maps = Source::start("cft").await;
+        let write = |maps: &Source, lines: &[&str]| {
+            lines.iter().for_each(|line| succeeds(&maps.command(&format!("kv {line}")), ""));
+            succeeds(&maps.copy(&format!("{sink} --map m")), "");
+            server.ask("select encode(key || value, 'escape') from quorate.state where map = 'm' order by key")
+        };
+        let first = ["put m a 0", "put m a 1", "put m b 1", "put m c 1", "delete m c"];
+        assert_eq!(write(&maps, &first), "a1 b1");
+        maps.back_up().await;
+        assert_eq!(
+            write(&maps, &["put m a 2", "delete m b", "put m c 2", "put m d 2"]),
+            "a2 c2 d2"
+        );
+        maps.restore().await;
+        assert_eq!(write(&maps, &["put m e 2", "put m e 3"]), "a1 b1 e3");
+        assert_eq!(server.ask("select count(*) from quorate.writes where map = 'm'"), "7");
+        server.has("old new1 new2 new3").await;
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL and pgbouncer: make test-services"]
+fn accounts_poolers_and_earlier_tables_work_or_the_error_says_what_helps() {
+    run(async {
+        let (server, source) = (Server::start().await, Source::start("bft").await);
+        server.execute("create role app login password 'p@ss'; create role writer login");
+        let rules = "host all app 127.0.0.1/32 scram-sha-256\nhost all all 127.0.0.1/32 trust\n";
+        std::fs::write(server.dir.path().join("data/pg_hba.conf"), rules).expect("written");
+        server.set("work_mem", "5MB").await;
+        let [app, writer] = ["app:p@ss", "writer"].map(|account| server.sink(account, "postgres"));
+        source.post("a").await;
+        for (account, rest, advice) in [
+            ("app", "postgres", "PGPASSWORD"),
+            ("app:wrong", "postgres", "PGPASSWORD"),
+            ("writer", "none", "createdb"),
+            ("writer", "postgres?sslmode=require", "sslmode=disable"),
+            ("writer", "postgres", "create schema \"quorate\" authorization"),
+        ] {
+            fails(&source.copy(&server.sink(account, rest)), advice);
+        }
+        server.execute("create schema quorate authorization app");
+        succeeds(&source.copy(&app), "copied 1 events");
+
+        // The tables of a release without hashes, first with a role that may not alter them.
+        server.execute(
+            "alter table quorate.copies drop selection, drop hashes; grant usage on schema quorate to writer; \
+             grant select, insert, update, delete on all tables in schema quorate to writer",
+        );
+        source.post("b").await;
+        succeeds(&source.copy(&writer), "alter table");
+        succeeds(&source.copy(&app), "copied 0 events");
+        for other in ["--map m", "--type post", "--prefix k"] {
+            fails(&source.copy(&format!("{writer} {other}")), "another selection");
+        }
+
+        let second = source.keep_copying(&writer);
+        second.notes("copying from").await;
+        let paused = Paused::new(second.process.0.id());
+        source.post("c").await;
+        succeeds(&source.copy(&app), "copied 1 events");
+        drop(paused);
+        second.notes("another process copies this group").await;
+
+        // The pooler forgets everything about a session after each transaction.
+        let port = free_port();
+        let settings = format!(
+            "[databases]\npostgres = host=127.0.0.1 port={} user=writer\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
+             listen_port = {port}\nunix_socket_dir =\nauth_type = any\npool_mode = transaction\n\
+             server_reset_query_always = 1\n",
+            server.port
+        );
+        let file = server.dir.path().join("pooler.ini");
+        std::fs::write(&file, settings).expect("written");
+        let _pooler =
+            start(as_postgres("/usr/sbin/pgbouncer".as_ref(), server.database.is_root).arg(file));
+        becomes("1", async || server.ask_at(&port, "postgres", "select 1")).await;
+        source.post("d").await;
+        let pooled = format!("postgres --url postgres://writer@127.0.0.1:{port}");
+        succeeds(&source.copy(&format!("{pooled}/postgres?pgbouncer=true")), "copied 1 events");
+        fails(&source.copy(&format!("{pooled}/none")), "database");
+        server.has("a b c d").await;
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: make test-services"]
+fn every_post_can_be_queried_in_databases_of_every_encoding() {
+    run(async {
+        let (server, source) = (Server::start().await, Source::start("bft").await);
+        let posts = [
+            r#"{"n":"a\u0000"}"#,
+            r#"{"n":"b\ud83d"}"#,
+            r#"{"n":1e999999}"#,
+            r#"{"n":"\u00e9é日🎉"}"#,
+        ];
+        for post in posts {
+            source.post_json(post).await;
+        }
+        for (encoding, shown) in [
+            ("utf8", "a␀ b� 1e999999 éé日🎉"),
+            ("sql_ascii", "a␀ b� 1e999999 éé日🎉"),
+            ("latin1", "a? b? 1e999999 éé??"),
+            ("euc_jp", "a? b? 1e999999 éé日?"),
+        ] {
+            server.execute(&format!(
+                "create database {encoding} encoding '{encoding}' locale 'C' template template0"
+            ));
+            succeeds(&source.copy(&server.sink("postgres", encoding)), "copied 4 events");
+            let column = |what: &str| {
+                server.ask_at(
+                    &server.port,
+                    encoding,
+                    &format!("select {what} from quorate.posts order by block"),
+                )
+            };
+            assert_eq!([column("content->>'n'"), column("content::jsonb->>'n'")], [shown; 2]);
+            let exact =
+                column("encode(coalesce(content_bytes, convert_to(content::text, 'UTF8')), 'hex')");
+            let hex =
+                |post: &str| post.bytes().map(|byte| format!("{byte:02x}")).collect::<String>();
+            assert_eq!(exact, posts.map(hex).join(" "), "{encoding}");
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: make test-services"]
+fn certificates_of_openssl_work_or_the_error_says_what_helps() {
+    run(async {
+        let (server, source) = (Server::start().await, Source::start("bft").await);
+        let place = server.dir.path();
+        let file = |name: &str| place.join(name).display().to_string();
+        certify(place);
+        for line in [
+            "req -x509 -key server.key -subj /CN=db -out bare.pem",
+            "req -x509 -key server.key -subj /CN=db -addext subjectAltName=IP:127.0.0.1 -out named.pem",
+            "req -x509 -key server.key -subj /CN=db -addext subjectAltName=DNS:db -out elsewhere.pem",
+            "x509 -in named.pem -key server.key -days 0 -out expired.pem",
+            "x509 -req -in server.csr -CA ca.pem -CAkey ca.key -out manual.pem",
+        ] {
+            says(Command::new("openssl").args(line.split(' ')).current_dir(place));
+        }
+        // A certificate is still valid in the second in which it ends.
+        tokio::time::sleep(std::time::Duration::from_millis(1100)).await;
+        server.give(&place.join("server.key"));
+        server.set("ssl_key_file", &file("server.key")).await;
+        for (shown, trusted, mode, advice) in [
+            ("bare.pem", "bare.pem", "require", None),
+            ("named.pem", "named.pem", "verify-full", None),
+            ("named.pem", "other.pem", "verify-ca", Some("--ca FILE")),
+            ("elsewhere.pem", "elsewhere.pem", "verify-full", Some("subjectAltName")),
+            ("elsewhere.pem", "elsewhere.pem", "verify-ca", None),
+            ("expired.pem", "expired.pem", "require", Some("renew")),
+            ("manual.pem", "ca.pem", "verify-full", Some("openssl x509 -req")),
+            ("server.pem", "server.key", "require", Some("no certificate")),
+        ] {
+            server.execute("alter system set ssl = on");
+            server.set("ssl_cert_file", &file(shown)).await;
+            let rest = format!("postgres?sslmode={mode}&sslrootcert={}", file(trusted));
+            let output = source.copy(&server.sink("postgres", &rest));
+            match advice {
+                Some(advice) => fails(&output, advice),
+                None => succeeds(&output, "copied"),
+            }
+        }
+        server.execute("create role localhost login superuser");
+        let rules =
+            "hostssl all localhost 127.0.0.1/32 cert\nhost all postgres 127.0.0.1/32 trust\n";
+        std::fs::write(place.join("data/pg_hba.conf"), rules).expect("written");
+        server.set("ssl_ca_file", &file("ca.pem")).await;
+        let sink = server.sink("localhost", &format!("postgres?sslrootcert={}", file("ca.pem")));
+        fails(&source.copy(&sink), "sslcert=FILE");
+        succeeds(
+            &source.copy(&format!(
+                "{sink}&sslcert={}&sslkey={}",
+                file("server.pem"),
+                file("server.key")
+            )),
+            "copied",
+        );
+    });
+}

@@ -1,0 +1,164 @@
+//! The node whose group the tests copy.
+
+use std::process::{Command, Output};
+
+use quorate_cli::cluster::{Cluster, Group, ServiceGroup};
+use quorate_cli::wait::{Look, until};
+use quorate_tests::{binary, network, quorate, quorate_with};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::value::RawValue;
+use tempfile::NamedTempFile;
+
+use super::{LIMIT, Process};
+
+/// One node with one group.
+pub struct Source {
+    cluster: Cluster,
+    /// `None` for a `cft` group.
+    pub group: Option<Group>,
+    pub id: String,
+    pub api: String,
+}
+
+impl Source {
+    pub async fn start(protocol: &str) -> Self {
+        let mut cluster = network();
+        cluster.start_peers(1).await.expect("a node starts");
+        let (id, group) = if protocol == "cft" {
+            (ServiceGroup::form(cluster.nodes(), "copied").await.expect("a service").id, None)
+        } else {
+            let group =
+                Group::create_of(protocol, cluster.node("p1"), "copied").await.expect("a group");
+            (group.id.clone(), Some(group))
+        };
+        Self { api: cluster.node("p1").info().api.clone(), cluster, group, id }
+    }
+
+    /// Posts a JSON text, and waits for its block.
+    pub async fn post_json(&self, json: &str) {
+        let (api, post) = (self.cluster.node("p1").api(), RawValue::from_string(json.to_owned()));
+        let trx = api.post_content(&self.id, &post.expect("JSON")).await.expect("accepted");
+        let group = self.group.as_ref().expect("a group with blocks");
+        group.packaged(&api, &[trx], LIMIT).await.expect("ordered");
+    }
+
+    /// Posts `{"n": WORD}` for each word, each in a block of its own.
+    pub async fn post(&self, words: &str) {
+        for word in words.split(' ') {
+            self.post_json(&format!(r#"{{"n": "{word}"}}"#)).await;
+        }
+    }
+
+    /// Runs a command at the node. `line` has its arguments, separated by spaces.
+    pub fn command(&self, line: &str) -> Output {
+        quorate(&line.split_whitespace().chain(["--api", &self.api]).collect::<Vec<_>>())
+    }
+
+    /// Runs `quorate sink` with `--once`.
+    pub fn copy(&self, line: &str) -> Output {
+        self.command(&format!("sink {line} {} --once", self.id))
+    }
+
+    /// Starts `quorate sink` as a service.
+    pub fn keep_copying(&self, line: &str) -> Copying {
+        let notes = NamedTempFile::new().expect("a file");
+        let mut command = Command::new(binary());
+        command.arg("sink").args(line.split_whitespace()).args([&self.id, "--api", &self.api]);
+        let child = command.stderr(notes.reopen().expect("open")).spawn().expect("it starts");
+        Copying { process: Process(child), notes }
+    }
+
+    /// Makes a backup of the stopped node.
+    pub async fn back_up(&mut self) {
+        self.cluster.node_mut("p1").stop().await.expect("it stops");
+        self.offline(&["backup", &self.backup()]);
+        self.start_again().await;
+    }
+
+    /// Replaces the node's data by the backup.
+    pub async fn restore(&mut self) {
+        self.cluster.node_mut("p1").kill();
+        std::fs::remove_dir_all(self.cluster.node("p1").dir()).expect("removed");
+        self.offline(&["restore", &self.backup()]);
+        if self.group.is_none() {
+            self.offline(&["recover", "--yes"]);
+        }
+        self.start_again().await;
+    }
+
+    fn backup(&self) -> String {
+        self.cluster.dir().join("backup").display().to_string()
+    }
+
+    fn offline(&self, arguments: &[&str]) {
+        let dir = self.cluster.node("p1").dir().display().to_string();
+        let password = [("QUORATE_KEYSTORE_PASSWORD", self.cluster.password())];
+        succeeds(&quorate_with(&[arguments, &["--data-dir", &dir]].concat(), &password), "");
+    }
+
+    async fn start_again(&mut self) {
+        self.cluster.node_mut("p1").start().expect("it starts again");
+        self.cluster.ready().await.expect("it is ready");
+    }
+}
+
+/// A running `quorate sink`.
+pub struct Copying {
+    pub process: Process,
+    notes: NamedTempFile,
+}
+
+impl Copying {
+    /// Waits until the command has written a text to standard error.
+    pub async fn notes(&self, text: &str) {
+        let notes = async || std::fs::read_to_string(self.notes.path()).expect("readable");
+        wait(text, notes, |notes| notes.contains(text)).await;
+    }
+}
+
+/// Waits until `look` returns the expected text.
+pub async fn becomes(expected: &str, look: impl AsyncFn() -> String) {
+    wait(expected, look, |found| found == expected).await;
+}
+
+async fn wait(what: &str, look: impl AsyncFn() -> String, holds: impl Fn(&str) -> bool) {
+    until(what, LIMIT, || async {
+        let found = look().await;
+        if holds(&found) { Look::Done(()) } else { Look::NotYet(found) }
+    })
+    .await
+    .expect("in time");
+}
+
+/// Asserts that a command has succeeded and written a text.
+#[track_caller]
+pub fn succeeds(output: &Output, text: &str) {
+    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && said.contains(text), "{text}: {output:?}");
+}
+
+/// Asserts that a command has failed at its first attempt, with a text and advice.
+#[track_caller]
+pub fn fails(output: &Output, text: &str) {
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(said.contains(text) && said.contains("try: "), "{text}: {output:?}");
+    assert!(!output.status.success() && !said.contains("trying again"), "{output:?}");
+}
+
+/// A process of the test that is stopped until this is dropped.
+pub struct Paused(Pid);
+
+impl Paused {
+    pub fn new(id: u32) -> Self {
+        let pid = Pid::from_raw(id.try_into().expect("an id")).expect("an id");
+        kill_process(pid, Signal::STOP).expect("it runs");
+        Self(pid)
+    }
+}
+
+impl Drop for Paused {
+    fn drop(&mut self) {
+        // It may have ended.
+        let _ = kill_process(self.0, Signal::CONT);
+    }
+}
