@@ -189,7 +189,9 @@ impl Raft {
         if self.view < request.term {
             self.become_aware(turn, request.term);
         }
-        let granted = self.view == request.term && self.may_vote(from, request, regular);
+        let granted = self.view == request.term
+            && self.may_vote(from, request, regular)
+            && (regular || !self.defends_leader(turn, from, request));
         if granted && regular {
             self.restart_timer(turn);
             self.leader = None;
@@ -209,6 +211,19 @@ impl Raft {
                 RaftMessage::RequestPreVoteResponse(answer)
             },
         );
+    }
+
+    /// RAFT-8: whether the leader is alive and has written entries that an election of `from` would
+    /// discard. A leader that has lost its quorum steps down, so it counts itself as alive.
+    fn defends_leader(&self, turn: &Turn<'_>, from: NodeId, request: VoteRequest) -> bool {
+        // The earliest time at which a follower's timer runs out: a dead leader is not defended.
+        let recent_ms = self.config.election_timeout_ms / 2;
+        let alive = self.role == Some(Role::Leader) || self.timer.age(turn.now()) < recent_ms;
+        let theirs = (request.term_of_last_committable_idx, request.last_committable_idx);
+        let last = self.log.last_idx;
+        alive
+            && self.leader.is_some_and(|leader| leader != from)
+            && theirs < (self.log.term(last), last)
     }
 
     fn may_vote(&self, from: NodeId, request: VoteRequest, regular: bool) -> bool {

@@ -1,5 +1,6 @@
 //! How a node leaves: RAFT-30 to RAFT-36.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quorate_ledger::mutants::{Mutant, mutated};
@@ -140,10 +141,15 @@ impl Raft {
         let may_lead =
             |node: &NodeId| !self.learners.contains(node) || self.last_configuration_of(*node) > 0;
         let members = self.peers.iter().filter(|(node, _)| may_lead(node));
-        let best = members
-            .map(|(node, peer)| (peer.matched, self.last_configuration_of(*node), *node))
-            .reduce(|best, next| if (next.0, next.1) > (best.0, best.1) { next } else { best });
-        let Some((_, _, successor)) = best else { return };
+        let members =
+            members.map(|(node, peer)| ((peer.matched, self.last_configuration_of(*node)), *node));
+        // Any order among equals works. CCF's scenarios expect these two.
+        let best = if self.retirement.phase == Some(Phase::Completed) {
+            members.max()
+        } else {
+            members.max_by_key(|(rank, node)| (*rank, Reverse(*node)))
+        };
+        let Some((_, successor)) = best else { return };
         turn.trace("RAFT-35", || format!("nominates {successor}"));
         turn.send(successor, RaftMessage::ProposeRequestVote(self.view));
     }

@@ -116,9 +116,14 @@ impl Timer {
         self.head_start = head_start;
     }
 
+    /// Milliseconds since it was set.
+    pub(super) const fn age(&self, now: Time) -> u64 {
+        now.0.saturating_sub(self.since.0)
+    }
+
     /// Milliseconds since it was set, and the head start.
     pub(super) const fn elapsed(&self, now: Time) -> u64 {
-        now.0.saturating_sub(self.since.0).saturating_add(self.head_start)
+        self.age(now).saturating_add(self.head_start)
     }
 
     /// When `timeout` milliseconds have elapsed.

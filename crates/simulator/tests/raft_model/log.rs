@@ -46,6 +46,11 @@ impl Node {
         if self.view < term {
             self.become_aware(term);
         }
+        let led = self.leader.as_ref().is_some_and(|leader| leader != from);
+        let alive = self.leads() || self.elapsed < 50;
+        if pre && led && alive && theirs < (self.term(self.last), self.last) {
+            return false;
+        }
         if !pre {
             if self.leader.is_some() {
                 return false;
@@ -361,7 +366,9 @@ impl Node {
         for (id, peer) in &self.peers {
             let config = self.configs.iter().filter(|(_, ids)| ids.contains(id)).map(|(at, _)| *at);
             let rank = (peer.matched, config.max().unwrap_or(0));
-            if best.as_ref().is_none_or(|(matched, at, _)| rank > (*matched, *at)) {
+            let retires = self.phase == Some("Completed");
+            let beats = |other| rank > other || (retires && rank == other);
+            if best.as_ref().is_none_or(|(matched, at, _)| beats((*matched, *at))) {
                 best = Some((rank.0, rank.1, id.clone()));
             }
         }

@@ -293,6 +293,8 @@ fn a_leader_that_stored_no_commit_index_drops_its_unsigned_suffix() {
     net.restart("b", 0);
     // But for the record of the commit that ended a configuration.
     assert_eq!((net.raft("b").commit_idx(), net.raft("b").last_idx()), (4, 5));
+    // A node that hears the leader would deny the pre-vote.
+    net.restart("c", 0);
     net.wake("b", 5_000);
     net.deliver_all();
     assert_eq!(net.leader(), "b");
