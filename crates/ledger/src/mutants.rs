@@ -146,6 +146,8 @@ pub enum Mutant {
     ParHaltsLater,
     /// Parallel chains: what a block has written stays when the main chain takes the block back.
     ParUndoForgotten,
+    /// Parallel chains: the main group does not compare the main block that a commit names.
+    ParMainUncompared,
 }
 
 impl Mutant {
@@ -201,7 +203,7 @@ impl Mutant {
     ];
 
     /// Those of parallel chains.
-    pub const PARALLEL: [Self; 7] = [
+    pub const PARALLEL: [Self; 8] = [
         Self::ParFinalOfOne,
         Self::ParTwoThirds,
         Self::ParGapStays,
@@ -209,6 +211,7 @@ impl Mutant {
         Self::ParAnyCommitCounts,
         Self::ParHaltsLater,
         Self::ParUndoForgotten,
+        Self::ParMainUncompared,
     ];
 
     /// Those of HoneyBadgerBFT, and of everything that block groups share.

@@ -1,7 +1,8 @@
 //! The six test scenarios and the eight failure scenarios of parallel chains, with their own times.
 
+use quorate_ledger::ids::BlockId;
 use quorate_replica::parallel::member::Reason;
-use quorate_simulator::parallel::World;
+use quorate_simulator::parallel::{BLOCK_MS, World};
 
 const MINUTE: u64 = 60_000;
 
@@ -291,4 +292,22 @@ fn assets_are_conserved() {
         all_agree(&world);
         assert_eq!([0, 1, 2, 3].map(|host| world.check_assets(host)), [0; 4], "seed {seed}");
     }
+}
+
+/// The only member's commit is under way when its node leaves the branch that the commit is about.
+#[test]
+pub fn a_commit_for_a_lost_main_block_does_not_become_final() {
+    let mut world = World::new(21, 2, &[4]);
+    world.busy = 1.0;
+    world.start_all();
+    world.run(2 * MINUTE + 5_000);
+    world.mains[0].side = 1;
+    world.run(BLOCK_MS);
+    world.mains[0].side = 0;
+    world.run(3 * MINUTE);
+    for height in 1..=world.agreed(1) {
+        let main = world.settled(1, height).expect("it is final").outcome.main;
+        assert_eq!(world.on_branch(1, BlockId(main.block)), Some(main.hash), "height {height}");
+    }
+    all_agree(&world);
 }

@@ -189,7 +189,9 @@ pub fn execute(
     check_own(&item)?;
     let maps = Named(View::Head(store));
     let owner = owner(&maps)?;
-    parallel::admit(&owner, Format::NEWEST, &maps, &sender, &item).map_err(|refusal| {
+    let admitted = parallel::admit(&owner, Format::NEWEST, &maps, &sender, &item)
+        .and_then(|()| parallel::check_main_blocks(&item, |id| hash_of(&maps, id)));
+    admitted.map_err(|refusal| {
         let code = match refusal {
             Refusal::Payload { .. } => Code::InvalidInput,
             _ => Code::PreconditionFailed,
@@ -263,7 +265,7 @@ pub fn tell(store: &Store, group: GroupId, ask: &Ask) -> Told {
         Ask::Transaction(id) => {
             Told::Transaction(rows(&committed, *id).next().map(|(_, row)| row.at))
         }
-        Ask::Hash(id) => Told::Hash(rows(&head, *id).next().map(|(block, row)| row.hash(block))),
+        Ask::Hash(id) => Told::Hash(hash_of(&head, *id)),
         Ask::Blocks(first, title) => {
             let blocks = rows(&head, *first).take(MAX_BLOCKS);
             Told::Blocks(
@@ -274,10 +276,15 @@ pub fn tell(store: &Store, group: GroupId, ask: &Ask) -> Told {
     }
 }
 
+/// The hash of the row with this number.
+fn hash_of(maps: &Named<'_>, id: BlockId) -> Option<Digest> {
+    rows(maps, id).next().map(|(block, row)| row.hash(block))
+}
+
 /// The rows of the log from `first` on. None if there is no row with this number.
 fn rows<'a>(maps: &Named<'a>, first: BlockId) -> impl Iterator<Item = (u64, Row)> + use<'a> {
     let rows = maps.0.range(LOG, &first.0.to_be_bytes());
-    (first.0..).zip(rows).map_while(|(block, (key, row))| {
+    (first.0..=u64::MAX).zip(rows).map_while(|(block, (key, row))| {
         let row = Row::from_bytes(row).expect("the leader writes what it can read");
         (key == block.to_be_bytes()).then_some((block, row))
     })

@@ -10,6 +10,7 @@
 //! | PAR-5 | A height is final when more than two thirds of the members have committed the same outcome and the height before it is final. If a height is agreed on before an earlier one, it becomes final together with that one. A final outcome never changes; outcomes that members commit later are stored beside it. |
 //! | PAR-6 | Anybody can propose that a member joins or quits. The members vote, the last vote of each counts, and more than two thirds of all members decide. The last member cannot quit. |
 //! | PAR-7 | What a member moves to a chain leaves its balance at once, and comes back if the chain refuses it. What it moves from a chain arrives when the chain's block is final ([`assets`]). |
+//! | PAR-8 | A main group that can lose the end of its log refuses a commit that names a main block which it does not have ([`check_main_blocks`]). Certified blocks are never lost, so correct members of their chains cannot name a wrong one. |
 //!
 //! The outcomes of the last [`KEPT`] final heights stay in the state.
 
@@ -18,6 +19,7 @@ mod records;
 
 use std::collections::BTreeMap;
 
+use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, TrxId};
@@ -166,6 +168,27 @@ pub fn admit(
             if found.ok_or_else(|| late("no such proposal waits"))?.by != member {
                 return Err(late("only who made a proposal takes it back"));
             }
+        }
+    }
+    Ok(())
+}
+
+/// PAR-8: compares the main blocks that a commit names with the group's own. `hash_of` gives the
+/// hash of the group's block with an id.
+///
+/// # Errors
+/// [`Refusal::Parallel`] if the group lacks one of the blocks or has another one in its place.
+pub fn check_main_blocks(
+    item: &Item,
+    hash_of: impl Fn(BlockId) -> Option<Digest>,
+) -> Result<(), Refusal> {
+    let Item::Commit(_, outcomes) = item else { return Ok(()) };
+    for Outcome { height, main, .. } in outcomes {
+        if hash_of(BlockId(main.block)) != Some(main.hash) && !mutated(Mutant::ParMainUncompared) {
+            let block = main.block;
+            return Err(late(format!(
+                "height {height} is derived from a main block {block} that the group does not have"
+            )));
         }
     }
     Ok(())

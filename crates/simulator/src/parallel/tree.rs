@@ -4,13 +4,14 @@ use std::rc::Rc;
 
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::parallel::derive::{MainBlock, MainTrx};
 use quorate_ledger::parallel::{Item, Payment, Point, Title};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{State, StateView};
 use quorate_ledger::trx::Sender;
-use quorate_replica::executor::parallel::{commits, execute, founded};
+use quorate_replica::executor::parallel::{admit, check_main_blocks, commits, execute, founded};
 use quorate_replica::parallel::{Ends, MainGroup, Standing, falsify};
 
 /// Blocks so far below the end of a branch are never taken back.
@@ -95,16 +96,13 @@ impl Tree {
         let mut hasher = Hasher::new("simulated main block").field(&self.point(parent).hash.0);
         let mut taken = Vec::new();
         for Submitted { id, sender, item } in trxs {
-            // A commit that rests on a block of another branch fails.
-            if let Item::Commit(_, outcomes) = &item
-                && outcomes.iter().any(|outcome| {
-                    let found = self.ancestor(parent, outcome.main.block);
-                    found.is_none_or(|found| self.point(found) != outcome.main)
-                })
-            {
+            let by = Sender::Key(sender);
+            let hash_of = |id: BlockId| Some(self.point(self.ancestor(parent, id.0)?).hash);
+            // Only the first block has trxs that need the owner, so any key can stand for it here.
+            let admitted = admit(&sender, Format::NEWEST, &*before, &by, &item);
+            if admitted.and_then(|()| check_main_blocks(&item, hash_of)).is_err() {
                 continue;
             }
-            let by = Sender::Key(sender);
             let became = execute(&mut view, BlockId(height), &id, &by, &item);
             let done = became.expect("small") == TrxResult::Done;
             hasher = hasher.field(id.0.as_bytes());

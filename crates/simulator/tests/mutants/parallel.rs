@@ -30,7 +30,7 @@ fn a_title_is_compared_as_a_whole() {
 }
 
 /// What catches each mutant.
-const CATCHERS: [(Mutant, fn()); 7] = [
+const CATCHERS: [(Mutant, fn()); 8] = [
     (Mutant::ParFinalOfOne, scenarios::t3_three_of_four_agree_and_the_fourth_is_told),
     (Mutant::ParTwoThirds, two_of_three_do_not_agree),
     (Mutant::ParGapStays, scenarios::f8_what_waits_behind_a_height_without_agreement_follows_it),
@@ -38,6 +38,7 @@ const CATCHERS: [(Mutant, fn()); 7] = [
     (Mutant::ParAnyCommitCounts, scenarios::f2_refused_commits_are_named_and_tried_again),
     (Mutant::ParHaltsLater, scenarios::f6_one_wrong_member_hurts_nobody_and_two_stop_the_agreement),
     (Mutant::ParUndoForgotten, scenarios::t6_a_fork_is_rolled_back_and_all_agree_again),
+    (Mutant::ParMainUncompared, scenarios::a_commit_for_a_lost_main_block_does_not_become_final),
 ];
 
 #[test]

@@ -70,6 +70,8 @@ struct Play {
     seats: [(&'static str, MemberKey); 4],
     members: Vec<Member<MemoryJournal>>,
     trxs: u128,
+    /// What the members have sent.
+    commits: Vec<ParallelItem>,
 }
 
 impl Play {
@@ -78,7 +80,7 @@ impl Play {
         let world = World::three(seed, |_| {});
         let key = |byte: u8| MemberKey::from_bytes(&[byte; 32]).expect("a key");
         let seats = [("a", key(11)), ("b", key(12)), ("b", key(13)), ("c", key(14))];
-        let mut play = Self { world, seats, members: Vec::new(), trxs: 0 };
+        let mut play = Self { world, seats, members: Vec::new(), trxs: 0, commits: Vec::new() };
         let members = play.seats.iter().map(|(_, key)| key.public().to_string()).collect();
         let item =
             ParallelItem { members, empty_block_interval: 100, ..item(ParallelAction::Create) };
@@ -145,6 +147,7 @@ impl Play {
                 for Output::Commit(outcomes) in turn.outputs {
                     let outcomes = outcomes.iter().map(Outcome::say).collect();
                     let item = ParallelItem { outcomes, ..item(ParallelAction::Commit) };
+                    self.commits.push(item.clone());
                     self.submit(node, &key, item, Wait::Response);
                 }
             }
@@ -250,4 +253,35 @@ fn a_trx_that_is_signed_twice_is_written_once() {
         Ok(reply) => panic!("{reply:?}"),
     }
     assert_eq!(play.members[0].status().produced, 1);
+}
+
+/// All members send the result of a block that only a lost leader had to the next leader.
+#[test]
+fn a_commit_for_a_block_of_a_lost_leader_is_refused() {
+    for seed in 0..20 {
+        let mut play = Play::new(seed);
+        play.world.isolate("a");
+        play.put("a", "lost", Wait::Response);
+        play.run(300);
+        let lost = play.commits.pop().expect("the member of the leader commits");
+        play.world.run(4_000);
+        play.put("b", "kept", committed(1_000));
+        play.world.run(200);
+        let mut far = lost.clone();
+        far.outcomes[0].main_block = u64::MAX;
+        for (_, key) in play.seats.clone() {
+            for item in [&lost, &far] {
+                let ticket = play.submit("b", &key, item.clone(), committed(1_000));
+                play.world.run(200);
+                let error = play.world.replies[&ticket].result.as_ref().expect_err("refused");
+                assert!(error.message.contains("that the group does not have"), "{error:?}");
+            }
+        }
+        play.world.heal();
+        play.run(4_000);
+        for member in 0..4 {
+            assert_eq!(play.apples(member), "kept");
+            assert_eq!(play.members[member].status().reason, Reason::UpToDate);
+        }
+    }
 }
