@@ -135,6 +135,8 @@ pub struct Leadership {
     pub leader: NodeIndex,
     /// How many leaders the view has had before this one.
     pub regency: u64,
+    /// How often changes of the leader have doubled this member's timeout; 0 in a healthy group.
+    pub backoff: u32,
 }
 
 /// What a protocol has agreed on in one epoch.

@@ -54,6 +54,10 @@ pub enum Mutant {
     UncheckedBlock,
     /// A status ends an amnesia whether it answers the challenge or not.
     StatusUnasked,
+    /// A node keeps a trx of its client that the rules refuse.
+    SenderKeepsRefused,
+    /// A producer keeps a gossiped trx that the rules refuse.
+    ProducerKeepsRefused,
     /// Mod-SMaRt: a vote in regency 0 is reported and read as no vote.
     BftFirstRegencyIsNone,
     /// Mod-SMaRt: a report from after the epoch of a SYNC is taken for an empty one.
@@ -62,6 +66,10 @@ pub enum Mutant {
     BftNeverBound,
     /// Mod-SMaRt: the signatures that prove a decision are not verified.
     BftProofUnverified,
+    /// Mod-SMaRt: a member expects its leader to order trxs that the rules refuse.
+    BftAwaitsRefused,
+    /// Mod-SMaRt: the back-off of the timeout never ends.
+    BftBackoffStays,
     /// Raft: an election needs a quorum of all nodes together, not of each configuration.
     RaftUnionQuorum,
     /// Raft: a leader commits entries of older views by counting.
@@ -152,11 +160,13 @@ pub enum Mutant {
 
 impl Mutant {
     /// Those of Mod-SMaRt.
-    pub const BFT: [Self; 4] = [
+    pub const BFT: [Self; 6] = [
         Self::BftFirstRegencyIsNone,
         Self::BftLaterReportIsEmpty,
         Self::BftNeverBound,
         Self::BftProofUnverified,
+        Self::BftAwaitsRefused,
+        Self::BftBackoffStays,
     ];
 
     /// Those of signed Raft.
@@ -215,7 +225,7 @@ impl Mutant {
     ];
 
     /// Those of HoneyBadgerBFT, and of everything that block groups share.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 25] = [
         Self::QuorumOffByOne,
         Self::CertainOffByOne,
         Self::CertificateOffByOne,
@@ -239,6 +249,8 @@ impl Mutant {
         Self::WrongHandover,
         Self::UncheckedBlock,
         Self::StatusUnasked,
+        Self::SenderKeepsRefused,
+        Self::ProducerKeepsRefused,
     ];
 }
 

@@ -51,6 +51,7 @@ use tokio::sync::{broadcast, oneshot};
 
 use crate::archive::Archive;
 use crate::backup::keeper::{self, Keeper};
+use crate::dropped::Drops;
 use crate::host::{self, AtOnce, Busy, Class, Clock, Died, Limits, Next, rng};
 use crate::keystore::{GroupKeys, Keystore, KeystoreError};
 use crate::p2p::Network;
@@ -332,6 +333,8 @@ pub struct Opening {
     pub network: Network,
     /// The channel to which final blocks go.
     pub events: broadcast::Sender<Committed>,
+    /// The channel to which dropped trxs go.
+    pub drops: Drops,
     /// Called with the reason if the group's thread ends because of a mistake in the program.
     pub died: Died,
 }
@@ -426,6 +429,7 @@ impl Group {
             network: opening.network,
             keeper,
             events: opening.events,
+            drops: opening.drops,
             waiting: BTreeMap::new(),
             next_ticket: 0,
             wake: None,
@@ -575,6 +579,7 @@ struct Host {
     network: Network,
     keeper: Keeper,
     events: broadcast::Sender<Committed>,
+    drops: Drops,
     waiting: BTreeMap<Ticket, CommandAnswer>,
     next_ticket: u64,
     wake: Option<Time>,
@@ -753,6 +758,7 @@ impl Host {
                 self.network.expect_producers(self.group, self.driver.replica().views());
                 self.port.set_views(views);
             }
+            Notice::Dropped(dropped) => self.drops.report(dropped),
             Notice::ViewInstalled(view) => {
                 tracing::info!(
                     group = %self.group,

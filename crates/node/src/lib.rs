@@ -31,6 +31,7 @@ mod bootstrap;
 pub mod cft;
 pub mod clocks;
 pub mod config;
+pub mod dropped;
 pub mod group;
 mod host;
 pub mod keystore;

@@ -40,6 +40,7 @@ use crate::audit;
 use crate::bootstrap;
 use crate::cft::{Service, ServiceError};
 use crate::config::NodeConfig;
+use crate::dropped::Drops;
 use crate::group::{Committed, GroupError, events};
 use crate::keystore::{Keystore, KeystoreError, password_of};
 use crate::p2p::{Network, NetworkError, Settings};
@@ -187,6 +188,7 @@ pub struct Inner {
     pub(crate) tokens: Tokens,
     pub(crate) identity: MemberKey,
     pub(crate) events: broadcast::Sender<Committed>,
+    pub(crate) drops: Drops,
     pub(crate) stop: watch::Sender<Option<End>>,
     pub(crate) api_addr: SocketAddr,
     pub(crate) started: Instant,
@@ -260,6 +262,7 @@ impl Node {
             tokens,
             identity,
             events: events(),
+            drops: Drops::default(),
             stop,
             api_addr,
             started: Instant::now(),

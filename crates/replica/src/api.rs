@@ -20,6 +20,7 @@ use quorate_ledger::state::State;
 use quorate_ledger::view::{Protocol, View, ViewChain};
 use quorate_ledger::written::Written;
 
+use crate::dropped::Dropped;
 use crate::executor::committee::Roster;
 use crate::executor::users::UserError;
 use crate::limits::SNAPSHOT_BYTES;
@@ -148,7 +149,7 @@ pub enum Command {
 /// durable.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Reply {
-    /// The trx is durable here and will be ordered.
+    /// The trx is durable here. A block will have it, or the node will report [`Notice::Dropped`].
     Accepted {
         /// Its id.
         trx_id: TrxId,
@@ -269,6 +270,8 @@ pub enum Notice {
         /// Its certificate.
         certificate: Arc<Certificate>,
     },
+    /// This node has dropped a trx of its clients.
+    Dropped(Arc<Dropped>),
     /// The views whose frames can be verified have changed: the one in force and the one before.
     Views(Vec<Arc<View>>),
     /// A new view is in force.
@@ -314,6 +317,8 @@ pub enum Query {
     Proofs,
     /// Trxs of this node's clients that wait for their block.
     Waiting,
+    /// The dropped trx of this id, or without an id the latest ones, newest first.
+    Dropped(Option<TrxId>),
     /// One trx by id.
     Trx(TrxId),
     /// One block by id (0: genesis).
@@ -526,6 +531,8 @@ pub struct WaitingFor<M = MemberPublicKey> {
 pub struct ConsensusInfo {
     /// The view.
     pub view: Arc<View>,
+    /// Request id of the last successful consensus change, from which the view descends.
+    pub proof_req_id: String,
     /// Producer items in committee order, as the API shows them.
     pub producers: Vec<proto::ProducerItem>,
     /// Status.
@@ -545,6 +552,8 @@ pub enum Answer {
     Proofs(Vec<proto::ChangeConsensusResultBundle>),
     /// To [`Query::Waiting`]: the oldest ones, each with how often this node has sent it again.
     Waiting(Vec<(proto::Trx, u32)>),
+    /// To [`Query::Dropped`].
+    Dropped(Vec<Arc<Dropped>>),
     /// To [`Query::Trx`]: the trx and the block it is in.
     Trx(Box<proto::Trx>, BlockId),
     /// To [`Query::Block`], for ids from 1.

@@ -78,6 +78,8 @@ pub struct Driver<C: Core, J: Journal> {
     kept: Option<Kept>,
     /// The group's status after the last durable turn.
     durable: GroupStatus,
+    /// The records of dropped trxs with lower numbers are durable.
+    durable_drops: u64,
     stats: Stats,
 }
 
@@ -121,7 +123,14 @@ where
     ) -> Result<(Self, Turn), OpenError> {
         let (replica, step) = Replica::open(env, config, recovered, &journal, assumed)?;
         let durable = replica.status();
-        let mut driver = Self { replica, journal, kept: None, durable, stats: Stats::default() };
+        let mut driver = Self {
+            replica,
+            journal,
+            kept: None,
+            durable,
+            durable_drops: 0,
+            stats: Stats::default(),
+        };
         let turn = driver.finish(env, step);
         Ok((driver, turn))
     }
@@ -159,6 +168,13 @@ where
     pub fn query(&self, query: Query) -> Result<Answer, QueryError> {
         if matches!(query, Query::Status) {
             return Ok(Answer::Status(self.status()));
+        }
+        if matches!(query, Query::Dropped(_)) {
+            let mut answer = self.replica.query(&self.journal, query)?;
+            if let Answer::Dropped(all) = &mut answer {
+                all.retain(|dropped| dropped.number < self.durable_drops);
+            }
+            return Ok(answer);
         }
         if let Some(kept) = &self.kept
             && self.durable.head != self.replica.status().head
@@ -238,6 +254,7 @@ where
                 self.stats.writes += u64::from(records > 0);
                 self.stats.records += records;
                 self.durable = self.replica.status();
+                self.durable_drops = self.replica.dropped.next_number();
                 self.release(released)
             }
             Err((error, step)) => {

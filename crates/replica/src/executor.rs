@@ -46,8 +46,8 @@ pub(crate) use execute::maps;
 pub use execute::{Executed, execute, genesis_state};
 pub use layout::{
     ChainConfig, ListEntry, Proof, SYSTEM, VIEWS, ViewEntry, announced, announced_producer,
-    announced_user, app_config, chain_config, excludes_some, known_nonce, known_request,
-    last_nonce, permitted, proof, proofs, views,
+    announced_user, app_config, chain_config, excludes_some, holds_permissions, known_nonce,
+    known_request, last_nonce, permitted, proof, proofs, views,
 };
 pub use rules::{
     Admitted, Ground, Payload, Refusal, admit, configurable, is_success, permit, read_payload,
@@ -259,24 +259,30 @@ where
     Ok(admit(ground, trx, timestamp, checked).and_then(|admitted| {
         let next_view = match &admitted.payload {
             Payload::Consensus(bundle) => admit_result::<G>(ground, view, bundle, &trx.trx_id)?,
-            Payload::Committee(item) => {
-                committee::admit(ground, view, timestamp, &admitted.sender, item)?;
-                None
-            }
-            Payload::Parallel(item) => {
-                parallel::admit(
-                    &ground.descriptor.owner,
-                    view.format,
-                    ground.state,
-                    &admitted.sender,
-                    item,
-                )?;
-                None
-            }
-            _ => None,
+            _ => admit_payload(ground, view, timestamp, &admitted).map(|()| None)?,
         };
         Ok((admitted, next_view))
     }))
+}
+
+/// Compares the payload of a trx with the state, for a block with this timestamp (nanoseconds).
+/// It leaves the signatures and keys in a consensus result to [`admit_result`].
+///
+/// # Errors
+/// [`Refusal`].
+pub fn admit_payload(
+    ground: &Ground<'_>,
+    view: &View,
+    timestamp: i64,
+    admitted: &Admitted,
+) -> Result<(), Refusal> {
+    let (owner, sender) = (&ground.descriptor.owner, &admitted.sender);
+    match &admitted.payload {
+        Payload::Consensus(bundle) => change::check_new(ground, view, bundle),
+        Payload::Committee(item) => committee::admit(ground, view, timestamp, sender, item),
+        Payload::Parallel(item) => parallel::admit(owner, view.format, ground.state, sender, item),
+        _ => Ok(()),
+    }
 }
 
 /// EXE-5 to EXE-8: chooses, sorts and executes the trxs of the block.

@@ -9,6 +9,7 @@
 //! | [`api`] | inputs, outputs, commands, queries: the replica's whole surface |
 //! | [`wire`] | packets between members, their signatures and the pure function that checks them |
 //! | [`pool`] | trxs waiting to be ordered; the outbox of own trxs |
+//! | [`dropped`] | own trxs that have left the pool without a block, with the reasons |
 //! | [`proposal`] | what a producer proposes in an epoch |
 //! | [`executor`] | deterministic rules: which trxs of a decision are good, their order, what they write |
 //! | [`block_maker`] | decision to block, votes to certificate |
@@ -27,6 +28,7 @@ pub mod cft;
 pub mod change;
 mod download;
 pub mod driver;
+pub mod dropped;
 pub mod executor;
 pub mod limits;
 pub mod parallel;

@@ -58,6 +58,20 @@ pub const POOL_GOSSIP_QUARTERS: usize = 3;
 /// How long the pool keeps a gossiped trx that is not ordered. Its sender sends it again.
 pub const POOL_VOLATILE_MS: u64 = 600_000;
 
+/// How many dropped trxs of its clients a node remembers: a whole pool. It forgets the oldest first.
+pub const DROPPED_TRXS: usize = POOL_TRXS;
+
+/// Largest sum of the bytes of these trxs and their reasons. The journal holds them all.
+pub const DROPPED_BYTES: usize = 8 * 1024 * 1024;
+
+/// How long a node that is no producer waits for blocks that peers claim to have before it drops a
+/// trx, in milliseconds. The limit keeps a peer that lies from delaying the news for ever.
+pub const DROP_DELAY_MS: u64 = 30_000;
+
+/// Largest sum of the bytes of gossiped trxs that wait for a block that allows them: about one
+/// block. A producer ignores further ones, and their senders send them again.
+pub const EARLY_BYTES: usize = 1024 * 1024;
+
 /// The longest time that the group may need to order what this node's clients have sent, while it
 /// orders less than they send. If it needs longer, the node refuses further posts with a time to
 /// try again. If blocks are so slow that two of them take longer than this, the limit is two

@@ -3,8 +3,8 @@
 //! The pool has two kinds of trxs, in one first-in-first-out order:
 //! - *Own* trxs come from this node's clients. The journal stores each one as a note before the
 //!   client hears that it is accepted, and the pool never evicts it. It stays until a certified
-//!   block has it, or until it can never be ordered any more, because a client signed it with an
-//!   expiry. Until then the node sends it again and again with growing pauses, alternating between
+//!   block has it, or until the replica drops it because the rules refuse it or it has expired.
+//!   Until then the node sends it again and again with growing pauses, alternating between
 //!   two [`Way`]s, unless a backlog explains why it waits ([`pace`]).
 //! - *Gossiped* trxs come from other nodes. Only producers keep them, only in memory, and in at
 //!   most three quarters of the pool. They may be dropped at any time, because their senders send
@@ -368,7 +368,7 @@ impl Pool {
         Some(entry)
     }
 
-    /// Takes a trx out that has been ordered, or never will be. Returns whether it was an own one, whose note
+    /// Takes a trx out that has been ordered. Returns whether it was an own one, whose note
     /// the caller must remove.
     pub fn remove(&mut self, id: &TrxId) -> bool {
         let Some(entry) = self.take(id) else { return false };
@@ -376,6 +376,20 @@ impl Pool {
         let Kind::Own { came, .. } = entry.kind else { return false };
         self.pace.ordered(came, entry.trx.bytes.len());
         true
+    }
+
+    /// Takes a trx out that no block has. That says nothing about the group's speed or fairness.
+    pub fn discard(&mut self, id: &TrxId) -> Option<CheckedTrx> {
+        let entry = self.take(id)?;
+        self.fairness.discard(entry.place);
+        Some(entry.trx)
+    }
+
+    /// The own trxs, or else the gossiped ones, in the order of their ids.
+    pub fn of_kind(&self, own: bool) -> impl Iterator<Item = (&TrxId, &CheckedTrx)> {
+        let wanted =
+            self.entries.iter().filter(move |(_, entry)| (entry.kind != Kind::Gossiped) == own);
+        wanted.map(|(id, entry)| (id, &entry.trx))
     }
 
     /// Notes that a block with this timestamp (nanoseconds) is final. The caller has removed its
@@ -417,7 +431,7 @@ impl Pool {
             .map(|(id, _)| *id)
             .collect();
         for id in ids {
-            self.remove(&id);
+            self.discard(&id);
         }
     }
 
@@ -428,12 +442,12 @@ impl Pool {
             return None;
         }
         if mutated(Mutant::OwnEvicted) {
-            self.remove(&id);
+            self.discard(&id);
             return Some(Due::Dropped(id));
         }
         let entry = self.entries.get_mut(&id).expect("a timer belongs to an entry");
         let Kind::Own { came, pause_ms, way, repeats } = entry.kind else {
-            self.remove(&id);
+            self.discard(&id);
             return Some(Due::Dropped(id));
         };
         let waits = self.pace.explains(now, came);

@@ -69,6 +69,12 @@ impl<C: Core> Replica<C> {
                 let waiting = self.pool.waiting().take(MAX_CONTENT);
                 Answer::Waiting(waiting.map(|(own, sent)| (own.trx.clone(), sent)).collect())
             }
+            Query::Dropped(Some(id)) => {
+                Answer::Dropped(self.dropped.get(&id).into_iter().cloned().collect())
+            }
+            Query::Dropped(None) => {
+                Answer::Dropped(self.dropped.latest().take(MAX_CONTENT).cloned().collect())
+            }
             Query::Trx(id) => {
                 let (block, place) = Self::find(journal, chain, id)?;
                 let found = block.header.id;
@@ -204,15 +210,23 @@ impl<C: Core> Replica<C> {
                 proof_trx_id: String::new(),
             }),
         };
+        // A view that a committee has chosen has no proof of its own.
+        let mut views = self.chain.iter().flat_map(|chain| &chain.views);
+        let proven = views.rfind(|view| !view.req_id.is_empty()).unwrap_or(&view);
         let memo = if view.number == ViewNumber(0) { OWNER_PRODUCER_MEMO } else { "" };
         let items = view.producers.iter().map(|producer| ProducerItem {
             group_id: descriptor.id.to_string(),
             producer_pubkey: producer.member.to_string(),
-            proof_trx_id: view.proof_trx_id.clone(),
+            proof_trx_id: proven.proof_trx_id.clone(),
             blk_cnt: 0,
             memo: memo.to_owned(),
         });
-        ConsensusInfo { producers: items.collect(), view: Arc::clone(&view), status: self.status() }
+        ConsensusInfo {
+            proof_req_id: proven.req_id.clone(),
+            producers: items.collect(),
+            view: Arc::clone(&view),
+            status: self.status(),
+        }
     }
 
     fn view_chain<J: Journal<Error: Display>>(

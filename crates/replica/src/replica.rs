@@ -4,6 +4,7 @@
 mod begun;
 mod bootstrap;
 mod commands;
+mod dropping;
 pub(crate) mod genesis;
 mod handover;
 mod ordering;
@@ -42,6 +43,7 @@ use crate::author::Author;
 use crate::block_maker::{Head, Pending, Votes};
 use crate::catchup::Catchup;
 use crate::change::{Change, ChangeContext, ChangeOutput, ChangeStep};
+use crate::dropped::DropLog;
 use crate::executor::{self, Ground};
 use crate::limits::MAX_QUEUED_DECISIONS;
 use crate::pool::Pool;
@@ -96,6 +98,8 @@ pub struct Replica<C: Core> {
     change_wake: Option<Time>,
     succession: succession::Succession,
     pub(crate) pool: Pool,
+    dropping: dropping::Dropping,
+    pub(crate) dropped: DropLog,
     catchup: Catchup,
     /// The block that is recorded and not certified yet.
     pending: Option<Pending>,
@@ -238,6 +242,8 @@ impl<C: Core> Replica<C> {
     pub fn footprint(&self, into: &mut Footprint) {
         let committee = self.view().map_or(0, |view| view.producers.len());
         self.pool.footprint(into);
+        self.dropping.footprint(into);
+        self.dropped.footprint(into);
         self.catchup.footprint(into);
         self.votes.footprint(committee, into);
         into.add("queued_decisions", self.queue.len(), MAX_QUEUED_DECISIONS);
@@ -289,8 +295,12 @@ impl<C: Core> Replica<C> {
         Record::Note { topic: Topic::Pool, key: id.0.as_bytes().to_vec(), bytes }
     }
 
-    /// Removes a trx from the pool, and its note from the journal.
-    fn drop_trx(&mut self, id: &TrxId, out: &mut Out) {
+    /// Removes a trx of a certified block from the pool, and its notes from the journal.
+    fn remove_ordered(&mut self, id: &TrxId, out: &mut Out) {
+        if let Some(record) = self.dropped.remove(id) {
+            tracing::warn!(group = %self.group(), trx = %id, "a block has a trx that this node had dropped");
+            out.record(record);
+        }
         if self.pool.remove(id) {
             out.record(Self::note_trx(id, Arc::from([])));
         }
@@ -442,10 +452,13 @@ impl<C: Core> Replica<C> {
         self.advance_chain(env, journal, out);
         self.hand_over(env, journal, out);
         self.advance_chain(env, journal, out);
+        self.drop_refused(out);
         self.succeed(env, journal, out);
         self.tell_backlog(env, out);
         self.propose(env, out);
         self.advance_chain(env, journal, out);
+        // A sole producer has made a block of its proposal by now.
+        self.drop_refused(out);
         self.say_status(env.now, out);
         self.resend(env, out);
         self.bootstrap(env, out);

@@ -191,6 +191,7 @@ fn plan_cft(options: &Options, seed: u64) -> Plan {
         protocol: quorate_ledger::view::Protocol::Cft,
         late: false,
         changes: 0,
+        conflicts: false,
         trace: options.trace,
     }
 }
@@ -220,6 +221,8 @@ fn plan_poa(options: &Options, seed: u64) -> Plan {
         protocol: quorate_ledger::view::Protocol::Poa,
         late: options.late,
         changes: 0,
+        // The epochs of an idle `poa` group make this phase as expensive as the rest of a seed.
+        conflicts: seed % 8 == 1,
         trace: options.trace,
     }
 }
@@ -229,6 +232,7 @@ fn plan_bft(options: &Options, seed: u64) -> Plan {
     Plan {
         protocol: quorate_ledger::view::Protocol::Bft,
         changes: rng.random_range(0..5),
+        conflicts: seed % 2 == 1,
         // A leader may have had the longest timeout when the faults ended.
         heal_ms: 240_000,
         ..plan_poa(options, seed)

@@ -24,6 +24,7 @@ fn plan() -> Plan {
         protocol: Protocol::Poa,
         late: false,
         changes: 0,
+        conflicts: false,
         trace: false,
     }
 }

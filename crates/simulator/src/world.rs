@@ -83,6 +83,8 @@ pub struct Plan {
     pub late: bool,
     /// Changes of the consensus while the faults strike, each to a protocol that is drawn.
     pub changes: usize,
+    /// Whether clients whose trxs exclude each other follow the recovery, where there are blocks.
+    pub conflicts: bool,
     /// Whether the trace is printed as it happens.
     pub trace: bool,
 }

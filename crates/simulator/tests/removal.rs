@@ -24,6 +24,7 @@ fn removed(producers: usize, seeds: std::ops::Range<u64>) {
             protocol: Protocol::Poa,
             late: false,
             changes: 0,
+            conflicts: false,
             trace: false,
         };
         let outcome = PoaWorld::<PoaTraitor<KeyedGeneration>>::new(seed, plan).run_removal();

@@ -82,8 +82,8 @@
 //! * **PCM-2** The timeout follows the mean duration of an epoch and its deviation, measured from
 //!   decision to decision while trxs wait. So it covers whatever the group needs for a block,
 //!   execution and disks included.
-//! * **PCM-3** Each change of regency doubles it, up to the longest; a run of decisions halves it
-//!   again.
+//! * **PCM-3** Each change of regency doubles it, up to the longest. After a short run of decisions
+//!   the member keeps only the doublings that it needs for twice the slowest of them.
 //! * **PCM-4** A STOP is repeated after the timeout without back-off.
 //! * **PCM-5** A leader that has decided some epochs in its regency and still leaves out a trx
 //!   ([`Backlog::Overdue`]) is replaced though it makes progress.
@@ -447,7 +447,8 @@ impl<G: KeyGeneration> Core for ModSmart<G> {
 
     fn leadership(&self) -> Option<Leadership> {
         let regency = self.reign.regency;
-        Some(Leadership { leader: regency.leader(self.place.committee), regency: regency.0 })
+        let leader = regency.leader(self.place.committee);
+        Some(Leadership { leader, regency: regency.0, backoff: self.pacemaker.backoff() })
     }
 
     fn awaited(&self) -> BTreeSet<NodeIndex> {

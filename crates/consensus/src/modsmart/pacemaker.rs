@@ -3,6 +3,8 @@
 //! The time is an argument, and nothing else is read. A member has one [`Pacemaker`] and tells it
 //! when trxs wait, when an epoch is decided, and when a regency begins.
 
+use quorate_ledger::mutants::{Mutant, mutated};
+
 use crate::core::Time;
 
 /// Shortest timeout, in milliseconds. It is longer than a slow sync of a disk, which is no reason
@@ -13,8 +15,9 @@ pub const MIN_TIMEOUT_MS: u64 = 500;
 /// synchronization before it, takes less.
 pub const MAX_TIMEOUT_MS: u64 = 60_000;
 
-/// Decisions without a change of regency after which the back-off is halved.
-pub const DECAY_DECISIONS: u32 = 16;
+/// Decisions without a change of regency after which a member reduces its back-off. One fast
+/// decision may be luck; with many, the next dead leader would still meet a long timeout.
+pub const DECAY_DECISIONS: u32 = 4;
 
 /// Doublings after which even the shortest timeout is the longest.
 const MAX_BACKOFF: u32 = (MAX_TIMEOUT_MS / MIN_TIMEOUT_MS).next_power_of_two().ilog2();
@@ -29,8 +32,9 @@ pub struct Pacemaker {
     mean_us: u64,
     deviation_us: u64,
     backoff: u32,
-    /// Decisions since the back-off last changed.
+    /// Decisions since the back-off was last set, and the duration of the slowest in milliseconds.
     steady: u32,
+    slowest_ms: u64,
     /// Since when a decision is due. `None` while nothing waits.
     since: Option<Time>,
     due: Option<Time>,
@@ -43,6 +47,7 @@ impl Default for Pacemaker {
             deviation_us: FIRST_MEAN_US / 2,
             backoff: 0,
             steady: 0,
+            slowest_ms: 0,
             since: None,
             due: None,
         }
@@ -61,6 +66,12 @@ impl Pacemaker {
     #[must_use]
     pub fn timeout(&self) -> u64 {
         (self.base() << self.backoff).min(MAX_TIMEOUT_MS)
+    }
+
+    /// How often the timeout is doubled.
+    #[must_use]
+    pub const fn backoff(&self) -> u32 {
+        self.backoff
     }
 
     /// When the timer is due; `None` while it is off.
@@ -83,17 +94,21 @@ impl Pacemaker {
         if let Some(since) = self.since {
             self.learn(now.0.saturating_sub(since.0).saturating_mul(1_000));
         }
-        self.steady += 1;
-        if self.steady == DECAY_DECISIONS {
-            self.steady = 0;
-            self.backoff = self.backoff.saturating_sub(1);
-        }
         self.passed(now, owed);
     }
 
-    /// Epochs are over that this member has not decided itself. This is progress, but its duration
-    /// says nothing.
+    /// Epochs are over. If this member has not decided them itself, their duration does not enter
+    /// the mean. They reduce the back-off all the same: a member may always get the block first.
     pub fn passed(&mut self, now: Time, owed: bool) {
+        let took_ms = self.since.map_or(0, |since| now.0.saturating_sub(since.0));
+        self.slowest_ms = self.slowest_ms.max(took_ms);
+        self.steady += 1;
+        if self.steady == DECAY_DECISIONS && !mutated(Mutant::BftBackoffStays) {
+            self.steady = 0;
+            let needed_ms = std::mem::take(&mut self.slowest_ms).saturating_mul(2);
+            let enough = (0..self.backoff).find(|backoff| self.base() << backoff >= needed_ms);
+            self.backoff = enough.unwrap_or(self.backoff);
+        }
         self.since = None;
         self.expect(now, owed);
     }
@@ -101,7 +116,7 @@ impl Pacemaker {
     /// PCM-3: a regency begins, and with it a synchronization.
     pub fn changed(&mut self, now: Time) {
         self.backoff = (self.backoff + 1).min(MAX_BACKOFF);
-        self.steady = 0;
+        (self.steady, self.slowest_ms) = (0, 0);
         self.arm(now);
     }
 

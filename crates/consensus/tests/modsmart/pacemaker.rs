@@ -128,13 +128,23 @@ fn the_back_off_doubles_with_each_regency_and_decays_with_decisions() {
     pacemaker.expect(Time(0), false);
     for _ in 0..DECAY_DECISIONS - 1 {
         pacemaker.passed(Time(0), false);
-        pacemaker.decided(Time(0), false);
         assert_eq!(pacemaker.timeout(), 4 * base);
     }
     pacemaker.decided(Time(0), false);
-    assert_eq!(pacemaker.timeout(), 2 * base);
+    assert_eq!(pacemaker.timeout(), base);
     for _ in 0..100 {
         pacemaker.changed(Time(0));
     }
     assert_eq!(pacemaker.timeout(), MAX_TIMEOUT_MS);
+}
+
+#[test]
+fn the_longest_back_off_ends_after_four_decisions_unless_they_need_it() {
+    for (work, ends) in [(20, true), (10_000, false)] {
+        let mut group = Group::new();
+        (0..10).for_each(|_| group.pacemaker.changed(group.now));
+        (0..4).for_each(|_| group.decide(0, work));
+        assert_eq!(group.pacemaker.backoff() == 0, ends);
+        assert!(group.pacemaker.timeout() >= 2 * work);
+    }
 }

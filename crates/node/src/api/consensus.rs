@@ -137,7 +137,7 @@ pub async fn info(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer
         Found::Consensus(info) => Ok(Json(json!({
             "producers": to_json(&info.producers)?,
             "trx_epoch_interval": info.view.interval_ms,
-            "proof_req_id": info.view.req_id,
+            "proof_req_id": info.proof_req_id,
             "curr_epoch": info.status.epoch,
             "curr_block_id": info.status.head,
             "last_update": info.status.last_update,

@@ -4,6 +4,7 @@ use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use quorate_replica::api::{CommandError, QueryError};
+use quorate_replica::dropped::Dropped;
 use serde_json::json;
 
 use super::token::{Grant, TokenError};
@@ -101,6 +102,22 @@ impl ApiError {
             "a transaction is found when it is in a block, usually after some seconds; \
              GET /api/v1/group/{group_id}/pubqueue lists those of this node that wait",
         )
+    }
+
+    /// This node has dropped the trx. `is_final` tells that no block can take it any more.
+    pub fn dropped(dropped: &Dropped, is_final: bool) -> Self {
+        let Dropped { trx, block, reason, .. } = dropped;
+        let message = format!("trx {} was dropped after block {block}: {reason}", trx.trx_id);
+        let hint = if is_final {
+            "no block can take it any more; send a new transaction"
+        } else if dropped.expired {
+            "this node sends it no more; that is final when the node has a block that is later than \
+             the expiry"
+        } else {
+            "this node sends it no more. If the reason ends before it expires, a producer with a \
+             copy could still order it: look it up again before you send it anew"
+        };
+        Self::new(StatusCode::BAD_REQUEST, crate::dropped::code(dropped), message).hint(hint)
     }
 
     /// There is no such path.

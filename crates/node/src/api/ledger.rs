@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::access::{Pass, seeds};
 use super::content::{to_json, trx_json, unexpected};
+use super::pubqueue::why_missing;
 use super::{Answer, ApiError, Context};
 use crate::cft::Live;
 use crate::clocks;
@@ -29,10 +30,11 @@ pub async fn trx(
 ) -> Answer {
     let group = ctx.group(&gid)?;
     seeds::check_reader(&pass, &group)?;
-    match group.query(Query::Trx(trx_id_of(&trx_id)?)).await {
+    let id = trx_id_of(&trx_id)?;
+    match group.query(Query::Trx(id)).await {
         Ok(Found::Trx(trx, _)) => Ok(Json(trx_json(&trx)?)),
         Ok(other) => Err(unexpected(&other)),
-        Err(AskError::Query(QueryError::NotFound(_))) => Err(ApiError::no_trx()),
+        Err(AskError::Query(QueryError::NotFound(_))) => Err(why_missing(&group, id).await),
         Err(error) => Err(error.into()),
     }
 }
@@ -166,12 +168,13 @@ pub async fn receipt(
     Path((gid, trx_id)): Path<(String, String)>,
 ) -> Answer {
     let group = ctx.group(&gid)?;
-    match group.query(Query::Receipt(trx_id_of(&trx_id)?)).await {
+    let id = trx_id_of(&trx_id)?;
+    match group.query(Query::Receipt(id)).await {
         Ok(Found::Receipt(receipt)) => {
             Ok(Json(json!({ "encoded": encoded(&*receipt), "receipt": to_json(&receipt)? })))
         }
         Ok(other) => Err(unexpected(&other)),
-        Err(AskError::Query(QueryError::NotFound(_))) => Err(ApiError::no_trx()),
+        Err(AskError::Query(QueryError::NotFound(_))) => Err(why_missing(&group, id).await),
         Err(error) => Err(error.into()),
     }
 }

@@ -1,7 +1,8 @@
 //! The trxs that this node has sent: those that wait for their block, and the latest ones that have
-//! arrived in one, until a client acknowledges them.
+//! arrived in one or were dropped, until a client acknowledges them.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, State};
@@ -9,7 +10,9 @@ use parking_lot::Mutex;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::Trx;
 use quorate_replica::api::{Answer as Found, Query, QueryError};
+use quorate_replica::dropped::Dropped;
 use serde_json::{Value, json};
+use tokio::sync::broadcast;
 
 use super::content::{trx_json, unexpected};
 use super::input::{Input, Params};
@@ -30,32 +33,37 @@ const MAX_ACKNOWLEDGED: usize = 100_000;
 const PENDING: &str = "PENDING";
 /// The state of a trx that is in a certified block.
 const SUCCESS: &str = "SUCCESS";
+/// The state of a trx that this node has dropped.
+const FAIL: &str = "FAIL";
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/pubqueue", Read, list,
-            "Trxs of this node that wait for their block, and the latest ones that have arrived",
+            "Trxs of this node that wait for their block, and the latest ones that have arrived or failed",
             [may("trx", "string"), may("status", "string")],
-            "GroupId, Data [{GroupId, State, RetryCount, UpdateAt, Trx, StorageType}]"),
+            "GroupId, Data [{GroupId, State, RetryCount, UpdateAt, Trx, StorageType}]; with State FAIL also Code, Reason, Block, Final"),
         endpoint!(POST "/api/v1/trx/ack", Chain, acknowledge,
-            "Takes trxs that have arrived out of the list", [must("trx_ids", "array")],
+            "Takes trxs that have arrived or failed out of the list", [must("trx_ids", "array")],
             "ids of those that were taken out"),
     ]
 }
 
+/// A trx and its state. A client that has acknowledged a FAIL must still see a later SUCCESS.
+type Outcome = (TrxId, &'static str);
+
 /// The trxs that clients have acknowledged since the node started.
 #[derive(Default)]
-pub struct Acknowledged(Mutex<(BTreeSet<TrxId>, VecDeque<TrxId>)>);
+pub struct Acknowledged(Mutex<(BTreeSet<Outcome>, VecDeque<Outcome>)>);
 
 impl Acknowledged {
     /// Returns false if the trx was acknowledged before.
-    fn add(&self, id: TrxId) -> bool {
+    fn add(&self, outcome: Outcome) -> bool {
         let (ids, order) = &mut *self.0.lock();
-        if !ids.insert(id) {
+        if !ids.insert(outcome) {
             return false;
         }
-        order.push_back(id);
+        order.push_back(outcome);
         if order.len() > MAX_ACKNOWLEDGED
             && let Some(oldest) = order.pop_front()
         {
@@ -64,8 +72,8 @@ impl Acknowledged {
         true
     }
 
-    fn has(&self, trx: &Trx) -> bool {
-        trx.id().is_some_and(|id| self.0.lock().0.contains(&id))
+    fn has(&self, trx: &Trx, state: &'static str) -> bool {
+        trx.id().is_some_and(|id| self.0.lock().0.contains(&(id, state)))
     }
 }
 
@@ -78,6 +86,54 @@ fn item(trx: &Trx, state: &str, repeats: u32) -> Result<Value, ApiError> {
         "Trx": trx_json(trx)?,
         "StorageType": "CHAIN",
     }))
+}
+
+/// The item of a dropped trx.
+fn failed_item(dropped: &Dropped) -> Result<Value, ApiError> {
+    let mut item = item(&dropped.trx, FAIL, 0)?;
+    item["UpdateAt"] = json!(dropped.at.0.saturating_mul(1_000_000).to_string());
+    item["Code"] = json!(crate::dropped::code(dropped));
+    item["Reason"] = json!(dropped.reason);
+    item["Block"] = json!(dropped.block);
+    Ok(item)
+}
+
+/// The dropped trx of an id or the latest ones, each with whether no block can take it any more.
+async fn failed(group: &Group, id: Option<TrxId>) -> Result<Vec<(Arc<Dropped>, bool)>, ApiError> {
+    // Read first: a trx that is still dropped afterwards is in no block up to this time.
+    let block_time = group.live().status.last_update;
+    match group.query(Query::Dropped(id)).await? {
+        Found::Dropped(all) => {
+            Ok(all.iter().map(|one| (Arc::clone(one), one.trx.is_expired(block_time))).collect())
+        }
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// The trxs that this node drops from now on, for a websocket.
+pub struct Failures(Option<broadcast::Receiver<Arc<Dropped>>>);
+
+impl Failures {
+    /// Unless the client has asked for them (`wanted`), there are never any.
+    pub fn new(ctx: &Context, wanted: bool) -> Self {
+        Self(wanted.then(|| ctx.node.inner().drops.subscribe()))
+    }
+
+    /// The next one as an item of the list; `None` if the reader was too slow and has missed some.
+    pub async fn next(&mut self) -> Option<Value> {
+        let Some(drops) = &mut self.0 else { return std::future::pending().await };
+        let dropped = drops.recv().await.ok()?;
+        failed_item(&dropped).ok()
+    }
+}
+
+/// The error for a trx that no block of this node has.
+pub async fn why_missing(group: &Group, id: TrxId) -> ApiError {
+    match failed(group, Some(id)).await.as_deref() {
+        Ok([(dropped, is_final), ..]) => ApiError::dropped(dropped, *is_final),
+        Ok([]) => ApiError::no_trx(),
+        Err(error) => error.clone(),
+    }
 }
 
 /// A trx of this node's member, if it is in a certified block.
@@ -110,6 +166,17 @@ async fn list(State(ctx): State<Context>, Path(gid): Path<String>, params: Param
             }
         }
     }
+    if wanted(FAIL) {
+        for (dropped, is_final) in failed(&group, only.and_then(TrxId::from_canonical)).await? {
+            if only.is_none_or(|id| id == dropped.trx.trx_id)
+                && !ctx.acknowledged.has(&dropped.trx, FAIL)
+            {
+                let mut item = failed_item(&dropped)?;
+                item["Final"] = json!(is_final);
+                items.push(item);
+            }
+        }
+    }
     if wanted(SUCCESS) {
         let found = match only {
             Some(text) => match TrxId::from_canonical(text) {
@@ -123,11 +190,19 @@ async fn list(State(ctx): State<Context>, Path(gid): Path<String>, params: Param
                 found.into_iter().map(|(trx, _)| trx).collect()
             }
         };
-        for trx in found.iter().filter(|trx| !ctx.acknowledged.has(trx)) {
+        for trx in found.iter().filter(|trx| !ctx.acknowledged.has(trx, SUCCESS)) {
             items.push(item(trx, SUCCESS, 0)?);
         }
     }
     Ok(Json(json!({ "GroupId": group.id(), "Data": items })))
+}
+
+/// The state of a trx of this node that waits no longer.
+async fn ended(group: &Group, id: TrxId) -> Result<Option<&'static str>, ApiError> {
+    if arrived(group, id).await?.is_some() {
+        return Ok(Some(SUCCESS));
+    }
+    Ok(failed(group, Some(id)).await?.first().map(|_| FAIL))
 }
 
 /// `POST /api/v1/trx/ack`
@@ -146,9 +221,9 @@ async fn acknowledge(State(ctx): State<Context>, input: Input) -> Answer {
         for group in &groups {
             // A node that still synchronises cannot tell, which is no reason to refuse the others.
             if let Hosted::Group(group) = group
-                && let Ok(Some(_)) = arrived(group, id).await
+                && let Ok(Some(state)) = ended(group, id).await
             {
-                if ctx.acknowledged.add(id) {
+                if ctx.acknowledged.add((id, state)) {
                     taken.push(text);
                 }
                 break;

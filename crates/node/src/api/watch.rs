@@ -15,7 +15,9 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
 use super::access::Pass;
 use super::feed::{Missed, Reader};
+use super::input::Params;
 use super::limits::Limits;
+use super::pubqueue::Failures;
 use super::{ApiError, Context};
 
 /// How many bytes are collected before they are written to the connection.
@@ -31,6 +33,7 @@ const GOODBYE: Duration = Duration::from_secs(2);
 pub async fn trxs(
     State(ctx): State<Context>,
     pass: Extension<Pass>,
+    params: Params,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, ApiError> {
     let upgrade = upgrade.map_err(|error| {
@@ -38,11 +41,18 @@ pub async fn trxs(
             .hint("open it as a websocket, or read GET /api/v1/group/{group_id}/stream")
     })?;
     let reader = ctx.feed.reader();
+    let failures = Failures::new(&ctx, params.flag("dropped", false)?);
     let upgrade = upgrade.max_message_size(1024).write_buffer_size(WRITE_AT_ONCE);
-    Ok(upgrade.on_upgrade(move |socket| follow(ctx, pass.0, socket, reader)))
+    Ok(upgrade.on_upgrade(move |socket| follow(ctx, pass.0, socket, reader, failures)))
 }
 
-async fn follow(ctx: Context, pass: Pass, mut socket: WebSocket, mut reader: Reader) {
+async fn follow(
+    ctx: Context,
+    pass: Pass,
+    mut socket: WebSocket,
+    mut reader: Reader,
+    mut failures: Failures,
+) {
     let mut stop = ctx.node.inner().stop.subscribe();
     let mut pulse = Pulse::new(ctx.connections.limits());
     let mut token_ended = std::pin::pin!(pass.ended(&ctx));
@@ -61,6 +71,14 @@ async fn follow(ctx: Context, pass: Pass, mut socket: WebSocket, mut reader: Rea
                     return close(socket, close_code::POLICY, "too slow: trxs were left out").await;
                 }
             },
+            item = failures.next() => {
+                let Some(item) = item else {
+                    return close(socket, close_code::POLICY, "too slow: trxs were left out").await;
+                };
+                if !write(&mut socket, &[item.to_string().into()], &ctx.feed.turns).await {
+                    return;
+                }
+            }
             message = socket.recv() => match message {
                 Some(Ok(_)) => pulse.heard(),
                 _ => return,

@@ -126,6 +126,7 @@ impl Node {
                     keystore,
                     network,
                     events,
+                    drops: inner.drops.clone(),
                     died,
                 };
                 Ok(Hosted::Group(Arc::new(Group::open(opening)?)))

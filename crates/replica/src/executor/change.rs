@@ -30,6 +30,16 @@ pub fn admit_result<G>(
 where
     G: KeyGeneration,
 {
+    check_new(ground, view, bundle)?;
+    next_view::<G>(ground, view, bundle, trx_id)
+}
+
+/// Refuses a result if the ledger has one of the same request, or a SUCCESS if it has a newer one.
+pub(super) fn check_new(
+    ground: &Ground<'_>,
+    view: &View,
+    bundle: &ChangeConsensusResultBundle,
+) -> Result<(), Refusal> {
     let req = bundle.req.as_ref().ok_or_else(|| wrong("it has no request"))?;
     if layout::known_request(ground.state, &req.req_id) {
         return Err(Refusal::Change(format!("request {} has a result", req.req_id)));
@@ -41,7 +51,7 @@ where
     if super::is_success(bundle) && req.nonce <= last {
         return Err(Refusal::Change(format!("nonce {} is older than {last}", req.nonce)));
     }
-    next_view::<G>(ground, view, bundle, trx_id)
+    Ok(())
 }
 
 /// Checks all signatures in a result, and derives the view that a SUCCESS makes.

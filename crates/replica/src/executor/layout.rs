@@ -299,6 +299,12 @@ pub fn permitted(state: &State, sender: &Sender, kind: TrxType) -> bool {
     !follows_allow_list(state, kind)
 }
 
+/// Whether [`permitted`] reads this map.
+#[must_use]
+pub fn holds_permissions(map: &str) -> bool {
+    [MODES, ALLOW, DENY].contains(&map)
+}
+
 /// Whether the lists or the mode of a trx type exclude anybody.
 #[must_use]
 pub fn excludes_some(state: &State, kind: TrxType) -> bool {

@@ -18,6 +18,13 @@ impl Fairness {
         self.taken = self.taken.max(place);
     }
 
+    /// Notes that the trx at this place has left the pool without a block.
+    pub const fn discard(&mut self, place: u64) {
+        if place == self.oldest {
+            self.overtaken = 0;
+        }
+    }
+
     /// Notes a block after its trxs have been taken out. `oldest` is the lowest place of a waiting
     /// trx that can still be ordered.
     pub fn note_block(&mut self, oldest: Option<u64>) {

@@ -14,6 +14,7 @@ use quorate_ledger::trx::{self, Sender, TrxType};
 use rand_core::Rng as _;
 use uuid::Builder;
 
+use super::dropping::Scope;
 use super::{Out, Replica};
 use crate::api::{Command, CommandError, Reply};
 use crate::executor::users::UserError;
@@ -155,6 +156,11 @@ impl<C: Core> Replica<C> {
         Ok(*trx.into_inner())
     }
 
+    /// Whether this node has the key of a trx's sender.
+    pub(super) fn can_sign(&self, trx: &Trx) -> bool {
+        trx.sender_pubkey == self.config.member.public().to_string()
+    }
+
     /// Signs an own trx again, with the same id and data and a later expiry. Of two signed copies,
     /// pools keep the one with the later TimeStamp. One nanosecond more is enough, and keeps the
     /// trx in its place among those of its sender.
@@ -182,19 +188,9 @@ impl<C: Core> Replica<C> {
             let text = "CONSENSUS trxs are made by a change of the consensus";
             return Err(CommandError::Invalid(text.to_owned()));
         }
-        if let executor::Payload::Committee(item) = &admitted.payload {
-            let (view, time) = (chain.view(), self.time(now));
-            executor::committee::admit(&ground, view, time, &admitted.sender, item)?;
+        self.admit_payload(chain, &trx, &admitted)?;
+        if let executor::Payload::Committee(_) = admitted.payload {
             self.succession.sent(id);
-        }
-        if let executor::Payload::Parallel(item) = &admitted.payload {
-            executor::parallel::admit(
-                &ground.descriptor.owner,
-                chain.view().format,
-                ground.state,
-                &admitted.sender,
-                item,
-            )?;
         }
         if let executor::Payload::User(item) = &admitted.payload {
             executor::users::admit(&ground, item)?;
@@ -220,7 +216,7 @@ impl<C: Core> Replica<C> {
             Err(_) => Err(CommandError::PoolFull { retry_ms }),
             Ok(added) => {
                 if added == crate::pool::Added::New {
-                    out.record(Self::note_trx(&id, bytes.clone()));
+                    self.note_accepted(&id, bytes.clone(), out);
                     self.gossip.push(bytes);
                 }
                 Ok(id)
@@ -272,33 +268,20 @@ impl<C: Core> Replica<C> {
         let kind = TrxType::Consensus;
         let trx = trx::build(&self.config.member, descriptor.id, kind, data, id, now, expires);
         let trx = checked(trx);
-        out.record(Self::note_trx(&id, trx.bytes.clone()));
+        self.dropping.note(env.now, chain.head.id, Scope::System);
+        self.note_accepted(&id, trx.bytes.clone(), out);
         self.pool.restore(env.now, id, trx);
     }
 
-    /// Handles a gossiped trx whose signature was checked. Only producers keep it. A trx that
-    /// cannot be ordered is dropped.
+    /// Handles a gossiped trx whose signature was checked. Only producers keep it.
     pub(super) fn gossiped<J: Journal>(&mut self, journal: &J, trx: CheckedTrx) {
-        let (Some(_), Some(chain)) = (&self.producing, &self.chain) else { return };
-        let Some((id, kind)) = trx.trx.id().zip(trx.trx.trx_type()) else { return };
-        let Some(sender) = trx.trx.sender() else { return };
-        if self.pool.has_bytes(&id, &trx.bytes) || trx.trx.is_expired(self.block_time()) {
-            return;
+        if let Some(id) = trx.trx.id()
+            && self.producing.is_some()
+            && !self.pool.has_bytes(&id, &trx.bytes)
+            && !self.packaged(journal, &id, BlockId(u64::MAX)).unwrap_or(true)
+        {
+            self.offer(self.now, id, trx);
         }
-        let ground = Self::ground(&self.config, chain);
-        if executor::permit(&ground, &sender, kind).is_err() {
-            return;
-        }
-        // Other producers would report this one if it proposed a trx that the rules never allow.
-        let judged = executor::admit(&ground, &trx.trx, self.block_time(), true);
-        if judged.is_err_and(|refusal| refusal.is_fault()) {
-            return;
-        }
-        if self.packaged(journal, &id, BlockId(u64::MAX)).unwrap_or(true) {
-            return;
-        }
-        // If the pool is full, the trx is dropped. Its sender sends it again.
-        let _ = self.pool.add_gossiped(self.now, id, trx);
     }
 
     /// Handles a consensus-change message. The signature of its frame was checked.

@@ -125,6 +125,7 @@ impl<C: Core> Replica<C> {
         let nothing = BTreeMap::new();
         let (change, step) = Change::restore(env, &ctx, Vec::new(), &nothing);
         self.next_epoch = chain.next_epoch();
+        self.dropping.note(env.now, chain.head.id, super::dropping::Scope::All);
         let view = Arc::clone(chain.view());
         self.change = Some(change);
         self.chain = Some(chain);

@@ -158,6 +158,7 @@ impl<C: Core> Replica<C> {
             producing.barren = if barren { producing.barren.saturating_add(1) } else { 0 };
         }
         if barren {
+            self.sweep_after_epoch(planned.timestamp);
             self.end_epochs_before(env.now, decision.epoch.next(), out);
             return;
         }
@@ -238,7 +239,7 @@ impl<C: Core> Replica<C> {
         self.catchup.progress(env.now, head.id);
         for trx in &block.trxs {
             if let Some(id) = trx.id() {
-                self.drop_trx(&id, out);
+                self.remove_ordered(&id, out);
             }
         }
         self.pool.note_block(env.now, head.timestamp);
@@ -251,6 +252,7 @@ impl<C: Core> Replica<C> {
                 self.end_epochs_before(env.now, ended, out);
             }
         }
+        self.sweep_after_block(&block.trxs, &writes);
     }
 
     /// Gossips a certified block if this member is one of the two producers chosen for it. The
@@ -279,7 +281,6 @@ impl<C: Core> Replica<C> {
             let step = change.on_result(env, &ctx, bundle);
             self.changed(env, step, out);
         }
-        self.drop_impossible_results(out);
     }
 
     fn results_in(&self, block: &Block) -> Vec<ChangeConsensusResultBundle> {
@@ -292,29 +293,6 @@ impl<C: Core> Replica<C> {
                 _ => None,
             })
             .collect()
-    }
-
-    /// Removes own results of consensus changes from the pool if the ledger can no longer take
-    /// them, because it has a result of the same request or of a newer one.
-    pub(super) fn drop_impossible_results(&mut self, out: &mut Out) {
-        let Some(chain) = &self.chain else { return };
-        let ground = Self::ground(&self.config, chain);
-        let last = executor::last_nonce(&chain.state);
-        let impossible = |id: &&TrxId| {
-            let trx = self.pool.get(id).map(|checked| &checked.trx);
-            let trx = trx.filter(|trx| trx.trx_type() == Some(TrxType::Consensus));
-            let payload = trx.map(|t| executor::read_payload(&ground, t, TrxType::Consensus));
-            let Some(Ok(Payload::Consensus(bundle))) = payload else { return false };
-            bundle.req.as_ref().is_none_or(|req| {
-                executor::known_request(&chain.state, &req.req_id)
-                    || executor::known_nonce(&chain.state, req.nonce)
-                    || (executor::is_success(&bundle) && req.nonce <= last)
-            })
-        };
-        let over: Vec<TrxId> = self.pool.own().filter(impossible).copied().collect();
-        for id in over {
-            self.drop_trx(&id, out);
-        }
     }
 
     /// Ends the view after its last block: its producers stop, and those of the next view begin.

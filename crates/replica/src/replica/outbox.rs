@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{Core, Env, Time};
-use quorate_consensus::trace::Trace;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::trx::MAX_CLOCK_ERROR_NS;
 use rand::RngExt as _;
 
 use super::{Out, Replica};
 use crate::api::Address;
+use crate::executor::Refusal;
 use crate::limits::{BUNDLE_BYTES, MAX_BUNDLE_TRXS, RESEND_MS, RESEND_TRXS};
 use crate::pool::{Due, Way};
 use crate::wire::{self, CheckedTrx};
@@ -30,7 +30,7 @@ impl<C: Core> Replica<C> {
 
     fn resend_trx(&mut self, now: Time, trx: CheckedTrx, way: Way, out: &mut Out) {
         let time = self.time(now);
-        let ours = trx.trx.sender_pubkey == self.config.member.public().to_string();
+        let ours = self.can_sign(&trx.trx);
         // The trx may have expired by the time of the blocks, although it has not by this machine's clock.
         let margin = if ours { MAX_CLOCK_ERROR_NS } else { 0 };
         if !trx.trx.is_expired(time.saturating_add(margin)) {
@@ -40,8 +40,7 @@ impl<C: Core> Replica<C> {
         let Some(id) = trx.trx.id() else { return };
         if !ours {
             // The client that signed this trx limited its life, and this node has no key to sign it again.
-            out.trace(Trace::said("POOL", format!("trx {id} of a client has expired")));
-            self.drop_trx(&id, out);
+            self.drop_own(id, &Refusal::Expired, out);
             return;
         }
         let renewed = self.sign_again(&trx.trx, time);

@@ -5,7 +5,7 @@
 //! | RHY-1 | A producer proposes when its core is ready and an interval has passed since its last proposal. If others have begun the epoch, it proposes at once. BLK-5 must permit it in both cases. |
 //! | RHY-2 | While the result of a consensus change waits, the interval is at most [`MIN_EPOCH_TICK`], the shortest that a group can have. The change may correct an interval that is far too long, and must not wait for the end of it. |
 //! | LED-1 | Where only a leader proposes, a member votes for no batch that does not decode, has no trxs, or has a time more than [`MAX_AHEAD_MS`] ahead of the member's clock. The block would get that time, and trxs would expire by it. If the clocks of more than `f` members are slow, they replace the leader until one leads whose clock is slow enough. |
-//! | LED-2 | After an epoch that made no block a leader waits an interval. A leader whose epochs make no blocks although trxs wait is replaced like one that leaves a trx out. |
+//! | LED-2 | After two epochs in a row that made no block a leader waits an interval. A leader whose epochs make no blocks although trxs wait is replaced like one that leaves a trx out. |
 //! | STA-1 | A producer sends its status when it opens, and when it has made no progress for an interval (at least a second, at most [`STATUS_LATEST_MS`]), then with growing pauses. Each time it also repeats its vote for an uncertified block and asks for messages that it may have missed. |
 //! | STA-2 | A producer answers a status that shows that its sender is behind. The answer has its head, its own status, its vote, and its earlier protocol messages. It answers each member only rarely, so that nobody can use it to multiply traffic. |
 //! | STA-3 | If `f + 1` statuses name an epoch of at least X and a head not above this member's, all epochs before X are over, because one of these statuses comes from a correct producer (CUP-6). |
@@ -38,7 +38,6 @@ use super::recall::{Heard, Hold, Past};
 use super::{EPOCH_NOTE, Out, Replica, earliest, nanoseconds};
 use crate::api::{Address, Notice, Output, PeerRef};
 use crate::change::limits::MIN_EPOCH_TICK;
-use crate::executor;
 use crate::limits::{
     BARREN_EPOCHS, FRAME_BYTES, JUDGED_TRXS, MAX_AHEAD_MS, MAX_FRAME_PAYLOADS,
     MAX_QUEUED_DECISIONS, STATUS_ANSWER_MS, STATUS_LATEST_MS, STATUS_MAX_MS, STATUS_MS,
@@ -85,8 +84,10 @@ pub(super) struct Producing<C: Core> {
     wake: Option<Time>,
     /// The last [`Backlog`] that the core was told.
     told: Backlog,
-    /// How many epochs in a row were decided and made no block.
+    /// How many epochs in a row have made no block while trxs waited.
     pub(super) barren: u32,
+    /// When this process began to take part in the view.
+    pub(super) opened: Time,
     proposed_at: Option<Time>,
     progress_at: Time,
     status_at: Time,
@@ -143,7 +144,7 @@ impl<C: Core> Producing<C> {
     }
 
     /// How long this producer waits without progress before it sends a status.
-    fn patience(&self) -> u64 {
+    pub(super) fn patience(&self) -> u64 {
         self.view.interval_ms.clamp(STATUS_MS, STATUS_LATEST_MS)
     }
 
@@ -180,9 +181,10 @@ impl<C: Core> Producing<C> {
         match self.core.as_ref()?.appetite() {
             Appetite::Full => None,
             Appetite::Hungry => Some(now),
-            // The last epoch has made no block, so another one at once might make none either.
-            Appetite::Eager if self.barren > 0 => Some(self.interval_over(now, pool)),
-            Appetite::Eager => (backlog != Backlog::Empty).then_some(now),
+            Appetite::Eager if backlog == Backlog::Empty => None,
+            // One epoch without a block removes expired trxs. After two, the next may be in vain, too.
+            Appetite::Eager if self.barren > 1 => Some(self.interval_over(now, pool)),
+            Appetite::Eager => Some(now),
             Appetite::Ready => Some(self.interval_over(now, pool)),
         }
     }
@@ -205,7 +207,8 @@ impl<C: Core> Replica<C> {
 
     /// Whether trxs wait to be ordered, and whether they wait too long.
     fn backlog(&self) -> Backlog {
-        if self.pool.is_empty() {
+        if self.pool.is_empty() && !(mutated(Mutant::BftAwaitsRefused) && self.dropping.has_early())
+        {
             Backlog::Empty
         } else if self.pool.leaves_out() || self.proposals_are_barren() {
             Backlog::Overdue
@@ -220,15 +223,17 @@ impl<C: Core> Replica<C> {
         let Some(chain) = self.chain.as_ref().filter(|_| barren >= BARREN_EPOCHS) else {
             return false;
         };
-        let (ground, time) = (Self::ground(&self.config, chain), chain.head.timestamp);
         let mut oldest = self.pool.oldest().take(JUDGED_TRXS);
-        oldest.any(|trx| executor::admit(&ground, &trx.trx, time, true).is_ok())
+        oldest.any(|trx| self.judge(chain, &trx.trx).is_ok())
     }
 
     /// Tells the core whether trxs wait, when that has changed.
     pub(super) fn tell_backlog(&mut self, env: &mut Env, out: &mut Out) {
         let backlog = self.backlog();
         let Some(producing) = &mut self.producing else { return };
+        if backlog == Backlog::Empty {
+            producing.barren = 0;
+        }
         if producing.core.is_some() && producing.told != backlog {
             if producing.told == Backlog::Empty && producing.has_leader() {
                 // While no trx waited, the leader had nothing to propose, so that time counts as
@@ -368,6 +373,7 @@ impl<C: Core> Replica<C> {
             wake: None,
             told: Backlog::Empty,
             barren: 0,
+            opened: env.now,
             proposed_at: None,
             progress_at: env.now,
             status_at: env.now,

@@ -22,6 +22,7 @@ use quorate_ledger::view::View;
 
 use super::begun::Begun;
 use super::bootstrap::{Before, Bootstrap};
+use super::dropping::{Dropping, FLOOR_NOTE, Scope};
 use super::ordering::{VIEW_SECRET, view_secret};
 use super::producing::{JointKey, Memory};
 use super::recall::{self, Past};
@@ -31,6 +32,7 @@ use crate::author::Author;
 use crate::block_maker::{Head, Pending, Votes};
 use crate::catchup::Catchup;
 use crate::change::Change;
+use crate::dropped::{self, DropLog};
 use crate::executor;
 use crate::pool::{self, Pool, PoolLimits};
 use crate::wire::Spoken;
@@ -82,6 +84,8 @@ struct Sorted {
     forgot: Option<Arc<[u8]>>,
     anew: Option<Arc<[u8]>>,
     before: Before,
+    dropping: Dropping,
+    dropped: DropLog,
     /// Whether the member cannot have sent anything, because the group is being created or its view
     /// is assumed.
     begins: bool,
@@ -99,6 +103,8 @@ impl Sorted {
                 Topic::Group if key == EPOCH_NOTE => sorted.epoch = Some(bytes),
                 Topic::Group if key == recall::FORGOT_NOTE => sorted.forgot = Some(bytes),
                 Topic::Group if key == recall::ANEW_NOTE => sorted.anew = Some(bytes),
+                Topic::Group if key == FLOOR_NOTE => sorted.dropping.restore(&bytes),
+                Topic::Group if key.starts_with(dropped::NOTE) => sorted.dropped.restore(&bytes),
                 Topic::Group => sorted.before.read(&key, &bytes),
             }
         }
@@ -235,6 +241,8 @@ impl<C: Core> Replica<C> {
         };
         let mut this = Self::blank(env, config);
         this.before = std::mem::take(&mut sorted.before);
+        this.dropping = std::mem::take(&mut sorted.dropping);
+        this.dropped = std::mem::take(&mut sorted.dropped);
         let Some(documents) = documents else {
             // If there are blocks, damage has destroyed the note with the documents. Then the node
             // fetches the documents from peers like a new node, and also the blocks; the journal
@@ -287,6 +295,8 @@ impl<C: Core> Replica<C> {
             change_wake: None,
             succession: super::succession::Succession::default(),
             pool: Pool::new(PoolLimits::default()),
+            dropping: Dropping::default(),
+            dropped: DropLog::default(),
             catchup: Catchup::new(env.now),
             pending: None,
             votes: Votes::default(),
@@ -512,7 +522,7 @@ impl<C: Core> Replica<C> {
         let (change, step) = Change::restore(env, &ctx, sorted.change, &sorted.secrets);
         self.change = Some(change);
         self.changed(env, step, out);
-        self.drop_impossible_results(out);
+        self.dropping.note(env.now, head.id, Scope::All);
         let keys = match sorted.secrets.get(&view_secret(view.number)) {
             Some(bytes) => Self::decode_secret(bytes),
             None => {

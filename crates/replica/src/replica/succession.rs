@@ -6,7 +6,7 @@
 //! | SUC-1 | A member that is elected makes its key of the next view, stores it as a secret, and names it in a COMMITTEE trx. If the committee of that view is elected anew, the member uses the same key. |
 //! | SUC-2 | When the view begins, the key becomes the member's key of the view. If the view does not list the member, the member erases the key. |
 //! | SUC-3 | If keys of other members are missing after the deadline, a producer has the committee elected anew. Producers try this one after the other, so that usually only one of them sends a trx. |
-//! | SUC-4 | Own COMMITTEE trxs that the ledger can no longer take leave the pool. |
+//! | SUC-4 | A producer asks for no election that cannot succeed because too few members could stand in. In an idle group it also counts out the members that were silent in earlier elections of the view. So an idle group makes no blocks while it waits. The election ends when the missing keys arrive. |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -14,6 +14,7 @@ use std::fmt::Display;
 use prost::Message as _;
 use quorate_consensus::core::{Core, Env, Journal, Record, Time};
 use quorate_consensus::trace::Trace;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::ids::{BlockId, TrxId, ViewNumber};
 use quorate_ledger::proto::{CommitteeAction, CommitteeItem};
@@ -21,7 +22,7 @@ use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::{Protocol, View};
 
 use super::{Out, Replica, nanoseconds};
-use crate::executor::committee::{self, Roster};
+use crate::executor::committee::Roster;
 use crate::executor::{Payload, read_payload};
 
 /// First part of the name of a secret that holds a key of a view that has not begun; its number follows.
@@ -40,6 +41,8 @@ pub(super) struct Succession {
     key: Option<(ViewNumber, ViewKey)>,
     /// Its COMMITTEE trxs that may still wait in the pool.
     sent: BTreeSet<TrxId>,
+    /// The members that have been elected in this view and have named no key.
+    silent: BTreeSet<MemberPublicKey>,
     /// The head when this member last read the roster.
     seen: Option<BlockId>,
     /// When this member has to act if no block arrives before.
@@ -65,6 +68,7 @@ impl Succession {
 impl<C: Core> Replica<C> {
     /// SUC-2: takes this member's key of a view that begins.
     pub(super) fn take_next_key(&mut self, view: &View, out: &mut Out) -> Option<ViewKey> {
+        self.succession.silent.clear();
         let (number, key) = self.succession.key.take_if(|(number, _)| *number <= view.number)?;
         out.record(Record::Secret { name: secret(number), bytes: None });
         let public = key.public();
@@ -92,8 +96,7 @@ impl<C: Core> Replica<C> {
         }
         self.succession.seen = Some(head);
         self.succession.wake = None;
-        self.drop_late_items(out);
-        let Some(chain) = &self.chain else { return };
+        self.succession.sent.retain(|id| self.pool.is_own(id));
         let view = std::sync::Arc::clone(chain.view());
         let roster = Roster::of(&chain.state, &view);
         let me = self.config.member.public();
@@ -107,6 +110,18 @@ impl<C: Core> Replica<C> {
             return;
         }
         let Some(place) = view.index_of(&me) else { return };
+        let silent = &mut self.succession.silent;
+        if chain.head.timestamp > elected.deadline {
+            // SUC-4: the group makes blocks anyway, and members that were silent may be back.
+            silent.clear();
+        }
+        silent.extend(roster.silent());
+        silent.retain(|member| {
+            roster.members.contains_key(member) && !roster.keys.contains_key(member)
+        });
+        if roster.members.len() - silent.len() < elected.committee.len() {
+            return;
+        }
         let turn = elected.deadline.saturating_add(TURN_NS.saturating_mul(i64::from(place.0) + 1));
         if nanoseconds(env.now) > turn {
             self.say(env, journal, &item(&view, CommitteeAction::Rotate), out);
@@ -151,28 +166,6 @@ impl<C: Core> Replica<C> {
             Err(error) => format!("cannot say {:?}: {error}", item.action()),
         };
         out.trace(Trace::said("SUC-1", text));
-    }
-
-    /// SUC-4: drops own COMMITTEE trxs that the ledger can no longer take.
-    fn drop_late_items(&mut self, out: &mut Out) {
-        let Some(chain) = &self.chain else { return };
-        let ground = Self::ground(&self.config, chain);
-        let time = chain.head.timestamp;
-        let may_come = |id: &TrxId| {
-            let Some(trx) = self.pool.get(id) else { return false };
-            let (Some(sender), Ok(Payload::Committee(item))) =
-                (trx.trx.sender(), read_payload(&ground, &trx.trx, TrxType::Committee))
-            else {
-                return false;
-            };
-            committee::admit(&ground, chain.view(), time, &sender, &item).is_ok()
-        };
-        let (kept, late) = self.succession.sent.iter().partition(|id| may_come(id));
-        self.succession.sent = kept;
-        let late: BTreeSet<TrxId> = late;
-        for id in late {
-            self.drop_trx(&id, out);
-        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod clocks;
 mod committee;
+mod dropping;
 mod formats;
 mod intervals;
 mod late;

@@ -3,6 +3,7 @@
 //! | this node | the group counts as standing still when | members named as missing |
 //! |---|---|---|
 //! | a producer | no epoch has ended for [`patience`]; in `bft`, while trxs wait | producers whose part in the epoch, or vote for the block, has not arrived |
+//! | a producer in `bft` | also without trxs: more than `f` producers have missed two statuses | those producers |
 //! | a producer that is still silent after a start (REC-1, AMN-1) | the same | producers that have not answered it |
 //! | a producer that begins in a later epoch (AMN-1) | the same | producers that send no statuses |
 //! | a producer that is behind | the same | none: the node lacks blocks that others have |
@@ -21,7 +22,7 @@ use quorate_ledger::ids::{BlockId, ViewNumber};
 use super::producing::Producing;
 use super::{Chain, Replica};
 use crate::api::{Awaited, MissingMember, Silence, WaitingFor};
-use crate::limits::{STANDSTILL_MS, STATUS_MAX_MS};
+use crate::limits::{STANDSTILL_MS, STATUS_MAX_MS, STATUS_MS};
 
 /// How long a group with this epoch interval may take from the end of one epoch to the end of the
 /// next before it counts as standing still. This member proposes after up to one interval, and the
@@ -93,7 +94,9 @@ impl<C: Core> Replica<C> {
             Some(producing) if producing.is_behind(chain.head.id) => {
                 self.awaited_block(chain, producing.since_progress())
             }
-            Some(producing) => self.awaited_producers(producing),
+            Some(producing) => {
+                self.awaited_producers(producing).or_else(|| self.awaited_quorum(producing))
+            }
             None => self.awaited_block(chain, self.watch.trxs_wait_since),
         };
         order.or_else(|| self.awaited_answers())
@@ -158,6 +161,23 @@ impl<C: Core> Replica<C> {
             there: Some(there),
             needed,
         })
+    }
+
+    /// The producers that a group with a leader lacks for its next epoch. An idle group has no
+    /// epochs, so only the statuses (STA-1) show which producers run.
+    fn awaited_quorum(&self, producing: &Producing<C>) -> Option<WaitingFor> {
+        let longest = 2 * producing.patience().max(STATUS_MAX_MS) + STATUS_MS;
+        if !producing.has_leader() || self.now < producing.opened.after(longest) {
+            return None;
+        }
+        let committee = producing.committee;
+        let others = committee.members().filter(|member| *member != producing.me);
+        let others = others.map(|m| self.watch.missing(producing.view.producers[m.get()].member));
+        let members: Vec<_> =
+            others.filter(|member| member.since.after(longest) <= self.now).collect();
+        let (there, needed) = (committee.size() - members.len(), committee.correct());
+        let since = members.iter().map(|member| member.since).max().filter(|_| there < needed)?;
+        Some(WaitingFor { what: Awaited::Epoch, since, members, there: Some(there), needed })
     }
 
     fn awaited_block(&self, chain: &Chain, since: Time) -> Option<WaitingFor> {

@@ -154,6 +154,36 @@ pub const PROPERTIES: &[Property] = &[
         checker: "World::converged",
     },
     Property {
+        name: "trx_ends",
+        source: "docs/reference/consistency.md, How a transaction ends",
+        text: "each accepted trx is in a block, or its node says why it has dropped it",
+        checker: "World::await_ends",
+    },
+    Property {
+        name: "dropped_stays_dropped",
+        source: "docs/reference/consistency.md, How a transaction ends",
+        text: "without faults no block takes a dropped payment when its sender has money again",
+        checker: "World::check_calm",
+    },
+    Property {
+        name: "idle_stays_idle",
+        source: "docs/protocol/modsmart.md",
+        text: "a group without clients makes no blocks, and with a leader no epochs",
+        checker: "World::check_idle",
+    },
+    Property {
+        name: "leader_stays",
+        source: "docs/protocol/modsmart.md",
+        text: "a leader that orders everything that the rules allow is not replaced",
+        checker: "World::check_calm",
+    },
+    Property {
+        name: "timeouts_recover",
+        source: "docs/protocol/modsmart.md, Timeouts",
+        text: "a few decisions after the last change of the leader no timeout is doubled",
+        checker: "World::check_timeouts",
+    },
+    Property {
         name: "time_passes",
         source: "core::Step::wake_at: a timer is due once",
         text: "no node asks for its next turn at once without end",

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `alarm` | no group that makes progress reports that it stands still |
 //! | `betrayal` | traitors at work |
+//! | `conflicts` | clients whose trxs exclude each other, and how those trxs end |
 //! | `harm` | what a disk may suffer, and what is owed all the same |
 //! | `members` | replicas: opened, given what arrives, heard |
 //! | `set_back` | the story of a producer that runs from an old copy of its disk |
@@ -13,6 +14,7 @@
 
 mod alarm;
 mod betrayal;
+mod conflicts;
 mod harm;
 mod members;
 mod set_back;
@@ -112,8 +114,9 @@ struct Group {
     ledger: Ledger,
     checks: watch::Checks,
     posted: usize,
-    /// Commands that are votes about the committee.
-    votes: BTreeSet<Ticket>,
+    /// Commands that the rules may refuse after a node has accepted them: votes and payments.
+    refusable: BTreeSet<Ticket>,
+    ends: conflicts::Ends,
     ready: BTreeSet<usize>,
     installed: BTreeSet<usize>,
     /// Views that nodes have known: equal ones are one, so that they are quickly compared.
@@ -261,7 +264,7 @@ impl Group {
         let ledger = Ledger::new(id, descriptor.genesis.hash());
         let checks = watch::Checks::new(&descriptor);
         let (ready, installed) = (BTreeSet::new(), BTreeSet::new());
-        let (views, votes) = (Vec::new(), BTreeSet::new());
-        Self { descriptor, ledger, checks, posted: 0, votes, ready, installed, views }
+        let (views, refusable, ends) = (Vec::new(), BTreeSet::new(), conflicts::Ends::default());
+        Self { descriptor, ledger, checks, posted: 0, refusable, ends, ready, installed, views }
     }
 }

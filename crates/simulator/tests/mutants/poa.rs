@@ -38,6 +38,8 @@ enum Story {
     Usual,
     /// The same producers get new keys while old frames still come.
     Renewal,
+    /// No faults at first, then clients whose trxs exclude each other.
+    Conflicts,
 }
 
 /// Where a mutant is hunted, and what may catch it.
@@ -78,6 +80,10 @@ impl Hunt {
         Self { story, ..self }
     }
 
+    fn with_conflicts(self) -> Self {
+        self.told(Story::Conflicts).under(Faults::none())
+    }
+
     fn plan(&self, seed: u64) -> Plan {
         let options = Options {
             protocol: self.protocol,
@@ -90,6 +96,7 @@ impl Hunt {
             trace: std::env::var_os("QUORATE_TRACE").is_some(),
         };
         let mut plan = plan(&options, seed);
+        plan.conflicts = matches!(self.story, Story::Conflicts);
         plan.traitors.clone_from(&self.traitors);
         if let Some(faults) = &self.faults {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -110,7 +117,7 @@ impl Hunt {
     fn play<C: Actor>(&self, seed: u64) -> Outcome {
         let world = PoaWorld::<C>::new(seed, self.plan(seed));
         match self.story {
-            Story::Usual => world.run(),
+            Story::Usual | Story::Conflicts => world.run(),
             Story::Renewal => world.run_renewal(),
         }
     }
@@ -203,6 +210,12 @@ hunts! {
     wrong_handover: WrongHandover => among(4, &["one_view"]);
     unchecked_block: UncheckedBlock => among(4, &["certificate"])
         .under(Faults { corrupt: 0.2, drop: 0.1, ..Faults::none() });
+    sender_keeps_refused: SenderKeepsRefused => among(4, &["trx_ends"]).with_conflicts();
+    producer_keeps_refused: ProducerKeepsRefused => led(4, &["idle_stays_idle"]).with_conflicts();
+    refused_payment_is_made_later: ProducerKeepsRefused =>
+        among(4, &["dropped_stays_dropped"]).with_conflicts();
+    awaits_refused: BftAwaitsRefused => led(4, &["leader_stays"]).with_conflicts();
+    backoff_stays: BftBackoffStays => led(4, &["timeouts_recover"]).with_conflicts();
     led_by_a_quorum_off_by_one: QuorumOffByOne => led(4, SAFETY).with(&[Treason::Equivocator]);
     led_with_votes_forgotten: VoteForgotten => led(4, SAFETY)
         .under(Faults { crash: 1.0, crash_all: 0.5, delay_ms: 200, ..Faults::none() });

@@ -29,7 +29,7 @@ fn committee(net: &Net) -> Vec<usize> {
 }
 
 /// A group whose committee of `n` has a leader. All `size` nodes have announced themselves.
-fn led(size: usize, n: usize, seed: u64) -> Net {
+pub(super) fn led(size: usize, n: usize, seed: u64) -> Net {
     let mut net = Net::with_committee(size, 1, seed);
     for index in 1..size {
         net.announce(index, AnnounceType::AsProducer);
@@ -194,7 +194,10 @@ fn committees_change_by_themselves_while_clients_post() {
 #[test]
 fn a_group_that_leaves_the_protocol_forgets_the_deadline_of_its_next_committee() {
     let mut net = led(5, 4, 67);
+    let add = about(&net, CommitteeAction::Add, 4);
+    vote(&mut net, &[0, 1, 2], &add);
     net.kill(3);
+    net.kill(4);
     let rotate = item(&view(&net, 0), CommitteeAction::Rotate);
     vote(&mut net, &[0, 1, 2], &rotate);
     let waits =
@@ -260,4 +263,35 @@ fn members_on_the_allow_list_add_themselves() {
     net.run_until("allowed", |net| net.everywhere(&trx_id));
     vote(&mut net, &[4], &add);
     assert_eq!(roster(&net, 0).members.len(), 5);
+}
+
+#[test]
+fn an_election_that_lacks_members_makes_no_blocks_and_ends_when_they_are_back() {
+    for size in [4, 5] {
+        let mut net = led(size, 4, 68);
+        if size == 5 {
+            let add = about(&net, CommitteeAction::Add, 4);
+            vote(&mut net, &[0, 1, 2], &add);
+        }
+        (3..size).for_each(|node| net.kill(node));
+        let rotate = item(&view(&net, 0), CommitteeAction::Rotate);
+        vote(&mut net, &[0, 1, 2], &rotate);
+        net.run_for(30_000);
+        let head = net.nodes[0].driver().status().head;
+        net.run_for(120_000);
+        assert_eq!(net.nodes[0].driver().status().head, head, "{size} members");
+        (3..size).for_each(|node| net.start(node));
+        in_view(&mut net, 2);
+    }
+}
+
+#[test]
+fn a_chosen_committee_names_the_proof_of_the_last_consensus_change() {
+    let mut net = led(4, 4, 69);
+    let changed = view(&net, 0);
+    vote(&mut net, &[0, 1, 2], &item(&changed, CommitteeAction::Rotate));
+    in_view(&mut net, 2);
+    let Ok(Answer::Consensus(info)) = net.nodes[0].query(Query::Consensus) else { panic!("none") };
+    assert_eq!(info.proof_req_id, changed.req_id);
+    assert_eq!(info.producers[0].proof_trx_id, changed.proof_trx_id);
 }

@@ -132,3 +132,23 @@ fn a_leader_with_a_fast_clock_is_replaced() {
     let time = net.nodes[2].driver().status().last_update;
     assert!(time < (net.now.0 as i64 + 10_000) * 1_000_000, "blocks keep the time of the others");
 }
+
+#[test]
+fn an_idle_group_with_a_leader_names_the_producers_that_its_quorum_lacks() {
+    let mut net = super::committee::led(4, 4, 70);
+    let waiting = |net: &Net| net.nodes[0].driver().status().waiting_for;
+    net.kill(3);
+    for _ in 0..60 {
+        net.run_for(1_000);
+        assert_eq!(waiting(&net), None, "three of four are enough");
+    }
+    net.kill(2);
+    net.run_for(23_000);
+    let found = waiting(&net).expect("it cannot order");
+    assert_eq!((found.there, found.needed), (Some(2), 3));
+    assert!(found.members.iter().map(|m| m.member).eq([2, 3].map(|n| net.nodes[n].key())));
+    net.post(0, "{}");
+    assert!(waiting(&net).is_some(), "a post is no progress");
+    net.start(2);
+    net.run_until("it works", |net| waiting(net).is_none());
+}

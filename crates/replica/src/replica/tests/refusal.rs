@@ -14,7 +14,7 @@ use crate::wire::Inbound;
 const LONG: u64 = 60_000;
 
 /// The owner changes a permission.
-fn set(net: &mut Net, kind: ChainConfigType, data: Vec<u8>) {
+pub(super) fn set(net: &mut Net, kind: ChainConfigType, data: Vec<u8>) {
     let mut item = ChainConfigItem {
         group_id: net.nodes[0].config.descriptor.id.to_string(),
         r#type: kind as i32,

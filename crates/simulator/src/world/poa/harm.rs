@@ -40,6 +40,11 @@ pub struct Health {
 }
 
 impl Health {
+    /// Whether the disk has everything that the node has written.
+    pub(super) const fn is_whole(&self) -> bool {
+        !self.forgetful && !self.blocks
+    }
+
     /// Whether blocks or certificates were hit, and no repair has run since.
     pub(super) const fn lacks_blocks(&self) -> bool {
         self.blocks
@@ -208,6 +213,9 @@ impl<C: Actor> PoaWorld<C> {
             }
         }
         if std::mem::take(&mut machine.health.notes) {
+            for group in &mut self.play.groups {
+                group.ends.accepted.retain(|_, at| *at != node);
+            }
             // An acknowledgement promises no more than the disk it was written to.
             self.play.groups.iter_mut().for_each(|group| group.ledger.forgive(node));
         }

@@ -217,8 +217,8 @@ impl<C: Actor> PoaWorld<C> {
                 }
                 Output::Reply(ticket, Ok(Reply::Accepted { trx_id })) => {
                     let group = &mut self.play.groups[place.group];
-                    if group.votes.remove(&ticket) {
-                        // A vote may come too late.
+                    if group.refusable.remove(&ticket) {
+                        group.ends.accepted.insert(trx_id, place.node);
                         continue;
                     }
                     group.ledger.acknowledge(trx_id, place.node);

@@ -24,6 +24,9 @@ impl<C: Actor> PoaWorld<C> {
     #[must_use]
     pub fn run(mut self) -> Outcome {
         let recovery_ms = self.phases();
+        if recovery_ms.is_some() && self.plan.conflicts {
+            self.conflicts();
+        }
         self.outcome(recovery_ms)
     }
 

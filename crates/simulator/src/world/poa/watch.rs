@@ -156,6 +156,7 @@ impl<C: Actor> PoaWorld<C> {
                     self.compare_state(place);
                 }
             }
+            Notice::Dropped(_) => self.counts.add("trx_dropped"),
             Notice::EpochEnded(_) | Notice::Decided(_) | Notice::ChangeEnded { .. } => {}
         }
     }
@@ -184,6 +185,7 @@ impl<C: Actor> PoaWorld<C> {
         let new = !group.ledger.knows(block.header.id);
         let mut result = group.ledger.committed(block, certificate);
         if result.is_ok() && new {
+            group.ends.ordered.extend(block.trxs.iter().filter_map(|trx| trx.id()));
             traitors.into_iter().for_each(|member| group.checks.origins.distrust(member));
             let view = group.views.iter().find(|view| view.number == block.header.view);
             let view = Arc::clone(view.expect("whoever shows a block has shown its view"));
@@ -219,8 +221,8 @@ impl<C: Actor> PoaWorld<C> {
         let member = self.nodes[place.node].member.public();
         let checks = &mut self.play.groups[place.group].checks;
         checks.origins.commanded(ticket, member, command);
-        if let Command::Submit { kind: TrxType::Committee, .. } = command {
-            self.play.groups[place.group].votes.insert(Ticket(ticket));
+        if let Command::Submit { kind: TrxType::Committee | TrxType::Parallel, .. } = command {
+            self.play.groups[place.group].refusable.insert(Ticket(ticket));
         } else if let Command::Submit { .. } = command {
             checks.history.submit(ticket, place.node, now);
         }

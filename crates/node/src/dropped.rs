@@ -1,0 +1,40 @@
+//! Reports the trxs that this node has dropped: to the log, the metrics and the watchers.
+
+use std::sync::Arc;
+
+use quorate_replica::dropped::Dropped;
+use tokio::sync::broadcast;
+
+/// How many dropped trxs wait for a slow watcher. The node closes the websocket of a slower one.
+const MAX_WAITING: usize = 1_024;
+
+/// The channel to which all groups of a node report their dropped trxs.
+#[derive(Clone)]
+pub struct Drops(broadcast::Sender<Arc<Dropped>>);
+
+impl Default for Drops {
+    fn default() -> Self {
+        Self(broadcast::Sender::new(MAX_WAITING))
+    }
+}
+
+impl Drops {
+    pub(crate) fn report(&self, dropped: Arc<Dropped>) {
+        let Dropped { trx, reason, .. } = &*dropped;
+        let (group, code) = (trx.group_id.clone(), code(&dropped));
+        tracing::warn!(%group, trx = %trx.trx_id, reason, "an accepted trx is dropped");
+        metrics::counter!("quorate_trxs_dropped_total", "group" => group, "code" => code)
+            .increment(1);
+        // There may be no watcher.
+        let _ = self.0.send(dropped);
+    }
+
+    pub(crate) fn subscribe(&self) -> broadcast::Receiver<Arc<Dropped>> {
+        self.0.subscribe()
+    }
+}
+
+/// The kind of a drop, as the API and the metrics name it.
+pub(crate) const fn code(dropped: &Dropped) -> &'static str {
+    if dropped.expired { "trx_expired" } else { "trx_dropped" }
+}
