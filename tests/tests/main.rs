@@ -11,6 +11,7 @@ mod commands;
 mod committee;
 mod dev_run;
 mod documents;
+mod dropped;
 mod durability;
 mod first_minutes;
 mod health;

@@ -50,6 +50,12 @@ pub enum ApiError {
 }
 
 impl ApiError {
+    /// Whether the node has dropped the trx that was asked for, so that waiting does not help.
+    #[must_use]
+    pub fn is_dropped(&self) -> bool {
+        matches!(self, Self::Refused { code, .. } if code == "trx_dropped" || code == "trx_expired")
+    }
+
     /// The HTTP status of a refusal.
     #[must_use]
     pub const fn status(&self) -> Option<u16> {
@@ -77,7 +83,11 @@ fn refusal(path: &str, status: reqwest::StatusCode, body: &[u8]) -> ApiError {
 impl From<ApiError> for CliError {
     fn from(error: ApiError) -> Self {
         let message = error.to_string();
+        let dropped = error.is_dropped();
         match error {
+            ApiError::Refused { code, hint, .. } if dropped => {
+                Self::failed(message).with(json!({ "reason": code })).hint(hint)
+            }
             ApiError::Unreachable { reason, .. } => {
                 let usual = "start a node with `quorate node run`, or name a running one with --api URL or \
                              QUORATE_API";

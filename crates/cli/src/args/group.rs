@@ -122,7 +122,7 @@ pub enum TrxCommand {
         #[arg(long, default_value_t = 60)]
         timeout: u64,
     },
-    /// Show an ordered trx.
+    /// Show an ordered trx and its result, or why the node has dropped it.
     Get {
         /// Group id.
         group: String,
@@ -131,6 +131,12 @@ pub enum TrxCommand {
         /// Write the trx's receipt to a file for `quorate verify receipt`.
         #[arg(long, value_name = "FILE")]
         receipt: Option<PathBuf>,
+        /// Wait until the trx has ended, and fail unless it has taken effect.
+        #[arg(long)]
+        wait: bool,
+        /// How long to wait, in seconds.
+        #[arg(long, default_value_t = 60)]
+        timeout: u64,
     },
     /// List the posts of a group, oldest first, with their contents.
     List {

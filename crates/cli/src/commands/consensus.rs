@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_ledger::proto::Admission;
 use quorate_replica::change::limits::MAX_ATTEMPT_TICKS;
 use serde_json::Value;
 
@@ -10,7 +11,7 @@ use super::trx::write_json;
 use crate::api::{Api, ApiError, Change, Terms};
 use crate::args::{ChangeArgs, ConsensusCommand};
 use crate::error::{CliError, Result};
-use crate::output::{Report, plain, show, spinner, table, text};
+use crate::output::{Report, plain, print_note, show, spinner, table, text};
 use crate::wait::{Late, Look, until};
 
 /// An announcement may be in a block already and reach the owner's node a moment later than the producer's.
@@ -100,6 +101,21 @@ fn committee(now: Vec<String>, args: &ChangeArgs) -> Result<Vec<String>> {
     Ok(stay.chain(args.add.iter().cloned()).collect())
 }
 
+/// What the committee of a `bft` group has voted for and a change by the owner resets.
+fn voted_settings(roster: &Value) -> Vec<String> {
+    let usual =
+        [("faulty", "0"), ("rotate_after", "0"), ("admission", Admission::default().as_str_name())];
+    let settings = usual
+        .into_iter()
+        .filter(|(name, usual)| !roster[name].is_null() && show(roster, name) != *usual);
+    let settings = settings.map(|(name, _)| format!("{name} {}", show(roster, name)));
+    let members = roster["members"].as_array().into_iter().flatten();
+    let members = members.filter(|member| member["weight"] != 1 || member["place"].is_null());
+    let members = members
+        .map(|member| format!("member {} of weight {}", text(member, "member"), member["weight"]));
+    settings.chain(members).collect()
+}
+
 async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     let terms = Terms { protocol: args.protocol.clone(), block_format: args.block_format };
     let named = [&args.producer, &args.add, &args.remove].into_iter().any(|keys| !keys.is_empty());
@@ -117,6 +133,9 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
         agreement_tick: args.agreement_tick,
         agreement_count: args.agreement_count,
     };
+    // The node may be of a release that has no committees.
+    let roster = api.own(&args.group, "committee").await.unwrap_or_default();
+    let reset = voted_settings(&roster);
     let start = async || api.change_consensus_on(&args.group, &change, &terms).await;
     let announced = until("the announcements", ANNOUNCED_WITHIN, async || match start().await {
         Err(ApiError::Refused { message, .. }) if message.contains("is not announced") => {
@@ -129,6 +148,13 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
         Err(_) => start().await?,
     };
     let trx = text(&started, "trx_id").to_owned();
+    if !reset.is_empty() {
+        print_note(&format!(
+            "warning: this change resets what the committee has voted for: {}. The producers can vote for it again with `quorate committee`",
+            plain(&reset.join(", "))
+        ));
+        started["resets"] = reset.into();
+    }
     if !args.wait {
         let human = format!(
             "the agreement runs; it succeeded when `quorate trx get {} {trx}` finds the trx",

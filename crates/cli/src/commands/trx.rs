@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_ledger::proto::TrxType;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
@@ -17,14 +18,19 @@ use crate::api::Api;
 use crate::args::TrxCommand;
 use crate::error::{CliError, Result};
 use crate::output::{Report, one_line, show, spinner, table, text};
-use crate::wait::{look, until};
+use crate::wait::{Look, look, until};
 
 pub async fn run(api: &Api, command: TrxCommand) -> Result<Report> {
     match command {
         TrxCommand::Post { group, data, wait, timeout } => {
             post(api, &group, &data, wait.then(|| Duration::from_secs(timeout))).await
         }
-        TrxCommand::Get { group, trx, receipt } => get(api, &group, &trx, receipt.as_deref()).await,
+        TrxCommand::Get { group, trx, receipt, wait, timeout } => {
+            if wait {
+                ordered(api, &group, &trx, Duration::from_secs(timeout)).await?;
+            }
+            get(api, &group, &trx, receipt.as_deref()).await
+        }
         TrxCommand::List { group, num, reverse, start } => {
             list(api, &group, num, reverse, start.as_deref()).await
         }
@@ -61,19 +67,44 @@ async fn post(api: &Api, group: &str, data: &str, wait: Option<Duration>) -> Res
 /// Waits until a trx is in a certified block.
 ///
 /// # Errors
-/// If it is not in time.
+/// If it is not in time, if the node drops it, or if it is in a block without effect.
 pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Result<Value> {
     let bar = spinner("waiting for the block");
     let found = until(&format!("trx {trx} in a block"), limit, || async {
-        look(api.trx(group, trx).await)
+        match api.trx(group, trx).await {
+            Err(error) if error.is_dropped() => Look::Done(Err(error)),
+            other => look(other.map(|found| found.map(Ok))),
+        }
     })
     .await;
     bar.finish_and_clear();
-    found.map_err(|late| {
+    let found = found.map_err(|late| {
         CliError::from(late)
             .with(json!({ "trx_id": trx }))
             .hint("the node keeps the trx and sends it until it is ordered; `quorate group status` shows whether somebody is missing")
-    })
+    })?;
+    let found = found.map_err(|error| CliError::from(error).with(json!({ "trx_id": trx })))?;
+    match result(api, group, &found).await? {
+        Some(result) if result["status"] != "done" => {
+            let message = format!("trx {trx} is in a block but has changed nothing");
+            Err(CliError::failed(message).with(json!({ "trx_id": trx, "result": result }))
+                .hint("its condition did not hold, for example because an earlier trx of the block spent the balance"))
+        }
+        _ => Ok(found),
+    }
+}
+
+/// The result of an ordered trx. Posts have no conditions, blocks of format 1 record no results,
+/// and a token may not allow reading them.
+async fn result(api: &Api, group: &str, trx: &Value) -> Result<Option<Value>> {
+    if trx["Type"].as_i64().unwrap_or_default() == TrxType::Post as i64 {
+        return Ok(None);
+    }
+    match api.own(group, &format!("receipt/{}", text(trx, "TrxId"))).await {
+        Ok(proof) => Ok(proof["receipt"].get("result").filter(|result| !result.is_null()).cloned()),
+        Err(error) if error.status() == Some(403) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// What people see in place of the content of a post that was not decrypted.
@@ -125,7 +156,8 @@ async fn get(api: &Api, group: &str, trx: &str, receipt: Option<&Path>) -> Resul
     // Only posts have a content. It is encrypted in the trx itself.
     let decrypted = api.post_at(group, trx).await?.map(|post| Post::read(post).0);
     let content = decrypted.and_then(|post| post.content);
-    let trx = found.as_object().cloned().unwrap_or_default();
+    let mut trx = found.as_object().cloned().unwrap_or_default();
+    trx.extend(result(api, group, &found).await?.map(|result| ("Result".to_owned(), result)));
     Ok(Report::exact(&Post { trx, content }, None))
 }
 
