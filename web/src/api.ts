@@ -15,6 +15,10 @@ export class Problem extends Error {
   }
 }
 
+/** Whether the node says that it has dropped the transaction that was asked for. */
+export const isDropped = (error: unknown): boolean =>
+  error instanceof Problem && ["trx_dropped", "trx_expired"].includes(error.code);
+
 const TOKEN = "quorate.token";
 const listeners = new Set<() => void>();
 

@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 
 import type { Block, Group, Groups, Peers, Trx } from "../answers";
-import { get, getText, path, Problem } from "../api";
+import { get, getText, isDropped, path, Problem } from "../api";
 import { Foreign, Part, Trouble } from "../parts/basics";
 import { saying } from "../parts/payload";
 import { number, plural, short } from "../format";
@@ -42,8 +42,17 @@ async function inLedger(group: Group, text: string, signal: AbortSignal): Promis
       : [];
   }
   if (UUID.test(text)) {
-    const trx = await maybe(get<Trx>(path`api/v1/trx/${id}/${text.toLowerCase()}`, signal));
-    return trx ? [{ link: `#/group/${id}/trx/${trx.TrxId}`, what: `Transaction ${trx.TrxId}`, where }] : [];
+    const trx = text.toLowerCase();
+    const what = await maybe(
+      get<Trx>(path`api/v1/trx/${id}/${trx}`, signal).then(
+        () => `Transaction ${trx}`,
+        (error: unknown) => {
+          if (isDropped(error)) return `Dropped transaction ${trx}`;
+          throw error;
+        },
+      ),
+    );
+    return what ? [{ link: `#/group/${id}/trx/${trx}`, what, where }] : [];
   }
   if (!MEMBER.test(text)) return [];
   const posts = await maybe(

@@ -1,8 +1,9 @@
 /** One transaction: its content, and the proof that it is on the ledger. */
 import type { JSX } from "preact";
+import { useEffect, useState } from "preact/hooks";
 
 import type { Trx } from "../answers";
-import { path, type Problem } from "../api";
+import { path } from "../api";
 import { Ago, Facts, Part, Trouble, Whole } from "../parts/basics";
 import { Payload } from "../parts/payload";
 import { Prove } from "../parts/prove";
@@ -15,16 +16,18 @@ interface Receipt {
   receipt: { header: { id: number; epoch: number }; result?: { status: string; write?: number } };
 }
 
-/** A new transaction is asked for until it is in a block. */
-const isWaiting = (problem: Problem | undefined): boolean => problem?.code === "not_found";
+/** Pause between two questions for a transaction that no block has, in milliseconds. */
+const ASK_EVERY = 1000;
 
-export function TrxPage({ group, status, id }: GroupProps & { id: string }): JSX.Element {
-  // Each new block may have it.
+export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element {
   const base = path`api/v1/trx/${group.group_id}/${id}`;
-  const first = useApi<Trx>(base);
-  const waiting = !first.data && isWaiting(first.problem);
-  const later = useApi<Trx>(waiting ? `${base}?head=${status.head}` : undefined);
-  const trx = first.data ?? later.data;
+  // A transaction can expire without a new block, and a block can still take a dropped one.
+  const [found, setFound] = useState<string>();
+  const { data: trx, problem } = useApi<Trx>(base, found === base ? 0 : ASK_EVERY);
+  useEffect(() => {
+    if (trx) setFound(base);
+  }, [trx, base]);
+  const waiting = problem?.code === "not_found";
   const { data: proof } = useApi<Receipt>(
     trx ? path`api/v1/group/${group.group_id}/receipt/${id}` : undefined,
   );
@@ -38,7 +41,7 @@ export function TrxPage({ group, status, id }: GroupProps & { id: string }): JSX
           ordered.
         </p>
       )}
-      {!trx && !waiting && first.problem && <Trouble problem={first.problem} />}
+      {!trx && !waiting && problem && <Trouble problem={problem} />}
       {trx && (
         <>
           <Facts

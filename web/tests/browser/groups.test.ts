@@ -231,3 +231,34 @@ test("a group that has lost its quorum names who is missing, and why", async () 
     await text(view, "no node listens at its address");
   });
 });
+
+test("the search finds a dropped transaction, and its page says why it was dropped", async () => {
+  const group = `api/v1/group/${network.group}`;
+  const { user_pubkey: to } = await ask<{ user_pubkey: string }>(network.node("p2").api, group);
+  const failed = async (): Promise<string | undefined> => {
+    const queue = await ask<{ Data: { Reason: string; Trx: { TrxId: string } }[] }>(
+      api,
+      `${group}/pubqueue?status=FAIL`,
+    );
+    return queue.Data.find((item) => item.Reason.includes("tin"))?.Trx.TrxId;
+  };
+  // The node drops the payments that it accepts while the group orders the first one.
+  let trx: string | undefined;
+  while ((trx = await failed()) === undefined) {
+    const issue = await ask<{ trx_id: string }>(api, `${group}/assets`, {
+      action: "issue",
+      asset: "tin",
+      amount: 1,
+    });
+    await quorate("trx", "get", network.group, issue.trx_id, "--wait", "--api", api);
+    await expect(async () => {
+      for (;;) await ask(api, `${group}/assets`, { action: "pay", asset: "tin", amount: 1, to });
+    }).rejects.toThrow("there are 0 tin");
+  }
+  await visit("", async (view) => {
+    await view.page.getByRole("searchbox").fill(trx);
+    await view.page.keyboard.press("Enter");
+    await view.page.getByRole("link", { name: `Dropped transaction ${trx}` }).click();
+    await text(view, /was dropped after block \d+: there are 0 tin, not 1/);
+  });
+});
