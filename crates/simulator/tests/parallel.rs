@@ -299,10 +299,12 @@ fn assets_are_conserved() {
 pub fn a_commit_for_a_lost_main_block_does_not_become_final() {
     let mut world = World::new(21, 2, &[4]);
     world.busy = 1.0;
-    world.start_all();
-    world.run(2 * MINUTE + 5_000);
+    world.run(2 * MINUTE);
     world.mains[0].side = 1;
     world.run(BLOCK_MS);
+    world.start_all();
+    world.run(BLOCK_MS / 2);
+    assert_eq!(world.hosts[0].sent[0].1.last(), Some(&world.main_height(0)));
     world.mains[0].side = 0;
     world.run(3 * MINUTE);
     for height in 1..=world.agreed(1) {

@@ -38,7 +38,7 @@ enum Story {
     Usual,
     /// The same producers get new keys while old frames still come.
     Renewal,
-    /// No faults at first, then clients whose trxs exclude each other.
+    /// Faults, heal, then clients whose trxs exclude each other.
     Conflicts,
 }
 
@@ -215,7 +215,7 @@ hunts! {
     refused_payment_is_made_later: ProducerKeepsRefused =>
         among(4, &["dropped_stays_dropped"]).with_conflicts();
     awaits_refused: BftAwaitsRefused => led(4, &["leader_stays"]).with_conflicts();
-    backoff_stays: BftBackoffStays => led(4, &["timeouts_recover"]).with_conflicts();
+    backoff_stays: BftBackoffStays => led(4, &["timeouts_recover"]).told(Story::Conflicts);
     led_by_a_quorum_off_by_one: QuorumOffByOne => led(4, SAFETY).with(&[Treason::Equivocator]);
     led_with_votes_forgotten: VoteForgotten => led(4, SAFETY)
         .under(Faults { crash: 1.0, crash_all: 0.5, delay_ms: 200, ..Faults::none() });
