@@ -20,7 +20,7 @@ use crate::group::Committed;
 const MAX_KEPT: usize = 64 * 1024 * 1024;
 
 /// The trxs of one block, one text each.
-type Texts = Arc<[Utf8Bytes]>;
+pub type Texts = Arc<[Utf8Bytes]>;
 
 /// The texts of the latest blocks.
 pub struct Feed {

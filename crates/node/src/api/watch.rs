@@ -14,7 +14,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
 use super::access::Pass;
-use super::feed::{Missed, Reader};
+use super::feed::{Missed, Reader, Texts};
 use super::input::Params;
 use super::limits::Limits;
 use super::pubqueue::Failures;
@@ -58,7 +58,7 @@ async fn follow(
     let mut token_ended = std::pin::pin!(pass.ended(&ctx));
     loop {
         tokio::select! {
-            texts = reader.next() => match texts {
+            texts = next_texts(&mut reader, &mut failures) => match texts {
                 Ok(_) if !pass.still_holds(&ctx) => return dismiss(socket).await,
                 Ok(texts) => {
                     let begun = Instant::now();
@@ -71,14 +71,6 @@ async fn follow(
                     return close(socket, close_code::POLICY, "too slow: trxs were left out").await;
                 }
             },
-            item = failures.next() => {
-                let Some(item) = item else {
-                    return close(socket, close_code::POLICY, "too slow: trxs were left out").await;
-                };
-                if !write(&mut socket, &[item.to_string().into()], &ctx.feed.turns).await {
-                    return;
-                }
-            }
             message = socket.recv() => match message {
                 Some(Ok(_)) => pulse.heard(),
                 _ => return,
@@ -93,6 +85,14 @@ async fn follow(
                 return close(socket, close_code::AWAY, "the node is stopping").await;
             }
         }
+    }
+}
+
+/// The next messages for a websocket: trxs that have become final, or one that the node has dropped.
+async fn next_texts(reader: &mut Reader, failures: &mut Failures) -> Result<Texts, Missed> {
+    tokio::select! {
+        texts = reader.next() => texts,
+        item = failures.next() => item.map(|item| [item.to_string().into()].into()).ok_or(Missed),
     }
 }
 
