@@ -7,6 +7,7 @@
 //! one sync of the disk covers them all. It answers queries between turns.
 
 mod limit;
+mod notices;
 mod permissions;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -18,28 +19,24 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
-use prost::Message as _;
 use quorate_consensus::core::{Core, Env, Time};
 use quorate_consensus::ordering;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_crypto::hash::sha256;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
-use quorate_ledger::proto::ChangeConsensusResultBundle;
 use quorate_ledger::stored;
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
 use quorate_replica::OpenError as ReplicaError;
 use quorate_replica::api::{
-    Address, Answer, Command, CommandError, Decided, GroupConfig, GroupStatus, Input, Notice,
-    Output, PeerRef, Query, QueryError, REFUSED, Reply, Ticket,
+    Address, Answer, Command, CommandError, Decided, GroupConfig, GroupStatus, Input, Output,
+    PeerRef, Query, QueryError, REFUSED, Reply, Ticket,
 };
 use quorate_replica::author::Author;
-use quorate_replica::change::answers::answers;
 use quorate_replica::driver::{Driver, Turn};
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_replica::wire::{Known, VerifyContext};
@@ -722,86 +719,5 @@ impl Host {
             0.0
         });
         self.live.store(Arc::new(Live { status, stalled }));
-    }
-
-    /// The participants that did not answer a consensus change in the ledger.
-    fn unanswered(&self, req_id: &str) -> String {
-        let Ok(Answer::Proofs(proofs)) = self.driver.query(Query::Proofs) else {
-            return String::new();
-        };
-        let asked = |proof: &&ChangeConsensusResultBundle| {
-            proof.req.as_ref().is_some_and(|req| req.req_id == req_id)
-        };
-        let answers = proofs.iter().rev().find(asked).and_then(answers);
-        answers.unwrap_or_default().missing.join(", ")
-    }
-
-    fn notice(&self, notice: Notice) {
-        let label = || self.label.clone();
-        match notice {
-            Notice::Committed { block, certificate } => {
-                metrics::counter!("quorate_blocks_total", "group" => label()).increment(1);
-                metrics::counter!("quorate_trxs_total", "group" => label())
-                    .increment(block.trxs.len() as u64);
-                let behind = self.env.now.0 as f64 - block.header.timestamp as f64 / 1e6;
-                metrics::histogram!("quorate_commit_delay_seconds", "group" => label())
-                    .record(behind.max(0.0) / 1e3);
-                // Copies of these trxs may still arrive by gossip. Their signatures need no second
-                // check.
-                let trxs = block.trxs.iter().map(|trx| sha256(&trx.encode_to_vec()));
-                self.port.recent().extend(trxs);
-                let group = self.group;
-                // There may be no watcher.
-                let _ = self.events.send(Committed { group, block, certificate });
-            }
-            Notice::Views(views) => {
-                self.network.expect_producers(self.group, self.driver.replica().views());
-                self.port.set_views(views);
-            }
-            Notice::Dropped(dropped) => self.drops.report(dropped),
-            Notice::ViewInstalled(view) => {
-                tracing::info!(
-                    group = %self.group,
-                    view = %view.number,
-                    producers = view.producers.len(),
-                    interval_ms = view.interval_ms,
-                    "a view is in force"
-                );
-            }
-            Notice::Decided(decided) => self.port.note_epoch(decided),
-            Notice::EpochEnded(_) => {
-                metrics::counter!("quorate_epochs_total", "group" => label()).increment(1);
-            }
-            Notice::ChangeEnded { req_id, result } => {
-                let result = result.as_str_name();
-                let missing = self.unanswered(&req_id);
-                if missing.is_empty() {
-                    tracing::info!(group = %self.group, req_id, result, "a consensus change ended");
-                } else {
-                    tracing::warn!(
-                        group = %self.group, req_id, result, missing,
-                        "a consensus change ended: members did not answer"
-                    );
-                }
-                metrics::counter!(
-                    "quorate_consensus_changes_total", "group" => label(), "result" => result
-                )
-                .increment(1);
-            }
-            Notice::Ready => tracing::info!(group = %self.group, "the group can be used"),
-            Notice::Began(_) => {}
-            Notice::Evidence(evidence) => {
-                tracing::debug!(
-                    group = %self.group,
-                    member = %evidence.member,
-                    fault = ?evidence.fault,
-                    detail = evidence.detail,
-                    "evidence"
-                );
-                let kind = format!("{:?}", evidence.fault);
-                metrics::counter!("quorate_evidence_total", "group" => label(), "kind" => kind)
-                    .increment(1);
-            }
-        }
     }
 }

@@ -45,7 +45,7 @@ pub use committee::Position;
 pub(crate) use execute::maps;
 pub use execute::{Executed, execute, genesis_state};
 pub use layout::{
-    ChainConfig, ListEntry, Proof, SYSTEM, VIEWS, ViewEntry, announced, announced_producer,
+    ChainConfig, ListEntry, Proof, SYSTEM, USERS, VIEWS, ViewEntry, announced, announced_producer,
     announced_user, app_config, chain_config, excludes_some, holds_permissions, known_nonce,
     known_request, last_nonce, permitted, proof, proofs, views,
 };

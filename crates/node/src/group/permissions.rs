@@ -10,11 +10,9 @@ use quorate_ledger::state::State;
 use quorate_ledger::trx::{Sender, TrxType};
 use quorate_ledger::view::View;
 use quorate_replica::executor::committee::Roster;
-use quorate_replica::executor::{ChainConfig, ListEntry, chain_config, permitted};
+use quorate_replica::executor::{ChainConfig, ListEntry, USERS, chain_config, permitted};
 
 use super::{Group, Host};
-
-const USERS: &str = "quorate.users";
 
 /// The members and lists of a group after one block.
 pub struct Permissions {

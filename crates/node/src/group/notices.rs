@@ -1,0 +1,92 @@
+//! Passes the notices of a replica on to watchers, metrics and the log.
+
+use prost::Message as _;
+use quorate_crypto::hash::sha256;
+use quorate_ledger::proto::ChangeConsensusResultBundle;
+use quorate_replica::api::{Answer, Notice, Query};
+use quorate_replica::change::answers::answers;
+
+use super::{Committed, Host};
+
+impl Host {
+    /// The participants that did not answer a consensus change in the ledger.
+    fn unanswered(&self, req_id: &str) -> String {
+        let Ok(Answer::Proofs(proofs)) = self.driver.query(Query::Proofs) else {
+            return String::new();
+        };
+        let asked = |proof: &&ChangeConsensusResultBundle| {
+            proof.req.as_ref().is_some_and(|req| req.req_id == req_id)
+        };
+        let answers = proofs.iter().rev().find(asked).and_then(answers);
+        answers.unwrap_or_default().missing.join(", ")
+    }
+
+    pub(super) fn notice(&self, notice: Notice) {
+        let label = || self.label.clone();
+        match notice {
+            Notice::Committed { block, certificate } => {
+                metrics::counter!("quorate_blocks_total", "group" => label()).increment(1);
+                metrics::counter!("quorate_trxs_total", "group" => label())
+                    .increment(block.trxs.len() as u64);
+                let behind = self.env.now.0 as f64 - block.header.timestamp as f64 / 1e6;
+                metrics::histogram!("quorate_commit_delay_seconds", "group" => label())
+                    .record(behind.max(0.0) / 1e3);
+                // Copies of these trxs may still arrive by gossip. Their signatures need no second
+                // check.
+                let trxs = block.trxs.iter().map(|trx| sha256(&trx.encode_to_vec()));
+                self.port.recent().extend(trxs);
+                let group = self.group;
+                // There may be no watcher.
+                let _ = self.events.send(Committed { group, block, certificate });
+            }
+            Notice::Views(views) => {
+                self.network.expect_producers(self.group, self.driver.replica().views());
+                self.port.set_views(views);
+            }
+            Notice::Dropped(dropped) => self.drops.report(dropped),
+            Notice::ViewInstalled(view) => {
+                tracing::info!(
+                    group = %self.group,
+                    view = %view.number,
+                    producers = view.producers.len(),
+                    interval_ms = view.interval_ms,
+                    "a view is in force"
+                );
+            }
+            Notice::Decided(decided) => self.port.note_epoch(decided),
+            Notice::EpochEnded(_) => {
+                metrics::counter!("quorate_epochs_total", "group" => label()).increment(1);
+            }
+            Notice::ChangeEnded { req_id, result } => {
+                let result = result.as_str_name();
+                let missing = self.unanswered(&req_id);
+                if missing.is_empty() {
+                    tracing::info!(group = %self.group, req_id, result, "a consensus change ended");
+                } else {
+                    tracing::warn!(
+                        group = %self.group, req_id, result, missing,
+                        "a consensus change ended: members did not answer"
+                    );
+                }
+                metrics::counter!(
+                    "quorate_consensus_changes_total", "group" => label(), "result" => result
+                )
+                .increment(1);
+            }
+            Notice::Ready => tracing::info!(group = %self.group, "the group can be used"),
+            Notice::Began(_) => {}
+            Notice::Evidence(evidence) => {
+                tracing::debug!(
+                    group = %self.group,
+                    member = %evidence.member,
+                    fault = ?evidence.fault,
+                    detail = evidence.detail,
+                    "evidence"
+                );
+                let kind = format!("{:?}", evidence.fault);
+                metrics::counter!("quorate_evidence_total", "group" => label(), "kind" => kind)
+                    .increment(1);
+            }
+        }
+    }
+}
