@@ -1,5 +1,7 @@
 //! Parallel chains on real nodes: members are killed, come late, disagree, and go back with their main group's ledger.
 
+mod ledger;
+
 use std::time::Duration;
 
 use quorate_cli::api::Change;

@@ -381,16 +381,7 @@ impl Service {
             bound("from", from),
             bound("to", to),
         );
-        let raw: RawListed = self.get(&path).await?;
-        let bytes = |text: &str| {
-            STANDARD
-                .decode(text)
-                .map_err(|e| ApiError::Unexpected { path: path.clone(), reason: e.to_string() })
-        };
-        let entries = raw.entries.iter().map(|e| Ok((bytes(&e.key)?, bytes(&e.value)?)));
-        let entries = entries.collect::<Result<_, ApiError>>()?;
-        let next = raw.next.as_deref().map(bytes).transpose()?;
-        Ok(Listed { entries, next, token: raw.next })
+        self.get::<RawListed>(&path).await?.decode(&path)
     }
 
     /// Writes and reads several keys, all or nothing.
@@ -494,10 +485,26 @@ pub struct Listed {
     pub token: Option<String>,
 }
 
+/// A page of keys as a node sends it, in base64.
 #[derive(Deserialize)]
-struct RawListed {
+pub(crate) struct RawListed {
     entries: Vec<RawEntry>,
     next: Option<String>,
+}
+
+impl RawListed {
+    /// Decodes the answer to `path`.
+    pub(crate) fn decode(self, path: &str) -> Result<Listed, ApiError> {
+        let bytes = |text: &str| {
+            STANDARD
+                .decode(text)
+                .map_err(|e| ApiError::Unexpected { path: path.to_owned(), reason: e.to_string() })
+        };
+        let entries = self.entries.iter().map(|e| Ok((bytes(&e.key)?, bytes(&e.value)?)));
+        let entries = entries.collect::<Result<_, ApiError>>()?;
+        let next = self.next.as_deref().map(bytes).transpose()?;
+        Ok(Listed { entries, next, token: self.next })
+    }
 }
 
 #[derive(Deserialize)]

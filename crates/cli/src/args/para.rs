@@ -67,6 +67,24 @@ pub enum ParaCommand {
         /// Key.
         key: String,
     },
+    /// List the keys of a map with their values, on a node that follows the chain.
+    Keys {
+        /// Group id.
+        group: String,
+        /// Title of the chain.
+        chain: String,
+        /// Name of the map.
+        map: String,
+        /// First key.
+        #[arg(long, value_name = "KEY")]
+        from: Option<String>,
+        /// The key after the last.
+        #[arg(long, value_name = "KEY")]
+        to: Option<String>,
+        /// At most so many.
+        #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
+        limit: u32,
+    },
     /// Write a proof that a height is final, for `quorate verify final`.
     Proof {
         /// Group id.

@@ -154,7 +154,7 @@ async fn get(
     Ok(Some(Report::new(value, "")))
 }
 
-fn list(map: &str, listed: &crate::service::Listed) -> Report {
+pub(super) fn list(map: &str, listed: &crate::service::Listed) -> Report {
     let mut rows = table(["key", "value"]);
     let mut entries = Vec::new();
     for (key, value) in &listed.entries {

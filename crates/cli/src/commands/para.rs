@@ -7,7 +7,7 @@ use crate::api::Api;
 use crate::args::{ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember};
 use crate::error::{CliError, Result};
 use crate::output::{Report, show, table, text};
-use crate::service::Service;
+use crate::service::{RawListed, Service};
 
 /// Runs the command.
 ///
@@ -45,6 +45,13 @@ pub async fn run(api: &Api, command: ParaCommand) -> Result<Report> {
             let value: Value = api.get(&format!("{}/{chain}/value?{query}", path(&group))).await?;
             let stored = text(&value, "value").to_owned();
             Ok(Report::verbatim(value, stored))
+        }
+        ParaCommand::Keys { group, chain, map, from, to, limit } => {
+            let [from, to] = [from, to].map(|key| escaped(&key.unwrap_or_default()));
+            let query = format!("map={}&from={from}&to={to}&limit={limit}", escaped(&map));
+            let path = format!("{}/{chain}/keys?{query}", path(&group));
+            let page: RawListed = api.get(&path).await?;
+            Ok(super::kv::list(&map, &page.decode(&path)?))
         }
         ParaCommand::Proof { group, chain, height, out } => {
             let (file, settled) = proof(api, &group, &chain, height).await?;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::{Path, RawQuery, State};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::TrxId;
@@ -55,6 +55,10 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/value", Read, value,
             "The value of a key on this node", [must("map", "string"), must("key", "string")],
             "map, key, value, height"),
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/keys", Read, keys,
+            "The keys of a map on this node, in order, with their values",
+            [must("map", "string"), may("from", "string"), may("to", "string"), may("limit", "integer"),
+             may("encoding", "string")], "entries [{key, value}], next, height"),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/block/{height}", Read, block,
             "One block of a parallel chain", [], "height, hash, previous, main, timestamp, trxs, final"),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/final/{height}", Read, settled,
@@ -418,6 +422,22 @@ pub async fn value(
     let value = value.ok_or_else(|| ApiError::missing("the key has no value"))?;
     let value = String::from_utf8_lossy(&value);
     Ok(Json(json!({ "map": map, "key": key, "value": value, "height": height })))
+}
+
+/// `GET /api/v1/group/:gid/parallel/:title/keys`
+pub async fn keys(
+    State(ctx): State<Context>,
+    Path((gid, title)): Path<(String, String)>,
+    RawQuery(query): RawQuery,
+    params: Params,
+) -> Answer {
+    let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
+    let map = params.get("map").filter(|map| !map.is_empty());
+    let map = map.ok_or_else(|| ApiError::invalid("map is a required field"))?;
+    let (state, height) = follower(&ctx, &group, &title)?.state().await?;
+    let mut page = super::service::list_state(&state, map, &params, &query.unwrap_or_default())?;
+    page["height"] = height.into();
+    Ok(Json(page))
 }
 
 /// `GET /api/v1/group/:gid/parallel/:title/block/:height`

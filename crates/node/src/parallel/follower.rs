@@ -13,7 +13,7 @@ use quorate_ledger::ids::TrxId;
 use quorate_ledger::parallel::derive::Rules;
 use quorate_ledger::parallel::{Outcome, Title};
 use quorate_ledger::proto::{ParallelAction, ParallelItem};
-use quorate_ledger::state::Value;
+use quorate_ledger::state::{State, Value};
 use quorate_replica::executor::parallel::Founded;
 use quorate_replica::parallel::block::{Block, trx_ids};
 use quorate_replica::parallel::member::Status;
@@ -46,6 +46,7 @@ enum Ask {
     /// The main group has another block.
     Poke,
     Get(String, Vec<u8>, oneshot::Sender<Option<Value>>),
+    State(oneshot::Sender<(State, u64)>),
     Block(u64, oneshot::Sender<Option<Block>>),
     Trx(TrxId, oneshot::Sender<Option<Located>>),
     Stop,
@@ -130,6 +131,14 @@ impl Follower {
         self.ask(|answer| Ask::Get(map, key, answer)).await
     }
 
+    /// The state after the last block on this node, and the height of that block.
+    ///
+    /// # Errors
+    /// [`Unanswered`].
+    pub async fn state(&self) -> Result<(State, u64), Unanswered> {
+        self.ask(Ask::State).await
+    }
+
     /// The block at this height.
     ///
     /// # Errors
@@ -207,6 +216,10 @@ impl Host {
             Ask::Get(map, key, answer) => {
                 let value = self.member.state().and_then(|state| state.get(&map, &key));
                 let _ = answer.send(value.cloned());
+            }
+            Ask::State(answer) => {
+                let state = self.member.state().cloned().unwrap_or_default();
+                let _ = answer.send((state, self.member.status().produced));
             }
             Ask::Block(height, answer) => {
                 if let Ok(block) = self.member.block(height) {

@@ -168,6 +168,15 @@ pub fn execute(view: View<'_>, ops: &[Op]) -> Result<Outcome, Error> {
     Ok(out)
 }
 
+/// Executes reading operations on any state, within the limits of a request.
+///
+/// # Errors
+/// [`Code::InvalidInput`], [`Code::RequestBodyTooLarge`].
+pub fn read_state(state: &State, ops: &[Op]) -> Result<Vec<OpResult>, Error> {
+    check(ops, true, None)?;
+    Ok(execute(View::Committed(state), ops)?.results)
+}
+
 fn too_large(error: quorate_ledger::state::WriteError) -> Error {
     Error::new(Code::RequestBodyTooLarge, error.to_string())
 }

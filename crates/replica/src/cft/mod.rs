@@ -37,6 +37,7 @@ mod waits;
 pub mod wire;
 
 pub use driver::{CftDriver, Chores, OpenError, Sender, Turn};
+pub use execute::read_state;
 
 #[cfg(test)]
 mod tests;

@@ -93,7 +93,9 @@ fn words(endpoint: &Endpoint, name: &str) -> Option<&'static [&'static str]> {
         (path, "consistency") if path.starts_with("/app/") => {
             &["linearizable", "committed", "local"]
         }
-        (path, "encoding") if path.starts_with("/app/") => &["utf8", "base64"],
+        (path, "encoding") if path.starts_with("/app/") || path == "/parallel/{title}/keys" => {
+            &["utf8", "base64"]
+        }
         ("/node/network/nodes", "status") => &["Pending", "Trusted", "Retired"],
         _ => return None,
     })
@@ -165,7 +167,7 @@ pub fn answer(endpoint: &Endpoint) -> Vec<Body> {
     match (endpoint.method, path_in_group(endpoint)) {
         (Method::Put | Method::Delete, "/app/kv" | "/app/kv/{map}/{key}") => json(written()),
         (Method::Get, "/app/kv/{map}/{key}") => vec![(BYTES, bytes())],
-        (Method::Get, "/app/kv/{map}") => vec![(JSON, listed())],
+        (Method::Get, "/app/kv/{map}" | "/parallel/{title}/keys") => vec![(JSON, listed())],
         (Method::Get, "/app/kv") => vec![(BYTES, bytes()), (JSON, listed())],
         (_, "/app/batch") => {
             let result = ObjectBuilder::new().property("value", nullable(Type::String));

@@ -8,6 +8,7 @@ use axum::http::HeaderValue;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse as _, Response};
 use quorate_replica::cft::api::{Command, Op, OpResult, Reply, TxId};
+use quorate_replica::cft::read_state;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -17,8 +18,8 @@ use super::ops::{Encoding, Operation, Shown, json_of, operations};
 use super::{
     REPLAYED, Refusal, Served, TRANSACTION, Target, idempotency, session, status_name, tx_header,
 };
-use crate::api::Context;
 use crate::api::input::Params;
+use crate::api::{ApiError, Context};
 use crate::cft::unexpected;
 use crate::config::text;
 
@@ -55,6 +56,35 @@ pub async fn range(target: Target, params: Params, request: Request) -> Served {
 
 async fn list(target: &Target, map: &str, params: &Params, parts: &Parts) -> Served {
     let query = parts.uri.query().unwrap_or_default();
+    let (op, encoding) = range_of(map, params, query)?;
+    let command = Command::Read {
+        ops: vec![op],
+        consistency: consistency(query)?,
+        session: session(&parts.headers)?,
+    };
+    match target.service.command(command).await? {
+        Reply::Read { tx, results } => Ok(answer(&page(&results, encoding)?, tx)),
+        other => Err(unexpected(&other).into()),
+    }
+}
+
+/// Lists a map of any state, with the parameters and the answer of `GET /app/kv?map=`.
+///
+/// # Errors
+/// If a parameter is invalid, or an entry does not fit the encoding.
+pub fn list_state(
+    state: &quorate_ledger::state::State,
+    map: &str,
+    params: &Params,
+    query: &str,
+) -> Result<Value, ApiError> {
+    let listed = range_of(map, params, query)
+        .and_then(|(op, encoding)| page(&read_state(state, &[op])?, encoding));
+    listed.map_err(Refusal::into_invalid)
+}
+
+/// The range that a query asks for, and the encoding of the answer.
+fn range_of(map: &str, params: &Params, query: &str) -> Result<(Op, Encoding), Refusal> {
     let encoding = match params.get("encoding") {
         None => Encoding::Base64,
         Some(name) => Encoding::named(name)
@@ -75,31 +105,20 @@ async fn list(target: &Target, map: &str, params: &Params, parts: &Parts) -> Ser
         to: bound(query, "to"),
         limit,
     };
-    let command = Command::Read {
-        ops: vec![op],
-        consistency: consistency(query)?,
-        session: session(&parts.headers)?,
-    };
-    match target.service.command(command).await? {
-        Reply::Read { tx, results } => match results.into_iter().next() {
-            Some(OpResult::Range(entries, more)) => {
-                let last = entries.last().filter(|_| more);
-                let next = last.and_then(|(key, _)| next(key));
-                let shown: Result<Vec<Value>, Refusal> = entries
-                    .iter()
-                    .map(|(key, value)| {
-                        Ok(json!({
-                            "key": encoding.write(key)?,
-                            "value": encoding.write(value)?,
-                        }))
-                    })
-                    .collect();
-                Ok(answer(&json!({ "entries": shown?, "next": next }), tx))
-            }
-            other => Err(unexpected(&other).into()),
-        },
-        other => Err(unexpected(&other).into()),
-    }
+    Ok((op, encoding))
+}
+
+/// The result of a range as `entries` and `next`.
+fn page(results: &[OpResult], encoding: Encoding) -> Result<Value, Refusal> {
+    let [OpResult::Range(entries, more)] = results else { return Err(unexpected(&results).into()) };
+    let next = entries.last().filter(|_| *more).and_then(|(key, _)| next(key));
+    let shown: Result<Vec<Value>, Refusal> = entries
+        .iter()
+        .map(|(key, value)| {
+            Ok(json!({ "key": encoding.write(key)?, "value": encoding.write(value)? }))
+        })
+        .collect();
+    Ok(json!({ "entries": shown?, "next": next }))
 }
 
 /// The body of `POST /app/batch`.

@@ -37,6 +37,7 @@ use axum::response::{IntoResponse as _, Response};
 use quorate_replica::cft::api::{Code, Error, TxId, TxStatus};
 use serde_json::Value;
 
+pub use app::list_state;
 pub use kv::{is_key, serve as serve_key};
 use refusal::Refusal;
 pub use refusal::refusal_of;

@@ -72,6 +72,11 @@ impl Refusal {
         error
     }
 
+    /// The same message and hint as an invalid request to a path outside this API.
+    pub fn into_invalid(self) -> ApiError {
+        ApiError::invalid(self.message).hint(self.hint)
+    }
+
     /// The HTTP status.
     pub const fn http_status(&self) -> StatusCode {
         self.status

@@ -1,0 +1,125 @@
+//! A parallel chain is used like other ledgers, over a group with blocks and over a `cft` group.
+
+use super::*;
+
+/// A chain `store` whose only member is `p1`. `p2` is in the main group, too.
+struct Store {
+    cluster: Cluster,
+    id: String,
+}
+
+impl Store {
+    async fn over(kind: &str) -> Self {
+        Self::with(kind, &[]).await
+    }
+
+    /// `variables` are settings of `p2`, as `NAME=value`.
+    async fn with(kind: &str, variables: &[&str]) -> Self {
+        let mut cluster = network();
+        cluster.set_settings(&QUICK);
+        cluster.start_peers(1).await.expect("a node starts");
+        let wrapper: Vec<_> =
+            ["env"].iter().chain(variables).map(|&word| word.to_owned()).collect();
+        cluster.spawn_wrapped("p2", Role::Producer, &wrapper).expect("a process");
+        cluster.ready().await.expect("they are ready");
+        let id = if kind == "cft" {
+            ServiceGroup::form(cluster.nodes(), "main").await.expect("a service").id
+        } else {
+            let mut group =
+                Group::create_of(kind, cluster.node("p1"), "main").await.expect("a group");
+            group.join(cluster.node("p2")).await.expect("it joins");
+            group.id
+        };
+        found(&cluster, &id, &["p1"]).await;
+        let store = Self { cluster, id };
+        store.awaits("p2", "", |_| true).await;
+        store
+    }
+
+    fn path(&self, rest: &str) -> String {
+        format!("/api/v1/group/{}/parallel/store{rest}", self.id)
+    }
+
+    /// Runs `quorate para VERB GROUP store REST`, and returns what it prints.
+    fn para(&self, node: &str, verb: &str, rest: &[&str]) -> Result<String, String> {
+        let api = &self.cluster.node(node).info().api;
+        let command = ["para", verb, &self.id, "store", "--api", api, "--output", "json"];
+        let output = quorate(&[&command, rest].concat());
+        let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+        if output.status.success() { Ok(printed) } else { Err(printed) }
+    }
+
+    fn told(&self, node: &str, verb: &str, rest: &[&str]) -> Value {
+        serde_json::from_str(&self.para(node, verb, rest).expect("it succeeds")).expect("JSON")
+    }
+
+    fn refuses(&self, node: &str, verb: &str, rest: &[&str], why: &str) {
+        let printed = self.para(node, verb, rest).expect_err("it fails");
+        assert!(printed.contains(why), "{printed}");
+    }
+
+    /// Waits until a path below the chain's has an answer that fits.
+    async fn awaits(&self, node: &str, rest: &str, fits: impl Fn(&Value) -> bool) {
+        until(&format!("store{rest} on {node}"), LIMIT, || async {
+            match self.cluster.node(node).api().get::<Value>(&self.path(rest)).await {
+                Ok(value) if fits(&value) => Look::Done(()),
+                other => Look::NotYet(format!("{other:?}")),
+            }
+        })
+        .await
+        .expect("in time");
+    }
+
+    /// Sends a write to `p1`, and returns the id of its trx.
+    async fn send(&self, body: Value) -> String {
+        let api = self.cluster.node("p1").api();
+        let answer: Value = api.post(&self.path("/write"), &body).await.expect("accepted");
+        answer["trx_id"].as_str().expect("an id").to_owned()
+    }
+
+    async fn is_final(&self, node: &str, trx: &str) {
+        self.awaits(node, &format!("/trx/{trx}"), |found| found["final"] == true).await;
+    }
+
+    /// Writes to the chain, and waits until the result is final on `p1`.
+    async fn write(&self, entries: &[Value]) -> String {
+        let trx = self.send(json!({ "entries": entries })).await;
+        self.is_final("p1", &trx).await;
+        trx
+    }
+}
+
+fn put(key: &str) -> Value {
+    json!({ "map": "m", "key": key, "value": "v" })
+}
+
+#[test]
+fn keys_are_listed_in_pages() {
+    run(async {
+        for kind in ["bft", "cft"] {
+            let mut store = Store::over(kind).await;
+            store.write(&["c", "a", "b &ä", "d"].map(put)).await;
+            let list = |rest: &[&str]| {
+                let page = store.told("p1", "keys", rest);
+                let entries = page["entries"].as_array().expect("a list").iter();
+                let keys: Value = entries.map(|entry| entry["key"].clone()).collect();
+                (keys, page["next"].as_str().map(str::to_owned))
+            };
+            let (keys, next) = list(&["m", "--limit", "2"]);
+            assert_eq!(keys, json!(["a", "b &ä"]));
+            assert_eq!(list(&["m", "--from", &next.expect("more")]), (json!(["c", "d"]), None));
+            assert_eq!(list(&["m", "--to", "b &ä"]), (json!(["a"]), None));
+            assert_eq!(list(&["other"]), (json!([]), None));
+            let api = store.cluster.node("p1").api();
+            let get = async |query| api.get::<Value>(&store.path(&format!("/keys?{query}"))).await;
+            let page = get("map=m&from=d&encoding=utf8").await.expect("a page");
+            let entries = json!([{ "key": "d", "value": "v" }]);
+            assert_eq!(page, json!({ "entries": entries, "next": null, "height": 1 }));
+            for bad in ["", "map=m&limit=0", "map=m&limit=1001", "map=m&encoding=hex"] {
+                assert_eq!(get(bad).await.expect_err(bad).status(), Some(400));
+            }
+            store.refuses("p2", "keys", &["m"], "does not follow");
+            store.cluster.stop().await.expect("they stop well");
+        }
+    });
+}
