@@ -39,6 +39,10 @@ enabled = false
 include-path = "/api/v1/group/{{gid}}/stream"
 parameters = {{ "query.follow" = "false" }}
 
+[[operations]]
+include-path = "/api/v1/group/{{gid}}/parallel/{{title}}/stream"
+parameters = {{ "query.follow" = "false" }}
+
 {left_out}
 """
 

@@ -125,7 +125,7 @@ const QUICK: [(&str, &str); 5] = [
 ];
 
 /// Founds a chain whose members are all nodes of a service, and waits until they follow it.
-async fn found(cluster: &Cluster, id: &str, nodes: &[&str]) {
+pub async fn found(cluster: &Cluster, id: &str, nodes: &[&str]) {
     let mut create = vec!["para".to_owned(), "create".into(), id.into(), "store".into()];
     for node in nodes {
         let groups = at(cluster, node, &["group", "list"]);
@@ -136,7 +136,7 @@ async fn found(cluster: &Cluster, id: &str, nodes: &[&str]) {
     until("all members follow the chain", LIMIT, || async {
         let chains: Vec<_> =
             nodes.iter().map(|node| at(cluster, node, &["para", "list", id])).collect();
-        if chains.iter().all(|list| list["chains"][0]["here"].is_object()) {
+        if chains.iter().all(|list| list["chains"][0]["here"]["state"] == "up_to_date") {
             Look::Done(())
         } else {
             Look::NotYet(format!("{chains:?}"))

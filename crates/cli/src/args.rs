@@ -32,7 +32,8 @@ pub use self::node::{
     BootstrapCommand, DoctorArgs, KeysCommand, KeystoreArgs, NodeCommand, RunArgs,
 };
 pub use self::para::{
-    ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaSubject,
+    ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream,
+    ParaSubject,
 };
 pub use self::peer::PeerCommand;
 pub use self::quorum::QuorumArgs;

@@ -1,4 +1,4 @@
-//! Follows the ledger of a group from any entry on, without gaps.
+//! Follows the ledger of a group or parallel chain from any entry on, without gaps.
 //!
 //! A [`Reader`] reads what is final, and then waits for new entries. It reads only as fast as its
 //! owner takes the entries, so a slow owner misses nothing. [`events`] describes what has happened.
@@ -9,6 +9,7 @@ pub mod events;
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_crypto::hash::{Digest, sha256};
@@ -17,16 +18,55 @@ use quorate_ledger::ccf::Transaction;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::state::{State, WriteSet};
-use quorate_replica::api::{Answer, Query, QueryError};
+use quorate_replica::api::{Answer, CommandError, Query, QueryError};
 use quorate_replica::cft::api as cft;
+use quorate_replica::parallel::block::Block as ChainBlock;
 use quorate_replica::query::ledger::Stored;
 use tokio::sync::{broadcast, watch};
 
 use crate::group::{AskError, Committed};
 use crate::node::Hosted;
+use crate::parallel::{Finality, Follower};
 
 /// How long a reader waits before it asks again for entries that a node still examines.
 const EXAMINING: Duration = Duration::from_millis(100);
+
+/// A ledger that a stream can follow.
+#[derive(Clone)]
+pub enum Ledger {
+    /// That of a group.
+    Group(Hosted),
+    /// That of a parallel chain.
+    Chain(Arc<Follower>),
+}
+
+impl Ledger {
+    /// The number of the last final entry on this node.
+    #[must_use]
+    pub fn head(&self) -> u64 {
+        match self {
+            Self::Group(Hosted::Group(group)) => group.live().status.head.0,
+            Self::Group(Hosted::Service(service)) => service.live().committed().seqno,
+            Self::Chain(chain) => chain.finality().height(),
+        }
+    }
+}
+
+/// The last final height of a parallel chain on this node.
+///
+/// # Errors
+/// If the node does not know it yet, or has other results than the chain's members.
+pub fn final_height(chain: &Follower) -> Result<u64, AskError> {
+    match chain.finality() {
+        Finality::UpTo(height) => Ok(height),
+        Finality::Unknown => Err(QueryError::NotReady.into()),
+        Finality::Differs => {
+            let why = "this node has other results than the members of the parallel chain: ask \
+                       another node, or repair this one and run `quorate para recommit`";
+            Err(CommandError::Invalid(why.to_owned()).into())
+        }
+    }
+}
 
 /// A final entry of a ledger.
 #[derive(Clone, Debug)]
@@ -41,12 +81,19 @@ pub enum Entry {
         /// The block in the form in which it is stored.
         stored: Stored,
     },
+    /// A block of a parallel chain.
+    Derived {
+        /// The block.
+        block: Box<ChainBlock>,
+        /// What the block has written.
+        writes: WriteSet,
+    },
     /// A transaction of a `cft` group.
     Transaction {
         /// The transaction, decrypted.
         transaction: Box<Transaction>,
         /// Its bytes in the ledger.
-        bytes: std::sync::Arc<[u8]>,
+        bytes: Arc<[u8]>,
     },
 }
 
@@ -56,6 +103,7 @@ impl Entry {
     pub fn number(&self) -> u64 {
         match self {
             Self::Block { block, .. } => block.header.id.0,
+            Self::Derived { block, .. } => block.height,
             Self::Transaction { transaction, .. } => transaction.id.seqno,
         }
     }
@@ -66,6 +114,7 @@ impl Entry {
     pub fn hash(&self) -> Digest {
         match self {
             Self::Block { block, .. } => block.hash(),
+            Self::Derived { block, .. } => block.hash(),
             Self::Transaction { bytes, .. } => sha256(bytes),
         }
     }
@@ -75,6 +124,7 @@ impl Entry {
 enum Growth {
     Blocks(GroupId, broadcast::Receiver<Committed>),
     Log(watch::Receiver<u64>),
+    Chain(watch::Receiver<Finality>),
 }
 
 impl Growth {
@@ -82,6 +132,7 @@ impl Growth {
     async fn wait(&mut self) -> bool {
         match self {
             Self::Log(committed) => committed.changed().await.is_ok(),
+            Self::Chain(finality) => finality.changed().await.is_ok(),
             Self::Blocks(group, blocks) => loop {
                 match blocks.recv().await {
                     Ok(committed) if committed.group != *group => {}
@@ -93,9 +144,9 @@ impl Growth {
     }
 }
 
-/// A place in a group's ledger.
+/// A place in a ledger.
 pub struct Reader {
-    group: Hosted,
+    ledger: Ledger,
     next: u64,
     found: VecDeque<Entry>,
     growth: Growth,
@@ -105,12 +156,13 @@ impl Reader {
     /// A reader that begins with entry `next`. `blocks` reports the blocks of all groups of the
     /// node.
     #[must_use]
-    pub fn new(group: Hosted, next: u64, blocks: broadcast::Receiver<Committed>) -> Self {
-        let growth = match &group {
-            Hosted::Group(_) => Growth::Blocks(group.id(), blocks),
-            Hosted::Service(service) => Growth::Log(service.commits()),
+    pub fn new(ledger: Ledger, next: u64, blocks: broadcast::Receiver<Committed>) -> Self {
+        let growth = match &ledger {
+            Ledger::Group(group @ Hosted::Group(_)) => Growth::Blocks(group.id(), blocks),
+            Ledger::Group(Hosted::Service(service)) => Growth::Log(service.commits()),
+            Ledger::Chain(chain) => Growth::Chain(chain.finality_changes()),
         };
-        Self { group, next: next.max(1), found: VecDeque::new(), growth }
+        Self { ledger, next: next.max(1), found: VecDeque::new(), growth }
     }
 
     /// The next entry. With `waits` it waits for one. Without, it returns `None` at the end of the
@@ -125,7 +177,7 @@ impl Reader {
                 self.next = entry.number() + 1;
                 return Ok(Some(entry));
             }
-            self.found = read(&self.group, self.next).await?;
+            self.found = read(&self.ledger, self.next).await?;
             if self.found.is_empty() && !(waits && self.growth.wait().await) {
                 return Ok(None);
             }
@@ -139,13 +191,13 @@ impl Reader {
     /// [`AskError`].
     pub async fn skip_missing(&mut self) -> Result<RangeInclusive<u64>, AskError> {
         let missing = self.next;
-        self.next = match &self.group {
-            Hosted::Group(group) => group.live().status.first.0.max(missing + 1),
-            Hosted::Service(service) => {
-                let (mut lacks, mut has) = (missing, service.live().committed().seqno + 1);
+        self.next = match &self.ledger {
+            Ledger::Group(Hosted::Group(group)) => group.live().status.first.0.max(missing + 1),
+            ledger => {
+                let (mut lacks, mut has) = (missing, ledger.head() + 1);
                 while has - lacks > 1 {
                     let middle = lacks + (has - lacks) / 2;
-                    match read(&self.group, middle).await {
+                    match read(&self.ledger, middle).await {
                         Ok(_) => has = middle,
                         Err(error) if is_missing(&error) => lacks = middle,
                         Err(error) => return Err(error),
@@ -172,18 +224,29 @@ pub fn is_missing(error: &AskError) -> bool {
 ///
 /// # Errors
 /// [`AskError`].
-pub async fn entry(group: &Hosted, number: u64) -> Result<Option<Entry>, AskError> {
+pub async fn entry(ledger: &Ledger, number: u64) -> Result<Option<Entry>, AskError> {
     if number == 0 {
         return Ok(None);
     }
-    match read(group, number).await {
+    match read(ledger, number).await {
         Ok(mut entries) => Ok(entries.pop_front().filter(|entry| entry.number() == number)),
         Err(error) if is_missing(&error) => Ok(None),
         Err(error) => Err(error),
     }
 }
 
-async fn read(group: &Hosted, next: u64) -> Result<VecDeque<Entry>, AskError> {
+async fn read(ledger: &Ledger, next: u64) -> Result<VecDeque<Entry>, AskError> {
+    match ledger {
+        Ledger::Group(group) => read_group(group, next).await,
+        Ledger::Chain(chain) if next > final_height(chain)? => Ok(VecDeque::new()),
+        Ledger::Chain(chain) => {
+            let (block, writes) = chain.written(next).await?;
+            Ok([Entry::Derived { block: Box::new(block), writes }].into())
+        }
+    }
+}
+
+async fn read_group(group: &Hosted, next: u64) -> Result<VecDeque<Entry>, AskError> {
     let wrong = |error: &dyn std::fmt::Display| {
         AskError::Query(QueryError::Storage(format!("entry {next} of the ledger: {error}")))
     };
@@ -208,7 +271,7 @@ async fn read(group: &Hosted, next: u64) -> Result<VecDeque<Entry>, AskError> {
                     other => unreachable!("the group answers what it is asked, not {other:?}"),
                 }
             };
-            let entry = |bytes: std::sync::Arc<[u8]>| {
+            let entry = |bytes: Arc<[u8]>| {
                 let transaction = Transaction::decode(&bytes, &secret);
                 let transaction = Box::new(transaction.map_err(|error| wrong(&error))?);
                 Ok(Entry::Transaction { transaction, bytes })

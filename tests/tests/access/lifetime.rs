@@ -18,7 +18,9 @@ fn streams_end_with_the_token_that_made_theirs_and_carry_nothing_afterwards() {
         one_node(&mut cluster).await;
         let api = cluster.node("p1").api();
         let group = Group::create(cluster.node("p1"), "poa").await.expect("a group").id;
-        ServiceGroup::create(cluster.node("p1"), "cft").await.expect("a service");
+        let service = ServiceGroup::create(cluster.node("p1"), "cft").await.expect("a service").id;
+        crate::parallel::found(&cluster, &service, &["p1"]).await;
+        let chain = format!("/api/v1/group/{service}/parallel/store");
         // First with nothing to carry, then with a write and a post after the revocation.
         for busy in [false, true] {
             let child = token(&cluster, "child", &["--token", &token(&cluster, "lost", &[])]);
@@ -30,12 +32,17 @@ fn streams_end_with_the_token_that_made_theirs_and_carry_nothing_afterwards() {
             let events =
                 remote(&cluster, &child, &format!("/api/v1/group/{group}/stream"), None).await;
             assert_eq!(events.status(), 200);
+            let writes = remote(&cluster, &child, &format!("{chain}/stream"), None).await;
+            assert_eq!(writes.status(), 200);
             on_its_machine(&cluster, &["token", "revoke", "lost"]);
             if busy {
                 let put = json!({ "id": 1, "ops": [{ "op": "put", "map": "m", "key": "k", "value": "v" }] });
                 // The node may have closed the websocket already.
                 let _ = requests.send(Message::text(put.to_string())).await;
                 api.post_content(&group, &note("afterwards")).await.expect("accepted");
+                let write =
+                    json!({ "entries": [{ "map": "m", "key": "k", "value": "afterwards" }] });
+                let _: Value = api.post(&format!("{chain}/write"), &write).await.expect("accepted");
             }
             for mut socket in [requests, trxs] {
                 match timeout(LIMIT, socket.next()).await.expect("in time") {
@@ -46,6 +53,7 @@ fn streams_end_with_the_token_that_made_theirs_and_carry_nothing_afterwards() {
                 }
             }
             assert!(!events.text().await.expect("the stream ends").contains("afterwards"));
+            assert!(!writes.text().await.expect("the stream ends").contains("afterwards"));
         }
         assert_eq!(status(&api.get::<Value>("/app/kv/m/k").await), Some(404));
         cluster.stop().await.expect("the node stops");

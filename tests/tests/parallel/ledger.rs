@@ -87,6 +87,27 @@ impl Store {
         self.is_final("p1", &trx).await;
         trx
     }
+
+    async fn restart(&mut self, node: &str) {
+        let node = self.cluster.node_mut(node);
+        node.kill();
+        node.start().expect("it starts again");
+        node.ready().await.expect("it is ready");
+    }
+
+    fn dir(&self, node: &str) -> std::path::PathBuf {
+        self.cluster.node(node).dir().join(format!("groups/{}/parallel/store", self.id))
+    }
+
+    /// Offset and key of each write in the stream after `from`.
+    fn streamed(&self, node: &str, from: &str) -> Vec<String> {
+        let lines = self.para(node, "stream", &["--from", from, "--once"]).expect("it ends");
+        let short = |line| {
+            let event: Value = serde_json::from_str(line).expect("JSON");
+            format!("{} {}", event["offset"], event["data"]["key"]).replace('"', "")
+        };
+        lines.lines().map(short).collect()
+    }
 }
 
 fn put(key: &str) -> Value {
@@ -119,6 +140,85 @@ fn keys_are_listed_in_pages() {
                 assert_eq!(get(bad).await.expect_err(bad).status(), Some(400));
             }
             store.refuses("p2", "keys", &["m"], "does not follow");
+            store.cluster.stop().await.expect("they stop well");
+        }
+    });
+}
+
+/// A write whose condition does not hold.
+fn unmet() -> Value {
+    json!({ "map": "m", "key": "none", "value": "v", "expected": "other" })
+}
+
+#[test]
+fn a_stream_has_the_final_writes_from_any_offset_on() {
+    run(async {
+        for kind in ["bft", "cft"] {
+            let mut store = Store::over(kind).await;
+            assert!(store.streamed("p1", "genesis").is_empty());
+            store.write(&["a", "b"].map(put)).await;
+            store.write(&[put("lost"), unmet()]).await;
+            let api = store.cluster.node("p1").api();
+            let mut live = api.events(&store.path("/stream?type=write,block")).await.expect("open");
+            let trx = store.write(&[json!({ "map": "m", "key": "a" })]).await;
+            let mut events = Vec::new();
+            let read = async {
+                while events.len() < 2 {
+                    let event = live.next().await.expect("open").expect("an event");
+                    events.extend(
+                        event.fields().map(|(data, _)| data).filter(|_| event.kind != "heartbeat"),
+                    );
+                }
+            };
+            tokio::time::timeout(LIMIT, read).await.expect("in time");
+            assert_eq!(events[0], json!({ "map": "m", "key": "a", "deleted": true }));
+            assert_eq!(events[1]["trxs"], json!([{ "trx_id": trx, "writes": 1, "done": true }]));
+            let all = ["1:1 a", "1:2 b", "3:1 a"];
+            assert_eq!(store.streamed("p1", "genesis"), all);
+            store.told("p2", "follow", &[]);
+            store.is_final("p2", &trx).await;
+            assert_eq!(store.streamed("p2", "1:1"), all[1..]);
+            for bad in ["from=4", "from=1:3", "proof=true", &format!("from=1&hash={:064}", 0)] {
+                let refused = api.events(&store.path(&format!("/stream?{bad}"))).await;
+                assert_eq!(refused.err().and_then(|error| error.status()), Some(400), "{bad}");
+            }
+            // Earlier releases store the blocks of a chain without their write sets.
+            store.cluster.node_mut("p2").kill();
+            let files = std::fs::read_dir(store.dir("p2")).expect("a directory").flatten();
+            let files: Vec<_> = files
+                .filter(|file| file.file_name().to_string_lossy().starts_with("writes"))
+                .collect();
+            assert!(!files.is_empty());
+            files.iter().for_each(|file| std::fs::remove_file(file.path()).expect("removed"));
+            store.restart("p2").await;
+            store.is_final("p2", &trx).await;
+            assert_eq!(store.streamed("p2", "genesis"), all);
+            store.cluster.stop().await.expect("they stop well");
+        }
+    });
+}
+
+#[test]
+fn a_stream_has_no_result_on_which_the_members_have_not_agreed() {
+    run(async {
+        for kind in ["bft", "cft"] {
+            let mut store = Store::with(kind, &["QUORATE_PARALLEL_WRONG_RESULTS=true"]).await;
+            let agreed = store.write(&[put("a")]).await;
+            store.told("p2", "follow", &[]);
+            store.awaits("p2", "", |chain| chain["here"]["final"] == 1).await;
+            store.refuses("p2", "stream", &["--from", "genesis"], "other results");
+            // With the faulty node as a second member, nothing becomes final.
+            let groups = at(&store.cluster, "p2", &["group", "list"]);
+            let key = groups["groups"][0]["user_pubkey"].as_str().expect("a key");
+            at(&store.cluster, "p1", &["para", "member", "add", &store.id, "store", key]);
+            store.awaits("p1", "", |chain| chain["members"][1].is_string()).await;
+            let open = store.send(json!({ "entries": [put("b")] })).await;
+            store.awaits("p1", &format!("/trx/{open}"), |found| found["done"] == true).await;
+            store.is_final("p1", &agreed).await;
+            assert_eq!(store.streamed("p1", "genesis"), ["1:1 a"]);
+            at(&store.cluster, "p1", &["para", "member", "remove", &store.id, "store", key]);
+            store.is_final("p1", &open).await;
+            assert_eq!(store.streamed("p1", "genesis").len(), 2);
             store.cluster.stop().await.expect("they stop well");
         }
     });

@@ -85,6 +85,8 @@ pub enum ParaCommand {
         #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
         limit: u32,
     },
+    /// Print what the blocks of a chain write, as they become final.
+    Stream(ParaStream),
     /// Write a proof that a height is final, for `quorate verify final`.
     Proof {
         /// Group id.
@@ -121,6 +123,30 @@ pub struct ParaCreate {
     /// Blocks of the group without a trx for the chain after which the chain makes an empty block.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..))]
     pub empty_block_interval: u32,
+}
+
+/// Flags of `para stream`.
+#[derive(Args, Clone, Debug)]
+pub struct ParaStream {
+    /// Group id.
+    pub group: String,
+    /// Title of the chain.
+    pub chain: String,
+    /// Where to begin: `genesis`, `latest`, or the offset of an event, which is not repeated.
+    #[arg(long, default_value = "latest")]
+    pub from: String,
+    /// Only writes to this map.
+    #[arg(long)]
+    pub map: Option<String>,
+    /// Only writes to keys that begin so.
+    #[arg(long)]
+    pub prefix: Option<String>,
+    /// Only events of these kinds. Without it: writes.
+    #[arg(long = "type", value_name = "KIND", value_delimiter = ',', value_parser = ["write", "block"])]
+    pub kinds: Vec<String>,
+    /// End with the last block that is final now.
+    #[arg(long)]
+    pub once: bool,
 }
 
 /// `quorate para member`.

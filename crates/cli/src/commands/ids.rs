@@ -10,9 +10,9 @@ use crate::args::{
     AnnounceArgs, BlockCommand, ChangeArgs, ChangeFlags, Command, CommitteeCommand,
     CommitteeSettings, ConsensusCommand, CreateTokenArgs, GroupCommand, HistoryArgs, KvCommand,
     LedgerCommand, MemberCommand, NatsArgs, ParaAmount, ParaAsset, ParaCommand, ParaCreate,
-    ParaMember, ParaProposed, ParaSubject, PeerCommand, PostgresArgs, RestoreArgs, RevokeTokenArgs,
-    ShowArgs, SinkArgs, SinkCommand, StreamArgs, TokenCommand, TrxCommand, TxCommand, UserArgs,
-    UserCommand, WatchArgs, WriteFlags,
+    ParaMember, ParaProposed, ParaStream, ParaSubject, PeerCommand, PostgresArgs, RestoreArgs,
+    RevokeTokenArgs, ShowArgs, SinkArgs, SinkCommand, StreamArgs, TokenCommand, TrxCommand,
+    TxCommand, UserArgs, UserCommand, WatchArgs, WriteFlags,
 };
 use crate::error::{CliError, Result};
 
@@ -167,6 +167,7 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
             | ParaCommand::Recommit { group, .. }
             | ParaCommand::Put { group, .. }
             | ParaCommand::Get { group, .. }
+            | ParaCommand::Stream(ParaStream { group, .. })
             | ParaCommand::Keys { group, .. }
             | ParaCommand::Proof { group, .. }
             | ParaCommand::Block { group, .. }

@@ -75,7 +75,7 @@ pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
             return Ok(None);
         }
         Command::Sink(command) => sink::run(&api, command).await?,
-        Command::Para(command) => para::run(&api, command).await?,
+        Command::Para(command) => return para::run(&api, command, global.output).await,
         Command::Consensus(command) => consensus::run(&api, command).await?,
         Command::Announce(args) => announce::run(&api, args).await?,
         Command::Member(command) => member::run(&api, command, global.output).await?,

@@ -4,17 +4,20 @@ use serde_json::{Value, json};
 
 use super::trx::write_json;
 use crate::api::Api;
-use crate::args::{ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember};
+use crate::args::{Format, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember};
 use crate::error::{CliError, Result};
 use crate::output::{Report, show, table, text};
 use crate::service::{RawListed, Service};
 
-/// Runs the command.
+/// Runs the command; `None` if it has printed everything already.
 ///
 /// # Errors
 /// If the node refuses, or a file cannot be written.
-pub async fn run(api: &Api, command: ParaCommand) -> Result<Report> {
-    match command {
+pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Option<Report>> {
+    let report = match command {
+        ParaCommand::Stream(args) => {
+            return super::stream::chain(api, args, format).await.map(|()| None);
+        }
         ParaCommand::List { group } => list(api, &group).await,
         ParaCommand::Status { group, chain } => status(api, &group, &chain).await,
         ParaCommand::Create(ParaCreate { group, chain, members, empty_block_interval }) => {
@@ -79,7 +82,8 @@ pub async fn run(api: &Api, command: ParaCommand) -> Result<Report> {
             );
             Ok(Report::new(value, human))
         }
-    }
+    };
+    report.map(Some)
 }
 
 /// The file for `verify final`, and what the main group says of the height.

@@ -12,7 +12,7 @@ use self::follower::Follower;
 use super::trx::UNREADABLE;
 use crate::api::Api;
 use crate::api::stream::Event;
-use crate::args::{Format, HistoryArgs, Selection, ShowArgs, StreamArgs, WatchArgs};
+use crate::args::{Format, HistoryArgs, ParaStream, Selection, ShowArgs, StreamArgs, WatchArgs};
 use crate::error::{CliError, Result};
 use crate::output::{one_line, print_line, text};
 
@@ -22,6 +22,17 @@ use crate::output::{one_line, print_line, text};
 /// If the node refuses, or something does not verify.
 pub async fn run(api: &Api, args: &StreamArgs, format: Format) -> Result<()> {
     let follower = Follower::new(api, &args.group, args.from.clone(), &args.selection).await?;
+    each(follower, |event| print(event, format, None)).await
+}
+
+/// `quorate para stream`.
+///
+/// # Errors
+/// If the node refuses.
+pub async fn chain(api: &Api, args: ParaStream, format: Format) -> Result<()> {
+    let ParaStream { group, chain, from, map, prefix, kinds, once } = args;
+    let selection = Selection { map, prefix, kinds, once, ..Selection::default() };
+    let follower = Follower::new(api, &group, from, &selection).await?.of_chain(&chain);
     each(follower, |event| print(event, format, None)).await
 }
 

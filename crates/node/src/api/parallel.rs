@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use axum::Json;
 use axum::extract::{Path, RawQuery, State};
+use axum::http::HeaderMap;
+use axum::response::Response;
+use axum::{Extension, Json};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::TrxId;
@@ -15,15 +17,18 @@ use quorate_ledger::proto::{
 use quorate_ledger::state::Value as Bytes;
 use quorate_replica::executor::parallel::Founded;
 use quorate_replica::executor::parallel::assets::ASSETS;
+use quorate_replica::parallel::block::Block;
 use quorate_replica::parallel::member::Status;
 use quorate_replica::query::parallel::{Ask, Told};
 use serde_json::{Value, json};
 
+use super::access::Pass;
 use super::input::{Input, Params, texts};
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{Answer, ApiError, Context};
 use crate::node::{Hosted, NodeError};
 use crate::parallel::{FollowError, Follower, Unanswered, ask, chains_of, submit};
+use crate::stream::{Ledger, final_height};
 
 /// After how many main blocks without a trx for a chain the chain makes an empty block, if its
 /// founder does not say.
@@ -59,6 +64,11 @@ pub fn endpoints() -> Vec<Endpoint> {
             "The keys of a map on this node, in order, with their values",
             [must("map", "string"), may("from", "string"), may("to", "string"), may("limit", "integer"),
              may("encoding", "string")], "entries [{key, value}], next, height"),
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/stream", Read, stream,
+            "What the final blocks of a parallel chain write, as server-sent events, from any place on",
+            [may("from", "string"), may("map", "string"), may("prefix", "string"), may("type", "string"),
+             may("follow", "boolean"), may("hashes", "boolean"), may("hash", "string")],
+            "events write, block, heartbeat, error; the id of an event is the offset to go on from"),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/block/{height}", Read, block,
             "One block of a parallel chain", [], "height, hash, previous, main, timestamp, trxs, final"),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/final/{height}", Read, settled,
@@ -151,6 +161,14 @@ fn outcome_json(outcome: &Outcome) -> Value {
         "trxs": outcome.results.0.len(),
         "done": outcome.results.0.iter().filter(|done| **done).count(),
     })
+}
+
+/// The trxs of a block, and whether each has taken effect.
+pub fn trxs_json(block: &Block) -> Value {
+    let trxs = block.trxs.iter().zip(&block.results.0).map(
+        |(trx, done)| json!({ "trx_id": trx.id, "writes": trx.writes.entries.len(), "done": done }),
+    );
+    trxs.collect()
 }
 
 fn chain_json(ctx: &Context, group: &Hosted, title: &Title, founded: &Founded) -> Value {
@@ -440,6 +458,21 @@ pub async fn keys(
     Ok(Json(page))
 }
 
+/// `GET /api/v1/group/:gid/parallel/:title/stream`
+pub async fn stream(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Pass>,
+    Path((gid, title)): Path<(String, String)>,
+    headers: HeaderMap,
+    params: Params,
+) -> Result<Response, ApiError> {
+    let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
+    let chain = follower(&ctx, &group, &title)?;
+    // Without the final height, `latest` and `follow=false` would mean the beginning of the chain.
+    final_height(&chain)?;
+    super::stream::serve(ctx, pass, &group, Ledger::Chain(chain), &headers, params).await
+}
+
 /// `GET /api/v1/group/:gid/parallel/:title/block/:height`
 pub async fn block(
     State(ctx): State<Context>,
@@ -450,16 +483,13 @@ pub async fn block(
     let follower = follower(&ctx, &group, &title)?;
     let block =
         follower.block(height).await?.ok_or_else(|| ApiError::missing("block not found"))?;
-    let trxs = block.trxs.iter().zip(&block.results.0).map(
-        |(trx, done)| json!({ "trx_id": trx.id, "writes": trx.writes.entries.len(), "done": done }),
-    );
     Ok(Json(json!({
         "height": block.height,
         "hash": block.hash(),
         "previous": block.previous,
         "main": block.main,
         "timestamp": block.timestamp.to_string(),
-        "trxs": trxs.collect::<Vec<_>>(),
+        "trxs": trxs_json(&block),
         "final": follower.status().settled.is_some_and(|last| last >= height),
     })))
 }

@@ -1,4 +1,5 @@
-//! `GET /api/v1/group/:gid/stream`: what happens in a group, as server-sent events.
+//! `GET /api/v1/group/:gid/stream`: what happens in a group, as server-sent events. The stream
+//! of a parallel chain has the same form.
 //!
 //! The id of each event is the place after it. So a reader can continue after the last event that
 //! it has received, on any node.
@@ -30,7 +31,7 @@ use super::{Answer, ApiError, Context};
 use crate::group::AskError;
 use crate::node::Hosted;
 use crate::stream::events::{self, Event, Filter, Kind, Offset};
-use crate::stream::{Entry, Reader, entry, is_missing, state};
+use crate::stream::{Entry, Ledger, Reader, entry, is_missing, state};
 
 /// Largest number of parts of the answer that wait for the client. When there are so many, the node
 /// stops reading the ledger.
@@ -84,14 +85,6 @@ fn filter(params: &Params) -> Result<Filter, ApiError> {
     })
 }
 
-/// The number of the last final entry on this node.
-fn head(group: &Hosted) -> u64 {
-    match group {
-        Hosted::Group(group) => group.live().status.head.0,
-        Hosted::Service(service) => service.live().committed().seqno,
-    }
-}
-
 /// The offset after which a reader wants to begin; `None` for `latest`.
 fn wanted_offset(params: &Params, headers: &HeaderMap) -> Result<Option<Offset>, ApiError> {
     let last = headers.get(LAST_EVENT_ID).and_then(|id| id.to_str().ok());
@@ -107,12 +100,12 @@ fn wanted_offset(params: &Params, headers: &HeaderMap) -> Result<Option<Offset>,
 /// Checks that the ledger has an offset, in a block with the `expected` hash. Returns the block's hash if this
 /// node has the block and the check or the reader (`wants_hash`) needs it.
 async fn check_offset(
-    group: &Hosted,
+    ledger: &Ledger,
     offset: Offset,
     expected: Option<Digest>,
     wants_hash: bool,
 ) -> Result<Option<Digest>, ApiError> {
-    let head = head(group);
+    let head = ledger.head();
     if offset.block > head {
         return Err(ApiError::missing(format!(
             "there is no such offset: the ledger ends with {head} on this node"
@@ -123,7 +116,7 @@ async fn check_offset(
     if offset.event == u32::MAX && !needs_hash {
         return Ok(None);
     }
-    let entry = match entry(group, offset.block).await {
+    let entry = match entry(ledger, offset.block).await {
         Ok(Some(entry)) => entry,
         Err(error) if needs_hash => return Err(error.into()),
         _ => return Ok(None),
@@ -149,7 +142,7 @@ const fn next_entry(offset: Offset) -> u64 {
 /// Whether the same read may succeed later.
 fn may_pass(error: &AskError) -> bool {
     match error {
-        AskError::Query(QueryError::Storage(_)) => false,
+        AskError::Query(QueryError::Storage(_)) | AskError::Command(_) => false,
         AskError::Service(error) => error.code != cft::Code::InternalError,
         _ => true,
     }
@@ -164,8 +157,24 @@ pub async fn stream(
     params: Params,
 ) -> Result<Response, ApiError> {
     let group = ctx.hosted(&gid)?;
+    serve(ctx, pass.0, &group, Ledger::Group(group.clone()), &headers, params).await
+}
+
+/// Answers with the stream of `ledger`, which is that of `group` or of one of its parallel chains.
+pub async fn serve(
+    ctx: Context,
+    pass: Pass,
+    group: &Hosted,
+    ledger: Ledger,
+    headers: &HeaderMap,
+    params: Params,
+) -> Result<Response, ApiError> {
     let filter = filter(&params)?;
     let (proof, follow) = (flag(&params, "proof", false)?, flag(&params, "follow", true)?);
+    if proof && matches!(ledger, Ledger::Chain(_)) {
+        return Err(ApiError::invalid("the stream of a parallel chain has no proofs")
+            .hint("`quorate para proof` proves a final height"));
+    }
     let state = flag(&params, "state", true)?;
     let known = match params.get("known") {
         None | Some("") => 0,
@@ -179,12 +188,12 @@ pub async fn stream(
     let expected = params.get("hash").filter(|hash| !hash.is_empty() && !reopened);
     let expected = expected.map(str::parse).transpose();
     let expected = expected.map_err(|_| ApiError::invalid("hash must be 64 hexadecimal digits"))?;
-    let wanted = wanted_offset(&params, &headers)?;
-    let from = wanted.unwrap_or_else(|| Offset::after(head(&group)));
-    let hash = check_offset(&group, from, expected, hashes).await?;
+    let wanted = wanted_offset(&params, headers)?;
+    let from = wanted.unwrap_or_else(|| Offset::after(ledger.head()));
+    let hash = check_offset(&ledger, from, expected, hashes).await?;
     // A browser reopens every stream that ends, until it gets another status than 200.
     if reopened
-        && let Err(error) = entry(&group, next_entry(from)).await
+        && let Err(error) = entry(&ledger, next_entry(from)).await
         && !may_pass(&error)
     {
         return Err(error.into());
@@ -193,11 +202,11 @@ pub async fn stream(
         reopened || headers.get(header::ACCEPT).is_some_and(|kind| kind == "text/event-stream");
     let (sender, mut parts) = mpsc::channel(PARTS);
     let opener = Opener::new(group.descriptor(), &group.keys().encrypt);
-    let until = if follow { u64::MAX } else { head(&group) };
+    let until = if follow { u64::MAX } else { ledger.head() };
     let mut telling = Telling {
         ctx,
-        pass: pass.0,
-        group,
+        pass,
+        ledger,
         opener,
         filter,
         proof,
@@ -275,7 +284,7 @@ struct Gone;
 struct Telling {
     ctx: Context,
     pass: Pass,
-    group: Hosted,
+    ledger: Ledger,
     /// Decrypts posts.
     opener: Opener,
     filter: Filter,
@@ -311,7 +320,7 @@ impl Telling {
     async fn tell(&mut self) -> Result<(), Gone> {
         let (start, next) = (self.from, next_entry(self.from));
         let blocks = self.ctx.node.inner().events.subscribe();
-        let mut reader = Reader::new(self.group.clone(), next, blocks);
+        let mut reader = Reader::new(self.ledger.clone(), next, blocks);
         let mut heartbeat = interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
         self.flush().await?;
         loop {
@@ -354,7 +363,7 @@ impl Telling {
             self.hash = self.hashes.then(|| entry.hash());
             self.tell_entry(entry, number <= self.state_until).await?;
             self.from = Offset::after(number);
-            if self.part.len() >= PART_BYTES || number >= head(&self.group) {
+            if self.part.len() >= PART_BYTES || number >= self.ledger.head() {
                 self.flush().await?;
             }
         }
@@ -414,10 +423,17 @@ impl Telling {
                 }
                 value
             }
+            Entry::Derived { block, .. } => json!({
+                "block_id": block.height,
+                "hash": block.hash(),
+                "time": block.timestamp.to_string(),
+                "main_block": block.main.block,
+                "trxs": super::parallel::trxs_json(block),
+            }),
             Entry::Transaction { transaction, bytes } => {
                 let mut value = json!({ "transaction_id": transaction.id.to_string() });
                 if self.proof
-                    && let Hosted::Service(service) = &self.group
+                    && let Ledger::Group(Hosted::Service(service)) = &self.ledger
                 {
                     let receipt = service.query(cft::Query::Receipt(transaction.id)).await;
                     value["entry"] = STANDARD.encode(bytes).into();
@@ -439,7 +455,9 @@ impl Telling {
         if !self.sends_state || number <= self.state_until || !self.filter.wants(Kind::Write) {
             return Ok(());
         }
-        let (contents, last) = match state(&self.group).await {
+        // A node knows all writes of the parallel chains that it follows.
+        let Ledger::Group(group) = &self.ledger else { return Ok(()) };
+        let (contents, last) = match state(group).await {
             Ok(found) => found,
             Err(error) => {
                 self.fail(&error).await?;
@@ -474,7 +492,7 @@ impl Telling {
     }
 
     fn add_heartbeat(&mut self) {
-        let last = head(&self.group).min(self.until);
+        let last = self.ledger.head().min(self.until);
         self.add("heartbeat", Some(self.from), &format!("{{\"last\":{last}}}"));
     }
 

@@ -13,16 +13,18 @@ use quorate_ledger::ids::TrxId;
 use quorate_ledger::parallel::derive::Rules;
 use quorate_ledger::parallel::{Outcome, Title};
 use quorate_ledger::proto::{ParallelAction, ParallelItem};
-use quorate_ledger::state::{State, Value};
+use quorate_ledger::state::{State, Value, WriteSet};
+use quorate_replica::api::QueryError;
 use quorate_replica::executor::parallel::Founded;
 use quorate_replica::parallel::block::{Block, trx_ids};
-use quorate_replica::parallel::member::Status;
+use quorate_replica::parallel::member::{OpenError, Reason, Status};
 use quorate_replica::parallel::{Config, Member, Output};
 use quorate_storage::disk::RealDisk;
 use quorate_storage::store::{GroupStore, Options};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use super::main::Main;
+use crate::group::AskError;
 use crate::host::{self, Clock, Died, rng};
 
 /// Largest number of questions that wait for the thread. Further ones are refused.
@@ -42,12 +44,35 @@ pub struct Located {
     pub done: bool,
 }
 
+/// How this node's durable blocks compare with the final results in the main group.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Finality {
+    /// The node has not caught up with the main group since it has opened the chain.
+    Unknown,
+    /// The blocks up to this height are final, with the results that this node has.
+    UpTo(u64),
+    /// This node has other blocks than the final ones.
+    Differs,
+}
+
+impl Finality {
+    /// The last height at which this node's block is known to be final; 0 if there is none.
+    #[must_use]
+    pub const fn height(self) -> u64 {
+        match self {
+            Self::UpTo(height) => height,
+            Self::Unknown | Self::Differs => 0,
+        }
+    }
+}
+
 enum Ask {
     /// The main group has another block.
     Poke,
     Get(String, Vec<u8>, oneshot::Sender<Option<Value>>),
     State(oneshot::Sender<(State, u64)>),
     Block(u64, oneshot::Sender<Option<Block>>),
+    Written(u64, oneshot::Sender<Result<(Block, WriteSet), OpenError>>),
     Trx(TrxId, oneshot::Sender<Option<Located>>),
     Stop,
 }
@@ -56,6 +81,7 @@ enum Ask {
 pub struct Follower {
     asks: SyncSender<Ask>,
     status: Arc<ArcSwap<Status>>,
+    finality: watch::Receiver<Finality>,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -99,16 +125,30 @@ impl Follower {
         let group = main.group.id();
         let status_ = Arc::clone(&status);
         let retry_ms = settings.retry_ms;
-        let mut member_host = Host { title, member, main, clock, status: status_, retry_ms };
+        let (compared, finality) = watch::channel(Finality::Unknown);
+        let mut member_host =
+            Host { title, member, main, clock, status: status_, finality: compared, retry_ms };
         let thread = host::start(group, died, || (), move || member_host.run(&questions))
             .map_err(|error| format!("no thread: {error}"))?;
-        Ok(Self { asks, status, thread: Mutex::new(Some(thread)) })
+        Ok(Self { asks, status, finality, thread: Mutex::new(Some(thread)) })
     }
 
     /// The member's status.
     #[must_use]
     pub fn status(&self) -> Arc<Status> {
         self.status.load_full()
+    }
+
+    /// How far this node's blocks are final.
+    #[must_use]
+    pub fn finality(&self) -> Finality {
+        *self.finality.borrow()
+    }
+
+    /// Reports changes of [`Self::finality`], and closes when the chain's thread ends.
+    #[must_use]
+    pub fn finality_changes(&self) -> watch::Receiver<Finality> {
+        self.finality.clone()
     }
 
     /// Tells the thread that the main group has another block.
@@ -147,6 +187,16 @@ impl Follower {
         self.ask(|answer| Ask::Block(height, answer)).await
     }
 
+    /// A durable block and what it has written.
+    ///
+    /// # Errors
+    /// [`AskError`], if the thread does not answer or cannot read them.
+    pub async fn written(&self, height: u64) -> Result<(Block, WriteSet), AskError> {
+        let read = self.ask(|answer| Ask::Written(height, answer)).await;
+        let read = read.map_err(|Unanswered| AskError::Busy)?;
+        read.map_err(|error| QueryError::Storage(error.to_string()).into())
+    }
+
     /// The place of a main group's trx in the chain.
     ///
     /// # Errors
@@ -172,6 +222,7 @@ struct Host {
     main: Main,
     clock: Clock,
     status: Arc<ArcSwap<Status>>,
+    finality: watch::Sender<Finality>,
     /// How long to wait after the group has refused a commit, in milliseconds.
     retry_ms: u64,
 }
@@ -188,6 +239,9 @@ impl Host {
                     wake = now.after(self.retry_ms);
                 }
             }
+            if let Some(now) = self.compare() {
+                self.finality.send_if_modified(|before| std::mem::replace(before, now) != now);
+            }
             self.tell();
             loop {
                 match asks.recv_timeout(self.clock.until(wake)) {
@@ -196,6 +250,23 @@ impl Host {
                     Ok(question) => self.answer(question),
                 }
             }
+        }
+    }
+
+    /// Compares this node's block at the last final height with the agreed one. Its hash covers all
+    /// blocks before it. Returns `None` if there is nothing new to learn.
+    fn compare(&self) -> Option<Finality> {
+        let (status, known) = (self.member.status(), *self.finality.borrow());
+        let height = status.settled.unwrap_or(0).min(self.member.durable()?);
+        match status.reason {
+            Reason::MainReplaced => Some(Finality::Differs),
+            Reason::CatchingUp | Reason::LinkDown(_) => None,
+            _ if height > known.height() => {
+                let agreed = self.main.final_hash(&self.title, height)?;
+                let own = self.member.block(height).ok()??.hash();
+                Some(if own == agreed { Finality::UpTo(height) } else { Finality::Differs })
+            }
+            _ => (known == Finality::Unknown).then_some(Finality::UpTo(0)),
         }
     }
 
@@ -225,6 +296,9 @@ impl Host {
                 if let Ok(block) = self.member.block(height) {
                     let _ = answer.send(block);
                 }
+            }
+            Ask::Written(height, answer) => {
+                let _ = answer.send(self.member.written(height));
             }
             Ask::Trx(id, answer) => {
                 let found = self.member.journal().find_trx(id.0.as_bytes());

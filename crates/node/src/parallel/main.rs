@@ -100,6 +100,15 @@ impl Main {
         }
     }
 
+    /// The hash on which a chain's members have agreed for a height. `None` if the group does not
+    /// know it or does not answer.
+    pub fn final_hash(&self, title: &Title, height: u64) -> Option<Digest> {
+        match self.ask(Ask::Final(title.clone(), height)).ok()? {
+            Told::Final(settled) => settled.map(|settled| settled.outcome.hash),
+            other => unreachable!("the group answers what it is asked, not {other:?}"),
+        }
+    }
+
     /// Lets the group order a trx.
     pub fn submit(&self, item: ParallelItem) -> Result<TrxId, AskError> {
         self.runtime.block_on(submit(&self.group, item))

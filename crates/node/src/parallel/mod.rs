@@ -22,7 +22,7 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-pub use self::follower::{Follower, Located, Unanswered};
+pub use self::follower::{Finality, Follower, Located, Unanswered};
 use self::main::Main;
 pub use self::main::{ask, submit};
 use crate::config::ParallelConfig;

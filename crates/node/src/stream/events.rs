@@ -223,6 +223,11 @@ pub fn of(entry: &Entry, opener: &Opener, filter: &Filter, from: Offset) -> Vec<
         Entry::Block { block, writes, .. } => {
             of_block(block, writes.as_ref(), Some(opener), filter, from)
         }
+        Entry::Derived { block, writes } => {
+            let mut events = Events::new(block.height, from);
+            events.add_writes(Some(writes), filter);
+            events.found
+        }
         Entry::Transaction { transaction, .. } => {
             let mut events = Events::new(transaction.id.seqno, from);
             events.add_writes(Some(&transaction.writes), filter);
@@ -239,6 +244,7 @@ pub fn count(entry: &Entry) -> u32 {
             let posts = block.trxs.iter().filter(|trx| trx.trx_type() == Some(TrxType::Post));
             posts.count() + writes.as_ref().map_or(0, WriteSet::len)
         }
+        Entry::Derived { writes, .. } => writes.len(),
         Entry::Transaction { transaction, .. } => transaction.writes.len(),
     };
     u32::try_from(count).unwrap_or(u32::MAX)

@@ -13,6 +13,7 @@ use super::block::{Block, root, undoes};
 /// A block that the main group can still take back.
 struct Open {
     block: Block,
+    writes: WriteSet,
     undo: WriteSet,
 }
 
@@ -93,7 +94,7 @@ impl Chain {
         let (block, writes) = Block::execute(&self.state, previous, draft);
         let undo = undoes(&self.state, &writes);
         self.state.apply(&writes);
-        self.open.push_back(Open { block, undo });
+        self.open.push_back(Open { block, writes, undo });
     }
 
     /// Undoes the last main block, because the main group has taken it back. Returns `false` and
@@ -114,17 +115,17 @@ impl Chain {
     }
 
     /// Notes that the main group will not take back this block or an earlier one. Returns the
-    /// blocks of the chain that are settled with it.
-    pub fn settle(&mut self, main: u64) -> Vec<Block> {
+    /// blocks of the chain that are settled with it, and what each has written.
+    pub fn settle(&mut self, main: u64) -> Vec<(Block, WriteSet)> {
         while self.read.get(1).is_some_and(|next| next.block <= main) {
             self.read.pop_front();
         }
         let mut settled = Vec::new();
         while self.open.front().is_some_and(|open| open.block.main.block <= main) {
-            let block = self.open.pop_front().expect("just seen").block;
+            let Open { block, writes, .. } = self.open.pop_front().expect("just seen");
             self.settled = Tip { height: block.height, main: block.main };
             self.settled_hash = block.hash();
-            settled.push(block);
+            settled.push((block, writes));
         }
         settled
     }

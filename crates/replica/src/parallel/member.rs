@@ -13,7 +13,7 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::derive::{Draft, Rules, Tip};
 use quorate_ledger::parallel::{Outcome, Point, agreement};
-use quorate_ledger::state::State;
+use quorate_ledger::state::{State, WriteSet};
 
 use super::block::{Block, root};
 use super::chain::Chain;
@@ -25,6 +25,8 @@ use crate::limits::STALL_RETRY_MS;
 /// The member stores a snapshot of the state every so many settled blocks, so that a restart need
 /// not execute them again.
 const SNAPSHOT_BLOCKS: u64 = 1_000;
+/// How many recomputed write sets share one sync of the disk. They wait in memory until then.
+const REFILL_BLOCKS: usize = 64;
 
 /// What is needed to open a member.
 #[derive(Clone, Debug)]
@@ -234,6 +236,10 @@ fn note_key(main: Point) -> Vec<u8> {
     [&main.block.to_be_bytes()[..], &main.hash.0].concat()
 }
 
+fn writes_record(height: u64, writes: &WriteSet) -> Record {
+    Record::Writes { id: BlockId(height), bytes: writes.to_bytes().into() }
+}
+
 fn read_note((topic, key, bytes): &(Topic, Vec<u8>, Arc<[u8]>)) -> Option<(Point, Digest)> {
     let (block, hash) = key.split_first_chunk::<8>()?;
     let point = Point { block: u64::from_be_bytes(*block), hash: Digest::from_slice(hash)? };
@@ -274,10 +280,13 @@ impl<J: Journal<Error: Display>> Member<J> {
         Ok(this)
     }
 
-    /// Derives the chain from the last snapshot and the blocks after it.
-    fn replay(&self, recovered: Recovered) -> Result<Chain, OpenError> {
+    /// Derives the chain from the last snapshot and the blocks after it. If the journal lacks write
+    /// sets, it executes all blocks and stores what they write.
+    fn replay(&mut self, recovered: Recovered) -> Result<Chain, OpenError> {
         let damaged = |why: String| OpenError::Damaged(why);
-        let snapshot = recovered.snapshot.and_then(|(id, bytes)| {
+        let refills = matches!(self.journal.writes(BlockId(self.stored)), Ok(None));
+        let mut step: Step<Infallible, Output> = Step::new();
+        let snapshot = recovered.snapshot.filter(|_| !refills).and_then(|(id, bytes)| {
             let state = State::from_bytes(&bytes).ok()?;
             (id.0 <= self.stored).then_some((id.0, state))
         });
@@ -300,6 +309,13 @@ impl<J: Journal<Error: Display>> Member<J> {
             let (again, writes) = Block::execute(&state, hash, draft);
             if again != block {
                 return Err(damaged(format!("block {height} comes to something else")));
+            }
+            if refills {
+                step.record(writes_record(height, &writes));
+                if step.records().len() == REFILL_BLOCKS || height == self.stored {
+                    let stored = self.journal.persist(std::mem::replace(&mut step, Step::new()));
+                    stored.map(drop).map_err(|(error, _)| OpenError::Journal(error.to_string()))?;
+                }
             }
             state.apply(&writes);
             (hash, main) = (block.hash(), block.main);
@@ -326,6 +342,24 @@ impl<J: Journal<Error: Display>> Member<J> {
         }
         let open = self.chain.as_ref().and_then(|chain| chain.open_block(height));
         open.map_or_else(|| self.stored_block(height), |block| Ok(block.clone())).map(Some)
+    }
+
+    /// A durable block and what it has written.
+    ///
+    /// # Errors
+    /// [`OpenError`] if the journal lacks them or cannot be read.
+    pub fn written(&self, height: u64) -> Result<(Block, WriteSet), OpenError> {
+        let bytes = self.journal.writes(BlockId(height));
+        let bytes = bytes.map_err(|error| OpenError::Journal(error.to_string()))?;
+        let writes = bytes.and_then(|bytes| WriteSet::from_bytes(&bytes).ok());
+        let missing = || OpenError::Damaged(format!("the writes of block {height} are missing"));
+        Ok((self.stored_block(height)?, writes.ok_or_else(missing)?))
+    }
+
+    /// The height of the last durable block. `None` while the disk refuses a step.
+    #[must_use]
+    pub fn durable(&self) -> Option<u64> {
+        self.kept.is_none().then_some(self.stored)
     }
 
     /// The state after the last block.
@@ -493,13 +527,14 @@ impl<J: Journal<Error: Display>> Member<J> {
     fn settle(&mut self, ends: Ends, step: &mut Step<Infallible, Output>) {
         let chain = self.chain.as_mut().expect("the caller has made it");
         let before = self.stored;
-        for block in chain.settle(ends.settled) {
+        for (block, writes) in chain.settle(ends.settled) {
             self.stored = block.height;
             step.record(Record::Block {
                 id: BlockId(block.height),
                 bytes: block.to_bytes().into(),
                 trx_ids: block.trxs.iter().map(|trx| *trx.id.0.as_bytes()).collect(),
             });
+            step.record(writes_record(block.height, &writes));
         }
         // The only state that the member has is the one after the last block, so it can make a
         // snapshot of no earlier one.

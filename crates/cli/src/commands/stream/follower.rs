@@ -20,7 +20,8 @@ const AGAIN: Duration = Duration::from_secs(1);
 /// Follows one group. Calls can be cancelled: nothing is lost then.
 pub struct Follower<'a> {
     api: &'a Api,
-    group: String,
+    /// The path of the group or parallel chain.
+    ledger: String,
     query: Vec<(&'static str, String)>,
     checks: Option<Checks>,
     /// The offset to go on from.
@@ -71,7 +72,7 @@ impl<'a> Follower<'a> {
         }
         Ok(Self {
             api,
-            group: group.to_owned(),
+            ledger: format!("/api/v1/group/{group}"),
             query,
             checks,
             from,
@@ -85,6 +86,12 @@ impl<'a> Follower<'a> {
             arrived: None,
             ready: VecDeque::new(),
         })
+    }
+
+    /// Follows a parallel chain of the group instead of the group.
+    #[must_use]
+    pub fn of_chain(self, title: &str) -> Self {
+        Self { ledger: format!("{}/parallel/{title}", self.ledger), ..self }
     }
 
     /// Goes on where an earlier follower of this group has ended, in a block with this `hash`. `known`: the last
@@ -172,7 +179,7 @@ impl<'a> Follower<'a> {
             )
         };
         let query: Vec<String> = query.iter().map(pair).collect();
-        let path = format!("/api/v1/group/{}/stream?{}", self.group, query.join("&"));
+        let path = format!("{}/stream?{}", self.ledger, query.join("&"));
         self.events = Some(self.api.events(&path).await?);
         self.resumes = true;
         Ok(())

@@ -65,6 +65,11 @@ fn entry() -> Schema {
     entry.property("value", nullable(Type::String)).build().into()
 }
 
+/// One server-sent event. Its `data` are JSON, as text.
+fn event() -> Schema {
+    object([("event", text()), ("data", text())]).property("id", text()).build().into()
+}
+
 /// The path of an endpoint without the group to which it belongs.
 pub fn path_in_group(endpoint: &Endpoint) -> &str {
     endpoint.path.strip_prefix(OF_GROUP).unwrap_or(&endpoint.path)
@@ -179,7 +184,7 @@ pub fn answer(endpoint: &Endpoint) -> Vec<Body> {
         (_, "/api/v1/backup" | "/node/ledger_chunk/{name}" | "/node/snapshot/{name}") => {
             vec![(BYTES, bytes())]
         }
-        (_, "/stream") => vec![(EVENTS, text())],
+        (_, "/stream" | "/parallel/{title}/stream") => vec![(EVENTS, event())],
         (_, path) if path.ends_with("/receipt/cose") => vec![(COSE, bytes())],
         (_, "/api/v1/trx/ack") => vec![(JSON, list(text()))],
         // Each kind of request has the answer of another path.
