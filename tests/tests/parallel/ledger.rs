@@ -207,6 +207,7 @@ fn a_stream_has_no_result_on_which_the_members_have_not_agreed() {
             store.told("p2", "follow", &[]);
             store.awaits("p2", "", |chain| chain["here"]["final"] == 1).await;
             store.refuses("p2", "stream", &["--from", "genesis"], "other results");
+            assert_eq!(store.told("p2", "trx", &[&agreed])["final"], false);
             // With the faulty node as a second member, nothing becomes final.
             let groups = at(&store.cluster, "p2", &["group", "list"]);
             let key = groups["groups"][0]["user_pubkey"].as_str().expect("a key");
@@ -219,6 +220,57 @@ fn a_stream_has_no_result_on_which_the_members_have_not_agreed() {
             at(&store.cluster, "p1", &["para", "member", "remove", &store.id, "store", key]);
             store.is_final("p1", &open).await;
             assert_eq!(store.streamed("p1", "genesis").len(), 2);
+            store.cluster.stop().await.expect("they stop well");
+        }
+    });
+}
+
+#[test]
+fn a_dropped_trx_ends_the_wait_for_its_result() {
+    run(async {
+        let mut store = Store::over("bft").await;
+        let id = store.id.clone();
+        store.told("p2", "follow", &[]);
+        let key = at(&store.cluster, "p2", &["group", "list"])["groups"][0]["user_pubkey"].clone();
+        // `p2` accepts the write before it learns that the owner has denied it.
+        store.cluster.node_mut("p2").kill();
+        let rule = json!({ "action": "add", "pubkey": key, "trx_type": ["PARALLEL"] });
+        let deny = json!({ "group_id": id, "type": "upd_dny_list", "config": rule.to_string() });
+        let api = store.cluster.node("p1").api();
+        let denied: Value = api.post("/api/v1/group/chainconfig", &deny).await.expect("accepted");
+        let denied = denied["trx_id"].as_str().expect("an id");
+        at(&store.cluster, "p1", &["trx", "get", &id, denied, "--wait"]);
+        store.cluster.node_mut("p1").kill();
+        store.restart("p2").await;
+        store.awaits("p2", "", |chain| chain["here"].is_object()).await;
+        let sent = store.told("p2", "put", &["m", "k", "v"]);
+        store.restart("p1").await;
+        let trx = sent["trx_id"].as_str().expect("an id");
+        store.refuses("p2", "trx", &[trx, "--wait"], "trx_dropped");
+        store.cluster.stop().await.expect("they stop well");
+    });
+}
+
+#[test]
+fn a_trx_tells_whether_it_has_taken_effect() {
+    run(async {
+        for kind in ["bft", "cft"] {
+            let mut store = Store::over(kind).await;
+            let done = store.send(json!({ "entries": [put("a")] })).await;
+            let expected = json!({ "trx_id": done, "height": 1, "done": true, "final": true });
+            assert_eq!(store.told("p1", "trx", &[&done, "--wait"]), expected);
+            let in_main = store.send(json!({ "entries": [put("b")], "main": [unmet()] })).await;
+            store.refuses("p1", "trx", &[&in_main, "--wait"], "failed in the main group");
+            let in_chain = store.send(json!({ "entries": [unmet()] })).await;
+            store.refuses("p1", "trx", &[&in_chain, "--wait"], "no effect in block");
+            store.refuses("p1", "trx", &[&store.id], "trx not found");
+            store.refuses("p1", "trx", &["nonsense", "--wait"], "UUID");
+            store.refuses("p2", "trx", &[&done, "--wait"], "does not follow");
+            store.restart("p1").await;
+            store.is_final("p1", &done).await;
+            let expected =
+                json!({ "trx_id": in_main, "height": null, "done": false, "final": true });
+            assert_eq!(store.told("p1", "trx", &[&in_main]), expected);
             store.cluster.stop().await.expect("they stop well");
         }
     });

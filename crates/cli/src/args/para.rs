@@ -87,6 +87,21 @@ pub enum ParaCommand {
     },
     /// Print what the blocks of a chain write, as they become final.
     Stream(ParaStream),
+    /// Show whether a trx has taken effect in a chain that this node follows.
+    Trx {
+        /// Group id.
+        group: String,
+        /// Title of the chain.
+        chain: String,
+        /// Trx id.
+        trx: String,
+        /// Wait until the result is final, and fail unless the trx has taken effect.
+        #[arg(long)]
+        wait: bool,
+        /// How long to wait, in seconds.
+        #[arg(long, default_value_t = 60)]
+        timeout: u64,
+    },
     /// Write a proof that a height is final, for `quorate verify final`.
     Proof {
         /// Group id.

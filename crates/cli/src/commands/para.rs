@@ -1,13 +1,16 @@
 //! `quorate para`: parallel chains of a group.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use super::trx::write_json;
-use crate::api::Api;
+use crate::api::{Api, ApiError};
 use crate::args::{Format, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember};
 use crate::error::{CliError, Result};
 use crate::output::{Report, show, table, text};
 use crate::service::{RawListed, Service};
+use crate::wait::{Look, until};
 
 /// Runs the command; `None` if it has printed everything already.
 ///
@@ -56,6 +59,9 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
             let page: RawListed = api.get(&path).await?;
             Ok(super::kv::list(&map, &page.decode(&path)?))
         }
+        ParaCommand::Trx { group, chain, trx, wait, timeout } => {
+            result(api, &group, &chain, &trx, wait.then(|| Duration::from_secs(timeout))).await
+        }
         ParaCommand::Proof { group, chain, height, out } => {
             let (file, settled) = proof(api, &group, &chain, height).await?;
             write_json(&out, &file)?;
@@ -84,6 +90,54 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
         }
     };
     report.map(Some)
+}
+
+/// `quorate para trx`.
+async fn result(
+    api: &Api,
+    group: &str,
+    chain: &str,
+    trx: &str,
+    wait: Option<Duration>,
+) -> Result<Report> {
+    let chain_path = format!("{}/{chain}", path(group));
+    let path = format!("{chain_path}/trx/{}", escaped(trx));
+    let found = match wait {
+        // A node that does not follow the chain never finds the trx, and says so at once.
+        Some(limit) if api.get::<Value>(&chain_path).await?["here"].is_object() => {
+            final_result(api, &path, limit).await?
+        }
+        _ => api.get(&path).await?,
+    };
+    let standing = if found["final"] == true { "final" } else { "not final yet" };
+    let human = match (found["height"].as_u64(), found["done"] == true) {
+        (Some(height), true) => format!("trx {trx} has taken effect in block {height}, {standing}"),
+        (Some(height), false) => format!("trx {trx} has no effect in block {height}, {standing}"),
+        (None, _) => format!("trx {trx} has failed in the main group, and has no effect"),
+    };
+    if wait.is_some() && found["done"] != true {
+        return Err(CliError::failed(human)
+            .with(found)
+            .hint("a condition did not hold, or the balance was too low"));
+    }
+    Ok(Report::new(found, human))
+}
+
+/// Waits until the result at `path` is final, or the node has dropped the trx.
+async fn final_result(api: &Api, path: &str, limit: Duration) -> Result<Value> {
+    let ended = until("the final result of the trx", limit, || async {
+        match api.get::<Value>(path).await {
+            Ok(found) if found["final"] == true => Look::Done(Ok(found)),
+            Ok(found) => Look::NotYet(format!("block {} is not final", found["height"])),
+            Err(ApiError::Refused { code, .. }) if code == "not_found" => {
+                Look::NotYet("the chain does not have the trx".to_owned())
+            }
+            Err(error) if matches!(error.status(), Some(400..=404)) => Look::Done(Err(error)),
+            Err(error) => Look::NotYet(error.to_string()),
+        }
+    });
+    let hint = "`quorate para status GROUP CHAIN` shows what the chain waits for";
+    Ok(ended.await.map_err(|late| CliError::from(late).hint(hint))??)
 }
 
 /// The file for `verify final`, and what the main group says of the height.

@@ -74,7 +74,8 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/final/{height}", Read, settled,
             "A final height: one of the last 1000", [], "outcome, block_id, agreed, members"),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/trx/{trx_id}", Read, trx,
-            "What became of a trx in a parallel chain", [], "trx_id, height, done, final"),
+            "What became of a trx in a parallel chain", [],
+            "trx_id, height (null if the trx has failed in the main group), done, final"),
     ]
 }
 
@@ -481,6 +482,8 @@ pub async fn block(
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let height: u64 = height.parse().map_err(|_| ApiError::invalid("a height is a number"))?;
     let follower = follower(&ctx, &group, &title)?;
+    // Read first, because the main group can still replace a block that is not final.
+    let last_final = follower.finality().height();
     let block =
         follower.block(height).await?.ok_or_else(|| ApiError::missing("block not found"))?;
     Ok(Json(json!({
@@ -490,7 +493,7 @@ pub async fn block(
         "main": block.main,
         "timestamp": block.timestamp.to_string(),
         "trxs": trxs_json(&block),
-        "final": follower.status().settled.is_some_and(|last| last >= height),
+        "final": height <= last_final,
     })))
 }
 
@@ -531,11 +534,17 @@ pub async fn trx(
     let id =
         TrxId::from_canonical(&trx).ok_or_else(|| ApiError::invalid("trx_id must be a UUID"))?;
     let follower = follower(&ctx, &group, &title)?;
-    let found = follower.find(id).await?.ok_or_else(|| ApiError::missing("trx not found"))?;
+    let Some(found) = follower.find(id).await? else {
+        let dropped = match &group {
+            Hosted::Group(group) => super::pubqueue::why_dropped(group, id).await,
+            Hosted::Service(_) => None,
+        };
+        return Err(dropped.unwrap_or_else(|| ApiError::missing("trx not found")));
+    };
     Ok(Json(json!({
         "trx_id": id,
         "height": found.height,
         "done": found.done,
-        "final": follower.status().settled.is_some_and(|last| last >= found.height),
+        "final": found.height.is_none_or(|height| height <= follower.finality().height()),
     })))
 }

@@ -129,10 +129,15 @@ impl Failures {
 
 /// The error for a trx that no block of this node has.
 pub async fn why_missing(group: &Group, id: TrxId) -> ApiError {
+    why_dropped(group, id).await.unwrap_or_else(ApiError::no_trx)
+}
+
+/// The error for a trx that this node has dropped; `None` if it has not.
+pub async fn why_dropped(group: &Group, id: TrxId) -> Option<ApiError> {
     match failed(group, Some(id)).await.as_deref() {
-        Ok([(dropped, is_final), ..]) => ApiError::dropped(dropped, *is_final),
-        Ok([]) => ApiError::no_trx(),
-        Err(error) => error.clone(),
+        Ok([(dropped, is_final), ..]) => Some(ApiError::dropped(dropped, *is_final)),
+        Ok([]) => None,
+        Err(error) => Some(error.clone()),
     }
 }
 

@@ -38,8 +38,8 @@ pub struct Unanswered;
 /// The place of a trx in a parallel chain.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Located {
-    /// Height of its block.
-    pub height: u64,
+    /// Height of its block. `None` if it has failed in the main group, so that no block takes it.
+    pub height: Option<u64>,
     /// Whether it has taken effect there.
     pub done: bool,
 }
@@ -306,9 +306,11 @@ impl Host {
                     let located = found.and_then(|(height, place)| {
                         let block = self.member.block(height.0).ok()??;
                         let done = *block.results.0.get(place as usize)?;
-                        Some(Located { height: height.0, done })
+                        Some(Located { height: Some(height.0), done })
                     });
-                    let _ = answer.send(located);
+                    let failed = Located { height: None, done: false };
+                    let failed = || self.member.has_failed_in_main(id).then_some(failed);
+                    let _ = answer.send(located.or_else(failed));
                 }
             }
             Ask::Poke | Ask::Stop => {}

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use quorate_crypto::hash::Digest;
+use quorate_ledger::ids::TrxId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::Point;
 use quorate_ledger::parallel::derive::{Derived, MainBlock, Record, Rules, Tip, derive};
@@ -30,6 +31,8 @@ pub struct Chain {
     /// The main blocks that were read. The first one is settled. The last one is the one that the
     /// chain has reached.
     read: VecDeque<Point>,
+    /// Trxs for this chain that have failed in the main group, each with its main block.
+    failed: Vec<(u64, TrxId)>,
 }
 
 impl Chain {
@@ -44,7 +47,7 @@ impl Chain {
     #[must_use]
     pub fn after(rules: Rules, state: State, tip: Tip, hash: Digest) -> Self {
         let (open, read) = (VecDeque::new(), VecDeque::from([tip.main]));
-        Self { rules, state, settled: tip, settled_hash: hash, open, read }
+        Self { rules, state, settled: tip, settled_hash: hash, open, read, failed: Vec::new() }
     }
 
     /// The state after the last block.
@@ -87,6 +90,8 @@ impl Chain {
     pub fn add(&mut self, block: MainBlock) {
         assert_eq!(block.previous, self.at().hash, "main blocks come in order");
         let point = block.point;
+        let failed = block.trxs.iter().filter(|trx| !trx.done && trx.concerns(&self.rules.title));
+        self.failed.extend(failed.map(|trx| (point.block, trx.id)));
         let derived = derive(&self.rules, self.tip(), &Record::Added(block));
         self.read.push_back(point);
         let Derived::Block(draft) = derived else { return };
@@ -104,6 +109,7 @@ impl Chain {
             return false;
         }
         let gone = self.read.pop_back().expect("there are two");
+        self.failed.retain(|(block, _)| *block != gone.block);
         if derive(&self.rules, self.tip(), &Record::Removed(gone)) != Derived::Gone {
             return true;
         }
@@ -112,6 +118,13 @@ impl Chain {
             self.state.apply(&open.undo);
         }
         true
+    }
+
+    /// Takes the trxs for this chain that have failed in the main blocks up to `main`. No block of
+    /// the chain has them.
+    pub fn take_failed(&mut self, main: u64) -> Vec<TrxId> {
+        let count = self.failed.partition_point(|(block, _)| *block <= main);
+        self.failed.drain(..count).map(|(_, id)| id).collect()
     }
 
     /// Notes that the main group will not take back this block or an earlier one. Returns the

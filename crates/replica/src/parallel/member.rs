@@ -9,7 +9,7 @@ use quorate_consensus::core::{Journal, Record, Recovered, Step, Time, Topic};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::derive::{Draft, Rules, Tip};
 use quorate_ledger::parallel::{Outcome, Point, agreement};
@@ -18,6 +18,7 @@ use quorate_ledger::state::{State, WriteSet};
 use super::block::{Block, root};
 use super::chain::Chain;
 use super::commits::{Queue, Settings};
+use super::failed::Failed;
 use super::{Ends, MainGroup};
 use crate::executor::parallel::Commits;
 use crate::limits::STALL_RETRY_MS;
@@ -226,6 +227,7 @@ pub struct Member<J> {
     /// The outcomes that this member has committed: for each main block, the hash of the chain's
     /// block.
     promised: BTreeMap<Point, Digest>,
+    failed: Failed,
     /// What the last answer of the main group means, apart from commits that are due.
     known: Reason,
     status: Status,
@@ -271,9 +273,10 @@ impl<J: Journal<Error: Display>> Member<J> {
         };
         let queue = Queue::new(config.settings, now);
         let promised = recovered.notes.iter().filter_map(read_note).collect();
+        let failed = Failed::recover(&recovered.notes);
         let (chain, kept, known) = (None, None, Reason::CatchingUp);
         let mut this =
-            Self { config, journal, chain, queue, kept, stored, promised, known, status };
+            Self { config, journal, chain, queue, kept, stored, promised, failed, known, status };
         if stored > 0 {
             this.chain = Some(this.replay(recovered)?);
         }
@@ -360,6 +363,13 @@ impl<J: Journal<Error: Display>> Member<J> {
     #[must_use]
     pub fn durable(&self) -> Option<u64> {
         self.kept.is_none().then_some(self.stored)
+    }
+
+    /// Whether a trx is among the latest ones for this chain that have failed in a settled block of
+    /// the main group.
+    #[must_use]
+    pub fn has_failed_in_main(&self, id: TrxId) -> bool {
+        self.failed.contains(id)
     }
 
     /// The state after the last block.
@@ -526,6 +536,10 @@ impl<J: Journal<Error: Display>> Member<J> {
     /// Records the blocks that the main group can no longer take back.
     fn settle(&mut self, ends: Ends, step: &mut Step<Infallible, Output>) {
         let chain = self.chain.as_mut().expect("the caller has made it");
+        for record in chain.take_failed(ends.settled).into_iter().flat_map(|id| self.failed.add(id))
+        {
+            step.record(record);
+        }
         let before = self.stored;
         for (block, writes) in chain.settle(ends.settled) {
             self.stored = block.height;

@@ -13,6 +13,7 @@
 pub mod block;
 pub mod chain;
 pub mod commits;
+mod failed;
 pub mod member;
 
 use std::fmt::Display;
