@@ -275,3 +275,33 @@ fn a_trx_tells_whether_it_has_taken_effect() {
         }
     });
 }
+
+#[test]
+fn a_node_that_is_no_member_stops_following() {
+    run(async {
+        for kind in ["bft", "cft"] {
+            let mut store = Store::over(kind).await;
+            let trx = store.write(&[put("a")]).await;
+            store.refuses("p1", "unfollow", &["--force"], "is a member");
+            store.told("p2", "follow", &[]);
+            store.is_final("p2", &trx).await;
+            assert!(store.dir("p2").exists());
+            let api = store.cluster.node("p2").api();
+            let mut live = api.events(&store.path("/stream")).await.expect("open");
+            store.told("p2", "unfollow", &[]);
+            let ends = async { while live.next().await.expect("a clean end").is_some() {} };
+            tokio::time::timeout(LIMIT, ends).await.expect("the stream ends");
+            store.refuses("p2", "keys", &["m"], "does not follow");
+            let trx = store.write(&[put("b")]).await;
+            store.restart("p2").await;
+            store.awaits("p2", "", |chain| chain["final"]["height"] == 2).await;
+            assert!(!store.dir("p2").exists());
+            // A repeated request succeeds.
+            store.told("p2", "unfollow", &[]);
+            store.told("p2", "follow", &[]);
+            store.is_final("p2", &trx).await;
+            assert_eq!(store.streamed("p2", "genesis"), ["1:1 a", "2:1 b"]);
+            store.cluster.stop().await.expect("they stop well");
+        }
+    });
+}

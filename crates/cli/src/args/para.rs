@@ -28,6 +28,16 @@ pub enum ParaCommand {
         /// Title of the chain.
         chain: String,
     },
+    /// Stop following a chain, and remove its data from this node. Not for members.
+    Unfollow {
+        /// Group id.
+        group: String,
+        /// Title of the chain.
+        chain: String,
+        /// Also if this node has pruned the group and cannot follow the chain again.
+        #[arg(long)]
+        force: bool,
+    },
     /// Execute a chain again on this node, and commit results that differ from what it has committed before.
     ///
     /// For a member that has computed something else than the others, once its fault is repaired.

@@ -167,6 +167,7 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
             | ParaCommand::Recommit { group, .. }
             | ParaCommand::Put { group, .. }
             | ParaCommand::Get { group, .. }
+            | ParaCommand::Unfollow { group, .. }
             | ParaCommand::Trx { group, .. }
             | ParaCommand::Stream(ParaStream { group, .. })
             | ParaCommand::Keys { group, .. }

@@ -35,6 +35,11 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
         ParaCommand::Follow { group, chain } => {
             execute(api, &group, &chain, "follow", &format!("follows {chain}")).await
         }
+        ParaCommand::Unfollow { group, chain, force } => {
+            let body = json!({ "action": "unfollow", "title": chain, "force": force });
+            let answer: Value = api.post(&path(&group), &body).await?;
+            Ok(Report::new(answer, format!("this node no longer follows {chain}")))
+        }
         ParaCommand::Recommit { group, chain } => {
             execute(api, &group, &chain, "recommit", &format!("executes {chain} again")).await
         }

@@ -40,10 +40,11 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/parallel", Status, list, "The parallel chains of a group", [],
             "chains [{title, start, empty_block_interval, members, final, here}]"),
         endpoint!(POST "/api/v1/group/{gid}/parallel", Chain, change,
-            "Founds a parallel chain, follows it on this node, or changes its members",
+            "Founds a parallel chain, follows or unfollows it on this node, or changes its members",
             [must("action", "string"), must("title", "string"), may("member", "string"),
              may("members", "array"), may("empty_block_interval", "integer"),
-             may("proposal", "string"), may("approve", "boolean")], "group_id, title, action, trx_id"),
+             may("proposal", "string"), may("approve", "boolean"), may("force", "boolean")],
+            "group_id, title, action, trx_id"),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}", Status, show, "One parallel chain", [],
             "title, start, empty_block_interval, members, final, next {height, commits}, proposals, here"),
         endpoint!(POST "/api/v1/group/{gid}/parallel/{title}/write", Post, write,
@@ -112,8 +113,15 @@ impl From<FollowError> for ApiError {
     fn from(error: FollowError) -> Self {
         match error {
             FollowError::Full => Self::invalid(error.to_string())
-                .hint("leave a group whose chains this node need not follow"),
-            FollowError::Open(_) => Self::internal(error.to_string()),
+                .hint("`quorate para unfollow` stops following a chain"),
+            FollowError::Member => Self::invalid(error.to_string())
+                .hint("end the membership first: `quorate para member quit` or `remove`"),
+            FollowError::Pruned(_) => Self::invalid(error.to_string()).hint(
+                "nothing has changed; use a node that has the whole ledger. `quorate para unfollow \
+                 --force` removes the chain from this node for good",
+            ),
+            FollowError::Main(error) => error.into(),
+            FollowError::Open(_) | FollowError::Remove(_) => Self::internal(error.to_string()),
         }
     }
 }
@@ -230,17 +238,21 @@ pub async fn show(
 
 /// `POST /api/v1/group/:gid/parallel`
 pub async fn change(State(ctx): State<Context>, Path(gid): Path<String>, input: Input) -> Answer {
-    let actions =
-        ["create", "add", "remove", "join", "quit", "vote", "cancel", "follow", "recommit"];
+    let actions = [
+        "create", "add", "remove", "join", "quit", "vote", "cancel", "follow", "unfollow",
+        "recommit",
+    ];
     let action = input.one_of("action", &actions)?;
     let group = ctx.hosted(&gid)?;
     let title = title_of(&input.required_text("title")?)?;
-    if matches!(action.as_str(), "follow" | "recommit") {
+    if matches!(action.as_str(), "follow" | "unfollow" | "recommit") {
         let founded = founded(&group, &title).await?;
         let inner = ctx.node.inner();
         let key = inner.keystore.storage_key(group.id());
         if action == "follow" {
             inner.parallel.follow(&group, &key, &title, &founded).await?;
+        } else if action == "unfollow" {
+            inner.parallel.unfollow(&group, &title, &founded, input.flag("force", false)?).await?;
         } else {
             inner.parallel.recommit(&group, &key, &title, &founded).await?;
         }

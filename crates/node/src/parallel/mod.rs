@@ -7,12 +7,12 @@ mod follower;
 mod main;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::proto::TrxType;
 use quorate_replica::executor::parallel::Founded;
@@ -62,8 +62,8 @@ impl Changes {
     }
 }
 
-/// Why a node does not follow a parallel chain.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+/// Why a node does not begin or cease to follow a parallel chain.
+#[derive(Debug, thiserror::Error)]
 pub enum FollowError {
     /// It already follows [`MAX_CHAINS`].
     #[error("this node follows {MAX_CHAINS} parallel chains already")]
@@ -71,6 +71,20 @@ pub enum FollowError {
     /// The chain's data cannot be opened.
     #[error("the data of the parallel chain cannot be opened: {0}")]
     Open(String),
+    /// The chain's data cannot be removed.
+    #[error("the data of the parallel chain cannot be removed: {0}")]
+    Remove(String),
+    /// The other members count on this node's commits.
+    #[error("this node is a member of the parallel chain")]
+    Member,
+    /// The node lacks main blocks that it needs to derive the chain from its beginning.
+    #[error(
+        "this node cannot derive the parallel chain from its beginning: it lacks block {0} of the group"
+    )]
+    Pruned(BlockId),
+    /// The main group does not answer.
+    #[error(transparent)]
+    Main(#[from] AskError),
 }
 
 /// The chains of one main group that this node follows.
@@ -92,6 +106,39 @@ pub struct Followers {
 /// The directory with a group's parallel chains.
 fn dir_of(group: &Hosted) -> PathBuf {
     group.dir().join("parallel")
+}
+
+/// Whether this node should follow a chain.
+fn is_wanted(group: &Hosted, title: &Title, founded: &Founded) -> bool {
+    founded.members.contains(&group.keys().member.public())
+        || dir_of(group).join(title.as_str()).exists()
+}
+
+/// Checks that this node has the main blocks from a chain's beginning on.
+async fn check_derivable(group: &Hosted, founded: &Founded) -> Result<(), FollowError> {
+    // A `cft` group keeps what its chains need in its state.
+    let Hosted::Group(main) = group else { return Ok(()) };
+    // The group answers between its turns, so its status then shows every earlier pruning.
+    let has_block = matches!(ask(group, Ask::Hash(founded.start)).await?, Told::Hash(Some(_)));
+    if has_block && main.live().status.first <= founded.start {
+        Ok(())
+    } else {
+        Err(FollowError::Pruned(founded.start))
+    }
+}
+
+/// Removes a chain's directory. It renames it first, so that a crash leaves no half of a chain.
+fn remove_chain(dir: &Path) -> std::io::Result<()> {
+    // No title has a dot.
+    let aside = dir.with_file_name(".removed");
+    if aside.exists() {
+        std::fs::remove_dir_all(&aside)?;
+    }
+    if dir.exists() {
+        std::fs::rename(dir, &aside)?;
+        std::fs::remove_dir_all(&aside)?;
+    }
+    Ok(())
 }
 
 impl Followers {
@@ -154,15 +201,15 @@ impl Followers {
                 return;
             }
         };
-        let me = group.keys().member.public();
         for (title, founded) in chains {
-            let dir = dir_of(group).join(title.as_str());
-            if self.get(group.id(), &title).is_some()
-                || !(founded.members.contains(&me) || dir.exists())
-            {
+            if self.get(group.id(), &title).is_some() || !is_wanted(group, &title, &founded) {
                 continue;
             }
-            if let Err(error) = self.follow(group, key, &title, &founded).await {
+            let _alone = self.opening.lock().await;
+            // The operator may have removed the chain while this task waited.
+            if is_wanted(group, &title, &founded)
+                && let Err(error) = self.open(group, key, &title, &founded).await
+            {
                 tracing::error!(group = %group.id(), %title, %error, "a parallel chain cannot be followed");
             }
         }
@@ -196,6 +243,34 @@ impl Followers {
         founded: &Founded,
     ) -> Result<(), FollowError> {
         let _alone = self.opening.lock().await;
+        self.remove(group, title).await?;
+        self.open(group, key, title, founded).await
+    }
+
+    /// Stops following a chain and removes its data. Only with `force` does it remove a chain that
+    /// this node cannot derive again.
+    ///
+    /// # Errors
+    /// [`FollowError`].
+    pub async fn unfollow(
+        &self,
+        group: &Hosted,
+        title: &Title,
+        founded: &Founded,
+        force: bool,
+    ) -> Result<(), FollowError> {
+        if founded.members.contains(&group.keys().member.public()) {
+            return Err(FollowError::Member);
+        }
+        let _alone = self.opening.lock().await;
+        if !force && is_wanted(group, title, founded) {
+            check_derivable(group, founded).await?;
+        }
+        self.remove(group, title).await
+    }
+
+    /// Ends a chain's thread and removes its data.
+    async fn remove(&self, group: &Hosted, title: &Title) -> Result<(), FollowError> {
         let follower = {
             let mut groups = self.groups.lock();
             groups.get_mut(&group.id()).and_then(|watched| watched.followers.remove(title))
@@ -205,16 +280,10 @@ impl Followers {
             if let Some(follower) = follower {
                 follower.stop();
             }
-            match std::fs::remove_dir_all(&dir) {
-                Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
-                _ => Ok(()),
-            }
+            remove_chain(&dir).map_err(|error| error.to_string())
         };
         let cleared = tokio::task::spawn_blocking(clear).await;
-        cleared
-            .map_err(|error| FollowError::Open(error.to_string()))?
-            .map_err(|error| FollowError::Open(error.to_string()))?;
-        self.open(group, key, title, founded).await
+        cleared.unwrap_or_else(|error| Err(error.to_string())).map_err(FollowError::Remove)
     }
 
     async fn open(

@@ -88,9 +88,10 @@ fn words(endpoint: &Endpoint, name: &str) -> Option<&'static [&'static str]> {
             &["set_trx_auth_mode", "upd_alw_list", "upd_dny_list"]
         }
         ("/committee", "action") => &["add", "remove", "leave", "rotate", "settings"],
-        ("/parallel", "action") => {
-            &["create", "add", "remove", "join", "quit", "vote", "cancel", "follow", "recommit"]
-        }
+        ("/parallel", "action") => &[
+            "create", "add", "remove", "join", "quit", "vote", "cancel", "follow", "unfollow",
+            "recommit",
+        ],
         ("/assets", "action") => &["issue", "pay", "deposit", "withdraw"],
         ("/app/api/v1/token" | "/app/api/v1/token/create", "role") => &crate::token::Role::NAMES,
         ("/api/v1/backup", "ledgers") => &["needed", "all", "none"],
