@@ -52,6 +52,7 @@ use crate::dropped::Drops;
 use crate::host::{self, AtOnce, Busy, Class, Clock, Died, Limits, Next, rng};
 use crate::keystore::{GroupKeys, Keystore, KeystoreError};
 use crate::p2p::Network;
+use crate::parallel::Followers;
 use crate::verify::Recent;
 use crate::waiting::{self, now_ms};
 pub use permissions::Permissions;
@@ -319,6 +320,8 @@ pub struct Opening {
     pub max_ledger: u64,
     /// The node's archive. Blocks that it must have and lacks are not removed.
     pub archive: Arc<Archive>,
+    /// The parallel chains of the node, which may need old blocks.
+    pub parallel: Arc<Followers>,
     /// Directory of the group's store.
     pub dir: PathBuf,
     /// The key that encrypts the group's secrets on the disk.
@@ -430,7 +433,7 @@ impl Group {
             waiting: BTreeMap::new(),
             next_ticket: 0,
             wake: None,
-            limit: limit::Limit::new(opening.max_ledger, &opening.dir, opening.archive),
+            limit: limit::Limit::new(opening.max_ledger, opening.parallel, opening.archive),
         };
         waiting::opened(group);
         // The first outputs are dispatched before the caller has the handle, so that the first

@@ -185,6 +185,12 @@ fn span(oldest: Format, newest: Format) -> String {
 /// Why a command was refused. Nothing has changed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CommandError {
+    /// [`Command::Prune`] would remove more blocks than its caller permits.
+    #[error("the blocks up to {last} can only go together, and some of them are still needed")]
+    StillNeeded {
+        /// The last block that it would remove.
+        last: BlockId,
+    },
     /// A field or trx is wrong. The text is the one that the API returns.
     #[error("{0}")]
     Invalid(String),

@@ -305,3 +305,58 @@ fn a_node_that_is_no_member_stops_following() {
         }
     });
 }
+
+#[test]
+fn pruning_keeps_what_the_chains_of_a_node_need() {
+    run(async {
+        let mut store = Store::with("bft", &["QUORATE_LEDGER_MAX_SIZE=1MB"]).await;
+        let (id, api) = (store.id.clone(), store.cluster.node("p1").api());
+        store.told("p2", "follow", &[]);
+        store.write(&[put("a")]).await;
+        // Without a write this chain has no block, so it restarts from its founding block.
+        at(
+            &store.cluster,
+            "p1",
+            &["para", "create", &id, "idle", "--empty-block-interval", "5000"],
+        );
+        // A node removes whole files of 4 MiB, and needs two stored states, 256 blocks apart.
+        let (large, small) = (json!({ "text": "x".repeat(200_000) }), json!({ "text": "x" }));
+        let status = async |node, name: &str| {
+            let status = store.cluster.node(node).api().own(&id, "status").await;
+            status.expect("a status")[name].as_u64().expect("a number")
+        };
+        for _ in 0..30 {
+            api.post_content(&id, &large).await.expect("posted");
+        }
+        while status("p2", "first").await == 1 || status("p1", "head").await < 600 {
+            assert!(status("p2", "head").await < 2000, "p2 prunes by itself");
+            api.post_content(&id, &small).await.expect("posted");
+        }
+        let trx = store.write(&[put("b")]).await;
+        let refused = quorate(&["group", "prune", &id, "--api", api.url()]);
+        assert!(
+            String::from_utf8_lossy(&refused.stderr).contains("chain idle still needs"),
+            "{refused:?}"
+        );
+        let sent = at(&store.cluster, "p1", &["para", "put", &id, "idle", "m", "k", "v"]);
+        let idle = ["para", "trx", &id, "idle", sent["trx_id"].as_str().expect("an id"), "--wait"];
+        at(&store.cluster, "p1", &idle);
+        at(&store.cluster, "p1", &["group", "prune", &id]);
+        assert_eq!(api.block(&id, 1).await.expect("an answer"), None);
+        for node in ["p1", "p2"] {
+            store.refuses(node, "recommit", &[], "from its beginning");
+            store.restart(node).await;
+            store.is_final(node, &trx).await;
+        }
+        at(&store.cluster, "p1", &idle);
+        let trx = store.write(&[put("c")]).await;
+        store.refuses("p2", "unfollow", &[], "--force");
+        store.is_final("p2", &trx).await;
+        let all = store.streamed("p1", "genesis");
+        assert_eq!((all.len(), &all), (3, &store.streamed("p2", "genesis")));
+        store.told("p2", "unfollow", &["--force"]);
+        store.refuses("p2", "follow", &[], "from its beginning");
+        assert!(!store.dir("p2").exists());
+        store.cluster.stop().await.expect("they stop well");
+    });
+}

@@ -223,9 +223,10 @@ impl From<CommandError> for ApiError {
     fn from(error: CommandError) -> Self {
         let message = error.to_string();
         match error {
-            CommandError::Invalid(_) | CommandError::Protocol(_) | CommandError::Format { .. } => {
-                Self::invalid(message)
-            }
+            CommandError::Invalid(_)
+            | CommandError::StillNeeded { .. }
+            | CommandError::Protocol(_)
+            | CommandError::Format { .. } => Self::invalid(message),
             CommandError::User(error) => super::users::refused(&error),
             CommandError::NotOwner => Self::not_owner(),
             CommandError::Forbidden(_) => Self::forbidden(message)

@@ -5,7 +5,6 @@ use axum::{Extension, Json};
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
-use quorate_replica::api::{Command, Reply};
 use serde_json::{Value, json};
 
 use super::access::Pass;
@@ -13,6 +12,7 @@ use super::input::{Input, Params};
 use super::token::Role;
 use super::{Answer, ApiError, Context};
 use crate::node::{Hosted, NewGroup, Node, NodeError, Unopened};
+use crate::parallel::PruneError;
 
 /// `POST /api/v1/group`
 pub async fn create(
@@ -92,20 +92,17 @@ pub async fn clear(State(ctx): State<Context>, input: Input) -> Answer {
 /// `POST /api/v1/group/:gid/prune`
 pub async fn prune(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
     let group = ctx.group(&gid)?;
-    if ctx.node.inner().parallel.has_chains(group.id()) {
-        return Err(ApiError::invalid(
-            "this node derives parallel chains from the blocks of the group",
-        )
-        .hint("remove the blocks on a node that follows none"));
-    }
     let removable = ctx.node.inner().archive.removable(group.id(), group.live().status.first).await;
     let up_to = removable.map_err(|error| {
         ApiError::invalid(error.to_string())
             .hint("nothing was removed: the archive must have the blocks first; mend it, or change archive.to")
     })?;
-    match group.command(Command::Prune { up_to }).await? {
-        Reply::Pruned { first } => Ok(Json(json!({ "group_id": group.id(), "first": first }))),
-        other => unreachable!("the group answers what it is asked, not {other:?}"),
+    match ctx.node.inner().parallel.prune(group.id(), up_to).await {
+        Ok(first) => Ok(Json(json!({ "group_id": group.id(), "first": first }))),
+        Err(PruneError::Group(error)) => Err(error.into()),
+        Err(error @ PruneError::Archive { .. }) => Err(ApiError::invalid(error.to_string())),
+        Err(error @ PruneError::Chain(..)) => Err(ApiError::invalid(error.to_string())
+            .hint("the chain needs a later final block: see `quorate para status`")),
     }
 }
 

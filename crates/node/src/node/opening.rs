@@ -120,6 +120,7 @@ impl Node {
                     create,
                     from_checkpoint: self.joins_late(id),
                     max_ledger: inner.config.max_ledger,
+                    parallel: Arc::clone(&inner.parallel),
                     archive: Arc::clone(&inner.archive),
                     dir,
                     sealing_key,

@@ -5,6 +5,7 @@
 
 mod follower;
 mod main;
+mod pruning;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -25,6 +26,7 @@ use tokio::task::AbortHandle;
 pub use self::follower::{Finality, Follower, Located, Unanswered};
 use self::main::Main;
 pub use self::main::{ask, submit};
+pub use self::pruning::PruneError;
 use crate::config::ParallelConfig;
 use crate::group::{AskError, Committed};
 use crate::node::{End, Hosted, ends_node};
@@ -89,6 +91,7 @@ pub enum FollowError {
 
 /// The chains of one main group that this node follows.
 struct Watched {
+    group: Hosted,
     task: AbortHandle,
     followers: BTreeMap<Title, Arc<Follower>>,
 }
@@ -97,7 +100,7 @@ struct Watched {
 pub struct Followers {
     groups: Mutex<BTreeMap<GroupId, Watched>>,
     config: ParallelConfig,
-    /// Held while a chain is opened or its data are replaced.
+    /// Held while a chain is opened or its data are replaced, and while a group is pruned.
     opening: tokio::sync::Mutex<()>,
     /// Ends the node if the thread of a chain panics.
     stop: watch::Sender<Option<End>>,
@@ -153,10 +156,12 @@ impl Followers {
 
     /// Begins to follow the chains of a group. Must be called in a runtime.
     pub fn attach(self: &Arc<Self>, group: Hosted, sealing_key: SymmetricKey, changes: Changes) {
-        let (this, id) = (Arc::clone(self), group.id());
-        let task = tokio::spawn(async move { this.watch(&group, &sealing_key, changes).await });
-        let watched = Watched { task: task.abort_handle(), followers: BTreeMap::new() };
-        self.groups.lock().insert(id, watched);
+        let (this, id, main) = (Arc::clone(self), group.id(), group.clone());
+        // The task must find its group in the map.
+        let mut groups = self.groups.lock();
+        let task = tokio::spawn(async move { this.watch(&main, &sealing_key, changes).await });
+        let watched = Watched { group, task: task.abort_handle(), followers: BTreeMap::new() };
+        groups.insert(id, watched);
     }
 
     /// Ends the threads of a group's chains. Blocks until they have ended. The group must still be
@@ -167,10 +172,10 @@ impl Followers {
         watched.followers.values().for_each(|follower| follower.stop());
     }
 
-    /// Whether this node follows chains of the group.
+    /// Whether the node has called [`Self::attach`] for the group.
     #[must_use]
-    pub fn has_chains(&self, group: GroupId) -> bool {
-        self.groups.lock().get(&group).is_some_and(|watched| !watched.followers.is_empty())
+    pub fn is_attached(&self, group: GroupId) -> bool {
+        self.groups.lock().contains_key(&group)
     }
 
     /// A chain that this node follows.
@@ -243,6 +248,7 @@ impl Followers {
         founded: &Founded,
     ) -> Result<(), FollowError> {
         let _alone = self.opening.lock().await;
+        check_derivable(group, founded).await?;
         self.remove(group, title).await?;
         self.open(group, key, title, founded).await
     }
@@ -302,6 +308,9 @@ impl Followers {
             return Err(FollowError::Full);
         }
         let dir = dir_of(group).join(title.as_str());
+        if !dir.exists() {
+            check_derivable(group, founded).await?;
+        }
         let (group_, title_, founded, key) =
             (group.clone(), title.clone(), founded.clone(), key.clone());
         let runtime = tokio::runtime::Handle::current();

@@ -154,7 +154,7 @@ impl fmt::Display for Reason {
             Self::Differs(height) => write!(
                 f,
                 "the members agree on height {height}, and this node has found something else: its data or its \
-                 program differ from theirs; remove the chain's directory on this node and follow it again"
+                 program differ from theirs; repair the fault, then run `quorate para recommit`"
             ),
             Self::NoAgreement { height, said, members } => write!(
                 f,

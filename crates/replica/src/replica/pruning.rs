@@ -36,11 +36,7 @@ impl<C: Core> Replica<C> {
             ));
         }
         if first.0 - 1 > up_to.0 {
-            return Err(CommandError::Invalid(format!(
-                "the blocks up to {} can go, but the archive has those up to {up_to} only: `quorate archive` sends \
-                 the others",
-                first.0 - 1
-            )));
+            return Err(CommandError::StillNeeded { last: BlockId(first.0 - 1) });
         }
         let mut before = self.before.clone();
         for link in self.view_links(journal, chain, ViewNumber(0)) {
