@@ -207,31 +207,6 @@ test("files of the page and of the command line hold down to the seed, changed o
   });
 });
 
-test("an epoch shows whose proposal was left out", async () => {
-  const p4 = network.node("p4");
-  const { user_pubkey: key } = await ask<{ user_pubkey: string }>(p4.api, `api/v1/group/${network.group}`);
-  process.kill(p4.pid, "SIGKILL");
-  await visit(`group/${network.group}/ordering`, async ({ page }) => {
-    await page
-      .getByRole("cell")
-      .and(page.locator("[data-column='Left out']"))
-      .getByTitle(key)
-      .first()
-      .waitFor();
-  });
-});
-
-test("a group that has lost its quorum names who is missing, and why", async () => {
-  process.kill(network.node("p3").pid, "SIGKILL");
-  await ask(api, `api/v1/group/${network.group}/content`, { data: { a: 2 } });
-  await visit("", (view) => text(view, "2 members missing"));
-  await visit(`group/${network.group}`, async (view) => {
-    await text(view, "stands still");
-    await text(view, "2 missing members");
-    await text(view, "no node listens at its address");
-  });
-});
-
 test("the search finds a dropped transaction, and its page says why it was dropped", async () => {
   const group = `api/v1/group/${network.group}`;
   const { user_pubkey: to } = await ask<{ user_pubkey: string }>(network.node("p2").api, group);
@@ -260,5 +235,30 @@ test("the search finds a dropped transaction, and its page says why it was dropp
     await view.page.keyboard.press("Enter");
     await view.page.getByRole("link", { name: `Dropped transaction ${trx}` }).click();
     await text(view, /was dropped after block \d+: there are 0 tin, not 1/);
+  });
+});
+
+test("an epoch shows whose proposal was left out", async () => {
+  const p4 = network.node("p4");
+  const { user_pubkey: key } = await ask<{ user_pubkey: string }>(p4.api, `api/v1/group/${network.group}`);
+  process.kill(p4.pid, "SIGKILL");
+  await visit(`group/${network.group}/ordering`, async ({ page }) => {
+    await page
+      .getByRole("cell")
+      .and(page.locator("[data-column='Left out']"))
+      .getByTitle(key)
+      .first()
+      .waitFor();
+  });
+});
+
+test("a group that has lost its quorum names who is missing, and why", async () => {
+  process.kill(network.node("p3").pid, "SIGKILL");
+  await ask(api, `api/v1/group/${network.group}/content`, { data: { a: 2 } });
+  await visit("", (view) => text(view, "2 members missing"));
+  await visit(`group/${network.group}`, async (view) => {
+    await text(view, "stands still");
+    await text(view, "2 missing members");
+    await text(view, "no node listens at its address");
   });
 });
