@@ -9,6 +9,9 @@ use std::sync::Arc;
 use quorate_consensus::core::{Record, Topic};
 use quorate_ledger::ids::TrxId;
 
+/// A note of the journal: topic, key and content.
+type Note = (Topic, Vec<u8>, Arc<[u8]>);
+
 /// How many trxs a member remembers. Their notes take less than 1 MiB of the journal.
 const MAX_FAILED: usize = 10_000;
 
@@ -17,7 +20,7 @@ pub(super) struct Failed(VecDeque<[u8; 16]>);
 
 impl Failed {
     /// Reads the ids from the notes of a journal.
-    pub fn recover(notes: &[(Topic, Vec<u8>, Arc<[u8]>)]) -> Self {
+    pub fn recover(notes: &[Note]) -> Self {
         let notes = notes.iter().filter(|(topic, ..)| *topic == Topic::Pool);
         Self(notes.filter_map(|(_, key, _)| key.as_slice().try_into().ok()).collect())
     }
