@@ -17,14 +17,14 @@ DESTDIR :=
 # The program that `install` and `deb` take. They build it unless another one is named.
 PROGRAM := target/release/quorate
 
-.PHONY: help demo install deb program test test-clients test-web test-network test-services lint bench sim-long fmt
+.PHONY: help demo install deb lab program test test-clients test-web test-network test-services lint bench sim-long fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
 
 demo: ## Build, and run a whole network on this machine (Ctrl-C ends it).
 	.ci/setup build
-	cargo build --profile demo --locked --bin quorate
+	cargo build --profile demo --locked --bins
 	./target/demo/quorate dev
 
 install: program ## Install the program, shell completions and man pages in PREFIX (/usr/local).
@@ -33,18 +33,20 @@ install: program ## Install the program, shell completions and man pages in PREF
 deb: program ## Make a Debian package with a systemd service, in target/.
 	packaging/deb "$(PROGRAM)" target
 
+lab: program ## Build quorate-lab, which `quorate sim`, `scenario` and `bench` start.
+
 # `sudo make install` has no cargo: it takes what the user has built before.
 program:
 ifeq ($(origin PROGRAM),file)
 	@if command -v cargo >/dev/null || [ ! -x $(PROGRAM) ]; then \
 	    .ci/setup build; \
-	    cargo build --release --locked --bin quorate; \
+	    cargo build --release --locked --bins; \
 	fi
 endif
 
 test: ## Every test, those with real processes included.
 	.ci/setup build proxy
-	cargo build --locked --bin quorate
+	cargo build --locked --bins
 	@if cargo nextest --version >/dev/null 2>&1; then \
 	    QUORATE_BIN=$(CURDIR)/target/debug/quorate cargo nextest run --locked --workspace; \
 	    cargo nextest run --locked --workspace --features quorate-simulator/mutants --test mutants; \
@@ -54,7 +56,7 @@ test: ## Every test, those with real processes included.
 	fi
 
 test-clients: $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python and JavaScript against real nodes.
-	cargo build --locked --bin quorate
+	cargo build --locked --bins
 	cargo build --locked --workspace --example ccf_ledger
 	QUORATE_BIN=$(CURDIR)/target/debug/quorate $(VENV)/bin/python -m unittest discover \
 	    --start-directory tests/clients --pattern '*_test.py' --verbose
@@ -72,13 +74,13 @@ $(JS_CLIENTS): tests/clients/js/package-lock.json
 
 test-web: ## The dashboard: lints, its checks of proofs, and a browser on real networks.
 	.ci/setup build web
-	cargo build --locked --bin quorate
+	cargo build --locked --bins
 	cd web && npm ci && npm run lint && npm run check-build && \
 	    QUORATE_BIN=$(CURDIR)/target/debug/quorate npm run test-all
 
 test-services: ## Copies into real servers (PostgreSQL, NATS) that are killed again and again.
 	.ci/setup build services buckets
-	cargo build --locked --bin quorate
+	cargo build --locked --bins
 	QUORATE_BIN=$(CURDIR)/target/debug/quorate cargo test --locked --workspace --test suite -- \
 	    --ignored --test-threads 1 services::
 
@@ -86,7 +88,7 @@ test-services: ## Copies into real servers (PostgreSQL, NATS) that are killed ag
 test-network: PROFILE = $(if $(filter short,$(QUORATE_TEST_FORM)),dev,release)
 test-network: ## Real nodes in network namespaces that are cut, moved and loaded. Needs root.
 	.ci/setup build network
-	cargo build --profile $(PROFILE) --locked --bin quorate
+	cargo build --profile $(PROFILE) --locked --bins
 	QUORATE_BIN=$(CURDIR)/target/$(PROFILE:dev=debug)/quorate cargo test --locked --workspace --test suite -- \
 	    --ignored --test-threads 1 --nocapture network::
 
@@ -100,14 +102,14 @@ fmt: ## Format the code.
 
 bench: ## The figures of docs/develop/benchmarks.md.
 	.ci/setup build etcd
-	cargo build --release --locked --bin quorate
+	cargo build --release --locked --bins
 	./target/release/quorate bench load --seconds 60 --clients 2400 --write docs/develop/benchmarks.md
 	./target/release/quorate bench load --protocol bft --seconds 30 --half-load --kill --write docs/develop/benchmarks.md
 	./target/release/quorate bench kv --kill-leader --retire-leader --write docs/develop/benchmarks.md
 
 sim-long: ## Ten thousand seeds of the simulator for each protocol.
 	.ci/setup build
-	cargo build --release --locked --bin quorate
+	cargo build --release --locked --bins
 	./target/release/quorate sim --protocol poa --nodes 4 --faulty 1 --seeds 5000
 	./target/release/quorate sim --protocol poa --nodes 7 --faulty 2 --seeds 5000
 	./target/release/quorate sim --protocol bft --nodes 4 --faulty 1 --seeds 5000

@@ -7,7 +7,7 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 use quorate_tests::root;
 
 /// What each crate of ours may name. Everything else is forbidden.
-const ARROWS: [(&str, &[&str]); 9] = [
+const ARROWS: [(&str, &[&str]); 10] = [
     ("crypto", &[]),
     ("ledger", &["crypto"]),
     ("consensus", &["crypto", "ledger"]),
@@ -15,8 +15,12 @@ const ARROWS: [(&str, &[&str]); 9] = [
     ("storage", &["crypto", "ledger", "consensus"]),
     ("simulator", &["crypto", "ledger", "consensus", "replica", "storage"]),
     ("node", &["crypto", "ledger", "consensus", "replica", "storage"]),
-    ("cli", &["crypto", "ledger", "consensus", "replica", "storage", "simulator", "node"]),
-    ("tests", &["crypto", "ledger", "consensus", "replica", "storage", "simulator", "node", "cli"]),
+    ("cli", &["crypto", "ledger", "consensus", "replica", "storage", "node"]),
+    ("lab", &["crypto", "ledger", "consensus", "replica", "storage", "simulator", "node", "cli"]),
+    (
+        "tests",
+        &["crypto", "ledger", "consensus", "replica", "storage", "simulator", "node", "cli", "lab"],
+    ),
 ];
 
 /// Cryptography from outside, which crypto alone names.

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_cli::api::{Api, ApiError, Change};
-use quorate_cli::bench::signed::{Recipe, Signed, posts};
 use quorate_cli::cluster::{Cluster, Group, Role, ServiceGroup, note, same_blocks};
 use quorate_cli::wait::{Look, until};
+use quorate_lab::bench::signed::{Recipe, Signed, posts};
 use quorate_ledger::seed::Seed;
 use quorate_tests::{network, run};
 use serde_json::{Value, json};

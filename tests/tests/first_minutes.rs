@@ -50,6 +50,25 @@ fn make_install_puts_program_completions_and_man_pages_in_place() {
         assert!(text.contains("quorate"), "{file}");
     }
     done(Command::new(usr.join("bin/quorate")).arg("--version").current_dir("/"));
+
+    let simulate = |flags: &[&str]| {
+        let mut command = Command::new(usr.join("bin/quorate"));
+        command.args(["--output", "json", "sim", "--protocol", "cft", "--seeds", "1"]).args(flags);
+        let output = command.current_dir("/").output().expect("the program starts");
+        (output.status.code(), json_of(&output))
+    };
+    let (code, report) = simulate(&[]);
+    assert_eq!((code, report["seeds"].as_u64()), (Some(0), Some(1)), "{report}");
+    let (code, report) = simulate(&["--reduce", "nonsense"]);
+    assert_eq!(code, Some(2));
+    assert!(text(&report["error"], "message").contains("--reduce"), "{report}");
+
+    std::fs::remove_file(usr.join("bin/quorate-lab")).expect("the second program is installed");
+    let (code, report) = simulate(&[]);
+    assert_eq!(code, Some(1));
+    assert!(text(&report["error"], "message").contains("bin/quorate-lab"), "{report}");
+    assert!(text(&report["error"], "hint").contains("make install"), "{report}");
+    done(Command::new(usr.join("bin/quorate")).args(["sim", "plan", "--help"]));
 }
 
 #[test]
@@ -59,6 +78,7 @@ fn the_debian_package_holds_a_service_and_settings_that_a_node_reads() {
     let package = String::from_utf8(output.stdout).expect("a path");
     let here = dir.path().join("root");
     done(Command::new("dpkg-deb").arg("--extract").arg(package.trim()).arg(&here));
+    done(Command::new(here.join("usr/bin/quorate-lab")).arg("--version"));
     let unit = std::fs::read_to_string(here.join("usr/lib/systemd/system/quorate.service"));
     let unit = unit.expect("the package has a service");
     for line in ["User=quorate", "Restart=on-failure", "StateDirectory=quorate"] {

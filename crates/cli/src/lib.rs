@@ -8,25 +8,23 @@
 //! | [`api`] | the HTTP API of a running node: the one place that knows its paths |
 //! | [`cluster`] | nodes as child processes, a group on them, what must be equal on all |
 //! | [`dev`] | `quorate dev`: the main job from start to end |
-//! | [`bench`] | `quorate bench` |
 //! | [`service`] | the HTTP API of a signed-Raft group |
 //! | [`quorum`] | the command line of the reference node |
-//! | [`sim`] | `quorate sim` |
+//! | [`programs`] | how `quorate` and `quorate-lab` find each other |
 //! | [`output`] | reports, tables, progress |
 //! | [`error`] | errors that say what to do, and exit codes |
 //! | [`wait`] | waiting for conditions |
 pub mod api;
 pub mod args;
-pub mod bench;
 pub mod cluster;
 pub mod commands;
 pub mod dev;
 pub mod error;
 pub mod output;
+pub mod programs;
 pub mod quorum;
 pub mod service;
 mod signals;
-mod sim;
 mod tls;
 pub mod wait;
 
@@ -35,6 +33,8 @@ use std::process::ExitCode;
 use clap::Parser as _;
 
 use crate::args::{Cli, Command, Format};
+use crate::error::Result;
+use crate::output::Report;
 
 /// Runs the command line of this process.
 ///
@@ -42,6 +42,15 @@ use crate::args::{Cli, Command, Format};
 /// If the operating system gives no event queue.
 #[must_use]
 pub fn main() -> ExitCode {
+    main_with(commands::run)
+}
+
+/// Parses the command line of this process, passes it to `run`, and prints the report or the error.
+///
+/// # Panics
+/// If the operating system gives no event queue.
+#[must_use]
+pub fn main_with(run: impl AsyncFnOnce(Cli) -> Result<Option<Report>>) -> ExitCode {
     let (arguments, notes) = match quorum::adapt(std::env::args_os().collect()) {
         Ok(adapted) => adapted,
         Err(error) => {
@@ -61,7 +70,7 @@ pub fn main() -> ExitCode {
         .enable_all()
         .build()
         .expect("an event queue can be made");
-    let result = runtime.block_on(commands::run(cli));
+    let result = runtime.block_on(run(cli));
     // Threads that still read standard input or resolve names must not keep the process.
     runtime.shutdown_background();
     let code = match result {

@@ -1,4 +1,4 @@
-//! The one binary, `quorate`. Everything is in the library, so that the cross-process tests start
+//! The program `quorate`. Everything is in the library, so that the cross-process tests start
 //! nodes with the same code as `quorate dev`.
 
 use std::process::ExitCode;

@@ -2,9 +2,9 @@
 
 use std::io::Write as _;
 
-use quorate_cli::bench::signed::{Recipe, posts};
 use quorate_cli::cluster::ServiceGroup;
 use quorate_cli::wait::look;
+use quorate_lab::bench::signed::{Recipe, posts};
 
 use super::*;
 

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use quorate_simulator::shrink::Reduction;
 
 /// `quorate dev`.
 #[derive(Args, Clone, Debug)]
@@ -64,7 +63,7 @@ pub struct SimArgs {
     pub shrink: bool,
     /// What to take from each seed, as --shrink prints it.
     #[arg(long, default_value = "", hide_default_value = true)]
-    pub reduce: Reduction,
+    pub reduce: String,
 }
 
 /// `quorate sim` with a command of its own.

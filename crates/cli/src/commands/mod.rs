@@ -19,9 +19,7 @@ mod member;
 mod node;
 pub mod para;
 mod peer;
-mod plan;
 mod recover;
-mod scenario;
 pub mod seed;
 pub mod signed;
 mod sink;
@@ -36,10 +34,10 @@ pub mod verify;
 use quorate_node::NodeKind;
 
 use crate::api::Api;
-use crate::args::{Cli, Command, LedgerCommand, SimCommand};
+use crate::args::{Cli, Command, LedgerCommand};
 use crate::error::Result;
 use crate::output::Report;
-use crate::{bench, cluster, dev, sim};
+use crate::{cluster, dev, programs};
 
 /// Runs a command; `None` if it has said everything already.
 ///
@@ -95,12 +93,9 @@ pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
         Command::Restore(args) => backup::restore(&api, &args).await?,
         Command::Doctor(args) => doctor::run(&args)?,
         Command::Dev(args) => return dev::run(&args, global.output).await,
-        Command::Sim(args) => match &args.command {
-            Some(SimCommand::Plan(plan)) => plan::run(plan).await?,
-            None => sim::run(&args)?,
-        },
-        Command::Scenario(args) => scenario::run(&args)?,
-        Command::Bench(command) => bench::run(command).await?,
+        Command::Sim(_) | Command::Scenario(_) | Command::Bench(_) => {
+            return Err(programs::exec_lab());
+        }
         Command::Completions(args) => {
             manual::completions(args.shell);
             return Ok(None);

@@ -56,8 +56,7 @@ async fn play<O>(
     mut play: Play<O>,
     run: impl AsyncFnOnce(&DevArgs, &mut Cluster, &mut Steps, &mut O) -> Result<()>,
 ) -> Result<Option<Report>> {
-    let binary = std::env::current_exe()
-        .map_err(|e| CliError::failed(format!("cannot find my own program: {e}")))?;
+    let binary = crate::programs::current()?;
     let mut steps = Steps::new(format);
     let mut cluster = Cluster::new(&binary, args.keep.as_deref())?;
     cluster.set_log(&args.log);

@@ -2,12 +2,11 @@
 
 use std::path::Path;
 
+use quorate_cli::args::ScenarioArgs;
+use quorate_cli::error::{CliError, Result};
+use quorate_cli::output::Report;
 use quorate_simulator::scenario::{self, Failure, Options, Outcome};
 use serde_json::{Value, json};
-
-use crate::args::ScenarioArgs;
-use crate::error::{CliError, Result};
-use crate::output::Report;
 
 /// Runs the files, each in a fresh group, with each of the seeds.
 ///

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::error::{CliError, Result};
+use quorate_cli::error::{CliError, Result};
 
 /// Writes a section: in place of the one of that name, or at the end.
 pub fn write_section(path: &Path, name: &str, body: &str) -> Result<()> {

@@ -3,14 +3,14 @@
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_cli::args::KvArgs;
+use quorate_cli::error::Result;
+use quorate_cli::output::{Report, table};
 use serde::Serialize;
 use tokio::time::sleep;
 
 use super::generator::{Measured, Target, closed_loop};
 use super::{Bench, System, cpu};
-use crate::args::KvArgs;
-use crate::error::Result;
-use crate::output::{Report, table};
 
 /// Most processor time that all nodes of an idle group take in a second, in seconds.
 const IDLE: f64 = 0.2;

@@ -9,6 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use quorate_cli::api::{Api, ApiError};
+use quorate_cli::args::LedgerArgs;
+use quorate_cli::cluster::{Cluster, Poster, Role};
+use quorate_cli::error::{CliError, Result};
+use quorate_cli::output::{Report, progress, spinner, table};
 use quorate_ledger::ids::GroupId;
 use quorate_node::config::{NodeConfig, Overrides};
 use quorate_node::group::{AskError, Group as OpenGroup};
@@ -21,11 +26,6 @@ use tokio::time::{Instant, sleep, timeout};
 use super::document::write_section;
 use super::load::form;
 use super::process_usage::memory;
-use crate::api::{Api, ApiError};
-use crate::args::LedgerArgs;
-use crate::cluster::{Cluster, Poster, Role};
-use crate::error::{CliError, Result};
-use crate::output::{Report, progress, spinner, table};
 
 /// Posts that wait for their block at any time while the long ledger is written.
 const POSTING: usize = 4000;
@@ -89,8 +89,7 @@ struct Large {
 /// # Errors
 /// If a node does not come up, or refuses what it is given.
 pub async fn run(args: &LedgerArgs) -> Result<Report> {
-    let binary = std::env::current_exe()
-        .map_err(|e| CliError::failed(format!("cannot find my own program: {e}")))?;
+    let binary = quorate_cli::programs::product()?;
     let mut figures = Figures::default();
     if args.posts > 0 {
         figures.long = Some(long(&binary, args).await?);

@@ -1,6 +1,6 @@
 //! Memory and processor time of a process, as Linux tells in `/proc`.
 
-use crate::error::{CliError, Result};
+use quorate_cli::error::{CliError, Result};
 
 /// Processor time is counted in hundredths of a second (`USER_HZ`, fixed by the kernel's interface
 /// to programs on every architecture we run on).

@@ -8,12 +8,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_cli::error::{CliError, Result};
 use tokio::time::{Instant, sleep};
 
 use super::System;
 use super::generator::{Ended, Target, open_loop};
 use super::wire::Prepared;
-use crate::error::{CliError, Result};
 
 /// A write every so often.
 const PACE: Duration = Duration::from_millis(2);

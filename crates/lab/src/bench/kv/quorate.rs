@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use quorate_cli::cluster::{Cluster, NodeProcess, ServiceGroup};
+use quorate_cli::error::{CliError, Result};
+use quorate_cli::service::{Consistency, escape};
 use serde_json::json;
 
 use super::wire::{Prepared, Wire};
-use crate::cluster::{Cluster, NodeProcess, ServiceGroup};
-use crate::error::{CliError, Result};
-use crate::service::{Consistency, escape};
 
 /// A plain map: what is written is as readable on the disk as etcd's is.
 const MAP: &str = "public:bench";

@@ -4,7 +4,7 @@
 //! committed, each read linearizable, all sent to the leader.
 //!
 //! Both are spoken to in their own best protocol, many clients on a connection: etcd in gRPC, ours on
-//! streams (or over HTTP/1.1 or HTTP/2, [`crate::args::KvWire`]). The generator runs in this process and shares the machine
+//! streams (or over HTTP/1.1 or HTTP/2, [`quorate_cli::args::KvWire`]). The generator runs in this process and shares the machine
 //! with what it measures; what it costs is shown beside.
 
 mod etcd;
@@ -23,15 +23,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
+use quorate_cli::args::{KvArgs, KvSystem, KvWire};
+use quorate_cli::cluster::Workdir;
+use quorate_cli::error::{CliError, Result};
+use quorate_cli::output::{Report, progress};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::document::write_section;
 use super::process_usage::cpu_seconds;
-use crate::args::{KvArgs, KvSystem, KvWire};
-use crate::cluster::Workdir;
-use crate::error::{CliError, Result};
-use crate::output::{Report, progress};
 
 use etcd::Etcd;
 use generator::{Target, closed_loop};
@@ -49,8 +49,7 @@ const SYNCS: u32 = 200;
 /// # Errors
 /// If a system does not come up, or any request fails.
 pub async fn run(args: &KvArgs) -> Result<Report> {
-    let program = std::env::current_exe()
-        .map_err(|e| CliError::failed(format!("cannot find my own program: {e}")))?;
+    let program = quorate_cli::programs::product()?;
     let workdir = Workdir::temporary(&program)?;
     if args.snapshots {
         let bar = progress((2 + 2 * args.rounds * args.clients.len()) as u64, "bench kv");

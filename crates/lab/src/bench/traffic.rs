@@ -1,7 +1,7 @@
 //! What nodes have sent to each other, as their own counters tell.
 
-use crate::api::Api;
-use crate::error::{CliError, Result};
+use quorate_cli::api::Api;
+use quorate_cli::error::{CliError, Result};
 
 /// Bytes that nodes have sent so far, each.
 #[derive(Clone, Debug, PartialEq, Eq)]

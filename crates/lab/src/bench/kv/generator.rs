@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_cli::error::{CliError, Result};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use super::wire::{Channel, Prepared, Wire, WireError};
-use crate::error::{CliError, Result};
 
 /// Load before the measurement begins.
 pub const WARM_UP: Duration = Duration::from_secs(1);

@@ -2,12 +2,12 @@
 
 use std::time::Instant;
 
+use quorate_cli::args::SimArgs;
+use quorate_cli::error::{CliError, Result};
+use quorate_cli::output::{Report, print_note, progress, table};
+use quorate_simulator::shrink::Reduction;
 use quorate_simulator::{Crypto, Options, Protocol, faults};
 use serde_json::{Value, json};
-
-use crate::args::SimArgs;
-use crate::error::{CliError, Result};
-use crate::output::{Report, print_note, progress, table};
 
 /// Most runs that making a failing seed small may take.
 const SHRINK_RUNS: usize = 300;
@@ -17,6 +17,9 @@ const SHRINK_RUNS: usize = 300;
 /// # Errors
 /// If any property did not hold for any seed, with the whole report.
 pub fn run(args: &SimArgs) -> Result<Report> {
+    let reduction: Reduction = args.reduce.parse().map_err(|e| {
+        CliError::usage(format!("invalid value '{}' for '--reduce <REDUCE>': {e}", args.reduce))
+    })?;
     let protocol = Protocol::from_name(&args.protocol)
         .ok_or_else(|| CliError::usage("there is no such protocol"))?;
     let (nodes, faulty) = match protocol {
@@ -41,7 +44,7 @@ pub fn run(args: &SimArgs) -> Result<Report> {
     }
     let bar = progress(args.seeds, "seeds");
     let started = Instant::now();
-    let mut report = quorate_simulator::run_reduced(&options, &args.reduce, |_, _| bar.inc(1));
+    let mut report = quorate_simulator::run_reduced(&options, &reduction, |_, _| bar.inc(1));
     report.real_seconds = started.elapsed().as_secs_f64();
     bar.finish_and_clear();
     let mut rows = table(["fault", "times", "what it does"]);

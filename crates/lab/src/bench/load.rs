@@ -10,6 +10,12 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use quorate_cli::api::{Api, ApiError, Change};
+use quorate_cli::args::LoadArgs;
+use quorate_cli::cluster::{Cluster, Group, Member, Role};
+use quorate_cli::commands::seed;
+use quorate_cli::error::{CliError, Result};
+use quorate_cli::output::{Report, progress, spinner, table};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, mpsc};
@@ -22,12 +28,6 @@ use super::process_usage::{cpu_seconds, memory};
 use super::signature_limit::SignatureLimit;
 use super::signed::{Recipe, Signed, posts};
 use super::traffic::Sent;
-use crate::api::{Api, ApiError, Change};
-use crate::args::LoadArgs;
-use crate::cluster::{Cluster, Group, Member, Role};
-use crate::commands::seed;
-use crate::error::{CliError, Result};
-use crate::output::{Report, progress, spinner, table};
 
 /// Length of the idle measurement.
 const IDLE: Duration = Duration::from_secs(10);
@@ -113,8 +113,7 @@ struct Killed {
 /// # Errors
 /// If the network does not come up, or posts are refused for another reason than a full pool.
 pub async fn run(args: &LoadArgs) -> Result<Report> {
-    let binary = std::env::current_exe()
-        .map_err(|e| CliError::failed(format!("cannot find my own program: {e}")))?;
+    let binary = quorate_cli::programs::product()?;
     let mut cluster = Cluster::new(&binary, args.keep.as_deref())?;
     cluster.set_log(&args.log);
     let bar = spinner("starting producers");
@@ -123,7 +122,7 @@ pub async fn run(args: &LoadArgs) -> Result<Report> {
         .nodes()
         .iter()
         .filter(|n| n.role() == Role::Producer)
-        .filter_map(crate::cluster::NodeProcess::pid)
+        .filter_map(quorate_cli::cluster::NodeProcess::pid)
         .collect();
     bar.set_message("measuring an idle network");
     let idle = usage(&pids, async { sleep(IDLE).await }).await?.1;

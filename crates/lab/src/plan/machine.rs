@@ -6,6 +6,9 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use quorate_cli::cluster::Workdir;
+use quorate_cli::error::{CliError, Result};
+use quorate_cli::output::spinner;
 use quorate_crypto::hash::sha256;
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::ids::GroupId;
@@ -18,9 +21,6 @@ use tokio::sync::oneshot;
 
 use crate::bench::per_post;
 use crate::bench::process_usage::{cpu_seconds, threads_ns};
-use crate::cluster::Workdir;
-use crate::error::{CliError, Result};
-use crate::output::spinner;
 
 /// How often nearly everything is measured.
 const PASSES: usize = 3;
@@ -63,8 +63,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(2);
 /// If the disk, the network or a node of our own does not work.
 pub async fn measure(trx_bytes: usize) -> Result<Costs> {
     let bar = spinner("measuring this machine");
-    let binary = std::env::current_exe()
-        .map_err(|e| CliError::failed(format!("cannot find my own program: {e}")))?;
+    let binary = quorate_cli::programs::product()?;
     let pass = |n: usize| {
         pass(trx_bytes, &binary, |what| {
             bar.set_message(format!("measuring {what} ({n} of {PASSES})"));

@@ -1,11 +1,11 @@
 //! The figures of `bench kv`: for programs, for people, for the document.
 
+use quorate_cli::args::{KvArgs, KvSystem};
+use quorate_cli::output::table;
 use serde_json::{Value, json};
 
 use super::failover::Seen;
 use super::generator::Measured;
-use crate::args::{KvArgs, KvSystem};
-use crate::output::table;
 
 /// One measurement of one system in one round.
 #[derive(Clone, Debug)]

@@ -5,14 +5,13 @@ mod picture;
 
 use std::path::Path;
 
+use quorate_cli::args::PlanArgs;
+use quorate_cli::error::{CliError, Result};
+use quorate_cli::output::{Report, print_note, progress, table};
 use quorate_simulator::whatif::conditions::Conditions;
 use quorate_simulator::whatif::costs::Costs;
 use quorate_simulator::whatif::{Demand, Prediction, Scenario, predict};
 use serde_json::json;
-
-use crate::args::PlanArgs;
-use crate::error::{CliError, Result};
-use crate::output::{Report, print_note, progress, table};
 
 /// Predicts every committee asked for under every load asked for.
 ///
@@ -157,7 +156,7 @@ fn headline(args: &PlanArgs, cores: usize) -> String {
     )
 }
 
-fn rows(predictions: &[Prediction]) -> crate::output::Rows {
+fn rows(predictions: &[Prediction]) -> quorate_cli::output::Rows {
     let mut table = table([
         "nodes",
         "f",
@@ -205,7 +204,7 @@ fn rows(predictions: &[Prediction]) -> crate::output::Rows {
 }
 
 /// The table of costs for people, in microseconds.
-fn price_list(costs: &Costs) -> crate::output::Rows {
+fn price_list(costs: &Costs) -> quorate_cli::output::Rows {
     let mut table = table(["operation", "us"]);
     let value = serde_json::to_value(costs).expect("a table is JSON");
     let us = |ns: u64| format!("{:.2}", ns as f64 / 1e3);

@@ -4,13 +4,13 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use quorate_cli::args::LoadArgs;
+use quorate_cli::cluster::Cluster;
+use quorate_cli::error::{CliError, Result};
 use tokio::time::sleep;
 
 use super::load::{WARM_UP, WATCH_EVERY, form, load, sign};
 use super::process_usage::{named_threads_ns, threads_ns};
-use crate::args::LoadArgs;
-use crate::cluster::Cluster;
-use crate::error::{CliError, Result};
 
 /// How long the node is left alone.
 const IDLE: Duration = Duration::from_secs(3);

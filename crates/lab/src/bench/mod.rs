@@ -10,10 +10,10 @@ mod signature_limit;
 pub mod signed;
 mod traffic;
 
-use crate::args::BenchCommand;
-use crate::error::Result;
-use crate::output::Report;
 pub(crate) use per_post::per_post;
+use quorate_cli::args::BenchCommand;
+use quorate_cli::error::Result;
+use quorate_cli::output::Report;
 
 /// Runs a benchmark.
 ///

@@ -10,10 +10,10 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use prost::Message;
+use quorate_cli::error::{CliError, Result};
+use quorate_cli::wait::{Look, until};
 
 use super::wire::{Channel, Prepared, Wire, WireError, grpc_frame};
-use crate::error::{CliError, Result};
-use crate::wait::{Look, until};
 
 /// How long the members may take to agree on a leader, and to do a change.
 const LIMIT: Duration = Duration::from_secs(30);

@@ -1,0 +1,11 @@
+//! The program `quorate-lab`.
+
+use std::process::ExitCode;
+
+/// The allocator of `quorate`, so that measured costs are those of a node.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+fn main() -> ExitCode {
+    quorate_lab::main()
+}
