@@ -73,6 +73,11 @@ pub struct GroupConfig {
 }
 
 impl GroupConfig {
+    /// Whether this node's member owns the group.
+    pub(crate) fn is_owner(&self) -> bool {
+        self.member.public() == self.descriptor.owner
+    }
+
     /// How many blocks lie between two snapshots of this state. It takes longer to store a large
     /// state, and longer to fetch it.
     #[must_use]

@@ -254,7 +254,7 @@ where
                 self.stats.writes += u64::from(records > 0);
                 self.stats.records += records;
                 self.durable = self.replica.status();
-                self.durable_drops = self.replica.dropped.next_number();
+                self.durable_drops = self.replica.pool.dropped().next_number();
                 self.release(released)
             }
             Err((error, step)) => {

@@ -54,7 +54,7 @@ impl<C: Core> Replica<C> {
             }
             _ => {}
         }
-        let chain = self.chain.as_ref().ok_or(QueryError::NotReady)?;
+        let chain = self.ledger.chain().ok_or(QueryError::NotReady)?;
         Ok(match query {
             Query::Status | Query::Consensus => unreachable!("answered above"),
             Query::Committee => {
@@ -70,10 +70,10 @@ impl<C: Core> Replica<C> {
                 Answer::Waiting(waiting.map(|(own, sent)| (own.trx.clone(), sent)).collect())
             }
             Query::Dropped(Some(id)) => {
-                Answer::Dropped(self.dropped.get(&id).into_iter().cloned().collect())
+                Answer::Dropped(self.pool.dropped().get(&id).into_iter().cloned().collect())
             }
             Query::Dropped(None) => {
-                Answer::Dropped(self.dropped.latest().take(MAX_CONTENT).cloned().collect())
+                Answer::Dropped(self.pool.dropped().latest().take(MAX_CONTENT).cloned().collect())
             }
             Query::Trx(id) => {
                 let (block, place) = Self::find(journal, chain, id)?;
@@ -98,7 +98,7 @@ impl<C: Core> Replica<C> {
                 let wanted = Wanted { num, start, reverse, senders };
                 Answer::Search(Box::new(Search::new(
                     &self.config,
-                    (self.first(), chain.head.id),
+                    (self.ledger.first(), chain.head.id),
                     wanted,
                 )))
             }
@@ -189,7 +189,7 @@ impl<C: Core> Replica<C> {
 
     fn consensus(&self) -> ConsensusInfo {
         let descriptor = &self.config.descriptor;
-        let view = match &self.chain {
+        let view = match self.ledger.chain() {
             Some(chain) => Arc::clone(chain.view()),
             // Until the genesis documents have arrived: the view with which every group begins.
             None => Arc::new(View {
@@ -211,7 +211,7 @@ impl<C: Core> Replica<C> {
             }),
         };
         // A view that a committee has chosen has no proof of its own.
-        let mut views = self.chain.iter().flat_map(|chain| &chain.views);
+        let mut views = self.ledger.chain().into_iter().flat_map(|chain| &chain.views);
         let proven = views.rfind(|view| !view.req_id.is_empty()).unwrap_or(&view);
         let memo = if view.number == ViewNumber(0) { OWNER_PRODUCER_MEMO } else { "" };
         let items = view.producers.iter().map(|producer| ProducerItem {
@@ -259,7 +259,7 @@ impl<C: Core> Replica<C> {
         entry: &ViewEntry,
         view: &View,
     ) -> Result<Link, QueryError> {
-        if let Some(link) = self.before.link(entry.number) {
+        if let Some(link) = self.ledger.kept_link(entry.number) {
             return Ok(link);
         }
         let (block, certificate) = Self::read(journal, chain, entry.block)?;

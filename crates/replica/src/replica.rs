@@ -1,139 +1,86 @@
 //! The replica: connects pool, ordering, blocks, catch-up and consensus change in one deterministic
 //! transition function.
+//!
+//! Four parts hold most of the state. Their fields are private, they do not know [`Replica`], and
+//! none changes another:
+//!
+//! | part | holds |
+//! |---|---|
+//! | [`Ledger`] | the certified head, the views and the state |
+//! | [`Ordering`] | the core, its decisions, the uncertified block and the votes for it |
+//! | [`Mempool`] | the trxs that wait, and those that this node has dropped |
+//! | [`Syncer`] | what this node asks its peers for |
+//!
+//! The other modules have the rules that involve several parts. [`Replica::drive`] runs them.
 
-mod begun;
-mod bootstrap;
+mod blocks;
+mod changing;
 mod commands;
 mod dropping;
+mod fetched;
 pub(crate) mod genesis;
 mod handover;
+mod ledger;
+mod mempool;
 mod ordering;
 mod outbox;
 mod producing;
 mod pruning;
-mod recall;
 mod recovery;
-mod refusal;
 mod replay;
+mod serving;
 pub(crate) mod succession;
 mod sync;
 mod waiting;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use quorate_consensus::core::{Core, Decision, Env, Journal, Record, Step, Time, Topic};
+use quorate_consensus::committee::Committee;
+use quorate_consensus::core::{Core, Env, Journal, Step, Time};
 use quorate_consensus::footprint::Footprint;
-use quorate_consensus::trace::Trace;
-use quorate_ledger::format::Format;
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::{BlockId, Epoch, GroupId, TrxId};
-use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::ids::{BlockId, GroupId, TrxId, ViewNumber};
 use quorate_ledger::state::State;
 use quorate_ledger::view::View;
 
-pub use recall::{LastWord, genesis_note, genesis_of, returned};
-pub use recovery::{Assumed, OpenError};
-pub use replay::Replay;
-
 use crate::api::{Address, GroupConfig, GroupStatus, Input, Output, PeerRef};
 use crate::author::Author;
-use crate::block_maker::{Head, Pending, Votes};
-use crate::catchup::Catchup;
-use crate::change::{Change, ChangeContext, ChangeOutput, ChangeStep};
-use crate::dropped::DropLog;
-use crate::executor::{self, Ground};
-use crate::limits::MAX_QUEUED_DECISIONS;
-use crate::pool::Pool;
+use crate::executor::Ground;
 use crate::wire::{self, Inbound, Packet};
-use producing::Producing;
+use changing::Changing;
+use ledger::Ledger;
+use mempool::Mempool;
+use ordering::Ordering;
+use recovery::Unreached;
+use succession::Succession;
+use sync::Syncer;
+use waiting::Watch;
+
+pub use genesis::{genesis_note, genesis_of};
+pub(crate) use ledger::Chain;
+pub use ordering::recall::{LastWord, returned};
+pub use recovery::{Assumed, OpenError};
+pub use replay::Replay;
 
 /// The step that a turn builds up.
 pub(crate) type Out = Step<Infallible, Output>;
 
-/// The certified ledger, as far as the replica keeps it in memory.
-pub(crate) struct Chain {
-    pub(crate) documents: Arc<GenesisDocuments>,
-    pub(crate) state: State,
-    /// All views in order. The last one is in force.
-    pub(crate) views: Vec<Arc<View>>,
-    pub(crate) head: Head,
-}
-
-impl Chain {
-    /// The view in force.
-    pub(crate) fn view(&self) -> &Arc<View> {
-        self.views.last().expect("a chain has its genesis view")
-    }
-
-    /// The first epoch whose outcome is not in the ledger.
-    pub(crate) fn next_epoch(&self) -> Epoch {
-        let (head, view) = (&self.head, self.view());
-        let in_view = head.view == view.number && head.id > view.parent.0;
-        if in_view { head.epoch.next() } else { view.start_epoch }
-    }
-
-    /// The view that made a block.
-    pub(crate) fn view_of(&self, id: BlockId) -> &Arc<View> {
-        let later = self.views.iter().rev().find(|view| view.parent.0 < id);
-        later.unwrap_or(&self.views[0])
-    }
-}
-
 /// One member of one group: a deterministic transition function from inputs to records and outputs.
 pub struct Replica<C: Core> {
     pub(crate) config: GroupConfig,
-    /// `None` until the genesis documents are known.
-    pub(crate) chain: Option<Chain>,
-    producing: Option<Producing<C>>,
-    unreached: Option<recovery::Unreached>,
-    /// While this node takes over a state instead of executing all blocks.
-    bootstrap: Option<bootstrap::Bootstrap>,
-    /// When this node asks the producers for a state again.
-    bootstrap_at: Option<Time>,
-    pub(crate) before: bootstrap::Before,
-    change: Option<Change<C::Generation>>,
-    change_wake: Option<Time>,
-    succession: succession::Succession,
-    pub(crate) pool: Pool,
-    dropping: dropping::Dropping,
-    pub(crate) dropped: DropLog,
-    catchup: Catchup,
-    /// The block that is recorded and not certified yet.
-    pending: Option<Pending>,
-    votes: Votes,
-    /// Decisions that wait until the block before them is certified (BLK-5).
-    queue: BTreeMap<Epoch, Decision>,
-    /// First epoch of the view in force whose outcome this member has not applied.
-    next_epoch: Epoch,
-    /// Which block was the head when the latest epochs began.
-    begun: begun::Begun,
-    /// The epochs in the note that was written last: the next epoch, and the core's.
-    noted: (Epoch, Epoch),
-    /// Own trxs to be gossiped at the end of the turn.
-    gossip: Vec<Arc<[u8]>>,
-    /// Own trxs to send to some of the producers at the end of the turn.
-    resent: Vec<Arc<[u8]>>,
-    /// Trxs of blocks that this turn has recorded. The journal does not know them yet.
-    fresh: BTreeSet<TrxId>,
-    /// The last block that the journal has durably with its certificate. Other nodes can fetch
-    /// blocks up to it.
-    durable: BlockId,
-    /// When to try again to read what the journal could not read.
-    reread_at: Option<Time>,
-    genesis_at: Option<Time>,
+    pub(crate) ledger: Ledger,
+    ordering: Ordering<C>,
+    pub(crate) pool: Mempool,
+    sync: Syncer,
+    changing: Changing<C::Generation>,
+    succession: Succession,
+    unreached: Option<Unreached>,
+    watch: Watch,
     author: Arc<Author>,
+    /// The time of the latest turn.
     now: Time,
-    watch: waiting::Watch,
 }
-
-/// Note of [`Topic::Group`] with the genesis documents.
-const GENESIS_NOTE: &[u8] = b"genesis";
-/// Note of [`Topic::Group`] with the view, the next epoch, the core's epoch, the head, and
-/// [`begun::Begun`].
-const EPOCH_NOTE: &[u8] = b"epoch";
 
 /// Adds the step of a part of the replica to `out` and returns its outputs, which the caller
 /// handles.
@@ -141,6 +88,10 @@ fn adopt<O>(step: Step<Infallible, O>, out: &mut Out) -> Vec<O> {
     let (step, outputs) = step.adopt(|never| match never {});
     out.extend(step);
     outputs
+}
+
+fn send(to: Address, packet: Packet, out: &mut Out) {
+    out.output(Output::Send { to, packet });
 }
 
 fn earliest(times: impl IntoIterator<Item = Option<Time>>) -> Option<Time> {
@@ -164,24 +115,24 @@ impl<C: Core> Replica<C> {
     pub fn status(&self) -> GroupStatus {
         let genesis = &self.config.descriptor.genesis;
         // This runs in every turn, so it hashes the genesis block only while no block follows.
-        let head_hash = self.chain.as_ref().map_or_else(|| genesis.hash(), |c| c.head.hash);
+        let head_hash = self.ledger.chain().map_or_else(|| genesis.hash(), |c| c.head.hash);
         let mut status = GroupStatus {
-            first: self.first(),
+            first: self.ledger.first(),
             head: BlockId(0),
             head_hash,
-            epoch: self.next_epoch,
+            epoch: self.ordering.epoch(),
             view: quorate_ledger::ids::ViewNumber(0),
-            producing: self.producing.is_some(),
-            syncing: self.catchup.syncing() || self.chain.is_none() || self.bootstrap.is_some(),
-            ready: self.chain.is_some(),
+            producing: self.ordering.is_producer(),
+            syncing: self.sync.is_busy(),
+            ready: self.ledger.chain().is_some(),
             last_update: genesis.timestamp,
             pool: self.pool.len(),
             leadership: self.core().and_then(C::leadership),
-            silence: self.silence(),
+            silence: self.ordering.silence(self.ledger.head_id()),
             waiting_for: self.waiting_for(),
-            refused: self.watch.refused,
+            refused: self.watch.is_refused(),
         };
-        if let Some(chain) = &self.chain {
+        if let Some(chain) = self.ledger.chain() {
             status.head = chain.head.id;
             status.view = chain.view().number;
             status.last_update = chain.head.timestamp;
@@ -189,27 +140,22 @@ impl<C: Core> Replica<C> {
         status
     }
 
-    /// The first block in the ledger of this node.
-    pub(crate) fn first(&self) -> BlockId {
-        self.before.first.max(BlockId(1))
-    }
-
     /// Certified state, once the genesis documents are known. For tests and the simulator's checks.
     #[must_use]
     pub fn state(&self) -> Option<&State> {
-        self.chain.as_ref().map(|chain| &chain.state)
+        self.ledger.chain().map(|chain| &chain.state)
     }
 
     /// The view in force, once the genesis documents are known.
     #[must_use]
     pub fn view(&self) -> Option<&Arc<View>> {
-        self.chain.as_ref().map(Chain::view)
+        self.ledger.chain().map(Chain::view)
     }
 
     /// All views in order; the last one is in force. Empty until the genesis documents have arrived.
     #[must_use]
     pub fn views(&self) -> &[Arc<View>] {
-        self.chain.as_ref().map_or(&[], |chain| &chain.views)
+        self.ledger.chain().map_or(&[], |chain| &chain.views)
     }
 
     /// Trxs that this node has accepted from its clients and that are not certified yet. For tests
@@ -221,7 +167,23 @@ impl<C: Core> Replica<C> {
     /// The ordering core, while this member is a producer. For tests and the simulator's checks.
     #[must_use]
     pub fn core(&self) -> Option<&C> {
-        self.producing.as_ref().and_then(|producing| producing.core.as_ref())
+        self.ordering.core()
+    }
+
+    /// The last block that this member, the only producer, has made, if that is certain. A backup
+    /// stores it with the copy of the member's keys.
+    #[must_use]
+    pub fn last_word(&self) -> Option<LastWord> {
+        self.ordering.last_word(&self.ledger.chain()?.head)
+    }
+
+    /// The view in force and its number of producers, if the group can order nothing without this member (a
+    /// committee of three or fewer). Then its keys need a backup.
+    #[must_use]
+    pub fn indispensable(&self) -> Option<(ViewNumber, usize)> {
+        let (view, _) = self.ordering.seat()?;
+        let committee = Committee::new(view.producers.len());
+        (committee.faulty() == 0).then_some((view.number, committee.size()))
     }
 
     /// In how many milliseconds clients should try again, while they send more than the group
@@ -233,8 +195,8 @@ impl<C: Core> Replica<C> {
 
     /// Whether this member keeps gossiped trxs: it is a producer, and its pool has room for more.
     #[must_use]
-    pub const fn keeps_gossip(&self) -> bool {
-        self.producing.is_some() && self.pool.has_room_for_gossip()
+    pub fn keeps_gossip(&self) -> bool {
+        self.ordering.is_producer() && self.pool.has_room_for_gossip()
     }
 
     /// Reports how full the buffers of this member are, each against its limit. Cheap enough for
@@ -242,80 +204,20 @@ impl<C: Core> Replica<C> {
     pub fn footprint(&self, into: &mut Footprint) {
         let committee = self.view().map_or(0, |view| view.producers.len());
         self.pool.footprint(into);
-        self.dropping.footprint(into);
-        self.dropped.footprint(into);
-        self.catchup.footprint(into);
-        self.votes.footprint(committee, into);
-        into.add("queued_decisions", self.queue.len(), MAX_QUEUED_DECISIONS);
-        // These queues must be empty between turns.
-        into.add("gossip_unsent", self.gossip.len() + self.resent.len(), 0);
-        if let Some(change) = &self.change {
-            change.footprint(into);
-        }
-        if let Some(producing) = &self.producing {
-            producing.footprint(into);
-        }
+        self.sync.footprint(into);
+        self.ordering.footprint(committee, into);
+        self.changing.footprint(into);
     }
 
     pub(crate) fn ground<'a>(config: &'a GroupConfig, chain: &'a Chain) -> Ground<'a> {
         Ground { descriptor: &config.descriptor, state: &chain.state }
     }
 
-    fn change_context<'a>(config: &'a GroupConfig, chain: &'a Chain) -> ChangeContext<'a> {
-        ChangeContext {
-            group: config.descriptor.id,
-            descriptor: &config.descriptor,
-            member: &config.member,
-            encrypt: &config.encrypt,
-            state: &chain.state,
-            last_nonce: executor::last_nonce(&chain.state),
-            format: chain.view().format,
-            knows: Format::NEWEST,
-        }
-    }
-
-    /// Whether a trx of this id is in the ledger up to the block before `block`, or in a block
-    /// recorded in this turn.
-    fn packaged<J: Journal>(
-        &self,
-        journal: &J,
-        id: &TrxId,
-        block: BlockId,
-    ) -> Result<bool, J::Error> {
-        if mutated(Mutant::DuplicateTrx) {
-            return Ok(false);
-        }
-        if self.fresh.contains(id) {
-            return Ok(true);
-        }
-        Ok(journal.find_trx(id.0.as_bytes())?.is_some_and(|(found, _)| found < block))
-    }
-
-    fn note_trx(id: &TrxId, bytes: Arc<[u8]>) -> Record {
-        Record::Note { topic: Topic::Pool, key: id.0.as_bytes().to_vec(), bytes }
-    }
-
-    /// Removes a trx of a certified block from the pool, and its notes from the journal.
-    fn remove_ordered(&mut self, id: &TrxId, out: &mut Out) {
-        if let Some(record) = self.dropped.remove(id) {
-            tracing::warn!(group = %self.group(), trx = %id, "a block has a trx that this node had dropped");
-            out.record(record);
-        }
-        if self.pool.remove(id) {
-            out.record(Self::note_trx(id, Arc::from([])));
-        }
-    }
-
     /// The time for a trx that this member signs, in nanoseconds. It is never before the last
     /// block, which the client may have read. That matters when this machine's clock is slow, or
     /// when the producers' clocks were fast for a while, because block times never go back.
     fn time(&self, now: Time) -> i64 {
-        nanoseconds(now).max(self.block_time())
-    }
-
-    /// The time of the last block, in nanoseconds. No later block takes a trx that has expired by then.
-    fn block_time(&self) -> i64 {
-        self.chain.as_ref().map_or(0, |chain| chain.head.timestamp)
+        nanoseconds(now).max(self.ledger.block_time())
     }
 
     /// The TimeStamp of the next own trx, in nanoseconds.
@@ -330,15 +232,11 @@ impl<C: Core> Replica<C> {
         &self.author
     }
 
-    fn send(&self, to: Address, packet: Packet, out: &mut Out) {
-        out.output(Output::Send { to, packet });
-    }
-
     fn send_head(&self, peer: &PeerRef, out: &mut Out) {
-        if let Some(chain) = &self.chain {
+        if let Some(chain) = self.ledger.chain() {
             let (id, hash) = (chain.head.id, &chain.head.hash);
-            let packet = wire::encode_head(&self.group(), id, hash, self.next_epoch);
-            self.send(Address::Peer(peer.clone()), packet, out);
+            let packet = wire::encode_head(&self.group(), id, hash, self.ordering.epoch());
+            send(Address::Peer(peer.clone()), packet, out);
         }
     }
 }
@@ -353,9 +251,7 @@ impl<C: Core> Replica<C> {
         inputs: Vec<Input<C::Message>>,
     ) -> Out {
         let mut out = Step::new();
-        // The driver begins a turn only when the turn before is durable.
-        self.fresh.clear();
-        self.durable = self.chain.as_ref().map_or(BlockId(0), |chain| chain.head.id);
+        self.ledger.begin_turn();
         self.now = env.now;
         for input in inputs {
             match input {
@@ -371,7 +267,7 @@ impl<C: Core> Replica<C> {
             }
         }
         self.drive(env, journal, &mut out);
-        self.author.note_block(self.block_time());
+        self.author.note_block(self.ledger.block_time());
         self.look_at_progress();
         out
     }
@@ -395,30 +291,39 @@ impl<C: Core> Replica<C> {
                 }
             }
             Inbound::Blocks(blocks) if blocks.is_empty() => self.refused(peer),
-            Inbound::Blocks(blocks) if self.bootstrap.is_some() => self.checkpoint_block(&blocks),
-            Inbound::Blocks(blocks) => self.blocks(env, journal, peer, &blocks, out),
-            Inbound::Head { id, .. } => {
-                if let Some(chain) = &self.chain {
-                    self.catchup.claim(peer, id, chain.head.id);
-                }
-            }
+            Inbound::Blocks(blocks) => match self.sync.bootstrap() {
+                Some(bootstrap) => bootstrap.checkpoint_block(&blocks),
+                None => self.blocks(env, journal, peer, &blocks, out),
+            },
+            Inbound::Head { id, .. } => self.sync.claim(peer, id, self.ledger.head_id()),
             Inbound::FetchBlocks { from, max, by } => {
                 self.serve_blocks(journal, peer, by, (from, max), out);
             }
             Inbound::FetchGenesis => self.serve_genesis(peer, out),
             Inbound::Genesis(documents) => self.genesis(env, *documents, out),
             Inbound::FetchLinks(view) => self.serve_links(journal, peer, view, out),
-            Inbound::Links(first, links) => self.links(env, first, &links, out),
+            Inbound::Links(first, links) => {
+                if let Some(bootstrap) = self.sync.bootstrap() {
+                    let descriptor = &self.config.descriptor;
+                    bootstrap.links::<C::Generation>(env.now, descriptor, first, &links, out);
+                }
+            }
             Inbound::FetchOffer(by) | Inbound::FetchSegment { by, .. } if !self.may_fetch(by) => {
                 self.refuse(peer, out);
             }
             Inbound::FetchOffer(_) => self.serve_offer(journal, peer, out),
-            Inbound::Offer(offer) => self.offered(peer, *offer.into_inner()),
+            Inbound::Offer(offer) => {
+                if let Some(bootstrap) = self.sync.bootstrap() {
+                    bootstrap.offered(peer, *offer.into_inner());
+                }
+            }
             Inbound::FetchSegment { block, index, .. } => {
                 self.serve_segment(journal, peer, (block, index), out);
             }
             Inbound::Segment { block, index, bytes } => {
-                self.segment(peer, (block, index), &bytes, out);
+                if let Some(bootstrap) = self.sync.bootstrap() {
+                    bootstrap.segment(env.now, peer, (block, index), &bytes, out);
+                }
             }
         }
     }
@@ -426,105 +331,79 @@ impl<C: Core> Replica<C> {
     /// A peer has connected. This node tells the peer its head and asks for what it lacks.
     fn connected(&mut self, peer: &PeerRef, out: &mut Out) {
         self.pool.hurry(self.now);
-        if let Some(chain) = &self.chain {
-            self.catchup.met(peer, chain.head.id);
-            self.send_head(peer, out);
-            self.ask_again(out);
-        } else {
-            let packet = wire::encode_fetch_genesis(&self.group());
-            self.send(Address::Peer(peer.clone()), packet, out);
+        self.sync.met(peer, self.ledger.head_id(), out);
+        self.send_head(peer, out);
+        if let Some(chain) = self.ledger.chain() {
+            self.ordering.ask_again(&chain.head, out);
         }
     }
 
     /// Does everything that has become due, because of the time or the inputs of this turn.
     fn drive<J: Journal<Error: Display>>(&mut self, env: &mut Env, journal: &J, out: &mut Out) {
-        self.fetch_genesis(env.now, out);
-        if self.change_wake.is_some_and(|at| at <= env.now) {
+        // Without the genesis documents no other line has anything to do.
+        self.sync.fetch_genesis(env.now, out);
+        // A change that ends puts its result into the pool, in time for handover and proposal.
+        if self.changing.wake().is_some_and(|at| at <= env.now) {
             self.wake_change(env, out);
         }
-        if self.reread_at.is_some_and(|at| at <= env.now) {
-            self.reread_at = None;
-        }
+        // The next line then tries the decision again for which the journal could not be read.
+        self.ordering.release_postponed(env.now);
+        // All lines below must see the head and the epoch that the inputs have led to.
         self.advance_chain(env, journal, out);
+        // The end of a silence depends on the head, and the lines below need the core.
         self.recall(env, out);
+        // A core that starts may repeat decisions, or begin in an epoch that is over.
         self.advance_chain(env, journal, out);
-        self.wake_core(env, out);
+        // Timers come after all messages, so that none fires for an epoch that these have ended.
+        self.ordering.wake_core(env, out);
+        // A timer may have led to a decision, and HND-3 allows no handover while one waits.
         self.advance_chain(env, journal, out);
+        // The owner gives up a view only if nothing above has made progress in it.
         self.hand_over(env, journal, out);
+        // HND-3: the handover's block, its certificate and the end of the core are one step.
         self.advance_chain(env, journal, out);
+        // Trxs that the new state refuses must be neither proposed nor reported as waiting.
         self.drop_refused(out);
+        // This may add a COMMITTEE trx, which the next two lines must find in the pool.
         self.succeed(env, journal, out);
-        self.tell_backlog(env, out);
+        // The pool is complete now. The core suspects its leader only while trxs wait.
+        self.ordering.tell_backlog(env, self.backlog(), out);
+        // The batch comes after the backlog, which can change whether the core wants one.
         self.propose(env, out);
+        // A sole producer decides its own proposal at once.
         self.advance_chain(env, journal, out);
-        // A sole producer has made a block of its proposal by now.
+        // That block may refuse further trxs, and no timer would bring a turn for them.
         self.drop_refused(out);
-        self.say_status(env.now, out);
-        self.resend(env, out);
-        self.bootstrap(env, out);
-        if let Some(chain) = &self.chain
-            && self.bootstrap.is_none()
-            && let Some(question) = self.catchup.tick(env.now, chain.head.id)
-        {
-            let text = format!("asks for {} blocks from {} on", question.max, question.from);
-            out.trace(Trace::said("CUP-1", text));
-            let packet = wire::encode_fetch_blocks(&self.group(), question.from, question.max);
-            self.send(question.to, packet, out);
+        // Progress or a proposal above puts the status off, and it must name the final head.
+        if let Some(chain) = self.ledger.chain() {
+            self.ordering.say_status(env.now, &chain.head, out);
         }
-        self.note_epoch(out);
-        self.flush_frames(out);
+        // Only trxs that this turn has neither ordered nor dropped are sent again.
+        self.resend(env, out);
+        // A download that ends or fails lets the next line ask for blocks in the same turn.
+        self.fetch_state(env, out);
+        // The head moves no more, so this node asks for no block that it has.
+        self.sync.fetch_blocks(env.now, self.ledger.head_id(), out);
+        // The epochs move no more, so one note for the turn is enough.
+        self.ordering.note_epoch(self.ledger.head_id(), out);
+        // All committee messages are known, so each receiver costs one signature.
+        self.ordering.flush_frames(out);
+        // The trxs of commands, succession and resending share their bundles.
         self.flush_trxs(env, out);
     }
 
     /// When the replica needs the next turn, even if no input arrives.
     #[must_use]
     pub fn wake(&self) -> Option<Time> {
-        let ready = self.chain.is_some();
         earliest([
-            self.genesis_at,
-            self.change_wake,
-            self.succession.wake,
-            self.reread_at,
+            self.changing.wake(),
+            self.succession.wake(),
             self.pool.wake(),
-            match &self.bootstrap {
-                Some(bootstrap) => bootstrap.wake(),
-                None => ready.then(|| self.catchup.wake(self.now)),
-            },
-            self.bootstrap_at,
-            self.producing_wake(),
+            self.sync.wake(self.now),
+            self.ordering.wake(self.now, &self.pool, self.backlog()),
+            // A handover that is overdue waits for another event, not for a time.
+            self.handover_due().filter(|at| *at > self.now),
         ])
-    }
-
-    /// Lets the consensus change continue when its time has come, or when the replica has taken
-    /// keys from it.
-    fn wake_change(&mut self, env: &mut Env, out: &mut Out) {
-        let (Some(change), Some(chain)) = (&mut self.change, &self.chain) else { return };
-        self.change_wake = None;
-        let ctx = Self::change_context(&self.config, chain);
-        let step = change.wake(env, &ctx);
-        self.changed(env, step, out);
-    }
-
-    /// Applies the step of a consensus change.
-    fn changed(&mut self, env: &mut Env, step: ChangeStep, out: &mut Out) {
-        self.change_wake = earliest([self.change_wake, step.wake()]);
-        for output in adopt(step, out) {
-            match output {
-                ChangeOutput::Send { to, message } => {
-                    let key = &self.config.member;
-                    let packet =
-                        wire::encode_member(&self.config.descriptor.id, key, &to, &message);
-                    self.send(Address::Member(to), packet, out);
-                }
-                ChangeOutput::Publish { trx_id, bundle } => {
-                    self.publish(env, trx_id, &bundle, out);
-                }
-                ChangeOutput::Ended { req_id, result } => {
-                    let notice = crate::api::Notice::ChangeEnded { req_id, result };
-                    out.output(Output::Notice(notice));
-                }
-            }
-        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_consensus::core::{Core, Env, Journal, Verified};
+use quorate_consensus::core::{Core, Env, Journal};
 use quorate_ledger::announce::{self, Announcement};
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::{
@@ -19,7 +19,7 @@ use super::{Out, Replica};
 use crate::api::{Command, CommandError, Reply};
 use crate::executor::users::UserError;
 use crate::executor::{self, Ground, Refusal};
-use crate::wire::{CheckedTrx, MemberFrame};
+use crate::wire::CheckedTrx;
 
 /// A new version 4 UUID, from the random generator of the turn.
 pub(super) fn fresh_uuid(env: &mut Env) -> uuid::Uuid {
@@ -54,12 +54,12 @@ impl<C: Core> Replica<C> {
         if matches!(command, Command::Leave) {
             return Ok(Reply::Left);
         }
-        if self.chain.is_none() {
+        if self.ledger.chain().is_none() {
             return Err(CommandError::NotReady);
         }
         match command {
             Command::Leave => Ok(Reply::Left),
-            Command::Resume => self.resume_speaking(),
+            Command::Resume => self.ordering.resume_speaking(),
             Command::Prune { up_to } => self.prune(journal, up_to, out),
             Command::Submit { kind: TrxType::Consensus, .. } => Err(CommandError::Invalid(
                 "CONSENSUS trxs are made by a change of the consensus".to_owned(),
@@ -83,14 +83,16 @@ impl<C: Core> Replica<C> {
                 let trx_id = self.accept(journal, *trx, false, out)?;
                 Ok(Reply::Accepted { trx_id })
             }
-            Command::Announce {
-                kind: AnnounceType::AsProducer, action: ActionType::Add, ..
-            } if self.before.begins > BlockId(0) => Err(CommandError::Invalid(format!(
-                "the ledger of this node begins with block {}: it cannot tell whether a trx is \
-                     new, and so cannot be a producer; join from another node without a checkpoint",
-                self.before.begins
-            ))),
             Command::Announce { action, kind, memo } => {
+                if (kind, action) == (AnnounceType::AsProducer, ActionType::Add)
+                    && let Some(begins) = self.ledger.began_with()
+                {
+                    return Err(CommandError::Invalid(format!(
+                        "the ledger of this node begins with block {begins}: it cannot tell \
+                         whether a trx is new, and so cannot be a producer; join from another \
+                         node without a checkpoint"
+                    )));
+                }
                 let encrypt_pubkey = self.config.encrypt.public().to_string();
                 let announcement = Announcement { action, kind, encrypt_pubkey, memo };
                 let item = announce::build(&self.config.member, self.group(), &announcement);
@@ -106,10 +108,7 @@ impl<C: Core> Replica<C> {
                 agreement_tick_count,
                 contract,
             } => {
-                let (Some(change), Some(chain)) = (&mut self.change, &self.chain) else {
-                    return Err(CommandError::NotReady);
-                };
-                let ctx = Self::change_context(&self.config, chain);
+                let (change, ctx) = self.change().ok_or(CommandError::NotReady)?;
                 let (trx_id, req_id, step) = change.start(
                     env,
                     &ctx,
@@ -145,7 +144,7 @@ impl<C: Core> Replica<C> {
         kind: TrxType,
         payload: &[u8],
     ) -> Result<Trx, CommandError> {
-        let readers = match &self.chain {
+        let readers = match self.ledger.chain() {
             Some(chain) if self.author.is_private(kind) => {
                 executor::users::readers(&chain.documents, &chain.state)
             }
@@ -180,7 +179,7 @@ impl<C: Core> Replica<C> {
         out: &mut Out,
     ) -> Result<TrxId, CommandError> {
         let now = self.now;
-        let chain = self.chain.as_ref().ok_or(CommandError::NotReady)?;
+        let chain = self.ledger.chain().ok_or(CommandError::NotReady)?;
         let ground = Self::ground(&self.config, chain);
         let admitted = executor::admit(&ground, &trx, self.time(now), signed)?;
         let id = admitted.id;
@@ -199,6 +198,7 @@ impl<C: Core> Replica<C> {
             }
         }
         let packaged = self
+            .ledger
             .packaged(journal, &id, BlockId(u64::MAX))
             .map_err(|error| CommandError::Stalled(error.to_string()))?;
         if packaged {
@@ -209,19 +209,9 @@ impl<C: Core> Replica<C> {
         {
             return Err(CommandError::Invalid("another trx has this id".to_owned()));
         }
-        let trx = checked(trx);
         let retry_ms = chain.view().interval_ms;
-        let bytes = trx.bytes.clone();
-        match self.pool.add_own(now, id, trx) {
-            Err(_) => Err(CommandError::PoolFull { retry_ms }),
-            Ok(added) => {
-                if added == crate::pool::Added::New {
-                    self.note_accepted(&id, bytes.clone(), out);
-                    self.gossip.push(bytes);
-                }
-                Ok(id)
-            }
-        }
+        let accepted = self.pool.accept(now, id, checked(trx), out);
+        accepted.map(|()| id).map_err(|_| CommandError::PoolFull { retry_ms })
     }
 
     /// Another own trx in the pool that approves or removes the same user. Two of them could be
@@ -253,7 +243,7 @@ impl<C: Core> Replica<C> {
         out: &mut Out,
     ) {
         let now = self.stamp(env.now);
-        let Some(chain) = &self.chain else { return };
+        let Some(chain) = self.ledger.chain() else { return };
         let known = bundle
             .req
             .as_ref()
@@ -268,31 +258,18 @@ impl<C: Core> Replica<C> {
         let kind = TrxType::Consensus;
         let trx = trx::build(&self.config.member, descriptor.id, kind, data, id, now, expires);
         let trx = checked(trx);
-        self.dropping.note(env.now, chain.head.id, Scope::System);
-        self.note_accepted(&id, trx.bytes.clone(), out);
-        self.pool.restore(env.now, id, trx);
+        self.pool.judge_later(env.now, chain.head.id, Scope::System);
+        self.pool.accept_promised(env.now, id, trx, out);
     }
 
     /// Handles a gossiped trx whose signature was checked. Only producers keep it.
     pub(super) fn gossiped<J: Journal>(&mut self, journal: &J, trx: CheckedTrx) {
         if let Some(id) = trx.trx.id()
-            && self.producing.is_some()
+            && self.ordering.is_producer()
             && !self.pool.has_bytes(&id, &trx.bytes)
-            && !self.packaged(journal, &id, BlockId(u64::MAX)).unwrap_or(true)
+            && !self.ledger.packaged(journal, &id, BlockId(u64::MAX)).unwrap_or(true)
         {
             self.offer(self.now, id, trx);
         }
-    }
-
-    /// Handles a consensus-change message. The signature of its frame was checked.
-    pub(super) fn member_frame(&mut self, env: &mut Env, frame: MemberFrame, out: &mut Out) {
-        // BST-6: such a node does not answer a consensus change that would make it a producer.
-        if frame.to != self.config.member.public() || self.before.begins > BlockId(0) {
-            return;
-        }
-        let (Some(change), Some(chain)) = (&mut self.change, &self.chain) else { return };
-        let ctx = Self::change_context(&self.config, chain);
-        let step = change.receive(env, &ctx, frame.from, Verified::assume(frame.message));
-        self.changed(env, step, out);
     }
 }

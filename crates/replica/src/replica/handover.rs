@@ -2,7 +2,7 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | HND-1 | In a view of two or three producers (f = 0) one dead producer stops the ledger, so a change that removes it could never be ordered. If the owner is a producer of the view, it then ends the view alone, once its CONSENSUS trx is ready and the group has made no progress for five intervals, but at least [`HANDOVER_MS`] and at most [`HANDOVER_LATEST_MS`]. |
+//! | HND-1 | In a view of two or three producers (f = 0) one dead producer stops the ledger, so a change that removes it could never be ordered. If the owner is a producer of the view, it then ends the view alone, once its CONSENSUS trx is ready and the group has made no progress for five intervals, but at least [`crate::limits::HANDOVER_MS`] and at most [`crate::limits::HANDOVER_LATEST_MS`]. |
 //! | HND-2 | The owner makes the next block of this one trx and certifies it: with f = 0 a certificate is one signature. All other rules of blocks, certificates and views apply as always. |
 //! | HND-3 | The owner does so only while no other member can know a block that it does not know: no decision waits, no peer claims a higher head, and its core may stop (EP-8 of HoneyBadgerBFT: with f = 0 every trx needs this member's decryption share, and it has released none). Block, certificate and the end of the old core become durable in one turn, so the owner sends nothing in the old view afterwards. |
 //!
@@ -18,21 +18,14 @@ use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::TrxType;
 
 use super::{Out, Replica, nanoseconds};
-use crate::limits::{HANDOVER_LATEST_MS, HANDOVER_MS};
 use crate::proposal::Proposal;
 
 impl<C: Core> Replica<C> {
     /// HND-1: when this member may end the view, if a change is ready and the view tolerates no
     /// fault.
     pub(super) fn handover_due(&self) -> Option<Time> {
-        let producing = self.producing.as_ref()?;
-        let alone = producing.committee.size() > 1 && producing.committee.faulty() == 0;
-        let owner = self.config.member.public() == self.config.descriptor.owner;
-        if !alone || !owner || !self.pool.own().any(|id| self.is_consensus(id)) {
-            return None;
-        }
-        let pauses = producing.view.interval_ms.saturating_mul(5);
-        Some(producing.awaits_others_since()?.after(pauses.clamp(HANDOVER_MS, HANDOVER_LATEST_MS)))
+        let at = self.ordering.dead_at()?;
+        (self.config.is_owner() && self.pool.own().any(|id| self.is_consensus(id))).then_some(at)
     }
 
     fn is_consensus(&self, id: &TrxId) -> bool {
@@ -40,17 +33,6 @@ impl<C: Core> Replica<C> {
         trx.and_then(|trx| trx.trx.trx_type()) == Some(TrxType::Consensus)
     }
 
-    /// HND-3: whether no other member can know a later block.
-    fn knows_all(&self) -> bool {
-        let core = self.producing.as_ref().and_then(|p| p.core.as_ref());
-        self.pending.is_none()
-            && self.queue.is_empty()
-            && !self.catchup.syncing()
-            && core.is_some_and(|core| core.epoch() == self.next_epoch && core.may_stop())
-    }
-}
-
-impl<C: Core> Replica<C> {
     /// HND-1 to HND-3: ends the view alone if that is due and allowed.
     pub(super) fn hand_over<J: Journal<Error: Display>>(
         &mut self,
@@ -58,17 +40,20 @@ impl<C: Core> Replica<C> {
         journal: &J,
         out: &mut Out,
     ) {
-        if self.handover_due().is_none_or(|at| at > env.now) || !self.knows_all() {
+        if self.handover_due().is_none_or(|at| at > env.now)
+            || self.sync.is_behind()
+            || !self.ordering.may_stop()
+        {
             return;
         }
-        let Some(me) = self.producing.as_ref().map(|p| p.me) else { return };
+        let Some((_, me)) = self.ordering.seat() else { return };
         let ready: Vec<_> = self.pool.own().filter(|id| self.is_consensus(id)).copied().collect();
         for id in ready {
             let Some(trx) = self.pool.get(&id) else { continue };
             let proposal =
                 Proposal { time_ns: nanoseconds(env.now), trxs: vec![trx.bytes.clone()] };
             let batches = BTreeMap::from([(me, proposal.encode())]);
-            let decision = Decision { epoch: self.next_epoch, batches };
+            let decision = Decision { epoch: self.ordering.epoch(), batches };
             // If the journal cannot be read or the change has failed, nothing happens, and a later
             // turn tries again.
             let Ok(planned) = self.plan(journal, &decision) else { return };

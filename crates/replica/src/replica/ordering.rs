@@ -1,210 +1,277 @@
-//! Makes blocks of decisions, certificates of votes, and state of certified blocks. A block may end
-//! the view.
+//! A member's part in ordering: the core, its decisions, and the votes for the next block.
+//!
+//! [`Ordering`] reads the head of the ledger and never changes it. It keeps these invariants:
+//! - At most one block waits for its certificate. Meanwhile no decision is handed out, and this
+//!   member proposes nothing (BLK-5).
+//! - Decisions are handed out in the order of their epochs, and those of ended epochs are dropped.
+//! - Core, votes and decisions belong to the view in force, and end with it.
+//! - The core does not run while this member may have forgotten what it has sent ([`recall`]).
 
-use std::fmt::Display;
+mod begun;
+pub(super) mod producer;
+pub(super) mod recall;
+mod standstill;
+mod status;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_consensus::core::{Core, Decision, Env, Event, Journal, Record, Topic};
+use quorate_consensus::core::{Core, Decision, Env, Event, Record, Time, Topic};
 use quorate_consensus::evidence::{Evidence, Fault};
+use quorate_consensus::footprint::Footprint;
+use quorate_consensus::limits::PAST_EPOCHS;
 use quorate_consensus::trace::Trace;
+use quorate_crypto::keygen::KeyGeneration;
+use quorate_crypto::member::MemberKey;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_crypto::view::ViewKey;
-use quorate_ledger::block::Block;
 use quorate_ledger::certificate::{BlockVote, Certificate};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::{Epoch, TrxId, ViewNumber};
-use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::proto::{ChangeConsensusResultBundle, TrxType};
+use quorate_ledger::codec::{Canonical as _, Reader, Writer};
+use quorate_ledger::ids::{BlockId, Epoch, GroupId, ViewNumber};
 use quorate_ledger::view::View;
 
-use super::begun::Begun;
-use super::producing::{JointKey, Memory};
-use super::{Chain, Out, Replica, nanoseconds};
-use crate::api::{Address, Decided, Notice, Output};
-use crate::block_maker::{self, Head, Pending};
-use crate::executor::{self, Ledger, Payload, Planned};
-use crate::limits::READ_RETRY_MS;
+use super::Out;
+use super::ledger::Chain;
+use crate::api::{Address, GroupConfig, Notice, Output};
+use crate::block_maker::{Head, Pending, Votes};
+use crate::limits::{HANDOVER_LATEST_MS, HANDOVER_MS, MAX_QUEUED_DECISIONS, READ_RETRY_MS};
 use crate::wire;
+use begun::Begun;
+use producer::Producing;
+use recall::Past;
 
-/// First part of the name of a secret with the keys of a view. The number of the view follows.
-pub(super) const VIEW_SECRET: &str = "view-";
+/// Note of [`Topic::Group`] with the view, the next epoch, the core's epoch, the head, and
+/// [`begun::Begun`].
+pub(super) const EPOCH_NOTE: &[u8] = b"epoch";
 
-/// Name of the secret with the keys of a view.
-pub(super) fn view_secret(number: ViewNumber) -> String {
-    format!("{VIEW_SECRET}{number}")
+/// A member's share of a view's joint key, if the committee has made one.
+pub(super) type JointKey<C> = Option<<<C as Core>::Generation as KeyGeneration>::Keys>;
+
+/// What a producer remembers of its view when its core starts.
+pub(super) struct Memory {
+    /// The first epoch in which the producer takes part.
+    pub(super) epoch: Epoch,
+    /// The binding statements that the producer has made, in order.
+    pub(super) votes: Vec<(Vec<u8>, Arc<[u8]>)>,
+    /// What this producer may have sent in the view before the replica was opened.
+    pub(super) past: Past,
 }
 
-impl<C: Core> Replica<C> {
-    /// Takes every step of the ledger that has become possible: a recorded block gets its
-    /// certificate, the core moves on to the epoch in progress, or the next decision becomes a
-    /// block. The functions that handle inputs only change what these steps depend on.
-    pub(super) fn advance_chain<J: Journal<Error: Display>>(
-        &mut self,
-        env: &mut Env,
-        journal: &J,
-        out: &mut Out,
-    ) {
-        while self.certify_pending(env, out)
-            || self.end_forgotten_epochs(env, out)
-            || self.bring_core_forward(env, out)
-            || self.plan_next_decision(env, journal, out)
-        {}
+impl Memory {
+    /// The memory of a producer that has sent nothing in the view.
+    pub(super) const fn fresh(epoch: Epoch) -> Self {
+        Self { epoch, votes: Vec::new(), past: Past::Nothing }
     }
+}
 
-    /// BLK-4: the recorded block becomes final if enough producers have voted for it.
-    fn certify_pending(&mut self, env: &mut Env, out: &mut Out) -> bool {
-        let (Some(pending), Some(chain)) = (&self.pending, &self.chain) else { return false };
-        let (id, hash, size) = (pending.id(), pending.hash, chain.view().producers.len());
-        let Some(certificate) = self.votes.certificate(id, hash, size) else { return false };
-        for voter in self.votes.dissenters(id, hash) {
-            let detail = format!("a vote for another block {id}");
-            out.accuse(Evidence::new(voter, Fault::BadVote, detail));
-        }
-        let pending = self.pending.take().expect("just seen");
-        self.spread(&pending, &certificate, out);
-        self.certified(env, pending, certificate, out);
-        true
+/// What the [`EPOCH_NOTE`] holds about a view.
+#[derive(Default)]
+pub(super) struct Noted {
+    /// The core's epoch.
+    pub(super) core: Epoch,
+    begun: Begun,
+}
+
+impl Noted {
+    /// Reads the note, if it is about this view.
+    pub(super) fn read(note: &[u8], view: ViewNumber) -> Option<Self> {
+        let mut reader = Reader::new(note);
+        let (of, next, core) = (reader.u64().ok()?, reader.u64().ok()?, reader.u64().ok()?);
+        let mut begun = Begun::default();
+        // Earlier releases did not note the head.
+        begun.note(Epoch(next), BlockId(reader.u64().unwrap_or(0)));
+        begun.read(&mut reader);
+        (of == view.0).then_some(Self { core: Epoch(core), begun })
     }
+}
 
-    /// Ends the epochs that are known to have made no block after the head.
-    fn end_forgotten_epochs(&mut self, env: &Env, out: &mut Out) -> bool {
-        let (None, Some(chain)) = (&self.pending, &self.chain) else { return false };
-        let epoch = self.begun.after(chain.head.id).filter(|epoch| *epoch > self.next_epoch);
-        let Some(epoch) = epoch else { return false };
-        self.end_epochs_before(env.now, epoch, out);
-        true
-    }
+/// Everything between the pool and the next certified block.
+pub(super) struct Ordering<C: Core> {
+    group: GroupId,
+    /// Signs this member's votes for blocks.
+    member: MemberKey,
+    /// `None` while this member only follows the group.
+    producing: Option<Producing<C>>,
+    /// The block that is recorded and not certified yet.
+    pending: Option<Pending>,
+    votes: Votes,
+    /// Decisions that wait until the block before them is certified (BLK-5).
+    queue: BTreeMap<Epoch, Decision>,
+    /// When to try again the decision for which the journal could not be read.
+    reread_at: Option<Time>,
+    /// First epoch of the view in force whose outcome this member has not applied.
+    next_epoch: Epoch,
+    /// Which block was the head when the latest epochs began.
+    begun: Begun,
+    /// The epochs in the note that was written last: the next epoch, and the core's.
+    noted: (Epoch, Epoch),
+}
 
-    /// Moves a core that is in an earlier epoch than the ledger to the epoch in progress.
-    fn bring_core_forward(&mut self, env: &mut Env, out: &mut Out) -> bool {
-        let epoch = self.core().map(C::epoch);
-        if epoch.is_none_or(|epoch| epoch >= self.next_epoch) {
-            return false;
-        }
-        self.step_core(env, Event::Advance(self.next_epoch), out);
-        self.core().map(C::epoch) > epoch
-    }
-
-    /// BLK-5: executes the decision of the epoch in progress, unless a block waits for its certificate.
-    fn plan_next_decision<J: Journal<Error: Display>>(
-        &mut self,
-        env: &mut Env,
-        journal: &J,
-        out: &mut Out,
-    ) -> bool {
-        if self.pending.is_some() || self.reread_at.is_some() {
-            return false;
-        }
-        let Some(decision) = self.queue.remove(&self.next_epoch) else { return false };
-        match self.plan(journal, &decision) {
-            Ok(planned) => {
-                self.decide(env, &decision, planned, out);
-                true
-            }
-            Err(error) => {
-                // The decision stays valid. This member tries again when the journal may be
-                // readable.
-                out.trace(Trace::said("BLK-1", format!("the journal cannot be read: {error}")));
-                self.reread_at = Some(env.now.after(READ_RETRY_MS));
-                self.queue.insert(decision.epoch, decision);
-                false
-            }
+impl<C: Core> Ordering<C> {
+    /// Begins as a follower. `pending` is the block that the journal has without a certificate.
+    pub(super) fn new(config: &GroupConfig, pending: Option<Pending>) -> Self {
+        Self {
+            group: config.descriptor.id,
+            member: config.member.clone(),
+            producing: None,
+            pending,
+            votes: Votes::default(),
+            queue: BTreeMap::new(),
+            reread_at: None,
+            next_epoch: Epoch(0),
+            begun: Begun::default(),
+            noted: (Epoch(u64::MAX), Epoch(u64::MAX)),
         }
     }
 
-    pub(super) fn plan<J: Journal>(
-        &self,
-        journal: &J,
-        decision: &Decision,
-    ) -> Result<Planned, J::Error> {
-        let chain = self.chain.as_ref().expect("a producer has a chain");
-        let block = chain.head.id.next();
-        executor::plan::<C::Generation, _>(
-            &Self::ground(&self.config, chain),
-            chain.view(),
-            chain.head.parent(),
-            decision.epoch,
-            &decision.batches,
-            &Ledger {
-                checked: &|id, bytes| self.pool.has_bytes(id, bytes),
-                packaged: &|id| self.packaged(journal, id, block),
-            },
-        )
+    /// Continues after the head of a chain that this member has opened or downloaded.
+    pub(super) fn follow(&mut self, chain: &Chain) {
+        self.next_epoch = chain.next_epoch();
     }
 
-    /// BLK-1: makes a planned decision a block that waits for votes, or only ends its epoch if it
-    /// has no trxs.
-    pub(super) fn decide(
-        &mut self,
-        env: &Env,
-        decision: &Decision,
-        planned: Planned,
-        out: &mut Out,
-    ) {
-        for evidence in planned.evidence {
-            out.accuse(evidence);
-        }
-        let barren = planned.trxs.is_empty();
-        if let Some(chain) = &self.chain {
-            let producers = &chain.view().producers;
-            let member =
-                |(index, trxs): (&NodeIndex, &usize)| (producers[index.get()].member, *trxs);
-            let included = planned.included.iter().map(member).collect();
-            let block = (!barren).then(|| chain.head.id.next());
-            let decided = Decided { epoch: decision.epoch, block, included };
-            out.output(Output::Notice(Notice::Decided(decided)));
-        }
-        if let Some(producing) = &mut self.producing {
-            producing.barren = if barren { producing.barren.saturating_add(1) } else { 0 };
-        }
-        if barren {
-            self.sweep_after_epoch(planned.timestamp);
-            self.end_epochs_before(env.now, decision.epoch.next(), out);
+    /// Continues where this member was in the view in force before a restart. Returns the oldest
+    /// epoch that is not over and of which its core still remembers its votes.
+    pub(super) fn restore(&mut self, head: BlockId, noted: Option<Noted>) -> Epoch {
+        let Noted { core, begun } = noted.unwrap_or_default();
+        // The group decides blocks again that damage has destroyed, or this node fetches them. So
+        // the epochs after the head are not over.
+        let over = begun.after(head).unwrap_or_default();
+        self.begun = begun;
+        let pending = self.pending.as_ref().map(|pending| pending.block.header.epoch);
+        self.next_epoch = pending.unwrap_or(self.next_epoch.max(over));
+        self.next_epoch.max(Epoch(core.0.saturating_sub(PAST_EPOCHS)))
+    }
+
+    /// The epoch in progress.
+    pub(super) const fn epoch(&self) -> Epoch {
+        self.next_epoch
+    }
+
+    /// Whether this member is a producer of the view in force and has its keys.
+    pub(super) const fn is_producer(&self) -> bool {
+        self.producing.is_some()
+    }
+
+    /// The view in which this member is a producer, and its position there.
+    pub(super) fn seat(&self) -> Option<(&View, NodeIndex)> {
+        self.producing.as_ref().map(|producing| (&*producing.view, producing.me))
+    }
+
+    /// The core, while it runs.
+    pub(super) fn core(&self) -> Option<&C> {
+        self.producing.as_ref()?.core.as_ref()
+    }
+
+    /// Whether a recorded block waits for its certificate.
+    pub(super) const fn awaits_certificate(&self) -> bool {
+        self.pending.is_some()
+    }
+
+    /// Whether statuses show that at least one correct producer has a later head.
+    pub(super) fn is_behind(&self, head: BlockId) -> bool {
+        self.producing.as_ref().is_some_and(|producing| producing.is_behind(head))
+    }
+
+    /// How many epochs in a row have made no block while trxs waited.
+    pub(super) fn barren_epochs(&self) -> u32 {
+        self.producing.as_ref().map_or(0, |producing| producing.barren)
+    }
+
+    /// BLK-5: whether this member may propose in the epoch in progress.
+    fn gate_open(&self) -> bool {
+        self.pending.is_none()
+            && self.queue.is_empty()
+            && self.core().is_some_and(|core| core.epoch() == self.next_epoch)
+    }
+
+    /// HND-1: when a view that tolerates no fault counts as dead, unless it makes progress before.
+    pub(super) fn dead_at(&self) -> Option<Time> {
+        let producing = self
+            .producing
+            .as_ref()
+            .filter(|p| p.committee.size() > 1 && p.committee.faulty() == 0)?;
+        let pauses = producing.view.interval_ms.saturating_mul(5);
+        Some(producing.awaits_others_since()?.after(pauses.clamp(HANDOVER_MS, HANDOVER_LATEST_MS)))
+    }
+
+    /// HND-3: whether the epoch in progress cannot have made a block at another producer.
+    pub(super) fn may_stop(&self) -> bool {
+        self.gate_open() && self.core().is_some_and(C::may_stop)
+    }
+
+    /// Queues a decision until the block before it is certified (BLK-5). If the queue is full, the
+    /// decision is dropped: the node fetches its block instead, or skips its epoch.
+    fn decided(&mut self, decision: Decision, out: &mut Out) {
+        let known = self.pending.as_ref().is_some_and(|p| p.block.header.epoch >= decision.epoch);
+        if decision.epoch < self.next_epoch || known {
             return;
         }
-        let chain = self.chain.as_ref().expect("a producer has a chain");
-        let Planned { trxs, results, writes, timestamp, next_view, .. } = planned;
-        let own = mutated(Mutant::OwnTimestamp);
-        let timestamp = if own { timestamp.max(nanoseconds(env.now)) } else { timestamp };
-        let (view, epoch) = (chain.view(), decision.epoch);
-        let next = next_view.as_ref();
-        let block =
-            block_maker::build(view, &chain.head, epoch, timestamp, trxs, results, &writes, next);
-        let pending = Pending::new(block, writes, next_view);
-        let text = format!("block {} of epoch {}", pending.id(), decision.epoch);
-        out.trace(Trace::said("BLK-1", text));
-        self.record_block(&pending, out);
-        self.pending = Some(pending);
-        self.vote_for_pending(out);
+        if self.queue.len() >= MAX_QUEUED_DECISIONS {
+            let text = format!("decision of epoch {} dropped: too far ahead", decision.epoch);
+            out.trace(Trace::said("BLK-5", text));
+            return;
+        }
+        self.queue.entry(decision.epoch).or_insert(decision);
     }
 
-    /// Records a block in the ledger files.
-    pub(super) fn record_block(&mut self, pending: &Pending, out: &mut Out) {
-        let ids: Vec<TrxId> = pending.block.trxs.iter().filter_map(|trx| trx.id()).collect();
-        assert_eq!(ids.len(), pending.block.trxs.len(), "the rules checked the ids");
-        out.record(Record::Block {
-            id: pending.id(),
-            bytes: pending.bytes(),
-            trx_ids: ids.iter().map(|id| *id.0.as_bytes()).collect(),
-        });
-        out.record(Record::Writes { id: pending.id(), bytes: pending.writes.to_bytes().into() });
-        self.fresh.extend(ids);
+    /// BLK-5: takes the decision of the epoch in progress, unless a block waits for its certificate.
+    /// The caller answers with [`Self::made_block`], [`Self::made_no_block`] or [`Self::postpone`].
+    pub(super) fn take_decision(&mut self) -> Option<Decision> {
+        if self.awaits_certificate() || self.reread_at.is_some() {
+            return None;
+        }
+        self.queue.remove(&self.next_epoch)
+    }
+
+    /// Takes back a decision that the caller could not execute, and holds it for [`READ_RETRY_MS`].
+    pub(super) fn postpone(&mut self, now: Time, decision: Decision) {
+        self.reread_at = Some(now.after(READ_RETRY_MS));
+        self.queue.insert(decision.epoch, decision);
+    }
+
+    /// Releases a postponed decision whose pause is over.
+    pub(super) fn release_postponed(&mut self, now: Time) {
+        self.reread_at.take_if(|at| *at <= now);
+    }
+
+    /// Ends the epoch in progress, whose decision has no trxs.
+    pub(super) fn made_no_block(&mut self, now: Time, head: BlockId, out: &mut Out) {
+        if let Some(producing) = &mut self.producing {
+            producing.barren = producing.barren.saturating_add(1);
+        }
+        self.end_epochs_before(now, head, self.next_epoch.next(), out);
+    }
+
+    /// BLK-2: votes for the recorded block of the epoch in progress, and keeps it until it is certified.
+    pub(super) fn made_block(&mut self, head: BlockId, pending: Pending, out: &mut Out) {
+        assert!(!self.awaits_certificate(), "BLK-5: one block at a time waits for votes");
+        if let Some(producing) = &mut self.producing {
+            producing.barren = 0;
+        }
+        self.pending = Some(pending);
+        self.vote_for_pending(head, out);
+    }
+
+    /// BLK-2: this member's vote for the uncertified block.
+    fn own_vote(&self) -> Option<BlockVote> {
+        let (producing, pending) = (self.producing.as_ref()?, self.pending.as_ref()?);
+        let header = &pending.block.header;
+        (header.view == producing.view.number)
+            .then(|| BlockVote::sign(header, producing.me, &producing.key, &self.member))
     }
 
     /// BLK-2: votes for the uncertified block, if this member is a producer of the block's view.
-    pub(super) fn vote_for_pending(&mut self, out: &mut Out) {
+    pub(super) fn vote_for_pending(&mut self, head: BlockId, out: &mut Out) {
         let Some(vote) = self.own_vote() else { return };
         if let Some(producing) = &mut self.producing {
             producing.say_vote(vote.clone());
         }
-        self.vote(vote, out);
+        self.vote(head, vote, out);
     }
 
     /// BLK-3: counts a vote with valid signatures, which may be this member's own.
-    pub(super) fn vote(&mut self, vote: BlockVote, out: &mut Out) {
-        let Some(chain) = &self.chain else { return };
+    pub(super) fn vote(&mut self, head: BlockId, vote: BlockVote, out: &mut Out) {
         let (id, voter, hash) = (vote.id, vote.voter, vote.hash);
-        if let Err(evidence) = self.votes.add(chain.head.id, vote) {
+        if let Err(evidence) = self.votes.add(head, vote) {
             out.accuse(evidence);
             return;
         }
@@ -215,44 +282,37 @@ impl<C: Core> Replica<C> {
         }
     }
 
-    /// Applies a block that has its certificate and is therefore final.
-    pub(super) fn certified(
+    /// BLK-4: takes the recorded block with its certificate, if enough producers of `view` have voted
+    /// for it.
+    pub(super) fn take_certified(
         &mut self,
-        env: &mut Env,
-        pending: Pending,
-        certificate: Certificate,
+        view: &View,
         out: &mut Out,
-    ) {
-        let certificate = Arc::new(certificate);
-        let bytes = certificate.to_bytes().into();
-        out.record(Record::Certificate { id: pending.id(), bytes });
-        out.trace(Trace::said("BLK-4", format!("block {} is certified", pending.id())));
-        let Pending { block, hash, writes, next_view } = pending;
-        let chain = self.chain.as_mut().expect("a certified block follows a chain");
-        chain.state.apply(&writes);
-        chain.head = Head::after(&block.header, hash, next_view.is_some());
-        let head = chain.head;
-        if head.id.0.is_multiple_of(self.config.snapshot_blocks(&chain.state)) {
-            out.record(Record::Snapshot { id: head.id, state: chain.state.clone() });
+    ) -> Option<(Pending, Certificate)> {
+        let (id, hash) = self.pending.as_ref().map(|pending| (pending.id(), pending.hash))?;
+        let certificate = self.votes.certificate(id, hash, view.producers.len())?;
+        for voter in self.votes.dissenters(id, hash) {
+            let detail = format!("a vote for another block {id}");
+            out.accuse(Evidence::new(voter, Fault::BadVote, detail));
         }
-        self.votes.prune(head.id);
-        self.catchup.progress(env.now, head.id);
-        for trx in &block.trxs {
-            if let Some(id) = trx.id() {
-                self.remove_ordered(&id, out);
+        let pending = self.pending.take()?;
+        self.spread(&pending, &certificate, out);
+        Some((pending, certificate))
+    }
+
+    /// CUP-5: takes the recorded block, if there is one, because a peer has sent the certificate of
+    /// the next block. Fails with the reason if that certifies another block.
+    pub(super) fn take_recorded(
+        &mut self,
+        certificate: &Certificate,
+        out: &mut Out,
+    ) -> Result<Option<Pending>, String> {
+        match &self.pending {
+            Some(pending) if pending.hash != certificate.hash => {
+                Err(conflict(pending, certificate, out))
             }
+            _ => Ok(self.pending.take()),
         }
-        self.pool.note_block(env.now, head.timestamp);
-        out.output(Output::Notice(Notice::Committed { block: Arc::clone(&block), certificate }));
-        let ended = head.epoch.next();
-        match next_view {
-            Some(view) => self.end_view(env, view, &block, out),
-            None => {
-                self.settle_results(env, &block, out);
-                self.end_epochs_before(env.now, ended, out);
-            }
-        }
-        self.sweep_after_block(&block.trxs, &writes);
     }
 
     /// Gossips a certified block if this member is one of the two producers chosen for it. The
@@ -264,116 +324,113 @@ impl<C: Core> Replica<C> {
         let id = pending.id().0;
         if me == id % n || me == (id + 1) % n {
             let pair = (pending.bytes(), certificate.to_bytes().into());
-            let packet = wire::encode_blocks(&self.group(), &[pair]);
+            let packet = wire::encode_blocks(&self.group, &[pair]);
             out.output(Output::Send { to: Address::Everybody, packet });
         }
     }
 
-    /// Tells the consensus change which of its results are final.
-    fn settle_results(&mut self, env: &mut Env, block: &Block, out: &mut Out) {
-        let bundles = self.results_in(block);
-        if bundles.is_empty() {
-            return;
-        }
-        for bundle in &bundles {
-            let (Some(change), Some(chain)) = (&mut self.change, &self.chain) else { return };
-            let ctx = Self::change_context(&self.config, chain);
-            let step = change.on_result(env, &ctx, bundle);
-            self.changed(env, step, out);
-        }
+    /// Ends the epochs up to that of a new head, after which the view goes on.
+    pub(super) fn follow_head(&mut self, now: Time, head: &Head, out: &mut Out) {
+        self.votes.prune(head.id);
+        self.end_epochs_before(now, head.id, head.epoch.next(), out);
     }
 
-    fn results_in(&self, block: &Block) -> Vec<ChangeConsensusResultBundle> {
-        let Some(chain) = &self.chain else { return Vec::new() };
-        let ground = Self::ground(&self.config, chain);
-        let results = block.trxs.iter().filter(|t| t.trx_type() == Some(TrxType::Consensus));
-        results
-            .filter_map(|trx| match executor::read_payload(&ground, trx, TrxType::Consensus) {
-                Ok(Payload::Consensus(bundle)) => Some(*bundle),
-                _ => None,
-            })
-            .collect()
-    }
-
-    /// Ends the view after its last block: its producers stop, and those of the next view begin.
-    fn end_view(&mut self, env: &mut Env, view: View, block: &Block, out: &mut Out) {
+    /// Drops everything of the view that has ended, and follows `next`.
+    pub(super) fn end_view(&mut self, next: &View, out: &mut Out) {
         // Messages of the old view must be signed with the old view's key, so they are packed now.
         self.flush_frames(out);
-        let owner = self.config.member.public() == self.config.descriptor.owner;
-        let late = u64::from(mutated(Mutant::WrongHandover) && !owner);
-        let view = Arc::new(View { start_epoch: Epoch(view.start_epoch.0 + late), ..view });
-        let chain = self.chain.as_mut().expect("a view has a chain");
-        let old = Arc::clone(chain.view());
-        chain.views.push(Arc::clone(&view));
+        self.producing = None;
         self.votes.clear();
         self.queue.clear();
-        let was_producing = self.producing.take().is_some();
-        if self.unreached.is_none() {
-            out.record(Record::Forget { topic: Topic::Vote, prefix: Vec::new() });
-        }
-        out.record(Record::Secret { name: view_secret(old.number), bytes: None });
-        let text = format!("view {} begins with epoch {}", view.number, view.start_epoch);
-        out.trace(Trace::said("VIEW", text));
-        self.next_epoch = view.start_epoch;
+        self.next_epoch = next.start_epoch;
         self.begun = Begun::default();
-        self.announce_views(out);
-        out.output(Output::Notice(Notice::ViewInstalled(Arc::clone(&view))));
-        self.settle_results(env, block, out);
-        let keys = self.take_keys(&view, out);
-        match keys {
-            Some(keys) => {
-                out.record(Self::keep_keys(&view, &keys));
-                // The next step of the consensus change erases what the keys were made from.
-                self.wake_change(env, out);
-                let epoch = view.start_epoch;
-                for decision in self.open_core(env, keys, Memory::fresh(epoch), out) {
-                    self.decided(decision, out);
-                }
-            }
-            None if self.regain(env, &view, out) => {}
-            None => self.without_keys(&view, out),
-        }
-        if was_producing && self.producing.is_none() {
-            self.pool.clear_gossiped();
-        }
     }
 
-    /// This member's keys of a view that has just begun, if it has made any.
-    pub(super) fn take_keys(
-        &mut self,
-        view: &View,
-        out: &mut Out,
-    ) -> Option<(ViewKey, JointKey<C>)> {
-        if let Some(key) = self.take_next_key(view, out) {
-            return Some((key, None));
+    /// Ends the epochs that are known to have made no block after the head.
+    pub(super) fn end_forgotten_epochs(&mut self, now: Time, head: BlockId, out: &mut Out) -> bool {
+        if self.awaits_certificate() {
+            return false;
         }
-        let (key, joint) = self.change.as_mut()?.take_keys(view)?;
-        Some((key, Some(joint)))
+        let epoch = self.begun.after(head).filter(|epoch| *epoch > self.next_epoch);
+        let Some(epoch) = epoch else { return false };
+        self.end_epochs_before(now, head, epoch, out);
+        true
     }
 
-    /// The record that stores the keys of a view as a secret.
-    pub(super) fn keep_keys(view: &View, keys: &(ViewKey, JointKey<C>)) -> Record {
-        Record::Secret { name: view_secret(view.number), bytes: Some(Self::encode_secret(keys)) }
+    /// Notes that all epochs before `epoch` are over and that their outcomes have been applied.
+    fn end_epochs_before(&mut self, now: Time, head: BlockId, epoch: Epoch, out: &mut Out) {
+        if epoch <= self.next_epoch {
+            return;
+        }
+        self.next_epoch = epoch;
+        self.begun.note(epoch, head);
+        self.queue.retain(|of, _| *of >= epoch);
+        if let Some(producing) = &mut self.producing {
+            producing.progress(now);
+        }
+        let ended = Epoch(epoch.0 - 1);
+        out.output(Output::Notice(Notice::EpochEnded(ended)));
     }
 
-    /// Logs an error if this member is a producer of the view but has lost its keys. It then only
-    /// follows the group.
-    pub(super) fn without_keys(&self, view: &View, out: &mut Out) {
-        if view.index_of(&self.config.member.public()).is_some() {
-            tracing::error!(
-                group = %self.group(), view = %view.number,
-                "this node is a producer but has lost its keys: it only follows the group; \
-                 the owner must change the consensus to give it new ones"
-            );
-            let text = format!("listed in view {} without its keys: follows", view.number);
-            out.trace(Trace::said("VIEW", text));
+    /// Moves a core that is in an earlier epoch than the ledger to the epoch in progress.
+    pub(super) fn bring_core_forward(&mut self, env: &mut Env, out: &mut Out) -> bool {
+        let epoch = self.core().map(C::epoch);
+        if epoch.is_none_or(|epoch| epoch >= self.next_epoch) {
+            return false;
+        }
+        self.step_core(env, Event::Advance(self.next_epoch), out);
+        self.core().map(C::epoch) > epoch
+    }
+
+    /// Records how far this member is in its view, when that has changed. After a restart it must
+    /// not begin an epoch again whose votes it has forgotten.
+    pub(super) fn note_epoch(&mut self, head: BlockId, out: &mut Out) {
+        let Some(producing) = &self.producing else { return };
+        let held = producing.hold.as_ref().map_or(self.next_epoch, |h| h.epoch(self.next_epoch));
+        let core = producing.core.as_ref().map_or(held, C::epoch);
+        if self.noted == (self.next_epoch, core) {
+            return;
+        }
+        self.noted = (self.next_epoch, core);
+        let mut writer = Writer::new();
+        writer.u64(producing.view.number.0);
+        writer.u64(self.next_epoch.0);
+        writer.u64(core.0);
+        writer.u64(head.0);
+        self.begun.note(self.next_epoch, head);
+        self.begun.write(core, &mut writer);
+        let key = EPOCH_NOTE.to_vec();
+        out.record(Record::Note { topic: Topic::Group, key, bytes: writer.finish().into() });
+    }
+
+    /// Reports how full the buffers are, in a view with `committee` producers.
+    pub(super) fn footprint(&self, committee: usize, into: &mut Footprint) {
+        self.votes.footprint(committee, into);
+        into.add("queued_decisions", self.queue.len(), MAX_QUEUED_DECISIONS);
+        if let Some(producing) = &self.producing {
+            producing.footprint(into);
         }
     }
+}
 
-    /// Reports the views whose frames can be verified: the one in force and the one before.
-    pub(super) fn announce_views(&self, out: &mut Out) {
-        let Some(Chain { views, .. }) = &self.chain else { return };
-        let recent = views[views.len().saturating_sub(2)..].to_vec();
-        out.output(Output::Notice(Notice::Views(recent)));
+/// CUP-5: reports a certified block that contradicts the one that this member has recorded.
+fn conflict(pending: &Pending, certificate: &Certificate, out: &mut Out) -> String {
+    let why = format!(
+        "block {} is certified as {} but decided here as {}",
+        pending.id(),
+        certificate.hash,
+        pending.hash
+    );
+    tracing::error!(
+        "{why}: more than a third of the producers are traitors, or this node is broken"
+    );
+    accuse_signers(certificate, &why, out);
+    why
+}
+
+pub(super) fn accuse_signers(certificate: &Certificate, why: &str, out: &mut Out) {
+    let signers: Vec<NodeIndex> = certificate.signatures.iter().map(|(index, _)| *index).collect();
+    for signer in signers {
+        out.accuse(Evidence::new(signer, Fault::BadBlock, why));
     }
 }

@@ -8,10 +8,10 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::trx::MAX_CLOCK_ERROR_NS;
 use rand::RngExt as _;
 
-use super::{Out, Replica};
+use super::{Out, Replica, send};
 use crate::api::Address;
 use crate::executor::Refusal;
-use crate::limits::{BUNDLE_BYTES, MAX_BUNDLE_TRXS, RESEND_MS, RESEND_TRXS};
+use crate::limits::{BUNDLE_BYTES, MAX_BUNDLE_TRXS, RESEND_TRXS};
 use crate::pool::{Due, Way};
 use crate::wire::{self, CheckedTrx};
 
@@ -34,34 +34,24 @@ impl<C: Core> Replica<C> {
         // The trx may have expired by the time of the blocks, although it has not by this machine's clock.
         let margin = if ours { MAX_CLOCK_ERROR_NS } else { 0 };
         if !trx.trx.is_expired(time.saturating_add(margin)) {
-            self.sending(way).push(trx.bytes);
+            self.pool.resend(&trx, way);
             return;
         }
         let Some(id) = trx.trx.id() else { return };
         if !ours {
             // The client that signed this trx limited its life, and this node has no key to sign it again.
-            self.drop_own(id, &Refusal::Expired, out);
+            self.pool.drop_own(now, self.ledger.head_id(), id, &Refusal::Expired, out);
             return;
         }
         let renewed = self.sign_again(&trx.trx, time);
-        out.record(Self::note_trx(&id, renewed.bytes.clone()));
-        self.sending(way).push(renewed.bytes.clone());
-        self.pool.renew(now.after(RESEND_MS), id, renewed);
-    }
-
-    /// The queue of the trxs that this turn will send in this way.
-    const fn sending(&mut self, way: Way) -> &mut Vec<Arc<[u8]>> {
-        match way {
-            Way::Gossip => &mut self.gossip,
-            Way::Producers => &mut self.resent,
-        }
+        self.pool.renew(now, id, renewed, way, out);
     }
 
     /// Sends the own trxs collected in this turn.
     pub(super) fn flush_trxs(&mut self, env: &mut Env, out: &mut Out) {
-        let gossip = std::mem::take(&mut self.gossip);
+        let gossip = self.pool.take_unsent(Way::Gossip);
         self.send_trxs(&gossip, &[Address::Everybody], out);
-        let resent = std::mem::take(&mut self.resent);
+        let resent = self.pool.take_unsent(Way::Producers);
         if !resent.is_empty() {
             self.send_trxs(&resent, &self.some_producers(env), out);
         }
@@ -70,7 +60,7 @@ impl<C: Core> Replica<C> {
     /// Some other producers, chosen at random each time, enough to include a correct one (`f + 1`).
     /// Empty if this member is the only producer.
     fn some_producers(&self, env: &mut Env) -> Vec<Address> {
-        let Some(chain) = &self.chain else { return Vec::new() };
+        let Some(chain) = self.ledger.chain() else { return Vec::new() };
         let producers = &chain.view().producers;
         let own = self.config.member.public();
         let others: Vec<MemberPublicKey> =
@@ -99,7 +89,7 @@ impl<C: Core> Replica<C> {
             rest = left;
             let packet = wire::encode_trxs(&self.group(), bundle);
             for to in to {
-                self.send(to.clone(), packet.clone(), out);
+                send(to.clone(), packet.clone(), out);
             }
         }
     }

@@ -6,9 +6,7 @@
 
 use std::fmt::Display;
 
-use quorate_consensus::core::{Core, Journal, Record};
-use quorate_consensus::trace::Trace;
-use quorate_ledger::codec::Canonical as _;
+use quorate_consensus::core::{Core, Journal};
 use quorate_ledger::ids::{BlockId, ViewNumber};
 
 use super::{Out, Replica};
@@ -25,10 +23,10 @@ impl<C: Core> Replica<C> {
         let unread = |error: &dyn Display| {
             CommandError::Stalled(format!("the ledger cannot be read: {error}"))
         };
-        let Some(chain) = &self.chain else { return Err(CommandError::NotReady) };
+        let Some(chain) = self.ledger.chain() else { return Err(CommandError::NotReady) };
         let stored = journal.checkpoints().map_err(|error| unread(&error))?;
         let first = if stored.len() > 1 { stored[0].0 } else { BlockId(1) };
-        if first <= self.first() {
+        if first <= self.ledger.first() {
             return Err(CommandError::Invalid(
                 "there is nothing to remove: a node keeps its blocks from the older of the last two \
                  states on that it has stored"
@@ -38,21 +36,15 @@ impl<C: Core> Replica<C> {
         if first.0 - 1 > up_to.0 {
             return Err(CommandError::StillNeeded { last: BlockId(first.0 - 1) });
         }
-        let mut before = self.before.clone();
+        let mut links = Vec::new();
         for link in self.view_links(journal, chain, ViewNumber(0)) {
             let link = link.map_err(|error| unread(&error))?;
             if link.header().id >= first {
                 break;
             }
-            before.links.insert(link.header().view.next(), link.to_bytes().into());
+            links.push(link);
         }
-        before.first = first;
-        for record in before.records() {
-            out.record(record);
-        }
-        self.before = before;
-        out.record(Record::Prune { before: first });
-        out.trace(Trace::said("PRUNE", format!("removes the blocks before {first}")));
+        self.ledger.prune(first, &links, out);
         Ok(Reply::Pruned { first })
     }
 }

@@ -7,7 +7,8 @@ use quorate_ledger::block::Block;
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
 use quorate_ledger::state::WriteSet;
 
-use super::{Chain, OpenError, Replica};
+use super::ledger::Chain;
+use super::recovery::OpenError;
 
 /// A ledger that is executed from its first block on. It checks links and write sets, but no
 /// signatures, so the blocks must come from a trusted source, such as a backup.
@@ -26,7 +27,7 @@ impl<C: Core> Replay<C> {
         descriptor: GroupDescriptor,
         documents: GenesisDocuments,
     ) -> Result<Self, OpenError> {
-        let chain = Replica::<C>::begin(&descriptor, documents)
+        let chain = Chain::new::<C::Generation>(&descriptor, documents)
             .map_err(|error| OpenError::Documents(error.to_string()))?;
         Ok(Self { descriptor, chain, core: PhantomData })
     }
@@ -36,6 +37,6 @@ impl<C: Core> Replay<C> {
     /// # Errors
     /// [`OpenError::Damaged`] if it is not the next one, or writes something else than its header says.
     pub fn execute(&mut self, block: &Block) -> Result<WriteSet, OpenError> {
-        Replica::<C>::replay_block(&self.descriptor, &mut self.chain, block)
+        self.chain.replay::<C::Generation>(&self.descriptor, block)
     }
 }

@@ -24,6 +24,7 @@ use quorate_ledger::view::{Protocol, View};
 use super::{Out, Replica, nanoseconds};
 use crate::executor::committee::Roster;
 use crate::executor::{Payload, read_payload};
+use crate::pool::Pool;
 
 /// First part of the name of a secret that holds a key of a view that has not begun; its number follows.
 const NEXT_SECRET: &str = "next-view-";
@@ -46,17 +47,24 @@ pub(super) struct Succession {
     /// The head when this member last read the roster.
     seen: Option<BlockId>,
     /// When this member has to act if no block arrives before.
-    pub(super) wake: Option<Time>,
+    wake: Option<Time>,
 }
 
 impl Succession {
-    /// Reads what the journal has stored.
-    pub(super) fn restore(secrets: &BTreeMap<String, Vec<u8>>) -> Self {
+    /// Reads what the journal has stored: the secrets, and the own trxs in `pool`.
+    pub(super) fn restore(secrets: &BTreeMap<String, Vec<u8>>, pool: &Pool) -> Self {
         let key = secrets.iter().find_map(|(name, bytes)| {
             let number = name.strip_prefix(NEXT_SECRET)?.parse().ok()?;
             Some((ViewNumber(number), ViewKey::from_seed(bytes.first_chunk()?)))
         });
-        Self { key, ..Self::default() }
+        let sent =
+            pool.of_kind(true).filter(|(_, own)| own.trx.trx_type() == Some(TrxType::Committee));
+        Self { key, sent: sent.map(|(id, _)| *id).collect(), ..Self::default() }
+    }
+
+    /// When this member has to act if no block arrives before.
+    pub(super) const fn wake(&self) -> Option<Time> {
+        self.wake
     }
 
     /// Notes that a COMMITTEE trx of this member waits.
@@ -83,9 +91,9 @@ impl<C: Core> Replica<C> {
         journal: &J,
         out: &mut Out,
     ) {
-        let Some(chain) = &self.chain else { return };
+        let Some(chain) = self.ledger.chain() else { return };
         let head = chain.head.id;
-        if chain.view().protocol != Protocol::Bft || self.before.begins > BlockId(0) {
+        if chain.view().protocol != Protocol::Bft || self.ledger.began_with().is_some() {
             // An expired time would wake this replica again and again.
             self.succession.wake = None;
             return;
@@ -151,7 +159,7 @@ impl<C: Core> Replica<C> {
         item: &CommitteeItem,
         out: &mut Out,
     ) {
-        let Some(chain) = &self.chain else { return };
+        let Some(chain) = self.ledger.chain() else { return };
         let ground = Self::ground(&self.config, chain);
         let waits = self.succession.sent.iter().filter_map(|id| self.pool.get(id)).any(|trx| {
             let said = read_payload(&ground, &trx.trx, TrxType::Committee);

@@ -1,228 +1,173 @@
-//! Checks and applies certified blocks of other nodes, and sends them own ones (CUP-4 to CUP-6).
+//! What a member fetches from its peers: the genesis documents, then perhaps a state, then blocks.
+//!
+//! [`Syncer`] fetches one of the three at a time. It decides whom to ask and when, and never changes
+//! the ledger.
 
-use std::fmt::Display;
+mod bootstrap;
+
 use std::sync::Arc;
 
-use quorate_consensus::core::{Core, Env, Journal};
-use quorate_consensus::evidence::{Evidence, Fault};
+use quorate_consensus::core::Time;
+use quorate_consensus::footprint::Footprint;
 use quorate_consensus::trace::Trace;
-use quorate_crypto::member::MemberPublicKey;
-use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::ids::{BlockId, GroupId};
 
-use super::{Out, Replica};
-use crate::api::{Address, PeerRef};
-use crate::block_maker::{self, Pending};
-use crate::executor::{self, Ledger};
-use crate::limits::{FETCH_BYTES, MAX_FETCH_BLOCKS};
-use crate::wire::{self, CertifiedBytes, InboundBlock};
+use super::ledger::{Chain, Downloaded};
+use super::{Out, earliest, send};
+use crate::api::{Address, GroupConfig, PeerRef};
+use crate::catchup::Catchup;
+use crate::limits::{GENESIS_MS, OFFER_PATIENCE_MS};
+use crate::wire;
+use bootstrap::Bootstrap;
 
-/// What the replica did with a block of a peer.
-enum Taken {
-    /// The block is the new head.
-    Applied,
-    /// This node had the block already.
-    Known,
-    /// The block does not follow the head, but a later block.
-    Ahead(BlockId),
-    /// The block could not be checked now, because the journal cannot be read.
-    Unread(String),
-    /// The block is wrong.
-    Wrong(String),
+/// What this node asks its peers for.
+enum Phase {
+    /// The genesis documents.
+    Genesis { ask_at: Time },
+    /// A state, instead of the blocks that have led to it.
+    State(Box<Bootstrap>),
+    /// Blocks. If it has none by `state_at`, it asks for a state again (BST-5).
+    Blocks { state_at: Option<Time> },
 }
 
-impl<C: Core> Replica<C> {
-    /// Handles blocks of a peer, whether they answer a fetch or came by gossip.
-    pub(super) fn blocks<J: Journal<Error: Display>>(
-        &mut self,
-        env: &mut Env,
-        journal: &J,
-        peer: &PeerRef,
-        blocks: &[InboundBlock],
-        out: &mut Out,
-    ) {
-        let (mut applied, mut wrong, mut ahead) = (0, false, false);
-        for block in blocks {
-            match self.take_block(env, journal, block, out) {
-                Taken::Applied => {
-                    applied += 1;
-                    self.advance_chain(env, journal, out);
-                }
-                Taken::Known => {}
-                Taken::Ahead(id) => {
-                    let head = self.chain.as_ref().map_or(BlockId(0), |chain| chain.head.id);
-                    self.catchup.claim(peer, id, head);
-                    ahead = true;
-                    break;
-                }
-                Taken::Unread(why) => {
-                    out.trace(Trace::said("CUP-4", format!("the journal cannot be read: {why}")));
-                    break;
-                }
-                Taken::Wrong(why) => {
-                    out.trace(Trace::said("CUP-4", format!("a block of a peer is wrong: {why}")));
-                    wrong = true;
-                    break;
-                }
-            }
+impl Phase {
+    /// The phase of a node that has this chain.
+    fn of(now: Time, config: &GroupConfig, chain: &Chain) -> Self {
+        if config.from_checkpoint && !config.is_owner() && chain.head.id == BlockId(0) {
+            Self::State(Box::new(Bootstrap::new(now, Arc::clone(&chain.views[0]))))
+        } else {
+            Self::Blocks { state_at: None }
         }
-        // Blocks that begin further ahead than any fetch asked for are gossip.
-        let is_gossip = ahead && applied == 0 && !wrong;
-        if let Some(chain) = &self.chain
-            && !is_gossip
+    }
+}
+
+/// Fetches what the ledger of this node lacks.
+pub(super) struct Syncer {
+    group: GroupId,
+    phase: Phase,
+    catchup: Catchup,
+}
+
+impl Syncer {
+    /// Fetches what follows `chain`, or the genesis documents if there is none.
+    pub(super) fn new(now: Time, config: &GroupConfig, chain: Option<&Chain>) -> Self {
+        let phase =
+            chain.map_or(Phase::Genesis { ask_at: now }, |chain| Phase::of(now, config, chain));
+        Self { group: config.descriptor.id, phase, catchup: Catchup::new(now) }
+    }
+
+    /// Whether a peer claims a later head.
+    pub(super) fn is_behind(&self) -> bool {
+        self.catchup.syncing()
+    }
+
+    /// Whether this node knows that it lacks documents, a state or blocks.
+    pub(super) fn is_busy(&self) -> bool {
+        self.is_behind() || !matches!(self.phase, Phase::Blocks { .. })
+    }
+
+    /// The download of a state, which takes the answers of peers while it lasts.
+    pub(super) fn bootstrap(&mut self) -> Option<&mut Bootstrap> {
+        match &mut self.phase {
+            Phase::State(bootstrap) => Some(bootstrap),
+            Phase::Genesis { .. } | Phase::Blocks { .. } => None,
+        }
+    }
+
+    /// CUP-3: a peer has connected, and may have what this node lacks.
+    pub(super) fn met(&mut self, peer: &PeerRef, head: BlockId, out: &mut Out) {
+        match self.phase {
+            Phase::Genesis { .. } => {
+                send(Address::Peer(peer.clone()), wire::encode_fetch_genesis(&self.group), out);
+            }
+            Phase::State(_) | Phase::Blocks { .. } => self.catchup.met(peer, head),
+        }
+    }
+
+    /// CUP-1: a peer claims to have block `id`. Without the genesis documents that is of no use.
+    pub(super) fn claim(&mut self, peer: &PeerRef, id: BlockId, head: BlockId) {
+        if !matches!(self.phase, Phase::Genesis { .. }) {
+            self.catchup.claim(peer, id, head);
+        }
+    }
+
+    /// CUP-2: `applied` blocks of a peer have advanced the head. `wrong` tells that one did not verify.
+    pub(super) fn answered(&mut self, peer: &PeerRef, applied: usize, wrong: bool, head: BlockId) {
+        self.catchup.answered(peer, applied, wrong, head);
+    }
+
+    /// CUP-7: a peer refuses to send the ledger. Returns whether this node had asked for it.
+    pub(super) fn refused(&mut self, peer: &PeerRef, head: BlockId) -> bool {
+        let asked = matches!(self.phase, Phase::State(_)) || self.catchup.asked(peer);
+        self.catchup.answered(peer, 0, false, head);
+        asked
+    }
+
+    /// Notes a new head, which settles the claims up to it.
+    pub(super) fn progress(&mut self, now: Time, head: BlockId) {
+        self.catchup.progress(now, head);
+    }
+
+    /// Asks for the genesis documents again and again until they have arrived.
+    pub(super) fn fetch_genesis(&mut self, now: Time, out: &mut Out) {
+        if let Phase::Genesis { ask_at } = &mut self.phase
+            && *ask_at <= now
         {
-            self.catchup.answered(peer, applied, wrong, chain.head.id);
+            *ask_at = now.after(GENESIS_MS);
+            send(Address::Somebody, wire::encode_fetch_genesis(&self.group), out);
         }
     }
 
-    fn take_block<J: Journal<Error: Display>>(
+    /// Asks for the missing parts of a state, and returns the state once it is whole.
+    pub(super) fn fetch_state(
         &mut self,
-        env: &mut Env,
-        journal: &J,
-        inbound: &InboundBlock,
+        now: Time,
+        config: &GroupConfig,
+        chain: &Chain,
         out: &mut Out,
-    ) -> Taken {
-        let Some(chain) = &self.chain else { return Taken::Known };
-        let (block, certificate) = inbound.bytes();
-        let trxs_checked = inbound.checked().is_some();
-        let block = match inbound.checked() {
-            Some(checked) => Arc::clone(checked.get()),
-            None => match Block::from_bytes(block) {
-                Ok(block) => Arc::new(block),
-                Err(error) => return Taken::Wrong(error.to_string()),
-            },
-        };
-        let id = block.header.id;
-        if id <= chain.head.id {
-            return Taken::Known;
+    ) -> Option<Downloaded> {
+        if matches!(self.phase, Phase::Blocks { state_at: Some(at) } if at <= now) {
+            self.phase = Phase::of(now, config, chain);
         }
-        if id > chain.head.id.next() {
-            return Taken::Ahead(id);
+        let Phase::State(bootstrap) = &mut self.phase else { return None };
+        let is_late = bootstrap.is_late(now);
+        if is_late || bootstrap.is_in_vain() {
+            let text = "no producer offers a state: begins with the first block";
+            out.trace(Trace::said("BST-5", text.to_owned()));
+            self.phase = Phase::Blocks { state_at: is_late.then(|| now.after(OFFER_PATIENCE_MS)) };
+            return None;
         }
-        let certificate = match Certificate::from_bytes(certificate) {
-            Ok(certificate) => certificate,
-            Err(error) => return Taken::Wrong(error.to_string()),
-        };
-        let view = chain.view();
-        let linked = block_maker::check_link(&block, self.group(), &chain.head, view);
-        if let Err(error) = linked {
-            return Taken::Wrong(error.to_string());
+        bootstrap.ask(now, self.group, out);
+        let finished = bootstrap.finished()?;
+        self.phase = Phase::Blocks { state_at: None };
+        if finished.is_err() {
+            tracing::error!(group = %self.group, "the producers agree on a state that cannot be read");
         }
-        if let Err(error) = certificate.certifies(&block.header, view)
-            && !mutated(Mutant::UncheckedBlock)
+        finished.ok()
+    }
+
+    /// CUP-1: asks for the blocks after `head` if that is due.
+    pub(super) fn fetch_blocks(&mut self, now: Time, head: BlockId, out: &mut Out) {
+        if matches!(self.phase, Phase::Blocks { .. })
+            && let Some(question) = self.catchup.tick(now, head)
         {
-            return Taken::Wrong(error.to_string());
-        }
-        if let Some(pending) = self.pending.take() {
-            if pending.hash == certificate.hash {
-                self.certified(env, pending, certificate, out);
-                return Taken::Applied;
-            }
-            let why = conflict(&pending, &certificate, out);
-            self.pending = Some(pending);
-            return Taken::Wrong(why);
-        }
-        self.recognise(env, &block.header, &certificate, out);
-        let chain = self.chain.as_ref().expect("just seen");
-        let view = chain.view();
-        let replayed = executor::replay::<C::Generation, _>(
-            &Self::ground(&self.config, chain),
-            view,
-            chain.head.parent(),
-            &block,
-            &Ledger {
-                checked: &|id, bytes| trxs_checked || self.pool.has_bytes(id, bytes),
-                packaged: &|trx| self.packaged(journal, trx, id),
-            },
-        );
-        match replayed {
-            Err(error) => Taken::Unread(error.to_string()),
-            Ok(Err(error)) => {
-                // At least 2f + 1 producers have signed what the rules forbid, so more than f of
-                // them are faulty.
-                accuse_signers(&certificate, &error.to_string(), out);
-                Taken::Wrong(error.to_string())
-            }
-            Ok(Ok(replayed)) => {
-                let pending = Pending::new(block, replayed.writes, replayed.next_view);
-                self.record_block(&pending, out);
-                self.certified(env, pending, certificate, out);
-                Taken::Applied
-            }
+            let text = format!("asks for {} blocks from {} on", question.max, question.from);
+            out.trace(Trace::said("CUP-1", text));
+            let packet = wire::encode_fetch_blocks(&self.group, question.from, question.max);
+            send(question.to, packet, out);
         }
     }
 
-    /// Answers a peer that asks for blocks. Its question also tells this node the peer's head.
-    pub(super) fn serve_blocks<J: Journal<Error: Display>>(
-        &mut self,
-        journal: &J,
-        peer: &PeerRef,
-        by: Option<MemberPublicKey>,
-        (from, max): (BlockId, u32),
-        out: &mut Out,
-    ) {
-        let Some(chain) = &self.chain else { return };
-        let theirs = BlockId(from.0.saturating_sub(1));
-        self.catchup.claim(peer, theirs, chain.head.id);
-        let limit = (max as usize).min(MAX_FETCH_BLOCKS);
-        let mut blocks: Vec<CertifiedBytes> = Vec::new();
-        let mut bytes = 0;
-        let mut id = BlockId(from.0.max(1));
-        if id <= self.durable && !self.may_fetch(by) {
-            self.refuse(peer, out);
-            return;
-        }
-        while blocks.len() < limit && id <= self.durable {
-            match (journal.block(id), journal.certificate(id)) {
-                (Ok(Some(block)), Ok(Some(certificate))) => {
-                    bytes += block.len() + certificate.len();
-                    if !blocks.is_empty() && bytes > FETCH_BYTES {
-                        break;
-                    }
-                    blocks.push((block, certificate));
-                }
-                (Err(error), _) | (_, Err(error)) => {
-                    let text = format!("block {id} cannot be served: {error}");
-                    out.trace(Trace::said("CUP-4", text));
-                    break;
-                }
-                _ => break,
-            }
-            id = id.next();
-        }
-        if !blocks.is_empty() {
-            let packet = wire::encode_blocks(&self.group(), &blocks);
-            self.send(Address::Peer(peer.clone()), packet, out);
-        }
-        // The peer learns from the head whether more blocks follow.
-        if blocks.is_empty() || id <= chain.head.id {
-            self.send_head(peer, out);
+    /// When the next question is due.
+    pub(super) fn wake(&self, now: Time) -> Option<Time> {
+        match &self.phase {
+            Phase::Genesis { ask_at } => Some(*ask_at),
+            Phase::State(bootstrap) => bootstrap.wake(),
+            Phase::Blocks { state_at } => earliest([Some(self.catchup.wake(now)), *state_at]),
         }
     }
-}
 
-/// CUP-5: reports a certified block that contradicts the one that this member has recorded.
-fn conflict(pending: &Pending, certificate: &Certificate, out: &mut Out) -> String {
-    let why = format!(
-        "block {} is certified as {} but decided here as {}",
-        pending.id(),
-        certificate.hash,
-        pending.hash
-    );
-    tracing::error!(
-        "{why}: more than a third of the producers are traitors, or this node is broken"
-    );
-    accuse_signers(certificate, &why, out);
-    why
-}
-
-fn accuse_signers(certificate: &Certificate, why: &str, out: &mut Out) {
-    let signers: Vec<NodeIndex> = certificate.signatures.iter().map(|(index, _)| *index).collect();
-    for signer in signers {
-        out.accuse(Evidence::new(signer, Fault::BadBlock, why));
+    pub(super) fn footprint(&self, into: &mut Footprint) {
+        self.catchup.footprint(into);
     }
 }

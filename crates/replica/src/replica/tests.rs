@@ -610,7 +610,7 @@ fn a_fetched_block_with_a_bad_trx_is_refused_and_its_signers_are_accused() {
     let posts = post_all(&mut net, 0, 0..3);
     ordered(&mut net, &posts);
     let group = net.nodes[4].config.descriptor.id;
-    let chain = net.nodes[4].driver().replica().chain.as_ref().expect("a chain");
+    let chain = net.nodes[4].driver().replica().ledger.chain().expect("a chain");
     let (head, view) = (chain.head, Arc::clone(chain.view()));
     let mut rng = crate::testing::env(9, net.now).rng;
     let data = trx::encrypt_payload(&net.nodes[4].config.descriptor.cipher_key, &mut rng, b"{}");
@@ -634,7 +634,7 @@ fn a_fetched_block_with_a_bad_trx_is_refused_and_its_signers_are_accused() {
             let node = &net.nodes[usize::from(index)];
             let member = &node.config.member;
             let place = view.index_of(&member.public()).expect("a producer");
-            let name = super::ordering::view_secret(view.number);
+            let name = super::blocks::view_secret(view.number);
             let secret = node.journal.secret(&name).expect("a producer has its keys");
             let key = ViewKey::from_seed(secret.first_chunk().expect("the view key is first"));
             BlockVote::sign(&block.header, place, &key, member)

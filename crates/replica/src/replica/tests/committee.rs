@@ -201,7 +201,7 @@ fn a_group_that_leaves_the_protocol_forgets_the_deadline_of_its_next_committee()
     let rotate = item(&view(&net, 0), CommitteeAction::Rotate);
     vote(&mut net, &[0, 1, 2], &rotate);
     let waits =
-        |net: &Net, node: usize| net.nodes[node].driver().replica().succession.wake.is_some();
+        |net: &Net, node: usize| net.nodes[node].driver().replica().succession.wake().is_some();
     net.run_until("a deadline runs for the key that is missing", |net| waits(net, 0));
     net.change_to(vec![0, 1, 2], 1, Some(Protocol::Poa));
     net.run_until("the protocol is changed", |net| {

@@ -208,7 +208,7 @@ fn a_node_reports_no_drop_before_its_record_is_durable() {
     net.nodes[USER].journal.set_full(true);
     deny_posts(&mut net, ActionType::Add);
     net.run_until("stalled", |net| net.nodes[USER].stalled.is_some());
-    assert!(net.nodes[USER].driver().replica().dropped.get(&id).is_some());
+    assert!(net.nodes[USER].driver().replica().pool.dropped().get(&id).is_some());
     assert_eq!(dropped(&net, USER, id), None);
     net.nodes[USER].journal.set_full(false);
     net.run_until("reported", |net| dropped(net, USER, id).is_some());

@@ -107,7 +107,9 @@ fn a_block_without_votes_names_those_who_have_not_voted() {
     for n in 0.. {
         assert!(n < 50, "two producers are never behind the first");
         let post = net.post(0, &format!("{{\"n\":{n}}}"));
-        let waits = |net: &Net, node: usize| net.nodes[node].driver().replica().pending.is_some();
+        let waits = |net: &Net, node: usize| {
+            net.nodes[node].driver().replica().ordering.awaits_certificate()
+        };
         let head = |net: &Net, node: usize| net.nodes[node].driver().status().head;
         // Node 0 has made the next block; nodes 2 and 3 have neither made it nor received its certificate.
         let lags = |net: &Net| {

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_consensus::committee::Committee;
-use quorate_consensus::core::{Core, Env, Record, Recovered, Time, Topic};
+use quorate_consensus::core::{Core, Env, Record, Time, Topic};
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
@@ -31,22 +31,23 @@ use quorate_ledger::ids::{BlockId, Epoch, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 use rand_core::Rng as _;
 
-use super::ordering::view_secret;
-use super::producing::Memory;
-use super::{GENESIS_NOTE, Out, Replica};
+use super::{Memory, Ordering};
 use crate::api::{CommandError, Reply, Silence};
+use crate::block_maker::Head;
 use crate::limits::{LISTEN_MS, LISTEN_SYNC_MS, MAX_WORDS};
+use crate::replica::Out;
+use crate::replica::blocks::view_secret;
 use crate::wire::{HEARD_ASKED, HEARD_MASK, Spoken, Status};
 
 /// Key of a [`Topic::Group`] note: the view in which this member may have sent more than its journal holds,
 /// and the last block of its ledger if that is known.
-pub(super) const FORGOT_NOTE: &[u8] = b"forgot";
+pub(in crate::replica) const FORGOT_NOTE: &[u8] = b"forgot";
 /// Key of a [`Topic::Group`] note: a view, and the first epoch from which on the journal is complete.
-pub(super) const ANEW_NOTE: &[u8] = b"anew";
+pub(in crate::replica) const ANEW_NOTE: &[u8] = b"anew";
 
 /// Value for a journal that does not say how far this member has gone. No answer of another
 /// producer can be higher, so none can prove that the journal is old.
-pub(super) const UNKNOWN: Spoken = Spoken { epoch: Epoch(u64::MAX), words: u64::MAX };
+pub(in crate::replica) const UNKNOWN: Spoken = Spoken { epoch: Epoch(u64::MAX), words: u64::MAX };
 
 /// The last block of a node when it was stopped properly. The node has made no block after it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -65,20 +66,6 @@ pub fn returned(view: ViewNumber, secret: Vec<u8>, last: Option<LastWord>) -> Ve
     vec![Record::Secret { name: view_secret(view), bytes: Some(secret) }, forgot(view, last)]
 }
 
-/// The journal record of the group's genesis documents, given their canonical encoding.
-#[must_use]
-pub fn genesis_note(documents: &[u8]) -> Record {
-    note(GENESIS_NOTE, documents.to_vec())
-}
-
-/// The canonical encoding of the genesis documents, if the journal has them.
-#[must_use]
-pub fn genesis_of(recovered: &Recovered) -> Option<Arc<[u8]>> {
-    let note =
-        recovered.notes.iter().find(|(of, key, _)| *of == Topic::Group && key == GENESIS_NOTE);
-    note.map(|(_, _, bytes)| Arc::clone(bytes))
-}
-
 fn forgot(view: ViewNumber, last: Option<LastWord>) -> Record {
     let mut writer = Writer::new();
     writer.u64(view.0);
@@ -94,7 +81,10 @@ fn note(key: &[u8], bytes: Vec<u8>) -> Record {
 }
 
 /// The content of the note [`FORGOT_NOTE`], if it is about this view.
-pub(super) fn read_forgot(note: Option<&[u8]>, view: ViewNumber) -> Option<Option<LastWord>> {
+pub(in crate::replica) fn read_forgot(
+    note: Option<&[u8]>,
+    view: ViewNumber,
+) -> Option<Option<LastWord>> {
     let mut reader = Reader::new(note?);
     if reader.u64().ok()? != view.0 {
         return None;
@@ -104,7 +94,7 @@ pub(super) fn read_forgot(note: Option<&[u8]>, view: ViewNumber) -> Option<Optio
 }
 
 /// The epoch in the note [`ANEW_NOTE`], if it is about this view.
-pub(super) fn read_anew(note: Option<&[u8]>, view: ViewNumber) -> Option<Epoch> {
+pub(in crate::replica) fn read_anew(note: Option<&[u8]>, view: ViewNumber) -> Option<Epoch> {
     let mut reader = Reader::new(note?);
     let (of, epoch) = (reader.u64().ok()?, reader.u64().ok()?);
     (of == view.0).then_some(Epoch(epoch))
@@ -136,7 +126,7 @@ impl Heard {
 
 /// What a producer may have sent in its view before the replica was opened.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Past {
+pub(in crate::replica) enum Past {
     /// Nothing, because the view has just begun.
     Nothing,
     /// What its journal holds, if that is the newest copy: up to this statement.
@@ -249,11 +239,10 @@ enum End {
     Old,
 }
 
-impl<C: Core> Replica<C> {
+impl<C: Core> Ordering<C> {
     /// Why this member, a producer, sends no protocol messages in its view.
-    pub(super) fn silence(&self) -> Option<Silence> {
+    pub(in crate::replica) fn silence(&self, head: BlockId) -> Option<Silence> {
         let silence = self.producing.as_ref()?.hold.as_ref()?.silence;
-        let head = self.chain.as_ref().map_or(BlockId(0), |chain| chain.head.id);
         match silence {
             // The block recorded with the keys is older than the ledger, so it does not tell where
             // the ledger ended.
@@ -262,34 +251,22 @@ impl<C: Core> Replica<C> {
         }
     }
 
-    /// The last block that this member, the only producer, has made, if that is certain. A backup stores it
-    /// with the copy of the member's keys.
-    #[must_use]
-    pub fn last_word(&self) -> Option<LastWord> {
+    /// The last block that this member, the only producer, has made, if that is certain.  
+    pub(in crate::replica) fn last_word(&self, head: &Head) -> Option<LastWord> {
         let producing = self.producing.as_ref().filter(|p| p.committee.size() == 1)?;
-        let chain = self.chain.as_ref()?;
-        let now = LastWord { block: chain.head.id, hash: chain.head.hash };
+        let now = LastWord { block: head.id, hash: head.hash };
         match &producing.hold {
             Some(hold) => hold.last,
             None => Some(now),
         }
     }
 
-    /// The view in force and its number of producers, if the group can order nothing without this member (a
-    /// committee of three or fewer). Then its keys need a backup.
-    #[must_use]
-    pub fn indispensable(&self) -> Option<(ViewNumber, usize)> {
-        let producing = self.producing.as_ref()?;
-        let committee = producing.committee;
-        (committee.faulty() == 0).then_some((producing.view.number, committee.size()))
-    }
-
     /// The next time at which this producer may end its silence without receiving anything.
-    pub(super) fn recall_wake(&self) -> Option<Time> {
+    pub(super) fn recall_wake(&self, now: Time) -> Option<Time> {
         let hold = self.producing.as_ref()?.hold.as_ref()?;
         let times =
             [hold.since.after(LISTEN_MS), self.quiet_since(hold), hold.since.after(LISTEN_SYNC_MS)];
-        times.into_iter().filter(|at| *at > self.now).min()
+        times.into_iter().filter(|at| *at > now).min()
     }
 
     /// When the ledger will have been complete for [`LISTEN_MS`], as far as peers have claimed heads.
@@ -298,11 +275,10 @@ impl<C: Core> Replica<C> {
         progress.max(hold.behind_at).after(LISTEN_MS)
     }
 
-    fn end_of_silence(&self, now: Time) -> Option<End> {
-        let (producing, chain) = (self.producing.as_ref()?, self.chain.as_ref()?);
+    fn end_of_silence(&self, now: Time, head: &Head, behind: bool, alone: bool) -> Option<End> {
+        let producing = self.producing.as_ref()?;
         let hold = producing.hold.as_ref()?;
         let committee = producing.committee;
-        let behind = self.catchup.syncing();
         let quiet = !behind && now >= self.quiet_since(hold);
         match hold.silence {
             Silence::Listening if committee.size() == 1 => {
@@ -315,7 +291,6 @@ impl<C: Core> Replica<C> {
                 }
                 let enough = hold.said.len() + 1 >= committee.correct();
                 let level = !behind || now >= hold.since.after(LISTEN_MS);
-                let alone = self.handover_due().is_some_and(|at| at <= now);
                 ((enough && level) || alone).then_some(End::GoOn)
             }
             Silence::Forgotten => {
@@ -324,26 +299,31 @@ impl<C: Core> Replica<C> {
                 enough.then(|| End::Anew(hold.after(committee, self.next_epoch)))
             }
             Silence::Returning(_) | Silence::Unsure => {
-                let head = LastWord { block: chain.head.id, hash: chain.head.hash };
+                let head = LastWord { block: head.id, hash: head.hash };
                 let free = quiet && (hold.last == Some(head) || hold.resumed);
                 free.then(|| End::Anew(hold.after(committee, self.next_epoch)))
             }
         }
     }
-}
 
-impl<C: Core> Replica<C> {
     /// REC-1 to REC-4, AMN-1: starts the core if this producer may send protocol messages again.
-    pub(super) fn recall(&mut self, env: &mut Env, out: &mut Out) {
-        let behind = self.catchup.syncing();
+    /// `behind` tells that a peer claims a later head, `alone` that a handover is due (HND-1).
+    pub(in crate::replica) fn recall(
+        &mut self,
+        env: &mut Env,
+        head: &Head,
+        behind: bool,
+        alone: bool,
+        out: &mut Out,
+    ) {
         if let Some(hold) = self.producing.as_mut().and_then(|p| p.hold.as_mut())
             && behind
         {
             hold.behind_at = env.now;
         }
-        let Some(end) = self.end_of_silence(env.now) else { return };
+        let Some(end) = self.end_of_silence(env.now, head, behind, alone) else { return };
         if matches!(end, End::Old) {
-            self.forgets(env, "other producers have heard it in later epochs", out);
+            self.forgets(env, head, "other producers have heard it in later epochs", out);
             return;
         }
         let Some(producing) = &mut self.producing else { return };
@@ -361,7 +341,7 @@ impl<C: Core> Replica<C> {
                     self.next_epoch = epoch;
                 }
                 out.trace(Trace::said("AMN-1", format!("begins with epoch {epoch}")));
-                tracing::info!(group = %self.group(), %view, %epoch, "takes part in the view again");
+                tracing::info!(group = %self.group, %view, %epoch, "takes part in the view again");
                 let mut writer = Writer::new();
                 writer.u64(view.0);
                 writer.u64(epoch.0);
@@ -376,15 +356,14 @@ impl<C: Core> Replica<C> {
             }
             (None, _) => Memory::fresh(self.next_epoch),
         };
-        for decision in self.start_core(env, memory, out) {
-            self.decided(decision, out);
-        }
+        self.start_core(env, memory, out);
     }
 
     /// REC-2: checks a certified block that this member does not have for its own signature.
-    pub(super) fn recognise(
+    pub(in crate::replica) fn recognise(
         &mut self,
         env: &mut Env,
+        head: &Head,
         header: &BlockHeader,
         certificate: &Certificate,
         out: &mut Out,
@@ -399,13 +378,13 @@ impl<C: Core> Replica<C> {
         };
         if header.view == producing.view.number && signed && later {
             let proof = format!("it signed block {} of epoch {}", header.id, header.epoch);
-            self.forgets(env, &proof, out);
+            self.forgets(env, head, &proof, out);
         }
     }
 
     /// REC-2: stops sending in this view, and records that durably.
-    fn forgets(&mut self, env: &mut Env, proof: &str, out: &mut Out) {
-        let group = self.group();
+    fn forgets(&mut self, env: &mut Env, head: &Head, proof: &str, out: &mut Out) {
+        let group = self.group;
         let Some(producing) = &mut self.producing else { return };
         let size = producing.committee.size();
         let known = producing.hold.as_ref().is_some_and(|h| h.silence != Silence::Listening);
@@ -425,11 +404,11 @@ impl<C: Core> Replica<C> {
         producing.hold = Some(Hold::begin(env, Silence::forgotten(size, None), None));
         self.queue.clear();
         out.record(forgot(view, None));
-        self.broadcast_status(out);
+        self.broadcast_status(head, out);
     }
 
     /// REC-4: the operator confirms that no newer data of this member exist.
-    pub(super) fn resume_speaking(&mut self) -> Result<Reply, CommandError> {
+    pub(in crate::replica) fn resume_speaking(&mut self) -> Result<Reply, CommandError> {
         let hold = self.producing.as_mut().and_then(|producing| producing.hold.as_mut());
         match hold {
             Some(hold) if matches!(hold.silence, Silence::Unsure | Silence::Returning(_)) => {
@@ -445,16 +424,16 @@ impl<C: Core> Replica<C> {
     }
 
     /// Called when a peer connects: a producer that waits for answers sends its status again at once.
-    pub(super) fn ask_again(&mut self, out: &mut Out) {
+    pub(in crate::replica) fn ask_again(&mut self, head: &Head, out: &mut Out) {
         let waits = self.producing.as_ref().is_some_and(|p| p.hold.is_some());
         if waits && self.producing.as_ref().is_some_and(|p| p.committee.size() > 1) {
-            self.broadcast_status(out);
+            self.broadcast_status(head, out);
         }
     }
 }
 
 /// How far a member has spoken, according to the votes in its journal. The key of each begins with its epoch.
-pub(super) fn spoken(votes: &[(Vec<u8>, Arc<[u8]>)]) -> Option<Spoken> {
+pub(in crate::replica) fn spoken(votes: &[(Vec<u8>, Arc<[u8]>)]) -> Option<Spoken> {
     let epochs = || votes.iter().filter_map(|(key, _)| key.first_chunk::<8>());
     let last = epochs().max()?;
     let words = epochs().filter(|epoch| *epoch == last).count() as u64;

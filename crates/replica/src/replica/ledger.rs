@@ -1,0 +1,250 @@
+//! The certified blocks of a member: head, views and state.
+//!
+//! [`Ledger`] changes them only together with the records from which [`Ledger::recover`] derives the
+//! same values after a restart.
+
+mod before;
+mod rebuild;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use quorate_consensus::core::{Journal, Record};
+use quorate_consensus::trace::Trace;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::block::{Block, BlockHeader};
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::group::GenesisDocuments;
+use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::state::{State, WriteSet};
+use quorate_ledger::view::{Link, View};
+
+use super::Out;
+use super::genesis::genesis_note;
+use crate::api::{GroupConfig, Notice, Output};
+use crate::block_maker::{Head, Pending};
+use before::Before;
+
+/// The certified ledger, as far as the replica keeps it in memory. [`Ledger`] lends it for
+/// reading only.
+pub(crate) struct Chain {
+    pub(crate) documents: Arc<GenesisDocuments>,
+    pub(crate) state: State,
+    /// All views in order. The last one is in force.
+    pub(crate) views: Vec<Arc<View>>,
+    pub(crate) head: Head,
+}
+
+impl Chain {
+    /// The view in force.
+    pub(crate) fn view(&self) -> &Arc<View> {
+        self.views.last().expect("a chain has its genesis view")
+    }
+
+    /// The first epoch whose outcome is not in the ledger.
+    pub(crate) fn next_epoch(&self) -> Epoch {
+        let (head, view) = (&self.head, self.view());
+        let in_view = head.view == view.number && head.id > view.parent.0;
+        if in_view { head.epoch.next() } else { view.start_epoch }
+    }
+
+    /// Applies the next block. State, head and views always move together.
+    fn extend(
+        &mut self,
+        header: &BlockHeader,
+        hash: Digest,
+        writes: &WriteSet,
+        next_view: Option<View>,
+    ) {
+        self.state.apply(writes);
+        self.head = Head::after(header, hash, next_view.is_some());
+        self.views
+            .extend(next_view.map(|view| Arc::new(View { parent: (header.id, hash), ..view })));
+    }
+
+    /// Continues after `block`, with the state and the views that it has led to.
+    fn jump_to(&mut self, block: &Block, state: State, views: Vec<Arc<View>>) {
+        let ends_view = views.last().is_some_and(|view| view.parent.0 == block.header.id);
+        self.head = Head::after(&block.header, block.hash(), ends_view);
+        self.views = views;
+        self.state = state;
+    }
+
+    /// The view that made a block.
+    pub(crate) fn view_of(&self, id: BlockId) -> &Arc<View> {
+        let later = self.views.iter().rev().find(|view| view.parent.0 < id);
+        later.unwrap_or(&self.views[0])
+    }
+}
+
+/// A state that this node has downloaded and checked, with its last block (BST-4).
+pub(super) struct Downloaded {
+    pub(super) state: State,
+    /// The size of the encoded state, in bytes.
+    pub(super) bytes: usize,
+    pub(super) block: Arc<Block>,
+    pub(super) certificate: Certificate,
+    /// All views up to the one in force after the block.
+    pub(super) views: Vec<Arc<View>>,
+    /// The encoded links that make these views.
+    pub(super) links: BTreeMap<ViewNumber, Arc<[u8]>>,
+}
+
+/// The certified ledger of a member, and how much of it the journal has.
+#[derive(Default)]
+pub(crate) struct Ledger {
+    /// `None` until the genesis documents are known.
+    chain: Option<Chain>,
+    before: Before,
+    /// Trxs of blocks that this turn has recorded. The journal does not know them yet.
+    fresh: BTreeSet<TrxId>,
+    /// The last block that the journal has durably with its certificate.
+    durable: BlockId,
+}
+
+impl Ledger {
+    /// Head, views and state; `None` until the genesis documents are known.
+    pub(crate) const fn chain(&self) -> Option<&Chain> {
+        self.chain.as_ref()
+    }
+
+    /// The last certified block; 0 if there is none.
+    pub(super) fn head_id(&self) -> BlockId {
+        self.chain().map_or(BlockId(0), |chain| chain.head.id)
+    }
+
+    /// The first block in the ledger of this node.
+    pub(crate) fn first(&self) -> BlockId {
+        self.before.first.max(BlockId(1))
+    }
+
+    /// The time of the last block, in nanoseconds. No later block takes a trx that has expired by then.
+    pub(super) fn block_time(&self) -> i64 {
+        self.chain.as_ref().map_or(0, |chain| chain.head.timestamp)
+    }
+
+    /// The block with whose state this node has begun, if it has not executed all blocks (BST-6).
+    pub(super) fn began_with(&self) -> Option<BlockId> {
+        (self.before.begins > BlockId(0)).then_some(self.before.begins)
+    }
+
+    /// The link that makes a view, if this node keeps it in place of its block.
+    pub(crate) fn kept_link(&self, view: ViewNumber) -> Option<Link> {
+        self.before.link(view)
+    }
+
+    /// Whether the journal has this block and its certificate, so that other nodes can fetch them.
+    pub(super) fn is_durable(&self, id: BlockId) -> bool {
+        id <= self.durable
+    }
+
+    /// Whether a trx of this id is in the ledger up to the block before `block`, or in a block
+    /// recorded in this turn.
+    pub(super) fn packaged<J: Journal>(
+        &self,
+        journal: &J,
+        id: &TrxId,
+        block: BlockId,
+    ) -> Result<bool, J::Error> {
+        if mutated(Mutant::DuplicateTrx) {
+            return Ok(false);
+        }
+        if self.fresh.contains(id) {
+            return Ok(true);
+        }
+        Ok(journal.find_trx(id.0.as_bytes())?.is_some_and(|(found, _)| found < block))
+    }
+
+    /// Notes that all earlier records are durable. The driver begins a turn only then.
+    pub(super) fn begin_turn(&mut self) {
+        self.fresh.clear();
+        self.durable = self.head_id();
+    }
+
+    /// Begins an empty ledger with verified genesis documents, and records them.
+    pub(super) fn begin(&mut self, chain: Chain, out: &mut Out) {
+        assert!(self.chain.is_none(), "a ledger begins once");
+        out.record(genesis_note(&chain.documents.to_bytes()));
+        self.chain = Some(chain);
+    }
+
+    /// Records a block in the ledger files.
+    pub(super) fn record_block(&mut self, pending: &Pending, out: &mut Out) {
+        let ids: Vec<TrxId> = pending.block.trxs.iter().filter_map(|trx| trx.id()).collect();
+        assert_eq!(ids.len(), pending.block.trxs.len(), "the rules checked the ids");
+        out.record(Record::Block {
+            id: pending.id(),
+            bytes: pending.bytes(),
+            trx_ids: ids.iter().map(|id| *id.0.as_bytes()).collect(),
+        });
+        out.record(Record::Writes { id: pending.id(), bytes: pending.writes.to_bytes().into() });
+        self.fresh.extend(ids);
+    }
+
+    /// BLK-4: makes a recorded block the head, and the view that it makes the one in force. Returns
+    /// the new head.
+    pub(super) fn certify(
+        &mut self,
+        config: &GroupConfig,
+        pending: &Pending,
+        certificate: &Certificate,
+        out: &mut Out,
+    ) -> Head {
+        let chain = self.chain.as_mut().expect("a certified block follows a chain");
+        let id = pending.id();
+        out.record(Record::Certificate { id, bytes: certificate.to_bytes().into() });
+        out.trace(Trace::said("BLK-4", format!("block {id} is certified")));
+        let late = u64::from(mutated(Mutant::WrongHandover) && !config.is_owner());
+        let next_view = pending
+            .next_view
+            .clone()
+            .map(|view| View { start_epoch: Epoch(view.start_epoch.0 + late), ..view });
+        chain.extend(&pending.block.header, pending.hash, &pending.writes, next_view);
+        if id.0.is_multiple_of(config.snapshot_blocks(&chain.state)) {
+            out.record(Record::Snapshot { id, state: chain.state.clone() });
+        }
+        chain.head
+    }
+
+    /// BST-4: continues after a downloaded state, and records block, state and links in one step.
+    pub(super) fn take_over(&mut self, downloaded: Downloaded, out: &mut Out) {
+        let Downloaded { state, bytes, block, certificate, views, links } = downloaded;
+        let chain = self.chain.as_mut().expect("a download begins with the genesis view");
+        let (group, id) = (block.header.group, block.header.id);
+        let ids = block.trxs.iter().filter_map(|trx| trx.id());
+        let trx_ids = ids.map(|id| *id.0.as_bytes()).collect();
+        out.record(Record::Block { id, bytes: block.to_bytes().into(), trx_ids });
+        out.record(Record::Certificate { id, bytes: certificate.to_bytes().into() });
+        out.record(Record::Snapshot { id, state: state.clone() });
+        self.before = Before { begins: id, first: id, links };
+        for record in self.before.records() {
+            out.record(record);
+        }
+        chain.jump_to(&block, state, views);
+        let text = format!("begins with the state after block {id}, {bytes} bytes");
+        out.trace(Trace::said("BST-4", text));
+        tracing::info!(%group, block = id.0, bytes, "begins with a stored state");
+        out.output(Output::Notice(Notice::Began(id)));
+    }
+
+    /// Removes the blocks before `first`, and keeps the `links` between views that are in them.
+    pub(super) fn prune(&mut self, first: BlockId, links: &[Link], out: &mut Out) {
+        let links = links.iter().map(|link| (link.header().view.next(), link.to_bytes().into()));
+        self.before.links.extend(links);
+        self.before.first = first;
+        for record in self.before.records() {
+            out.record(record);
+        }
+        out.record(Record::Prune { before: first });
+        out.trace(Trace::said("PRUNE", format!("removes the blocks before {first}")));
+    }
+
+    /// Reports the views whose frames can be verified: the one in force and the one before.
+    pub(super) fn announce_views(&self, out: &mut Out) {
+        let Some(Chain { views, .. }) = &self.chain else { return };
+        let recent = views[views.len().saturating_sub(2)..].to_vec();
+        out.output(Output::Notice(Notice::Views(recent)));
+    }
+}

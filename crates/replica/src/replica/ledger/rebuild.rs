@@ -1,0 +1,213 @@
+//! Derives head, views and state from the genesis documents, a snapshot and the stored blocks.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use quorate_consensus::core::Journal;
+use quorate_crypto::keygen::KeyGeneration;
+use quorate_ledger::block::Block;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::group::{DocumentsError, GenesisDocuments, GroupDescriptor};
+use quorate_ledger::ids::{BlockId, Epoch};
+use quorate_ledger::state::{State, WriteSet};
+use quorate_ledger::view::View;
+
+use super::{Chain, Ledger};
+use crate::block_maker::{Head, Pending};
+use crate::executor;
+use crate::replica::recovery::{OpenError, damaged};
+
+impl Chain {
+    /// The ledger that begins with these documents, after verifying them.
+    pub(in crate::replica) fn new<G: KeyGeneration>(
+        descriptor: &GroupDescriptor,
+        documents: GenesisDocuments,
+    ) -> Result<Self, DocumentsError> {
+        let genesis = &descriptor.genesis;
+        let view = documents.verify::<G>(genesis)?;
+        let head = genesis_head(&view, genesis.timestamp);
+        Ok(Self {
+            state: executor::genesis_state(&documents),
+            documents: Arc::new(documents),
+            views: vec![Arc::new(view)],
+            head,
+        })
+    }
+
+    /// Extends the chain by a block of this member's ledger. Returns what the block writes.
+    pub(in crate::replica) fn replay<G: KeyGeneration>(
+        &mut self,
+        descriptor: &GroupDescriptor,
+        block: &Block,
+    ) -> Result<WriteSet, OpenError> {
+        let (writes, next_view) = self.redo::<G>(descriptor, block)?;
+        self.extend(&block.header, block.hash(), &writes, next_view);
+        Ok(writes)
+    }
+
+    /// Executes a block of this member's ledger again.
+    fn redo<G: KeyGeneration>(
+        &self,
+        descriptor: &GroupDescriptor,
+        block: &Block,
+    ) -> Result<(WriteSet, Option<View>), OpenError> {
+        let id = block.header.id;
+        if block.header.previous != self.head.hash || id != self.head.id.next() {
+            return Err(damaged(format!("block {id} does not follow the one before it")));
+        }
+        let ground = executor::Ground { descriptor, state: &self.state };
+        let writes = executor::redo(&ground, self.view(), block)
+            .map_err(|error| damaged(format!("block {id}: {error}")))?;
+        let made = writes.iter().any(|(map, _, _)| map == executor::VIEWS);
+        if !made {
+            return Ok((writes, None));
+        }
+        let mut state = self.state.clone();
+        state.apply(&writes);
+        let entry = executor::views(&state).next_back();
+        let entry = entry.ok_or_else(|| damaged(format!("block {id} makes no view")))?;
+        let view = derive::<G>(descriptor, &state, self.view(), &entry)?;
+        Ok((writes, Some(view)))
+    }
+}
+
+impl Ledger {
+    /// Takes in a note of the group, if it is about blocks that this node does not have.
+    pub(in crate::replica) fn restore_note(&mut self, key: &[u8], bytes: &Arc<[u8]>) {
+        self.before.read(key, bytes);
+    }
+
+    /// Derives the state from the snapshot and every later certified block up to `last`. `chain` has
+    /// the genesis documents only.
+    pub(in crate::replica) fn recover<G: KeyGeneration, J: Journal<Error: Display>>(
+        &mut self,
+        descriptor: &GroupDescriptor,
+        journal: &J,
+        mut chain: Chain,
+        snapshot: Option<(BlockId, Arc<[u8]>)>,
+        last: BlockId,
+    ) -> Result<(), OpenError> {
+        // A snapshot is derived data, so a damaged one, or one ahead of the ledger, is ignored.
+        if let Some((id, bytes)) = snapshot
+            && id > BlockId(0)
+            && id <= last
+            && let Ok(state) = State::from_bytes(&bytes)
+        {
+            self.jump::<G, J>(descriptor, journal, &mut chain, id, state)?;
+        } else if self.before.first > BlockId(1) {
+            return Err(damaged(format!(
+                "no good state is stored, and this node has no blocks before {}: leave the group, clear its \
+                 data, and join it again",
+                self.before.first
+            )));
+        }
+        while chain.head.id < last {
+            let block = read_block(journal, chain.head.id.next())?;
+            chain.replay::<G>(descriptor, &block)?;
+        }
+        self.durable = chain.head.id;
+        self.chain = Some(chain);
+        Ok(())
+    }
+
+    /// Takes the state after block `id` from a snapshot, and derives the views from it.
+    fn jump<G: KeyGeneration, J: Journal<Error: Display>>(
+        &self,
+        descriptor: &GroupDescriptor,
+        journal: &J,
+        chain: &mut Chain,
+        id: BlockId,
+        state: State,
+    ) -> Result<(), OpenError> {
+        let block = read_block(journal, id)?;
+        let mut views = vec![Arc::clone(&chain.views[0])];
+        for entry in executor::views(&state).skip(1) {
+            let previous = views.last().expect("there is the genesis view");
+            let view = derive::<G>(descriptor, &state, previous, &entry)?;
+            let hash = match self.before.link(entry.number) {
+                Some(link) => link.header().hash(),
+                None => read_block(journal, entry.block)?.hash(),
+            };
+            let parent = (entry.block, hash);
+            views.push(Arc::new(View { parent, ..view }));
+        }
+        chain.jump_to(&block, state, views);
+        Ok(())
+    }
+
+    /// Puts a view in force that no block has made. See [`crate::Assumed`].
+    pub(in crate::replica) fn assume(&mut self, view: View) {
+        let chain = self.chain.as_mut().expect("an assumed view follows the genesis view");
+        let parent = (BlockId(0), chain.documents.genesis.hash());
+        chain.views.push(Arc::new(View { parent, ..view }));
+    }
+
+    /// Reads the block after the last certified one, if there is one.
+    pub(in crate::replica) fn uncertified<G: KeyGeneration, J: Journal<Error: Display>>(
+        &self,
+        descriptor: &GroupDescriptor,
+        journal: &J,
+        last_block: BlockId,
+        last_certificate: BlockId,
+    ) -> Result<Option<Pending>, OpenError> {
+        if last_block == last_certificate {
+            return Ok(None);
+        }
+        if last_block < last_certificate {
+            let text = format!("blocks up to {last_block}, certificates up to {last_certificate}");
+            return Err(damaged(text));
+        }
+        // Damage can have destroyed certificates. They come back one by one, with blocks that the
+        // journal already has.
+        let block = read_block(journal, last_certificate.next())?;
+        let chain = self.chain.as_ref().expect("blocks follow a chain");
+        let (writes, next_view) = chain.redo::<G>(descriptor, &block)?;
+        Ok(Some(Pending::new(block, writes, next_view)))
+    }
+}
+
+/// The head of a ledger without blocks.
+fn genesis_head(view: &View, timestamp: i64) -> Head {
+    Head {
+        id: BlockId(0),
+        hash: view.parent.1,
+        timestamp,
+        view: view.number,
+        epoch: Epoch(0),
+        last_view_change: BlockId(0),
+    }
+}
+
+fn read_block<J: Journal<Error: Display>>(journal: &J, id: BlockId) -> Result<Block, OpenError> {
+    let bytes = journal.block(id).map_err(|error| OpenError::Journal(error.to_string()))?;
+    let bytes = bytes.ok_or_else(|| damaged(format!("block {id} is missing")))?;
+    let block =
+        Block::from_bytes(&bytes).map_err(|error| damaged(format!("block {id}: {error}")))?;
+    if block.header.id != id {
+        return Err(damaged(format!("block {id} is another block")));
+    }
+    Ok(block)
+}
+
+/// The view that an entry of the state and its proof describe, still without the hash of its
+/// parent.
+fn derive<G: KeyGeneration>(
+    descriptor: &GroupDescriptor,
+    state: &State,
+    previous: &View,
+    entry: &executor::ViewEntry,
+) -> Result<View, OpenError> {
+    let number = entry.number;
+    if let Some(view) = executor::committee::succession(state, number) {
+        return Ok(view);
+    }
+    let wrong = |why: String| damaged(format!("view {number}: {why}"));
+    let proof = executor::proof(state, entry.nonce)
+        .ok_or_else(|| wrong("its proof is missing".to_owned()))?;
+    let ground = executor::Ground { descriptor, state };
+    let bundle = &proof.bundle;
+    let view = executor::next_view::<G>(&ground, previous, bundle, &entry.trx_id)
+        .map_err(|error| wrong(error.to_string()))?;
+    view.filter(|view| view.number == number)
+        .ok_or_else(|| wrong("its proof makes no view".to_owned()))
+}
