@@ -8,6 +8,7 @@ SHELL := /bin/bash
 
 VENV := target/clients
 CLIENTS := $(VENV)/.installed
+LINTERS := target/linters
 # npm writes this file when it has installed everything.
 JS_CLIENTS := tests/clients/js/node_modules/.package-lock.json
 
@@ -92,12 +93,24 @@ test-network: ## Real nodes in network namespaces that are cut, moved and loaded
 	QUORATE_BIN=$(CURDIR)/target/$(PROFILE:dev=debug)/quorate cargo test --locked --workspace --test suite -- \
 	    --ignored --test-threads 1 --nocapture network::
 
-lint: ## Format and lints, warnings are errors.
+$(LINTERS)/.installed: .ci/linters.txt
+	.ci/setup python
+	python3 -m venv $(LINTERS)
+	$(LINTERS)/bin/pip install --quiet --disable-pip-version-check -r $<
+	touch $@
+
+# mypy takes the two folders separately, because each has a module `node`.
+lint: $(LINTERS)/.installed ## Format and lints of Rust and Python, warnings are errors.
 	.ci/setup build
+	$(LINTERS)/bin/ruff format --check
+	$(LINTERS)/bin/ruff check
+	$(LINTERS)/bin/mypy tests/clients
+	$(LINTERS)/bin/mypy tests/compat
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 
-fmt: ## Format the code.
+fmt: $(LINTERS)/.installed ## Format the code.
+	$(LINTERS)/bin/ruff format
 	cargo fmt --all
 
 bench: ## The figures of docs/develop/benchmarks.md.

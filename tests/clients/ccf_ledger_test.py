@@ -28,8 +28,7 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.x509 import load_pem_x509_certificate
 
 ROOT = Path(__file__).resolve().parents[2]
-EXAMPLE = os.environ.get(
-    "QUORATE_CCF_EXAMPLE", str(ROOT / "target" / "debug" / "examples" / "ccf_ledger"))
+EXAMPLE = os.environ.get("QUORATE_CCF_EXAMPLE", str(ROOT / "target" / "debug" / "examples" / "ccf_ledger"))
 
 
 def folders():
@@ -127,9 +126,15 @@ class LedgerOfCft(unittest.TestCase):
             bad[at] ^= 1
             (ledger / name.name).write_bytes(bad)
             refusals = (
-                ccf.ledger.InvalidRootException, ccf.ledger.InvalidRootSignatureException,
-                ccf.ledger.InvalidRootCoseSignatureException, ccf.ledger.UntrustedNodeException,
-                AssertionError, ValueError, KeyError, struct.error)
+                ccf.ledger.InvalidRootException,
+                ccf.ledger.InvalidRootSignatureException,
+                ccf.ledger.InvalidRootCoseSignatureException,
+                ccf.ledger.UntrustedNodeException,
+                AssertionError,
+                ValueError,
+                KeyError,
+                struct.error,
+            )
             with self.assertRaises(refusals, msg=f"{name.name} byte {at}") as caught:
                 validate(ledger)
             return caught.exception
@@ -144,20 +149,19 @@ class LedgerOfCft(unittest.TestCase):
 
     def check_json(self, receipt, service, seqno, transactions):
         node = load_pem_x509_certificate(receipt["cert"].encode())
-        endorsements = [load_pem_x509_certificate(c.encode())
-                        for c in receipt.get("service_endorsements") or []]
+        endorsements = [load_pem_x509_certificate(c.encode()) for c in receipt.get("service_endorsements") or []]
         ccf.receipt.check_endorsements(node, service, endorsements)
         ccf.receipt.check_cert_chain(node, service, endorsements)
-        self.assertEqual(receipt["node_id"], sha256(ccf.ledger.spki_from_cert(
-            receipt["cert"].encode())).hexdigest())
+        self.assertEqual(receipt["node_id"], sha256(ccf.ledger.spki_from_cert(receipt["cert"].encode())).hexdigest())
         if receipt["is_signature_transaction"]:
             self.assertEqual(receipt["proof"], [])
             ccf.receipt.verify(receipt["leaf"], receipt["signature"], node)
             return
         parts = receipt["leaf_components"]
         evidence = parts["commit_evidence"].encode()
-        leaf = sha256(bytes.fromhex(parts["write_set_digest"]) + sha256(evidence).digest()
-                      + bytes.fromhex(parts["claims_digest"])).hexdigest()
+        leaf = sha256(
+            bytes.fromhex(parts["write_set_digest"]) + sha256(evidence).digest() + bytes.fromhex(parts["claims_digest"])
+        ).hexdigest()
         root = ccf.receipt.root(leaf, receipt["proof"])
         ccf.receipt.verify(root, receipt["signature"], node)
         self.assertTrue(evidence.decode().split(":")[1].endswith(f".{seqno}"), evidence)
@@ -166,10 +170,9 @@ class LedgerOfCft(unittest.TestCase):
             self.assertEqual(transaction.get_tx_digest().hex(), leaf)
             self.assertEqual(transaction.get_write_set_digest().hex(), parts["write_set_digest"])
         for at in (0, 31, 63):
-            bad = leaf[:at] + ("1" if leaf[at] == "0" else "0") + leaf[at + 1:]
+            bad = leaf[:at] + ("1" if leaf[at] == "0" else "0") + leaf[at + 1 :]
             with self.assertRaises(InvalidSignature):
-                ccf.receipt.verify(
-                    ccf.receipt.root(bad, receipt["proof"]), receipt["signature"], node)
+                ccf.receipt.verify(ccf.receipt.root(bad, receipt["proof"]), receipt["signature"], node)
 
     def test_cose_receipts_are_accepted_and_forgeries_refused(self):
         for folder in self.each("receipts"):
@@ -188,7 +191,8 @@ class LedgerOfCft(unittest.TestCase):
                 for at in range(3, len(receipt), max(1, len(receipt) // 5)):
                     bad = bytearray(receipt)
                     bad[at] ^= 1
-                    with self.assertRaises(Exception, msg=f"{file.name} byte {at}"):
+                    # The kind of error depends on the field that the byte belongs to.
+                    with self.assertRaises(Exception, msg=f"{file.name} byte {at}"):  # noqa: B017
                         ccf.cose.verify_receipt(bytes(bad), key, claims)
 
     def test_snapshots_are_accepted_and_forgeries_refused(self):
@@ -208,8 +212,7 @@ class LedgerOfCft(unittest.TestCase):
                 self.assertEqual(receipt["leaf_components"]["claims_digest"], digest)
                 self.check_json(receipt, self.service(folder), evidence, self.transactions(folder))
                 with tempfile.TemporaryDirectory() as copy:
-                    bad = content.replace(
-                        receipt["leaf_components"]["claims_digest"].encode(), b"0" * 64)
+                    bad = content.replace(receipt["leaf_components"]["claims_digest"].encode(), b"0" * 64)
                     forged = Path(copy) / file.name
                     forged.write_bytes(bad)
                     with self.assertRaises(InvalidSignature):

@@ -65,9 +65,10 @@ class Data(unittest.TestCase):
 
     def read(self, ids):
         """The group's posts, when it has all of these."""
-        return wait_for("all posts in blocks", lambda: (
-            lambda trxs: trxs if len(trxs) == len(ids) else None)(
-                self.full.api.get_content(num=len(ids) + 1)))
+        return wait_for(
+            "all posts in blocks",
+            lambda: (lambda trxs: trxs if len(trxs) == len(ids) else None)(self.full.api.get_content(num=len(ids) + 1)),
+        )
 
     def test_every_kind_of_body(self):
         mini = self.group("bodies")
@@ -113,7 +114,9 @@ class Data(unittest.TestCase):
         self.assertEqual([trx["Data"] for trx in there], [new["data"] for new in moved])
 
         old = {
-            "TypeUrl": "quorum.pb.Object", "TrxId": ids[0], "TimeStamp": there[0]["TimeStamp"],
+            "TypeUrl": "quorum.pb.Object",
+            "TrxId": ids[0],
+            "TimeStamp": there[0]["TimeStamp"],
             "Content": {"type": "Note", "content": "of a chain before version 2"},
         }
         ids.append(self.posted(second, converter.from_old_chain(old)["data"]))

@@ -45,8 +45,7 @@ class Settings(Pair):
 
     def test_permissions(self):
         api, member = self.owner.api, self.other.api
-        self.assertEqual(
-            member.get_trx_auth("POST"), {"TrxType": "POST", "AuthType": "FOLLOW_DNY_LIST"})
+        self.assertEqual(member.get_trx_auth("POST"), {"TrxType": "POST", "AuthType": "FOLLOW_DNY_LIST"})
         self.assertEqual(member.get_allow_list(), [])
         self.assertEqual(member.get_deny_list(), [])
 
@@ -56,15 +55,13 @@ class Settings(Pair):
         self.assertEqual(denied["TrxType"], ["POST", "ANNOUNCE"])
         self.assertEqual(denied["GroupOwnerPubkey"], self.owner_key)
         self.assertEqual(member.post_content(POST)["code"], "forbidden")
-        self.done(
-            api.remove_deny_list(self.other_key, ["post", "announce"]), self.owner, self.other)
+        self.done(api.remove_deny_list(self.other_key, ["post", "announce"]), self.owner, self.other)
         self.assertEqual(member.get_deny_list(), [])
         self.done(member.post_content(POST))
 
         for key in (self.owner_key, self.other_key):
             self.done(api.add_allow_list(key), self.owner, self.other)
-        self.assertEqual(
-            {item["Pubkey"] for item in member.get_allow_list()}, {self.owner_key, self.other_key})
+        self.assertEqual({item["Pubkey"] for item in member.get_allow_list()}, {self.owner_key, self.other_key})
         self.done(api.set_trx_auth("POST", "allow"), self.owner, self.other)
         self.assertEqual(member.get_trx_auth("POST")["AuthType"], "FOLLOW_ALW_LIST")
         self.done(member.post_content(POST))
@@ -86,12 +83,12 @@ class Settings(Pair):
         made = api.create_token(name="of a node")
         self.assertEqual((made["role"], made["groups"]), ("node", [group_id]))
         self.assertEqual(api.create_token("chain", "of a chain")["role"], "chain")
-        self.assertIn("of a chain", [
-            item["remark"] for item in api.list_token()["chain"]["normal"]])
+        self.assertIn("of a chain", [item["remark"] for item in api.list_token()["chain"]["normal"]])
 
         def listed(kind):
             of_group = api.list_token()["node"].get(group_id, {kind: []})
             return {item["token"]: item["remark"] for item in of_group[kind]}
+
         self.assertEqual(listed("normal")[made["id"]], "of a node")
         bearer = FullNode(api._http.api_base, jwt_token=made["token"])
         self.assertNotEqual(bearer.api.refresh_token()["token"], made["token"])
@@ -124,6 +121,7 @@ class Settings(Pair):
 
         def sent():
             return {item["Trx"]["TrxId"]: item["State"] for item in api.pubqueue()}
+
         self.assertLessEqual(dict.fromkeys(ids, "SUCCESS").items(), sent().items())
         self.assertEqual(api.ack(ids[:2]), ids[:2])
         self.assertEqual([trx_id for trx_id in ids if trx_id in sent()], ids[2:])
@@ -146,6 +144,7 @@ class Settings(Pair):
         def producers():
             items = self.owner.api.get_announced_producers()["producers"]
             return {item["Content"]["SignPubkey"] for item in items}
+
         self.done(self.other.api.announce_as_producer())
         self.assertEqual(producers(), {self.owner_key, self.other_key})
         removed = self.done(self.other.api.announce_as_producer_to_remove())

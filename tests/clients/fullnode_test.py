@@ -42,8 +42,7 @@ class FullNodeClient(Pair):
     def test_a_hundred_posts_are_read_back_in_order(self):
         created = self.create("hundred posts")
         self.join(created)
-        posts = [{"type": "Create", "object": {"type": "Note", "content": f"post {n}"}}
-                 for n in range(100)]
+        posts = [{"type": "Create", "object": {"type": "Note", "content": f"post {n}"}} for n in range(100)]
         ids = []
         for post in posts:
             answer = self.owner.api.post_content(post)
@@ -88,15 +87,12 @@ class FullNodeClient(Pair):
         genesis = self.owner.api.get_consensus_last()
         self.assertEqual(genesis["result"], "SUCCESS")
         # The joiner knows it as soon as it has heard of the group from somebody.
-        wait_for("the genesis proof on both", lambda: (
-            self.other.api.get_consensus_last() == genesis
-        ))
+        wait_for("the genesis proof on both", lambda: self.other.api.get_consensus_last() == genesis)
         owner_key = self.owner.api.group_info()["owner_pubkey"]
         other_key = self.other.api.group_info()["user_pubkey"]
         self.assertEqual(self.owner.api.producers(), [owner_key])
 
-        not_announced = self.owner.api.update_consensus(
-            trx_epoch_tick=500, producer_pubkey=[owner_key, other_key])
+        not_announced = self.owner.api.update_consensus(trx_epoch_tick=500, producer_pubkey=[owner_key, other_key])
         self.assertEqual(not_announced["message"], f"producer <{other_key}> is not announced")
         announced = self.other.api.announce_as_producer()
         self.assertEqual(announced["type"], "AS_PRODUCER", announced)
@@ -104,15 +100,20 @@ class FullNodeClient(Pair):
         self.assertEqual(announced["sign_pubkey"], other_key)
         self.packaged(self.owner, [announced["trx_id"]])
         for client in (self.owner, self.other):
-            items = wait_for("both are announced", lambda: (
-                lambda p: p if len(p) == 2 else None)(
-                    client.api.get_announced_producers()["producers"]))
+            items = wait_for(
+                "both are announced",
+                lambda: (lambda p: p if len(p) == 2 else None)(client.api.get_announced_producers()["producers"]),
+            )
             keys = {i["Content"]["SignPubkey"] for i in items}
             self.assertEqual(keys, {owner_key, other_key})
 
         changed = self.owner.api.update_consensus(
-            start_from_epoch=1000, trx_epoch_tick=500, agreement_tick_length=2000,
-            agreement_tick_count=10, producer_pubkey=[owner_key, other_key])
+            start_from_epoch=1000,
+            trx_epoch_tick=500,
+            agreement_tick_length=2000,
+            agreement_tick_count=10,
+            producer_pubkey=[owner_key, other_key],
+        )
         self.assertIn("trx_id", changed, changed)
         self.assertEqual(changed["Producers"], [owner_key, other_key])
         self.assertEqual(changed["failable_producers"], 0)
@@ -120,12 +121,12 @@ class FullNodeClient(Pair):
         self.packaged(self.other, [changed["trx_id"]])
         self.assertEqual(self.other.api.get_trx(changed["trx_id"])["Type"], 2)
         for client in (self.owner, self.other):
-            now = wait_for("two producers", lambda: (
-                lambda c: c if len(c["producers"]) == 2 else None)(client.api.get_consensus()))
+            now = wait_for(
+                "two producers", lambda: (lambda c: c if len(c["producers"]) == 2 else None)(client.api.get_consensus())
+            )
             self.assertEqual(now["trx_epoch_interval"], 500)
             self.assertGreaterEqual(now["curr_epoch"], 1000)
-            self.assertEqual(
-                {p["ProofTrxId"] for p in now["producers"]}, {changed["trx_id"]})
+            self.assertEqual({p["ProofTrxId"] for p in now["producers"]}, {changed["trx_id"]})
             self.assertEqual(client.api.producers(), [owner_key, other_key])
         last = self.owner.api.get_consensus_last()
         history = self.owner.api.get_consensus_history()
@@ -141,15 +142,20 @@ class FullNodeClient(Pair):
         self.assertEqual(one, self.other.api.get_consensus_req(req_id))
         # The client leaves out what did not change; then there is nothing to ask for.
         same = self.owner.api.update_consensus(
-            start_from_epoch=1000, trx_epoch_tick=500, agreement_tick_length=2000,
-            agreement_tick_count=10, producer_pubkey=[owner_key, other_key])
+            start_from_epoch=1000,
+            trx_epoch_tick=500,
+            agreement_tick_length=2000,
+            agreement_tick_count=10,
+            producer_pubkey=[owner_key, other_key],
+        )
         self.assertEqual(same, {"message": "Nothing to update"})
         # Only the length of an epoch, everything else from the last request.
         slower = self.owner.api.update_consensus(trx_epoch_tick=1000)
         self.packaged(self.other, [slower["trx_id"]])
-        wait_for("the new interval on both", lambda: all(
-            c.api.get_consensus()["trx_epoch_interval"] == 1000
-            for c in (self.owner, self.other)))
+        wait_for(
+            "the new interval on both",
+            lambda: all(c.api.get_consensus()["trx_epoch_interval"] == 1000 for c in (self.owner, self.other)),
+        )
         self.assertEqual(len(self.other.api.get_consensus_history()["proofs"]), 3)
         refused = self.other.api.update_consensus(trx_epoch_tick=2000)
         self.assertEqual(refused["message"], "Only group owner can do this")

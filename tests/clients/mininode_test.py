@@ -44,10 +44,9 @@ class MiniNodeClient(unittest.TestCase):
 
     def test_what_it_signs_is_ordered_and_read_back(self):
         mini = MiniNode(self.seed)
-        posts = [{"type": "Create", "object": {"type": "Note", "content": f"light {n}"}}
-                 for n in range(5)]
+        posts = [{"type": "Create", "object": {"type": "Note", "content": f"light {n}"}} for n in range(5)]
         ids = [mini.api.post_content(post)["trx_id"] for post in posts]
-        for trx_id, post in zip(ids, posts):
+        for trx_id, post in zip(ids, posts, strict=True):
             wait_for("the trx in a block", lambda: self.full.api.get_trx(trx_id).get("TrxId"))
             self.assertEqual(mini.api.trx(trx_id)["Data"], post)
         read = mini.api.get_content(num=20, senders=[mini.account.pubkey])
@@ -89,10 +88,11 @@ class MiniNodeClient(unittest.TestCase):
         self.done(owner.update_appconfig("limit", "int", "7"))
         self.assertEqual(api.get_appconfig_keylist(), [{"Name": "limit", "Type": "INT"}])
         self.assertEqual(api.get_appconfig_key("limit"), owner.get_key("limit"))
-        self.assertEqual(
-            api.get_auth_type("post"), {"TrxType": "POST", "AuthType": "FOLLOW_DNY_LIST"})
-        for read, change in ((api.get_auth_allowlist, owner.add_allow_list),
-                             (api.get_auth_denylist, owner.add_deny_list)):
+        self.assertEqual(api.get_auth_type("post"), {"TrxType": "POST", "AuthType": "FOLLOW_DNY_LIST"})
+        for read, change in (
+            (api.get_auth_allowlist, owner.add_allow_list),
+            (api.get_auth_denylist, owner.add_deny_list),
+        ):
             self.assertIsNone(read())
             self.done(change(key, ["announce"]))
             [listed] = read()

@@ -40,19 +40,33 @@ class Node:
         self.dir.mkdir()
         self.log = open(network.dir / f"{name}.log", "ab")
         command = [
-            BINARY, kind, "run", "--output", "json", "--exit-with-parent",
-            "--keystore-cost", "4", "--data-dir", str(self.dir),
-            "--api-listen", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0",
+            BINARY,
+            kind,
+            "run",
+            "--output",
+            "json",
+            "--exit-with-parent",
+            "--keystore-cost",
+            "4",
+            "--data-dir",
+            str(self.dir),
+            "--api-listen",
+            "127.0.0.1:0",
+            "--listen",
+            "/ip4/127.0.0.1/tcp/0",
         ]
         for peer in network.peers:
             command += ["--peer", peer]
         env = {k: v for k, v in os.environ.items() if not k.startswith("QUORATE_")}
         env |= {"QUORATE_KEYSTORE_PASSWORD": network.password, **network.variables}
         self.process = subprocess.Popen(
-            command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.log)
+            command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self.log
+        )
+        assert self.process.stdin and self.process.stdout
+        self.stdin, self.stdout = self.process.stdin, self.process.stdout
         timer = threading.Timer(LIMIT, self.process.kill)
         timer.start()
-        line = self.process.stdout.readline()
+        line = self.stdout.readline()
         timer.cancel()
         if not line:
             tail = (network.dir / f"{name}.log").read_text()[-2000:]
@@ -64,13 +78,13 @@ class Node:
         return int(self.ready["api"].rsplit(":", 1)[1])
 
     def stop(self):
-        self.process.stdin.close()
+        self.stdin.close()
         try:
             self.process.wait(timeout=15)
         except subprocess.TimeoutExpired:
             self.process.kill()
             self.process.wait()
-        self.process.stdout.close()
+        self.stdout.close()
         self.log.close()
 
 

@@ -10,6 +10,10 @@ from node import Network, wait_for
 class Pair(unittest.TestCase):
     """`owner` and `other` are unmodified clients, each of its own node."""
 
+    network: Network
+    owner: FullNode
+    other: FullNode
+
     @classmethod
     def setUpClass(cls):
         cls.network = Network()
@@ -29,15 +33,13 @@ class Pair(unittest.TestCase):
         self.assertEqual(joined.get("group_id"), created["group_id"], joined)
         self.other.group_id = created["group_id"]
         wait_for(
-            "the joiner has the group's first documents",
-            lambda: self.other.api.get_consensus_last().get("result"))
+            "the joiner has the group's first documents", lambda: self.other.api.get_consensus_last().get("result")
+        )
         return joined
 
     def packaged(self, client, trx_ids):
         for trx_id in trx_ids:
-            wait_for(
-                f"trx {trx_id} in a block",
-                lambda: client.api.get_trx(trx_id).get("TrxId") == trx_id)
+            wait_for(f"trx {trx_id} in a block", lambda: client.api.get_trx(trx_id).get("TrxId") == trx_id)
 
     def done(self, answer, *clients):
         """Waits until the trx of this answer is in a block, for these clients or the owner's."""

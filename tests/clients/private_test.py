@@ -37,8 +37,7 @@ class PrivateGroups(Pair):
         removed = self.done(owner.remove_user(key), self.owner, self.other)
         self.assertEqual(removed["action"], "remove")
         post(owner, "for the owner again")
-        self.assertEqual(
-            read(owner), ["for the owner", "for both", "from the user", "for the owner again"])
+        self.assertEqual(read(owner), ["for the owner", "for both", "from the user", "for the owner again"])
         self.assertEqual(read(other), [None, "for both", "from the user", None])
 
         change = {"group_id": self.owner.group_id, "user_pubkey": key, "action": "add"}

@@ -56,46 +56,67 @@ class Schema(unittest.TestCase):
         cls.network = Network(QUORATE_API_REQUIRE_TOKEN="true")
         cls.addClassCleanup(cls.network.stop)
         cls.node = cls.network.start("node")
-        command = [
-            BINARY, "--output", "json", "token", "create", "--name", "schema",
-            "--data-dir", cls.node.dir]
+        command = [BINARY, "--output", "json", "token", "create", "--name", "schema", "--data-dir", cls.node.dir]
         made = subprocess.run(
-            command, env={"QUORATE_KEYSTORE_PASSWORD": cls.network.password},
-            capture_output=True, check=True)
+            command, env={"QUORATE_KEYSTORE_PASSWORD": cls.network.password}, capture_output=True, check=True
+        )
         cls.token = "Bearer " + json.loads(made.stdout)["token"]
 
     def call(self, path, body=None):
         data = body and json.dumps(body).encode()
-        request = urllib.request.Request(
-            self.node.ready["api"] + path, data, {"Authorization": self.token})
+        request = urllib.request.Request(self.node.ready["api"] + path, data, {"Authorization": self.token})
         with urllib.request.urlopen(request, timeout=40) as answer:
             return json.load(answer)
 
     def create(self, kind):
-        return self.call("/api/v1/group", {
-            "group_name": kind, "consensus_type": kind, "encryption_type": "public",
-            "app_key": "schema"})["group_id"]
+        return self.call(
+            "/api/v1/group",
+            {"group_name": kind, "consensus_type": kind, "encryption_type": "public", "app_key": "schema"},
+        )["group_id"]
 
     def test_the_document_tells_the_truth(self):
         groups = {kind: self.create(kind) for kind in ("poa", "cft")}
         wait_for("the service is open", lambda: self.call("/node/commit"))
         left_out = "\n".join(
             f"# {why}\n[[operations]]\ninclude-path = {json.dumps(path)}\nenabled = false\n"
-            for path, why in LEFT_OUT.items())
+            for path, why in LEFT_OUT.items()
+        )
         settings = self.network.dir / "schemathesis.toml"
         settings.write_text(SETTINGS.format(group=json.dumps(groups["poa"]), left_out=left_out))
         command = [
-            Path(sys.executable).with_name("schemathesis"), "--config-file", settings,
-            "run", f"{self.node.ready['api']}/openapi.json", "--no-color",
-            "--phases", "coverage,fuzzing", "--max-examples", EXAMPLES, "--seed", SEED,
-            "--generation-deterministic", "--no-shrink",
-            "--exclude-checks", "positive_data_acceptance", "--continue-on-failure",
-            "--request-timeout", 40, "--max-redirects", 1, "--warnings", "off",
-            "--header", f"Authorization:{self.token}",
+            Path(sys.executable).with_name("schemathesis"),
+            "--config-file",
+            settings,
+            "run",
+            f"{self.node.ready['api']}/openapi.json",
+            "--no-color",
+            "--phases",
+            "coverage,fuzzing",
+            "--max-examples",
+            EXAMPLES,
+            "--seed",
+            SEED,
+            "--generation-deterministic",
+            "--no-shrink",
+            "--exclude-checks",
+            "positive_data_acceptance",
+            "--continue-on-failure",
+            "--request-timeout",
+            40,
+            "--max-redirects",
+            1,
+            "--warnings",
+            "off",
+            "--header",
+            f"Authorization:{self.token}",
         ]
         done = subprocess.run(
-            [str(part) for part in command], cwd=self.network.dir, text=True,
-            stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+            [str(part) for part in command],
+            cwd=self.network.dir,
+            text=True,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+        )
         log = (self.network.dir / "node.log").read_text().splitlines()
         errors = [line for line in log if " ERROR " in line or "panicked" in line]
         self.assertEqual(done.returncode, 0, "\n".join([done.stdout, "The node's log:", *errors]))

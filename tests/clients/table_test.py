@@ -17,9 +17,10 @@ TESTS = ROOT / "tests" / "clients"
 def functions(package, *modules):
     """The functions of a package that these modules offer, without those of its private modules."""
     return {
-        name for module in modules for name, what in vars(module).items()
-        if inspect.isfunction(what) and what.__module__.startswith(package)
-        and "._" not in what.__module__
+        name
+        for module in modules
+        for name, what in vars(module).items()
+        if inspect.isfunction(what) and what.__module__.startswith(package) and "._" not in what.__module__
     }
 
 
@@ -29,11 +30,12 @@ def methods(*classes):
 
 PACKAGES = {
     "quorum-fullnode-py": methods(quorum_fullnode_py.api.FullNodeAPI),
-    "quorum-mininode-py": methods(quorum_mininode_py.api.LightNodeAPI) | {"change_account"}
+    "quorum-mininode-py": methods(quorum_mininode_py.api.LightNodeAPI)
+    | {"change_account"}
     | functions("quorum_mininode_py", quorum_mininode_py),
     "quorum-data-py": functions(
-        "quorum_data_py", quorum_data_py, quorum_data_py.feed, quorum_data_py.converter,
-        quorum_data_py.util),
+        "quorum_data_py", quorum_data_py, quorum_data_py.feed, quorum_data_py.converter, quorum_data_py.util
+    ),
 }
 
 

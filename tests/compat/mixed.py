@@ -3,14 +3,22 @@
 
   mixed.py OLD NEW     OLD and NEW are two releases of the program; exit 1 and say what does not work
 
-1. A group of each node, which the other joins: both post, both become producers by a change of the consensus, both post again. The blocks
-   must be the same on both nodes, keep a format that OLD knows, and hold for the `quorate verify` of both releases.
-2. If NEW knows a newer format than OLD: a group whose producers run NEW, with a reader that runs OLD: a change of the consensus raises the format of blocks. The reader stops
-   there, goes on as soon as it is updated, and has lost nothing.
+1. A group of each node, which the other joins: both post, both become producers by a change of the consensus,
+   both post again. The blocks must be the same on both nodes, keep a format that OLD knows, and hold for the
+   `quorate verify` of both releases.
+2. If NEW knows a newer format than OLD: a group whose producers run NEW, with a reader that runs OLD: a change of the
+   consensus raises the format of blocks. The reader stops there, goes on as soon as it is updated, and has
+   lost nothing.
 
 All nodes listen on 127.0.0.1 alone. Standard library only.
 """
-import json, os, subprocess, sys, tempfile, time
+
+import json
+import os
+import subprocess
+import sys
+import tempfile
+import time
 
 from node import Node, until
 
@@ -43,7 +51,9 @@ def key(node, group):
 
 
 def create(owner, others, name):
-    made = owner.post("/api/v1/group", {"group_name": name, "consensus_type": "poa", "encryption_type": "public", "app_key": "mixed"})
+    made = owner.post(
+        "/api/v1/group", {"group_name": name, "consensus_type": "poa", "encryption_type": "public", "app_key": "mixed"}
+    )
     group = made["group_id"]
     for node in others:
         node.post("/api/v2/group/join", {"seed": made["seed"]})
@@ -59,10 +69,15 @@ def change(owner, producers, readers, group, epoch):
         if node is not owner:
             node.post("/api/v1/group/announce", {"group_id": group, "action": "add", "type": "producer", "memo": "m"})
     keys = [key(node, group) for node in producers]
-    announced = lambda: {p["AnnouncerPubkey"] for p in owner.get(f"/api/v1/group/{group}/announced/producers")["producers"]}
+
+    def announced():
+        return {p["AnnouncerPubkey"] for p in owner.get(f"/api/v1/group/{group}/announced/producers")["producers"]}
+
     until(lambda: set(keys) <= announced() | {key(owner, group)})
     began = time.monotonic()
-    started = owner.post("/api/v1/group/updconsensus", {"group_id": group, "start_from_epoch": epoch, "producer_pubkey": keys, **EPOCHS})
+    started = owner.post(
+        "/api/v1/group/updconsensus", {"group_id": group, "start_from_epoch": epoch, "producer_pubkey": keys, **EPOCHS}
+    )
     everywhere(nodes, group, [started["trx_id"]])
     return time.monotonic() - began
 
@@ -81,9 +96,13 @@ def verified(binary, node, group, trx):
     receipt = node.get(f"/api/v1/group/{group}/receipt/{trx}")["encoded"]
     views = node.get(f"/api/v1/group/{group}/views")["encoded"]
     with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
-        json.dump({"kind": "quorate.receipt.v1", "group_id": group, "trx_id": trx, "receipt": receipt, "views": views}, file)
+        json.dump(
+            {"kind": "quorate.receipt.v1", "group_id": group, "trx_id": trx, "receipt": receipt, "views": views}, file
+        )
         file.flush()
-        done = subprocess.run([binary, "--output", "json", "verify", "receipt", file.name], capture_output=True, text=True)
+        done = subprocess.run(
+            [binary, "--output", "json", "verify", "receipt", file.name], capture_output=True, text=True
+        )
     return json.loads(done.stdout) if done.returncode == 0 else {"ok": False, "error": done.stderr.strip()}
 
 
@@ -109,7 +128,10 @@ def both_directions(old, new, binaries, known):
             for node in nodes:
                 report = verified(binary, node, group, last[1])
                 assert report["ok"], f"{binary} verify receipt: {report['error']}"
-        print(f"{name}: {blocks} equal blocks of format {shown}, change of the consensus in {seconds:.1f} s, receipts hold for both releases")
+        print(
+            f"{name}: {blocks} equal blocks of format {shown}, change of the consensus in {seconds:.1f} s, "
+            "receipts hold for both releases"
+        )
 
 
 def reader_is_updated(old, new, scratch, binaries, newest):
@@ -138,8 +160,11 @@ def reader_is_updated(old, new, scratch, binaries, newest):
         blocks = same_blocks([new, third, reader], group)
         report = verified(binaries[1], reader, group, trx)
         assert report["ok"] and report["result"] == {"status": "done"}, report
-        print(f"NEW produces, OLD reads: the change ({seconds:.1f} s) raises the format to {newest}, the reader stops at block {stopped} of {head}; "
-              f"updated, it has all {blocks} blocks")
+        print(
+            f"NEW produces, OLD reads: the change ({seconds:.1f} s) raises the format to {newest}, "
+            f"the reader stops at block {stopped} of {head}; "
+            f"updated, it has all {blocks} blocks"
+        )
     finally:
         third.stop()
         reader.stop()
@@ -147,7 +172,9 @@ def reader_is_updated(old, new, scratch, binaries, newest):
 
 def main(binaries):
     with tempfile.TemporaryDirectory() as scratch:
-        old, new = (Node(binary, os.path.join(scratch, name)) for binary, name in zip(binaries, ["old", "new"]))
+        old, new = (
+            Node(binary, os.path.join(scratch, name)) for binary, name in zip(binaries, ["old", "new"], strict=True)
+        )
         try:
             connect(old, new)
             known, newest = newest_format(old), newest_format(new)
