@@ -1,16 +1,18 @@
-//! Transactions as entries of the ledger. `[7.1]` `[7.2]`
+//! The encoding of transactions as ledger entries. `[7.1]` `[7.2]`
 //!
-//! Numbers are little endian. An entry is
-//! `[u8 version 1][u8 flags][u48 size of the rest]` `[16 bytes tag][u64 seqno][u32 view]`
-//! `[u64 length of the public part][public part][private part]`. The public part is
-//! `[u8 type 4][i64 seqno][32 bytes claims digest][32 bytes SHA-256 of the commit evidence][i64 0]`,
-//! then the public maps. A map is `[u64 length][name][u64 0][u64 0]`, `[u64 writes]`, for each
-//! `[u64 length][key][u64 length][value]`, `[u64 removes]`, for each `[u64 length][key]`. The private
-//! part, the maps whose name does not begin with `public:`, is the same encrypted with
-//! AES-256-GCM: nonce seqno and view as they stand, associated data the public part. Without
-//! private maps the tag is zero.
+//! Numbers are little endian.
+//! * An entry is `[u8 version 1][u8 flags][u48 size of the rest]`
+//!   `[16 bytes tag][u64 seqno][u32 view]`
+//!   `[u64 length of the public part][public part][private part]`.
+//! * The public part is `[u8 type 4][i64 seqno]` `[32 bytes claims digest]`
+//!   `[32 bytes SHA-256 of the commit evidence]` `[i64 0]`, then the public maps.
+//! * A map is `[u64 length][name][u64 0][u64 0]`, `[u64 writes]`, for each
+//!   `[u64 length][key][u64 length][value]`, `[u64 removes]`, for each `[u64 length][key]`.
+//! * The private part holds the maps whose name does not begin with `public:`, encoded in the same
+//!   way and encrypted with AES-256-GCM. The nonce is the encoded seqno and view, and the
+//!   associated data is the public part. Without private maps the tag is zero.
 //!
-//! There is one encoding of a transaction: maps and keys stand in order, and nothing else is read.
+//! The encoding is canonical: maps and keys are sorted, and the decoder refuses any other order.
 
 use std::sync::Arc;
 
@@ -21,7 +23,7 @@ use super::secret::LedgerSecret;
 use super::txid::{MAX_SEQNO, MAX_VIEW, TxId};
 use crate::state::{Key, MAX_WRITES, Rows, WriteError, WriteSet, check_write};
 
-/// Longest entry, in bytes; what Raft carries is not longer.
+/// Maximum size of an entry, in bytes. Raft replicates no larger entry.
 pub const MAX_ENTRY: usize = 4 * 1024 * 1024;
 /// Maps with this prefix are readable by anybody who has the ledger.
 pub const PUBLIC: &str = "public:";
@@ -36,25 +38,25 @@ const CLAIMS: usize = HEAD + 1 + 8;
 const EVIDENCE: usize = CLAIMS + 32;
 
 pub(super) const VERSION: u8 = 1;
-/// Write set with claims and commit evidence. Types 0, 2 and 3 are older ones.
+/// Entry type of a write set with claims and commit evidence. Types 0, 2 and 3 are older formats.
 const KIND_FULL: u8 = 4;
 const KIND_EVIDENCE: u8 = 3;
 const KIND_PLAIN: u8 = 0;
 
-/// The flags in an entry's header: where chunk files begin and end. They are part of what is hashed,
-/// so all nodes cut their files alike.
+/// The flags in an entry's header, which say where chunk files begin and end. The entry's hash
+/// covers them, so all nodes split their files at the same entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Hash)]
 pub struct Flags(u8);
 
 impl Flags {
-    /// Nothing special.
+    /// No flag is set.
     pub const NONE: Self = Self(0);
     /// The chunk file ends after the entry.
     pub const ENDS_CHUNK: Self = Self(1);
     /// A chunk file starts with the entry.
     pub const STARTS_CHUNK: Self = Self(2);
 
-    /// Both flags.
+    /// The union of two sets of flags.
     #[must_use]
     pub const fn with(self, other: Self) -> Self {
         Self(self.0 | other.0)
@@ -73,39 +75,39 @@ impl Flags {
     }
 }
 
-/// Why bytes are not an entry, or a transaction does not make one.
+/// Why an entry cannot be decoded or encoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EntryError {
-    /// The bytes end inside the entry: what a torn write leaves, too.
+    /// The bytes end inside the entry, for example after a torn write.
     #[error("the entry ends early")]
     Truncated,
-    /// Bytes are left over behind the entry.
+    /// This many bytes follow the end of the entry.
     #[error("{0} bytes are left over behind the entry")]
     Trailing(usize),
     /// The entry is longer than allowed.
     #[error("an entry of {0} bytes is longer than allowed")]
     TooLong(u64),
-    /// A field has a value it cannot have.
+    /// The named field has an invalid value.
     #[error("wrong {0} in the entry")]
     Invalid(&'static str),
     /// A name, key or value is too long.
     #[error("entry: {0}")]
     Write(#[from] WriteError),
-    /// The private part does not open with the ledger secret.
+    /// The ledger secret does not decrypt the private part.
     #[error("the private part of the entry does not open with this ledger secret")]
     Sealed,
 }
 
-/// What stands in front of an entry, read without the rest.
+/// The fixed-size prefix of an entry, which can be parsed without the rest.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Head {
     /// Where chunk files begin and end.
     pub flags: Flags,
-    /// Length of the whole entry, header included.
+    /// Length of the whole entry in bytes, header included.
     pub length: usize,
     /// The transaction's id.
     pub id: TxId,
-    /// Length of the public part.
+    /// Length of the public part, in bytes.
     pub public: usize,
 }
 
@@ -113,12 +115,13 @@ impl Head {
     /// Reads the head of the entry that `bytes` begin with; [`HEAD`] bytes are enough.
     ///
     /// # Errors
-    /// [`EntryError`]: the bytes are fewer, or are not the head of an entry.
+    /// [`EntryError`] if `bytes` is too short or the head is malformed.
     pub fn read(bytes: &[u8]) -> Result<Self, EntryError> {
         Self::read_within(bytes, MAX_ENTRY, 0)
     }
 
-    /// Reads the head of an entry of at most `max` bytes in whose view the bits `mark` are set, too.
+    /// Reads the head of an entry of at most `max` bytes. Its view must have the bits of `mark`
+    /// set.
     pub(super) fn read_within(bytes: &[u8], max: usize, mark: u32) -> Result<Self, EntryError> {
         let head: &[u8; HEAD] = bytes.first_chunk().ok_or(EntryError::Truncated)?;
         if head[0] != VERSION {
@@ -146,7 +149,7 @@ impl Head {
     }
 }
 
-/// The first `N` bytes, which are there.
+/// The first `N` bytes. The caller has checked the length.
 pub(super) fn array<const N: usize>(bytes: &[u8]) -> [u8; N] {
     *bytes.first_chunk().expect("a field of fixed size stands in a head of fixed size")
 }
@@ -162,10 +165,11 @@ pub fn leaf(entry: &[u8], evidence: &Digest, claims: &Digest) -> Digest {
     sha256_concat(&[&sha256(entry).0, &evidence.0, &claims.0])
 }
 
-/// The leaf of an entry, whose digests are read from where they stand. Nothing else is checked.
+/// Computes the Merkle leaf of an entry from the digests that it contains, without validating the
+/// rest of the entry.
 ///
 /// # Errors
-/// [`EntryError`] if the bytes are too few, or no transaction.
+/// [`EntryError`] if the entry is truncated or its type is not a transaction's.
 pub fn leaf_of(entry: &[u8]) -> Result<Digest, EntryError> {
     match *entry.get(HEAD).ok_or(EntryError::Truncated)? {
         KIND_FULL if entry.len() >= HEAD + PREAMBLE => {
@@ -181,16 +185,16 @@ pub fn leaf_of(entry: &[u8]) -> Result<Digest, EntryError> {
     }
 }
 
-/// A transaction: what the leader executed and every node applies.
+/// A transaction that the leader has executed and that every node applies.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Transaction {
     /// Its id.
     pub id: TxId,
-    /// Digest of what the application claims about it; 32 zero bytes if it claims nothing.
+    /// Digest of the application's claims; 32 zero bytes if there are none.
     pub claims: Digest,
     /// SHA-256 of its commit evidence ([`LedgerSecret::evidence_digest`]).
     pub evidence: Digest,
-    /// What it changes, in public and private maps.
+    /// Its writes to public and private maps.
     pub writes: WriteSet,
 }
 
@@ -202,7 +206,7 @@ impl Transaction {
         Self { id, claims: Digest::default(), evidence, writes }
     }
 
-    /// The entry, in one allocation.
+    /// Encodes the transaction as an entry, with one allocation.
     ///
     /// # Errors
     /// [`EntryError::TooLong`], or [`EntryError::Invalid`] for an id that no entry can have.
@@ -254,10 +258,10 @@ impl Transaction {
         }
     }
 
-    /// The transaction of an entry, with its private maps.
+    /// Decodes an entry and decrypts its private maps.
     ///
     /// # Errors
-    /// [`EntryError`].
+    /// [`EntryError`] if the entry is malformed or `secret` does not decrypt it.
     pub fn decode(entry: &[u8], secret: &LedgerSecret) -> Result<Self, EntryError> {
         let (mut transaction, head, private) = Self::read(entry)?;
         if private.is_empty() {
@@ -271,15 +275,15 @@ impl Transaction {
         Ok(transaction)
     }
 
-    /// The transaction of an entry with its public maps alone: for whoever has no ledger secret.
+    /// Decodes only the public maps of an entry, which needs no ledger secret.
     ///
     /// # Errors
-    /// [`EntryError`].
+    /// [`EntryError`] if the entry is malformed.
     pub fn decode_public(entry: &[u8]) -> Result<Self, EntryError> {
         Ok(Self::read(entry)?.0)
     }
 
-    /// The public maps, the head, and the private part as it stands.
+    /// Returns the transaction with its public maps, the head, and the encrypted private part.
     fn read(entry: &[u8]) -> Result<(Self, Head, &[u8]), EntryError> {
         let head = Head::read(entry)?;
         match entry.len() {
@@ -315,7 +319,7 @@ impl Transaction {
     }
 }
 
-/// Length of a map's writes in an entry.
+/// Encoded size of a map's writes, in bytes.
 fn map_length(name: &str, rows: &Rows) -> u64 {
     let mut length = 8 + name.len() + 8 + 8 + 8 + 8;
     for (key, value) in rows.iter() {
@@ -324,7 +328,7 @@ fn map_length(name: &str, rows: &Rows) -> u64 {
     length as u64
 }
 
-/// Where an entry is written.
+/// A write cursor over the buffer of an entry.
 struct Out<'a> {
     bytes: &'a mut [u8],
     at: usize,
@@ -367,7 +371,7 @@ impl Out<'_> {
     }
 }
 
-/// Where an entry is read from.
+/// A read cursor: the bytes of an entry that are not yet parsed.
 pub(super) struct Input<'a>(pub(super) &'a [u8]);
 
 impl<'a> Input<'a> {
@@ -388,7 +392,7 @@ impl<'a> Input<'a> {
         Ok(string)
     }
 
-    /// A count of things that take at least `each` bytes.
+    /// Reads a count of items of at least `each` bytes, and checks that the input can hold them.
     fn count(&mut self, each: usize) -> Result<usize, EntryError> {
         let count = usize::try_from(self.number()?).unwrap_or(usize::MAX);
         if count > self.0.len() / each {
@@ -398,7 +402,8 @@ impl<'a> Input<'a> {
     }
 }
 
-/// Reads all maps of a part: their names in order, and all public or all private.
+/// Reads the maps of the public or the private part. Their names must be sorted and belong in that
+/// part.
 fn read_maps(input: &mut Input<'_>, set: &mut WriteSet, public: bool) -> Result<(), EntryError> {
     let mut last: Option<&str> = None;
     while !input.0.is_empty() {

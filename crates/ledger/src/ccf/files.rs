@@ -1,7 +1,8 @@
 //! Names and layout of the files of a ledger: pure functions, no I/O. `[7.5]`
 //!
-//! A chunk file is `[u64 offset of the position table; 0 while open][entries]`, and once complete
-//! `[u32 position of each entry]` behind them. A chunk that is still open may be zeroed ahead.
+//! A chunk file is `[u64 offset of the position table; 0 while
+//! open][entries]`. A complete chunk ends with `[u32 position of each entry]`. An open chunk may
+//! end with preallocated zeros.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,7 +11,7 @@ use super::entry::{EntryError, Head};
 
 /// Bytes before the first entry of a chunk.
 pub const CHUNK_HEADER: usize = 8;
-/// Longest chunk: positions have 32 bits.
+/// Maximum size of a chunk, in bytes, because positions have 32 bits.
 pub const MAX_CHUNK: usize = u32::MAX as usize;
 
 const COMMITTED: &str = ".committed";
@@ -21,18 +22,18 @@ const COMMITTED: &str = ".committed";
 pub struct ChunkName {
     /// Seqno of the first entry.
     pub first: u64,
-    /// Seqno of the last entry; `None` while it is open.
+    /// Seqno of the last entry; `None` while the chunk is open.
     pub last: Option<u64>,
-    /// Whether all of it is committed: it never changes again.
+    /// Whether all its entries are committed, so that the file never changes again.
     pub committed: bool,
 }
 
-/// A text is not the name of such a file.
+/// The text is not the name of a chunk or snapshot file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("not the name of a ledger or snapshot file")]
 pub struct NameError;
 
-/// A number in its one spelling.
+/// Parses a decimal number that has no sign and no leading zeros.
 fn number(text: &str) -> Result<u64, NameError> {
     let number: u64 = text.parse().map_err(|_| NameError)?;
     if number.to_string() == text { Ok(number) } else { Err(NameError) }
@@ -72,11 +73,11 @@ impl FromStr for ChunkName {
 /// The name of a snapshot file: `snapshot_<seqno>_<evidence seqno>[.committed]`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct SnapshotName {
-    /// The seqno it is taken at.
+    /// The seqno at which the snapshot was taken.
     pub seqno: u64,
-    /// The seqno of the transaction with its digest.
+    /// The seqno of the evidence: the transaction that records the snapshot's digest.
     pub evidence: u64,
-    /// Whether the evidence is committed: a receipt follows the snapshot.
+    /// Whether the evidence is committed. If so, the file ends with its receipt.
     pub committed: bool,
 }
 
@@ -105,32 +106,32 @@ impl FromStr for SnapshotName {
     }
 }
 
-/// Why bytes are not a chunk.
+/// Why a chunk cannot be decoded or encoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChunkError {
     /// The chunk is too short, or longer than positions can express.
     #[error("a chunk of {0} bytes")]
     Length(usize),
-    /// An entry does not begin where it should.
+    /// An entry is malformed or truncated.
     #[error("chunk, at byte {at}: {error}")]
     Entry {
-        /// Where in the chunk.
+        /// Byte offset of the entry in the chunk.
         at: usize,
         /// What is wrong.
         error: EntryError,
     },
-    /// The position table is not that of the entries.
+    /// The position table does not match the entries.
     #[error("chunk: the position table at byte {0} does not fit the entries")]
     Table(u64),
-    /// Neither entries nor zeros.
+    /// The bytes from this offset on are neither entries nor zeros.
     #[error("chunk: something is left over at byte {0}")]
     Left(usize),
 }
 
-/// A complete chunk of these entries.
+/// Encodes the entries as a complete chunk.
 ///
 /// # Errors
-/// [`ChunkError::Length`].
+/// [`ChunkError::Length`] if the chunk would exceed [`MAX_CHUNK`].
 pub fn chunk<'a>(entries: impl IntoIterator<Item = &'a [u8]>) -> Result<Vec<u8>, ChunkError> {
     let mut bytes = vec![0; CHUNK_HEADER];
     let mut table = Vec::new();
@@ -145,11 +146,10 @@ pub fn chunk<'a>(entries: impl IntoIterator<Item = &'a [u8]>) -> Result<Vec<u8>,
     if bytes.len() > MAX_CHUNK { Err(ChunkError::Length(bytes.len())) } else { Ok(bytes) }
 }
 
-/// The entries of a chunk, in order, and whether it is complete. Entries are found by their lengths;
-/// a position table must say the same.
+/// Splits a chunk into its entries by their lengths, and returns whether it is complete.
 ///
 /// # Errors
-/// [`ChunkError`].
+/// [`ChunkError`] if the chunk is malformed or its position table does not match the entries.
 pub fn entries(chunk: &[u8]) -> Result<(Vec<&[u8]>, bool), ChunkError> {
     if chunk.len() > MAX_CHUNK {
         return Err(ChunkError::Length(chunk.len()));

@@ -1,6 +1,7 @@
 //! Names of the built-in maps, and their rows. `[7.3]` `[8.1]`
 //!
-//! The rows of CCF's maps are JSON with the keys of CCF; ours beside them are ignored by its tools.
+//! The rows of CCF's maps are JSON with CCF's field names. CCF's tools ignore the fields that
+//! quorate adds.
 
 use std::fmt;
 
@@ -18,7 +19,7 @@ pub const SINGLE: [u8; 8] = [0; 8];
 pub const SERVICE_INFO: &str = "public:ccf.gov.service.info";
 /// Node id to [`NodeInfo`].
 pub const NODES_INFO: &str = "public:ccf.gov.nodes.info";
-/// Node id to the PEM of its certificate by the service.
+/// Node id to the certificate (PEM) that the service has issued to the node.
 pub const ENDORSED_CERTIFICATES: &str = "public:ccf.gov.nodes.endorsed_certificates";
 /// The node's signature over the root, one row.
 pub const SIGNATURES: &str = "public:ccf.internal.signatures";
@@ -28,15 +29,15 @@ pub const COSE_SIGNATURES: &str = "public:ccf.internal.cose_signatures";
 pub const TREE: &str = "public:ccf.internal.tree";
 /// `{"hash", "version"}` of a snapshot, one row: [`SnapshotEvidence`].
 pub const SNAPSHOT_EVIDENCE: &str = "public:ccf.internal.snapshot_evidence";
-/// What a service was created from, one row.
+/// The genesis from which the service was created, one row.
 pub const GENESIS: &str = "public:quorate.genesis";
 /// Key of [`GENESIS`] with the genesis block, in canonical bytes.
 pub const GENESIS_BLOCK: &[u8] = b"genesis_block";
-/// Certificates of service keys by the one that followed: seqno of the recovery (8 bytes, big endian)
-/// to PEM. Ours.
+/// Seqno of a recovery (8 bytes, big endian) to the certificate (PEM) that the new service key has
+/// issued for the old one. Not in CCF.
 pub const SERVICE_ENDORSEMENTS: &str = "public:quorate.service_endorsements";
-/// Signatures of service keys over the certificate that followed, by the seqno of the recovery: see
-/// [`super::notary::hands_over`]. Ours.
+/// Seqno of a recovery to the old service key's signature over the new service certificate: see
+/// [`super::notary::hands_over`]. Not in CCF.
 pub const SERVICE_HANDOVERS: &str = "public:quorate.service_handovers";
 /// Keys of requests that must not be executed twice.
 pub const IDEMPOTENCY: &str = "public:quorate.idempotency";
@@ -50,7 +51,7 @@ pub fn is_reserved(map: &str) -> bool {
     RESERVED.iter().any(|prefix| map.starts_with(prefix))
 }
 
-/// Who a node is: SHA-256 of its public key (SPKI DER). Written as hex. `[7.3]`
+/// A node's id: SHA-256 of its public key (SPKI DER), written as hex. `[7.3]`
 pub type NodeId = Digest;
 
 /// The key of a node's rows.
@@ -66,7 +67,7 @@ pub fn node_of_key(key: &[u8]) -> Option<NodeId> {
     (node_key(&node) == key).then_some(node)
 }
 
-/// What a node is to the service. `[R11]`
+/// A node's membership status. `[R11]`
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum NodeStatus {
     /// It has asked to join.
@@ -90,21 +91,21 @@ impl fmt::Display for NodeStatus {
 /// A row of [`NODES_INFO`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodeInfo {
-    /// What it is to the service.
+    /// The node's membership status.
     pub status: NodeStatus,
-    /// Whether its retirement is committed, says the leader. `[R12]`
+    /// Whether the leader has recorded that the node's retirement is committed. `[R12]`
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retired_committed: bool,
-    /// Its peer id in the network, as text. Ours.
+    /// The node's peer id in the network. Not in CCF.
     #[serde(default, rename = "quorate_peer", skip_serializing_if = "String::is_empty")]
     pub peer: String,
-    /// Where clients reach it: a base URL. Ours.
+    /// The base URL at which clients reach the node. Not in CCF.
     #[serde(default, rename = "quorate_rpc_address", skip_serializing_if = "String::is_empty")]
     pub rpc_address: String,
-    /// The age recipient that secrets for it are encrypted to. Ours.
+    /// The age recipient to which other nodes encrypt secrets for this node. Not in CCF.
     #[serde(default, rename = "quorate_encryption_key", skip_serializing_if = "String::is_empty")]
     pub encryption_key: String,
-    /// Its public key: base64 of the SPKI DER, whose SHA-256 is its id. Ours.
+    /// The node's public key, as base64 of the SPKI DER. Not in CCF.
     #[serde(default, rename = "quorate_public_key", skip_serializing_if = "String::is_empty")]
     pub public_key: String,
 }
@@ -124,21 +125,21 @@ impl NodeInfo {
     }
 }
 
-/// What the service is ready for. `[7.6]`
+/// The stage of the service's life cycle. `[7.6]`
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum ServiceStatus {
-    /// Being made.
+    /// The service is being created.
     Opening,
-    /// Ready for users.
+    /// The service accepts requests of users.
     Open,
-    /// Being recovered; members are to submit their shares.
+    /// A recovery waits for the members' shares.
     WaitingForRecoveryShares,
-    /// Being recovered.
+    /// A recovery has begun.
     Recovering,
 }
 
 impl ServiceStatus {
-    /// Whether a service in this status may become `next`; a service can be made anew at any time.
+    /// Whether the status may change to `next`. Every status may change to `Opening`.
     #[must_use]
     pub fn may_become(self, next: Self) -> bool {
         use ServiceStatus::{Open, Opening, Recovering, WaitingForRecoveryShares as Waiting};
@@ -159,12 +160,12 @@ impl ServiceStatus {
 pub struct ServiceInfo {
     /// The service certificate, PEM.
     pub cert: String,
-    /// What it is ready for.
+    /// The stage of the service's life cycle.
     pub status: ServiceStatus,
-    /// How often it was recovered.
+    /// How many times the service has been recovered.
     #[serde(default)]
     pub recovery_count: u64,
-    /// The transaction that made this identity of the service, once it is known.
+    /// The transaction that created the current service identity, once it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_service_create_txid: Option<TxId>,
 }
@@ -174,11 +175,11 @@ pub struct ServiceInfo {
 pub struct SnapshotEvidence {
     /// SHA-256 of the snapshot.
     pub hash: Digest,
-    /// The seqno that the snapshot is taken at.
+    /// The seqno at which the snapshot was taken.
     pub version: u64,
 }
 
-/// A row of a built-in map is not what it must be.
+/// A row of a built-in map is malformed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("map {map}: a row that is not understood: {why}")]
 pub struct RowError {
@@ -191,7 +192,7 @@ pub struct RowError {
 /// Reads a JSON row.
 ///
 /// # Errors
-/// [`RowError`].
+/// [`RowError`] if the row is not the JSON of a `T`.
 pub fn read_row<T: DeserializeOwned>(map: &'static str, row: &[u8]) -> Result<T, RowError> {
     serde_json::from_slice(row).map_err(|error| RowError { map, why: error.to_string() })
 }
@@ -224,7 +225,7 @@ pub fn put_service(set: &mut WriteSet, info: &ServiceInfo) -> Result<(), WriteEr
 /// The service's row, if there is one.
 ///
 /// # Errors
-/// [`RowError`].
+/// [`RowError`] if the row is malformed.
 pub fn service(state: &State) -> Result<Option<ServiceInfo>, RowError> {
     state.get(SERVICE_INFO, &SINGLE).map(|row| read_row(SERVICE_INFO, row)).transpose()
 }
@@ -232,7 +233,7 @@ pub fn service(state: &State) -> Result<Option<ServiceInfo>, RowError> {
 /// A node's row, if there is one.
 ///
 /// # Errors
-/// [`RowError`].
+/// [`RowError`] if the row is malformed.
 pub fn node(state: &State, node: &NodeId) -> Result<Option<NodeInfo>, RowError> {
     state.get(NODES_INFO, &node_key(node)).map(|row| read_row(NODES_INFO, row)).transpose()
 }
@@ -240,15 +241,15 @@ pub fn node(state: &State, node: &NodeId) -> Result<Option<NodeInfo>, RowError> 
 /// All nodes' rows, in the order of their ids.
 ///
 /// # Errors
-/// [`RowError`].
+/// [`RowError`] if a key or a row is malformed.
 pub fn nodes(state: &State) -> Result<Vec<(NodeId, NodeInfo)>, RowError> {
     state.iter(NODES_INFO).map(|(key, row)| node_row(key, row)).collect()
 }
 
-/// The nodes' rows that a set writes, in the order of their ids; `None` for a row removed.
+/// The node rows in a write set, ordered by node id; `None` for a row that the set deletes.
 ///
 /// # Errors
-/// [`RowError`].
+/// [`RowError`] if a key or a row is malformed.
 pub fn nodes_written(set: &WriteSet) -> Result<Vec<(NodeId, Option<NodeInfo>)>, RowError> {
     let written = set.rows(NODES_INFO).map(|(key, row)| match row {
         Some(row) => node_row(key, row).map(|(node, info)| (node, Some(info))),

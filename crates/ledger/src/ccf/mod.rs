@@ -1,5 +1,6 @@
-//! The ledger of signed Raft (`cft` groups): byte for byte that of CCF, so that third-party
-//! tools read it. Numbers in brackets are sections of the project's reference for signed Raft.
+//! The ledger of signed Raft (`cft` groups). Its format is CCF's, byte for byte, so that
+//! third-party tools can read it. Numbers in brackets are sections of the project's reference for
+//! signed Raft.
 //!
 //! | module | what it holds |
 //! |---|---|
@@ -8,15 +9,15 @@
 //! | [`entry`] | transactions as entries, and the digest of an entry in the tree |
 //! | [`tree`] | the Merkle tree over all entries |
 //! | [`maps`] | names and rows of the built-in maps |
-//! | [`signature`] | signature transactions, and who signs: [`signature::Notary`] |
+//! | [`signature`] | signature transactions, and the signing interface [`signature::Notary`] |
 //! | [`notary`] | the notary of a real node: EC keys and certificates |
-//! | [`receipt`] | receipts, as JSON and as COSE: made and verified |
-//! | [`snapshot`] | the state after a signature, as a file that proves itself |
+//! | [`receipt`] | builds and verifies receipts, as JSON and as COSE |
+//! | [`snapshot`] | the state after a signature, as a file that can be verified offline |
 //! | [`files`] | names and layout of ledger and snapshot files |
 //! | [`validate`] | checks a whole ledger, entry by entry |
 //!
-//! Nothing here reads a clock, draws randomness or does I/O. What comes from outside is refused by
-//! a typed error, never by a panic.
+//! Nothing here reads a clock, draws randomness or does I/O. Malformed input causes a typed error,
+//! never a panic.
 pub mod entry;
 pub mod files;
 pub mod maps;

@@ -11,12 +11,13 @@ use super::maps::NodeId;
 use super::signature::{Identities, Notary, NotaryError, ServiceSecrets, Signed};
 use super::txid::TxId;
 
-/// Who signs, and what about, in COSE signatures.
+/// The issuer and subject claims of COSE signatures.
 const ISSUER: &str = "quorate.service";
 const SUBJECT: &str = "ledger.signature";
-/// A certificate holds so long before it is issued: clocks differ.
+/// A certificate is valid from this many seconds before it is issued, to allow for clock skew.
 const SKEW_SECONDS: i64 = 24 * 3600;
-/// And so long after. Nobody renews certificates; who leaves is retired in the ledger.
+/// Lifetime of a certificate, in seconds: 20 years, because nodes do not renew certificates. The
+/// ledger retires a node that leaves.
 const VALID_SECONDS: i64 = 20 * 366 * 24 * 3600;
 
 /// The key of a node, and the identity of the service it is part of.
@@ -38,11 +39,11 @@ impl NodeNotary {
         Self { key, service: None }
     }
 
-    /// Makes the node the first of a new service with this key. `host` is the IP address or DNS name it
-    /// is reached at, `at_ms` the time since 1970 in milliseconds.
+    /// Creates a service with the key `service` and with this node as its first. `host` is the
+    /// node's IP address or DNS name, `at_ms` the Unix time in milliseconds.
     ///
     /// # Errors
-    /// [`NotaryError::Identity`] if a certificate cannot have these contents.
+    /// [`NotaryError::Identity`] if no certificate can be issued for this host and time.
     pub fn found(key: EcKey, service: EcKey, host: &str, at_ms: u64) -> Result<Self, NotaryError> {
         let validity = validity(at_ms);
         let certificate = x509::issue_service(&service, validity).map_err(identity)?.pem();
@@ -51,12 +52,12 @@ impl NodeNotary {
         Ok(Self { key, service: Some(service) })
     }
 
-    /// Links an earlier identity of the service, whose private key (PKCS #8) this is, to this one: the
-    /// earlier key's certificate by this one (PEM), and the earlier key's signature over SHA-256 of
-    /// this one's certificate. `[7.6]`
+    /// Links an earlier service identity to the current one. `earlier` is its private key (PKCS
+    /// #8). Returns a certificate (PEM) that the current key issues for the earlier key, and the
+    /// earlier key's signature over SHA-256 of the current certificate. `[7.6]`
     ///
     /// # Errors
-    /// [`NotaryError`] if the key is none, or there is no service to link to.
+    /// [`NotaryError`] if the key is malformed or the node has not joined a service.
     pub fn link(&self, earlier: &[u8], at_ms: u64) -> Result<(String, Vec<u8>), NotaryError> {
         let service = self.service.as_ref().ok_or_else(|| identity("there is no service yet"))?;
         let earlier = EcKey::from_pkcs8(earlier).map_err(identity)?;
@@ -71,7 +72,8 @@ impl NodeNotary {
         &self.key
     }
 
-    /// What a node that starts again needs of the service: secret. `None` before it is part of one.
+    /// The service secrets that the node needs after a restart; `None` until it has joined a
+    /// service.
     #[must_use]
     pub fn secrets(&self) -> Option<ServiceSecrets> {
         self.service.as_ref().map(|service| ServiceSecrets {
@@ -97,7 +99,7 @@ fn identity(error: impl fmt::Display) -> NotaryError {
     NotaryError::Identity(error.to_string())
 }
 
-/// Whether both signatures over the root of signature transaction `id` are right.
+/// Whether both signatures over the root of signature transaction `id` are valid.
 #[must_use]
 pub fn verify(root: &Digest, id: TxId, signed: &Signed, by: Identities<'_>) -> bool {
     let (Ok(node), Ok(service)) =
@@ -110,15 +112,15 @@ pub fn verify(root: &Digest, id: TxId, signed: &Signed, by: Identities<'_>) -> b
             .is_ok_and(|claims| claims.txid == id.to_string())
 }
 
-/// Whether the key of the service certificate `earlier` (PEM) has signed the one that followed in a
-/// recovery, `later` (PEM): a row of [`super::maps::SERVICE_HANDOVERS`].
+/// Verifies a row of [`super::maps::SERVICE_HANDOVERS`]: whether the key of the service certificate
+/// `earlier` has signed `later`, which replaced it in a recovery. Both are PEM.
 #[must_use]
 pub fn hands_over(earlier: &str, later: &str, signature: &[u8]) -> bool {
     Certificate::from_pem(earlier)
         .is_ok_and(|earlier| earlier.key().verify_digest(&sha256(later.as_bytes()), signature))
 }
 
-/// Whether a certificate (PEM) is that of this node, issued by the service.
+/// Whether the service has issued `certificate` (PEM) to `node`.
 #[must_use]
 pub fn is_endorsed(node: &NodeId, certificate: &str, service: &str) -> bool {
     let (Ok(certificate), Ok(service)) =

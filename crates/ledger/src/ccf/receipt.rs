@@ -1,9 +1,9 @@
 //! Receipts: proof that a transaction is in the ledger, checkable offline with the service
 //! certificate alone. `[7.4]`
 //!
-//! A receipt is made of the transaction's entry and the first signature after it, whose tree has
-//! the path. The proof never changes, so a receipt can be made again at any time, on any node, and is
-//! the same.
+//! A node builds a receipt from the transaction's entry and the next signature transaction, whose
+//! tree contains the Merkle path. Neither changes, so every node builds the same receipt at any
+//! time.
 
 use quorate_crypto::cose::{self, CoseError, Inclusion, RootClaims};
 use quorate_crypto::hash::{Digest, sha256, sha256_concat};
@@ -20,17 +20,19 @@ use super::signature::{Signature, SignatureError, tree_of};
 use super::tree::{MAX_PATH, Step, Tree, TreeError, fold};
 use super::txid::TxId;
 
-/// Longest receipt read, in bytes of JSON.
+/// Maximum size of a JSON receipt, in bytes. It bounds the parsing of untrusted input.
 pub const MAX_RECEIPT: usize = 128 * 1024;
-/// Most earlier identities of the service between a node and the present one.
+/// Maximum number of endorsements in a receipt. Each recovery since the transaction adds one, and
+/// each costs the verifier a signature check.
 pub const MAX_ENDORSEMENTS: usize = 16;
 
-/// A signature transaction, from which receipts of those before it are made.
+/// A signature transaction with its tree, from which a node builds the receipts of the transactions
+/// since the previous signature.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Covering {
     /// The signature.
     pub signature: Signature,
-    /// The Merkle tree it signs the root of.
+    /// The Merkle tree whose root it signs.
     pub tree: Tree,
 }
 
@@ -40,10 +42,10 @@ pub enum MakeError {
     /// The transaction is not a signature.
     #[error("receipt: {0} is not a signature")]
     NoSignature(TxId),
-    /// Its rows do not hold.
+    /// The rows of the signature transaction are invalid.
     #[error("receipt: {0}")]
     Signature(#[from] SignatureError),
-    /// The entry is none.
+    /// The entry is malformed.
     #[error("receipt: {0}")]
     Entry(#[from] EntryError),
     /// The signature's tree does not have the transaction.
@@ -55,7 +57,7 @@ pub enum MakeError {
     /// The signature does not carry a certificate.
     #[error("receipt: the signature {0} carries no certificate")]
     NoCertificate(TxId),
-    /// The COSE signature is none.
+    /// The COSE signature is malformed.
     #[error("receipt: {0}")]
     Cose(#[from] CoseError),
 }
@@ -64,7 +66,7 @@ impl Covering {
     /// Reads a signature transaction. Its signatures are not verified.
     ///
     /// # Errors
-    /// [`MakeError`].
+    /// [`MakeError`] if the transaction is not a signature, or its tree does not match its root.
     pub fn new(transaction: &Transaction) -> Result<Self, MakeError> {
         let signature =
             Signature::read(transaction)?.ok_or(MakeError::NoSignature(transaction.id))?;
@@ -75,7 +77,7 @@ impl Covering {
         Ok(Self { signature, tree })
     }
 
-    /// Whether a transaction lies between the signature before and this one.
+    /// Whether a transaction lies between the previous signature and this one.
     #[must_use]
     pub fn covers(&self, seqno: u64) -> bool {
         self.tree.first() <= seqno && seqno < self.tree.size()
@@ -84,7 +86,7 @@ impl Covering {
     /// The receipt of an entry, as JSON.
     ///
     /// # Errors
-    /// [`MakeError`].
+    /// [`MakeError`] if this signature does not cover the entry or carries no certificate.
     pub fn receipt(&self, entry: &[u8], secret: &LedgerSecret) -> Result<Receipt, MakeError> {
         let inclusion = self.inclusion(entry, secret)?;
         let steps = inclusion.path.iter().map(|(left, digest)| match left {
@@ -101,7 +103,7 @@ impl Covering {
         Ok(receipt)
     }
 
-    /// The receipt of the signature transaction itself, as JSON: what it signed.
+    /// The JSON receipt of the signature transaction itself. Its leaf is the signed root.
     ///
     /// # Errors
     /// [`MakeError::NoCertificate`].
@@ -115,7 +117,7 @@ impl Covering {
     /// The receipt of an entry, as COSE.
     ///
     /// # Errors
-    /// [`MakeError`].
+    /// [`MakeError`] if this signature does not cover the entry or its COSE form is malformed.
     pub fn cose(&self, entry: &[u8], secret: &LedgerSecret) -> Result<Vec<u8>, MakeError> {
         Ok(cose::receipt(&self.signature.signed.service, &self.inclusion(entry, secret)?)?)
     }
@@ -151,7 +153,7 @@ impl Covering {
     }
 }
 
-/// A digest as 64 lower-case hex digits: receipts have one spelling.
+/// A digest as 64 hex digits. Only lower case is accepted, so that the encoding is canonical.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Hex(pub Digest);
 
@@ -173,17 +175,17 @@ impl<'de> Deserialize<'de> for Hex {
     }
 }
 
-/// A sibling on the way to the root.
+/// A sibling on the Merkle path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ProofStep {
-    /// It stands on the left.
+    /// A left sibling.
     Left(Hex),
-    /// It stands on the right.
+    /// A right sibling.
     Right(Hex),
 }
 
-/// What the leaf is made of.
+/// The values from which a verifier computes the leaf.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LeafComponents {
@@ -205,12 +207,12 @@ pub struct Receipt {
     pub node_id: Hex,
     /// base64 of its ECDSA signature over the root.
     pub signature: String,
-    /// The way from the leaf to the root.
+    /// The Merkle path from the leaf to the root.
     pub proof: Vec<ProofStep>,
-    /// What the leaf is made of; of a transaction that is no signature.
+    /// The components of the leaf, unless the transaction is a signature.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leaf_components: Option<LeafComponents>,
-    /// The signed root; of a signature.
+    /// The signed root, if the transaction is a signature.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leaf: Option<Hex>,
     /// Whether the transaction is a signature.
@@ -220,33 +222,33 @@ pub struct Receipt {
     pub service_endorsements: Option<Vec<String>>,
 }
 
-/// Why a receipt does not hold.
+/// Why a receipt is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReceiptError {
-    /// It is not JSON of the form.
+    /// The JSON is malformed or is not a receipt.
     #[error("receipt: {0}")]
     Json(String),
-    /// It does not say what it must say, or too much.
+    /// The named part is missing, malformed or too long.
     #[error("receipt: wrong {0}")]
     Form(&'static str),
-    /// A certificate does not hold.
+    /// A certificate is invalid.
     #[error("receipt: {0}")]
     Certificate(#[from] CertificateError),
     /// The certificate is another node's.
     #[error("receipt: the certificate is not that of the node it names")]
     OtherNode,
-    /// The signature does not hold for the root.
+    /// The signature over the root is invalid.
     #[error("receipt: the signature over the root is wrong")]
     Signature,
-    /// A COSE receipt does not hold.
+    /// A COSE receipt is invalid.
     #[error("receipt: {0}")]
     Cose(#[from] CoseError),
 }
 
-/// What a receipt that holds says.
+/// The facts that a valid receipt proves.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Proven {
-    /// The transaction; `None` for a signature's JSON receipt, which does not tell.
+    /// The transaction's id; `None` for the JSON receipt of a signature, which does not contain it.
     pub id: Option<TxId>,
     /// SHA-256 of its entry, unless it is a signature.
     pub write_set: Option<Digest>,
@@ -260,7 +262,7 @@ impl Receipt {
     /// Reads a receipt. Nothing is verified.
     ///
     /// # Errors
-    /// [`ReceiptError::Json`].
+    /// [`ReceiptError::Json`] if it is malformed, [`ReceiptError::Form`] if it is too long.
     pub fn from_json(json: &[u8]) -> Result<Self, ReceiptError> {
         if json.len() > MAX_RECEIPT {
             return Err(ReceiptError::Form("length"));
@@ -283,11 +285,11 @@ impl Receipt {
         self.node_id.0
     }
 
-    /// Checks that the service whose certificate (PEM) this is has the transaction in its ledger. Old
-    /// receipts hold for ever: it is not asked whether certificates hold today.
+    /// Verifies that the transaction is in the ledger of the service with the certificate `service`
+    /// (PEM). It ignores the expiry of certificates, so that old receipts stay valid.
     ///
     /// # Errors
-    /// [`ReceiptError`].
+    /// [`ReceiptError`] names the first check that fails.
     pub fn verify(&self, service: &str) -> Result<Proven, ReceiptError> {
         let proven = self.proven()?;
         let node = Certificate::from_pem(&self.cert)?;
@@ -310,7 +312,7 @@ impl Receipt {
         }
     }
 
-    /// What it says, if it is signed.
+    /// Computes the root and the facts that the receipt claims. The caller verifies the signature.
     fn proven(&self) -> Result<Proven, ReceiptError> {
         if self.proof.len() > MAX_PATH {
             return Err(ReceiptError::Form("length of the proof"));
@@ -344,7 +346,7 @@ impl ProofStep {
     }
 }
 
-/// The transaction that a commit evidence is of: `ce:<view>.<seqno>:<64 hex digits>`.
+/// Parses the transaction id from commit evidence: `ce:<view>.<seqno>:<64 hex digits>`.
 #[must_use]
 pub fn id_of(evidence: &str) -> Option<TxId> {
     let (id, nonce) = evidence.strip_prefix("ce:")?.split_once(':')?;
@@ -353,10 +355,11 @@ pub fn id_of(evidence: &str) -> Option<TxId> {
     (nonce.len() == 64 && nonce.bytes().all(hex) && id.is_valid()).then_some(id)
 }
 
-/// Checks a COSE receipt by the service certificate (PEM). It must hold one proof.
+/// Verifies a COSE receipt against the service certificate (PEM). The receipt must contain exactly
+/// one proof.
 ///
 /// # Errors
-/// [`ReceiptError`].
+/// [`ReceiptError`] names the first check that fails.
 pub fn verify_cose(receipt: &[u8], service: &str) -> Result<(Proven, RootClaims), ReceiptError> {
     let service = Certificate::from_pem(service)?;
     if !service.is_authority() {

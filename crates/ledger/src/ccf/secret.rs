@@ -1,5 +1,5 @@
-//! The ledger secret: shared by the nodes of a service and by nobody else. It encrypts private maps
-//! and makes the commit evidence of transactions.
+//! The ledger secret, which only the nodes of a service know. They use it to encrypt private maps
+//! and to derive the commit evidence of transactions.
 
 use std::fmt::{self, Write as _};
 
@@ -9,7 +9,7 @@ use quorate_crypto::mac::MacKey;
 
 use super::txid::TxId;
 
-/// Keys are derived from the secret under these labels, so that neither tells the other.
+/// Labels that derive two independent keys from the secret.
 const ENCRYPTION: &[u8] = b"quorate.ledger.encryption.v1";
 const EVIDENCE: &[u8] = b"quorate.ledger.commit-evidence.v1";
 
@@ -22,7 +22,7 @@ pub struct LedgerSecret {
 }
 
 impl LedgerSecret {
-    /// The secret with these bytes.
+    /// Derives the keys for encryption and commit evidence from `secret`.
     #[must_use]
     pub fn new(secret: SymmetricKey) -> Self {
         let root = MacKey::new(secret.as_bytes());
@@ -37,8 +37,8 @@ impl LedgerSecret {
         &self.secret
     }
 
-    /// The commit evidence of a transaction: `ce:<view>.<seqno>:<64 hex digits>`. Whoever shows it
-    /// proves that the transaction was committed, so it must not be shown before. `[7.2]`
+    /// The commit evidence of a transaction: `ce:<view>.<seqno>:<64 hex digits>`. It proves that
+    /// the transaction is committed, so a node must not reveal it before the commit. `[7.2]`
     #[must_use]
     pub fn commit_evidence(&self, id: TxId) -> String {
         String::from_utf8_lossy(self.evidence_text(id).as_bytes()).into_owned()
@@ -66,13 +66,13 @@ impl LedgerSecret {
         text
     }
 
-    /// Encrypts the private part of a transaction where it stands, and returns the tag. The public
-    /// part is authenticated with it.
+    /// Encrypts the private part of a transaction in place. Returns the tag, which also
+    /// authenticates the public part.
     pub(super) fn seal(&self, id: TxId, public: &[u8], private: &mut [u8]) -> [u8; TAG] {
         self.cipher.seal_in_place(nonce(id), public, private)
     }
 
-    /// The private part of a transaction.
+    /// Decrypts the private part of a transaction.
     pub(super) fn open(
         &self,
         id: TxId,
@@ -106,8 +106,8 @@ impl fmt::Debug for LedgerSecret {
     }
 }
 
-/// `[u64 seqno][u32 view]`: as they stand in the entry. A view has one leader, which gives a seqno
-/// to one transaction, so no nonce serves twice. `[7.1]`
+/// The nonce `[u64 seqno][u32 view]`, as encoded in the entry. It is never reused, because a view
+/// has one leader, which assigns each seqno once. `[7.1]`
 fn nonce(id: TxId) -> [u8; NONCE] {
     let mut nonce = [0; NONCE];
     nonce[..8].copy_from_slice(&id.seqno.to_le_bytes());
@@ -116,17 +116,19 @@ fn nonce(id: TxId) -> [u8; NONCE] {
     nonce
 }
 
-/// The highest bit of the view tells a snapshot from the transaction it is taken at.
+/// Sets the highest bit of the view, so that a snapshot and the transaction with the same id have
+/// different nonces.
 fn snapshot_nonce(id: TxId) -> [u8; NONCE] {
     let mut nonce = nonce(id);
     nonce[NONCE - 1] |= 0x80;
     nonce
 }
 
-/// The longest evidence: `ce:`, two numbers of 20 digits with a dot, a colon, 64 digits.
+/// Maximum length of commit evidence, in bytes: `ce:`, two numbers of 20 digits with a dot, a
+/// colon, 64 digits.
 const LONGEST: usize = 3 + 20 + 1 + 20 + 1 + 64;
 
-/// A text without an allocation: one is made for every transaction.
+/// A string on the stack, which saves an allocation for every transaction.
 struct Text {
     bytes: [u8; LONGEST],
     length: usize,

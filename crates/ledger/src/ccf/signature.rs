@@ -1,8 +1,8 @@
-//! Signature transactions: the leader signs the root over everything before. `[7.3]`
+//! Signature transactions, in which the leader signs the Merkle root of all earlier entries.
+//! `[7.3]`
 //!
-//! Such a transaction writes three rows: the node's signature (JSON), the service's (COSE), and the
-//! Merkle tree, flushed up to the signature before. Two signatures, so that old and new receipts can
-//! be made of it.
+//! Such a transaction writes three rows: the node's signature (for JSON receipts), the service's
+//! signature (for COSE receipts), and the Merkle tree, flushed up to the previous signature.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,7 +15,7 @@ use super::tree::{Tree, TreeError};
 use super::txid::TxId;
 use crate::state::{WriteError, WriteSet};
 
-/// Longest signature over a root in either form, and longest certificate, in bytes.
+/// Size limit for a signature or certificate in a row, in bytes; far above what EC keys need.
 pub const MAX_SIGNATURE: usize = 8 * 1024;
 
 /// Both signatures over a root.
@@ -27,7 +27,7 @@ pub struct Signed {
     pub service: Vec<u8>,
 }
 
-/// With what a signature is checked.
+/// The certificates against which a signature transaction is verified.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Identities<'a> {
     /// The certificate of the node that signed, PEM.
@@ -36,14 +36,14 @@ pub struct Identities<'a> {
     pub service: &'a str,
 }
 
-/// What a new node needs to be part of a service, from one that is: secret.
+/// The secrets that a joining node receives from a node of the service.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ServiceSecrets {
     /// The service's private key, in the notary's own form.
     pub service_key: Vec<u8>,
     /// The service certificate, PEM.
     pub service_certificate: String,
-    /// The node's certificate by the service, PEM.
+    /// The certificate that the service has issued to the node, PEM.
     pub node_certificate: String,
 }
 
@@ -53,10 +53,10 @@ impl std::fmt::Debug for ServiceSecrets {
     }
 }
 
-/// Why a notary does not do what it is asked for.
+/// Why an operation of a [`Notary`] has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotaryError {
-    /// A key or certificate is not what it must be.
+    /// A key or certificate is invalid.
     #[error("{0}")]
     Identity(String),
     /// The node is not part of a service.
@@ -64,8 +64,8 @@ pub enum NotaryError {
     NoService,
 }
 
-/// Who signs for a node and checks what other nodes signed. [`super::notary::NodeNotary`] is the real
-/// one; a simulator has one that is deterministic.
+/// Signs for a node and verifies the signatures of other nodes. Nodes use
+/// [`super::notary::NodeNotary`]; the simulator has a deterministic implementation.
 pub trait Notary {
     /// The node's id: SHA-256 of [`Notary::public_key`].
     fn node(&self) -> NodeId;
@@ -73,7 +73,8 @@ pub trait Notary {
     /// The node's public key (SPKI DER).
     fn public_key(&self) -> Vec<u8>;
 
-    /// The node's certificate by the service, PEM; empty before [`Notary::enter`].
+    /// The certificate that the service has issued to the node, PEM; empty before
+    /// [`Notary::enter`].
     fn certificate(&self) -> &str;
 
     /// The service certificate, PEM; empty before [`Notary::enter`].
@@ -83,62 +84,63 @@ pub trait Notary {
     /// in milliseconds.
     ///
     /// # Panics
-    /// Before [`Notary::enter`]: a node that is not part of a service leads none.
+    /// If called before [`Notary::enter`]. Only a leader signs, and a leader has joined its
+    /// service.
     fn sign(&self, root: &Digest, id: TxId, at_ms: u64) -> Signed;
 
-    /// Whether both signatures over the root of signature transaction `id` are right.
+    /// Whether both signatures over the root of signature transaction `id` are valid.
     fn verify(&self, root: &Digest, id: TxId, signed: &Signed, by: Identities<'_>) -> bool;
 
-    /// Whether a certificate (PEM) is that of this node, issued by the service.
+    /// Whether the service has issued `certificate` (PEM) to `node`.
     fn is_endorsed(&self, node: &NodeId, certificate: &str, service: &str) -> bool {
         super::notary::is_endorsed(node, certificate, service)
     }
 
-    /// Issues the service's certificate, PEM, to the node with this public key (SPKI DER) that is
-    /// reached at `address`. `at_ms` as in [`Notary::sign`].
+    /// Issues a certificate (PEM) in the service's name to the node with this public key (SPKI DER)
+    /// and `address`. `at_ms` is the Unix time in milliseconds.
     ///
     /// # Errors
-    /// [`NotaryError`].
+    /// [`NotaryError`] if the key or address is invalid, or this node has not joined a service.
     fn endorse(&self, public_key: &[u8], address: &str, at_ms: u64) -> Result<String, NotaryError>;
 
-    /// The service's private key, for a node that joins: secret.
+    /// The service's private key, to be sent to a joining node.
     ///
     /// # Errors
     /// [`NotaryError::NoService`].
     fn service_key(&self) -> Result<Vec<u8>, NotaryError>;
 
-    /// The node becomes part of a service.
+    /// Joins a service by adopting its key and certificates.
     ///
     /// # Errors
-    /// [`NotaryError::Identity`] if keys and certificates do not belong together; nothing has
-    /// changed.
+    /// [`NotaryError::Identity`] if keys and certificates do not match. The notary is then
+    /// unchanged.
     fn enter(&mut self, secrets: &ServiceSecrets) -> Result<(), NotaryError>;
 }
 
-/// Why a signature transaction does not hold.
+/// Why a signature transaction is invalid or cannot be built.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SignatureError {
-    /// A row is not understood.
+    /// A row is malformed.
     #[error("signature: {0}")]
     Row(#[from] RowError),
     /// A row is missing.
     #[error("signature: no row in {0}")]
     Missing(&'static str),
-    /// The row is that of another transaction.
+    /// The row names another transaction.
     #[error("signature: the row is of transaction {row}, in transaction {transaction}")]
     OtherTransaction {
-        /// What the row says.
+        /// The id in the row.
         row: TxId,
-        /// Where it stands.
+        /// The id of the transaction that writes the row.
         transaction: TxId,
     },
-    /// The signed root is not that of the entries before.
+    /// The signed root is not the root of the earlier entries.
     #[error("signature at {0}: the signed root is not that of the entries before")]
     Root(TxId),
     /// One of the signatures is wrong.
     #[error("signature at {0}: a signature over the root is wrong")]
     Wrong(TxId),
-    /// The tree cannot be had or does not fit.
+    /// The tree is malformed, is too large, or lacks the required leaves.
     #[error("signature: {0}")]
     Tree(#[from] TreeError),
     /// The rows do not fit into a transaction.
@@ -146,7 +148,7 @@ pub enum SignatureError {
     Write(#[from] WriteError),
 }
 
-/// The row of [`SIGNATURES`], with the keys of CCF.
+/// The row of [`SIGNATURES`], with CCF's field names.
 #[derive(Serialize, Deserialize)]
 struct SignatureRow {
     /// base64 of the ECDSA signature, DER.
@@ -162,18 +164,19 @@ struct SignatureRow {
     cert: Option<String>,
 }
 
-/// Whether a transaction is a signature, by what it writes.
+/// Whether these are the writes of a signature transaction.
 #[must_use]
 pub fn is_signature(writes: &WriteSet) -> bool {
     writes.get(SIGNATURES, &SINGLE).is_some()
 }
 
-/// What the signature transaction `id` writes: the root over the tree's leaves below `id.seqno`,
-/// signed by a node and, as its row says, under this certificate of it. The tree written is flushed
-/// up to `previous`, the seqno of the signature before (0: none).
+/// Builds the writes of the signature transaction `id`: `notary` signs the root over the leaves
+/// below `id.seqno`, and the row carries `certificate`. The stored tree is flushed up to
+/// `previous`, the seqno of the previous signature (0 if there is none).
 ///
 /// # Errors
-/// [`SignatureError::Tree`] if the tree does not have these leaves, [`SignatureError::Write`].
+/// [`SignatureError::Tree`] if the tree lacks these leaves, [`SignatureError::Write`] if a row is
+/// too large.
 pub fn make<N: Notary + ?Sized>(
     tree: &Tree,
     previous: u64,
@@ -187,14 +190,14 @@ pub fn make<N: Notary + ?Sized>(
     Signature { id, node: notary.node(), root, signed, certificate }.rows(tree, previous)
 }
 
-/// A signature transaction, read.
+/// A decoded signature transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Signature {
     /// Its id.
     pub id: TxId,
     /// The node that signed.
     pub node: NodeId,
-    /// The root over all entries before.
+    /// The Merkle root of all earlier entries.
     pub root: Digest,
     /// Both signatures over it.
     pub signed: Signed,
@@ -203,11 +206,11 @@ pub struct Signature {
 }
 
 impl Signature {
-    /// Reads the rows of a signature transaction; `None` if it is none. Nothing is verified but that
-    /// the rows are of this transaction.
+    /// Decodes the rows of a signature transaction; `None` for any other transaction. It does not
+    /// verify the signatures.
     ///
     /// # Errors
-    /// [`SignatureError`].
+    /// [`SignatureError`] if a row is missing or malformed, or names another transaction.
     pub fn read(transaction: &Transaction) -> Result<Option<Self>, SignatureError> {
         let writes = &transaction.writes;
         if !is_signature(writes) {
@@ -234,11 +237,12 @@ impl Signature {
         Ok(Some(Self { id, node, root, signed, certificate }))
     }
 
-    /// What a transaction with this signature writes, and nothing else, if the signature before is at
-    /// `previous` (0: none).
+    /// The exact writes of the transaction that carries this signature. `previous` is the seqno of
+    /// the previous signature (0 if there is none).
     ///
     /// # Errors
-    /// [`SignatureError::Tree`] if the tree does not have these leaves, [`SignatureError::Write`].
+    /// [`SignatureError::Tree`] if the tree lacks these leaves, [`SignatureError::Write`] if a row
+    /// is too large.
     pub fn rows(&self, tree: &Tree, previous: u64) -> Result<WriteSet, SignatureError> {
         let serialised = tree.serialise(previous, self.id.seqno)?;
         let signature = SignatureRow {
@@ -259,11 +263,11 @@ impl Signature {
         Ok(writes)
     }
 
-    /// Checks the signed root against the own tree, and both signatures. The caller knows that the
-    /// node was trusted, and its certificate.
+    /// Compares the signed root with `tree` and verifies both signatures. The caller must check
+    /// that the signer was trusted and that `by` has its certificate.
     ///
     /// # Errors
-    /// [`SignatureError`].
+    /// [`SignatureError`] if the root differs or a signature is invalid.
     pub fn verify<N: Notary + ?Sized>(
         &self,
         tree: &Tree,
@@ -284,7 +288,7 @@ impl Signature {
 /// The Merkle tree in a signature transaction.
 ///
 /// # Errors
-/// [`SignatureError`].
+/// [`SignatureError`] if the tree is missing or malformed.
 pub fn tree_of(writes: &WriteSet) -> Result<Tree, SignatureError> {
     match writes.get(TREE, &SINGLE) {
         Some(Some(tree)) => Ok(Tree::deserialise(tree)?),

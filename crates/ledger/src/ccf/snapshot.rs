@@ -1,4 +1,4 @@
-//! Snapshots: the state after a signature, as a file that proves itself. `[7.5]`
+//! Snapshots: the state after a signature, as a file that can be verified offline. `[7.5]`
 //!
 //! A snapshot is an entry of type 1 whose view has its highest bit set. Its public part is
 //! `[u8 1][i64 seqno][i64 0]`, `[u64 32][leaf of the signature]`, `[u64 length][u64 first seqno of each
@@ -6,8 +6,9 @@
 //! `[u64 length][key][padding]`, `[u64 8 + length][u64 seqno][value][padding]`, padded to 8 bytes.
 //! The private maps follow encrypted, as in transactions.
 //!
-//! The leader writes SHA-256 of the snapshot into [`SNAPSHOT_EVIDENCE`], and makes it the claims
-//! digest of that transaction. Its receipt, behind the snapshot in the file, proves the snapshot.
+//! The leader writes SHA-256 of the snapshot into [`SNAPSHOT_EVIDENCE`] and uses it as the claims
+//! digest of that transaction. The file ends with that transaction's receipt, which authenticates
+//! the snapshot.
 
 use quorate_crypto::cipher::TAG;
 use quorate_crypto::hash::{Digest, sha256};
@@ -20,44 +21,45 @@ use super::tree::{Tree, TreeError};
 use super::txid::TxId;
 use crate::state::{Entries, Key, State, WriteError, WriteSet, check_write};
 
-/// Longest snapshot, in bytes.
+/// Maximum size of a snapshot, in bytes: the largest length that fits in 32 bits.
 pub const MAX_SNAPSHOT: usize = 4 * 1024 * 1024 * 1024 - 1;
-/// Most views that a history may have.
+/// Maximum number of views in a snapshot's view history, which then takes 8 MiB.
 pub const MAX_VIEWS: usize = 1024 * 1024;
 
-/// The highest bit of the view.
+/// The bit of the view that marks an entry as a snapshot.
 const MARK: u32 = 1 << 31;
 const KIND: u8 = 1;
 
-/// The state after a signature, and what is needed to go on from there.
+/// The state after a signature, with the data that a node needs to continue the ledger from there.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Snapshot {
-    /// The signature.
+    /// The id of the signature transaction.
     pub id: TxId,
-    /// Its leaf in the Merkle tree. The tree before it stands in the state.
+    /// The Merkle leaf of that transaction. The state contains the tree of the earlier entries.
     pub leaf: Digest,
-    /// First seqno of each view, from view 1 on; views without entries have that of the next.
+    /// First seqno of each view, from view 1 on. A view without entries has the next view's first
+    /// seqno.
     pub views: Vec<u64>,
     /// The state, with all built-in maps.
     pub state: State,
 }
 
-/// Why bytes are not a snapshot, or it does not hold.
+/// Why a snapshot is malformed or fails verification.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {
-    /// The entry is wrong.
+    /// The entry is malformed.
     #[error("snapshot: {0}")]
     Entry(#[from] EntryError),
     /// The Merkle tree is missing or wrong.
     #[error("snapshot: {0}")]
     Tree(#[from] TreeError),
-    /// The state has no tree, or that of another signature.
+    /// The state has no tree, or the tree of another signature.
     #[error("snapshot: the state does not hold the Merkle tree of the signature")]
     OtherTree,
-    /// The receipt behind it does not hold.
+    /// The receipt at the end of the file is invalid.
     #[error("snapshot: {0}")]
     Receipt(#[from] ReceiptError),
-    /// The receipt is not that of this snapshot.
+    /// The receipt does not belong to this snapshot.
     #[error("snapshot: the receipt is not that of this snapshot")]
     OtherSnapshot,
 }
@@ -69,16 +71,17 @@ impl From<WriteError> for SnapshotError {
 }
 
 impl Snapshot {
-    /// The bytes of the snapshot; the same on every node.
+    /// Encodes the snapshot. Every node produces the same bytes.
     ///
     /// # Errors
-    /// [`SnapshotError::Entry`] if it is too long, or its id is none.
+    /// [`SnapshotError::Entry`] if it is too long or its id is invalid.
     pub fn encode(&self, secret: &LedgerSecret) -> Result<Vec<u8>, SnapshotError> {
         if !self.id.is_valid() || self.views.len() > MAX_VIEWS {
             return Err(EntryError::Invalid("transaction id or view history").into());
         }
         let seqno = self.id.seqno;
-        // An entry takes fewer bytes than the state's size counts for it. So a large snapshot is not copied as it grows.
+        // `State::size` overestimates the encoded rows, so the buffer of a large snapshot is not
+        // reallocated.
         let mut out = Vec::with_capacity(usize::try_from(self.state.size()).unwrap_or_default());
         out.extend_from_slice(&[VERSION, 0]);
         out.resize(HEADER + TAG, 0);
@@ -134,7 +137,7 @@ impl Snapshot {
     /// Reads a snapshot.
     ///
     /// # Errors
-    /// [`SnapshotError`].
+    /// [`SnapshotError`] if the snapshot is malformed or `secret` does not decrypt it.
     pub fn decode(bytes: &[u8], secret: &LedgerSecret) -> Result<Self, SnapshotError> {
         Self::read(bytes, Some(secret))
     }
@@ -142,7 +145,7 @@ impl Snapshot {
     /// Reads the public maps of a snapshot.
     ///
     /// # Errors
-    /// [`SnapshotError`].
+    /// [`SnapshotError`] if the snapshot is malformed.
     pub fn decode_public(bytes: &[u8]) -> Result<Self, SnapshotError> {
         Self::read(bytes, None)
     }
@@ -179,7 +182,7 @@ impl Snapshot {
         Ok(Self { id: head.id, leaf, views, state })
     }
 
-    /// The Merkle tree after the signature: that in the state, and its leaf.
+    /// The Merkle tree after the signature: the tree in the state plus the signature's leaf.
     ///
     /// # Errors
     /// [`SnapshotError::OtherTree`] or [`SnapshotError::Tree`].
@@ -194,7 +197,7 @@ impl Snapshot {
     }
 }
 
-/// What the transaction of a snapshot's evidence writes, and its claims digest.
+/// The writes and the claims digest of a snapshot's evidence transaction.
 ///
 /// # Errors
 /// [`WriteError`]: never, the row is small.
@@ -202,7 +205,7 @@ pub fn evidence(snapshot: &[u8], seqno: u64) -> Result<(WriteSet, Digest), Write
     evidence_of(sha256(snapshot), seqno)
 }
 
-/// As [`evidence`], of a snapshot whose SHA-256 is known.
+/// As [`evidence`], for a snapshot whose SHA-256 is known.
 ///
 /// # Errors
 /// As [`evidence`].
@@ -212,21 +215,21 @@ pub fn evidence_of(hash: Digest, seqno: u64) -> Result<(WriteSet, Digest), Write
     Ok((writes, hash))
 }
 
-/// The snapshot at the front of a file, and the receipt behind it, which is missing while the
-/// evidence is not committed.
+/// Splits a file into the snapshot and its receipt. The receipt is empty until the evidence is
+/// committed.
 ///
 /// # Errors
-/// [`SnapshotError::Entry`].
+/// [`SnapshotError::Entry`] if the head is malformed or the file is truncated.
 pub fn split(file: &[u8]) -> Result<(&[u8], &[u8]), SnapshotError> {
     let head = Head::read_within(file, MAX_SNAPSHOT, MARK)?;
     Ok(file.split_at_checked(head.length).ok_or(EntryError::Truncated)?)
 }
 
-/// Checks that the service whose certificate (PEM) this is has written the digest of the file's
-/// snapshot into its ledger. Returns the snapshot's bytes and what the receipt proves.
+/// Verifies that the service with the certificate `service` (PEM) has recorded the snapshot's
+/// digest in its ledger. Returns the snapshot's bytes and what the receipt proves.
 ///
 /// # Errors
-/// [`SnapshotError`].
+/// [`SnapshotError`] if the file is malformed, or its receipt is invalid or proves something else.
 pub fn verify<'a>(file: &'a [u8], service: &str) -> Result<(&'a [u8], Proven), SnapshotError> {
     let (snapshot, receipt) = split(file)?;
     let proven = Receipt::from_json(receipt)?.verify(service)?;
@@ -251,7 +254,7 @@ fn pad(out: &mut Vec<u8>, length: usize) {
     out.resize(out.len() + padding(length), 0);
 }
 
-/// First seqnos of views never go back.
+/// Decodes the view history, whose seqnos must not decrease.
 fn read_views(bytes: &[u8]) -> Result<Vec<u64>, EntryError> {
     let (views, rest) = bytes.as_chunks::<8>();
     if !rest.is_empty() || views.len() > MAX_VIEWS {

@@ -1,5 +1,5 @@
-//! A service without Raft, for tests and examples: whoever is told to lead appends. Real keys, the
-//! same for the same seed.
+//! A service without Raft, for tests and examples. The caller chooses the leader. The keys are real
+//! and derived from a seed.
 
 use std::sync::Arc;
 
@@ -20,11 +20,11 @@ use rand_core::SeedableRng as _;
 
 /// The service's nodes, ledger and state.
 pub struct Service {
-    /// The nodes that have ever been.
+    /// All nodes, including removed ones.
     pub nodes: Vec<NodeNotary>,
-    /// Which of them leads.
+    /// Index of the leader in `nodes`.
     pub leader: usize,
-    /// Its view.
+    /// The current view.
     pub view: u64,
     /// The ledger secret.
     pub secret: LedgerSecret,
@@ -34,7 +34,7 @@ pub struct Service {
     pub tree: Tree,
     /// Seqnos of signatures.
     pub signatures: Vec<u64>,
-    /// The state behind the last entry.
+    /// The state after the last entry.
     pub state: State,
     /// First seqno of each view.
     pub views: Vec<u64>,
@@ -43,7 +43,7 @@ pub struct Service {
     seed: u64,
 }
 
-/// An EC key of its own for each number.
+/// Derives an EC key from a seed.
 pub fn ec_key(seed: u64) -> EcKey {
     EcKey::generate(&mut ChaCha20Rng::seed_from_u64(seed))
 }
@@ -58,7 +58,7 @@ pub fn puts(rows: &[(&str, &str, &str)]) -> WriteSet {
 }
 
 impl Service {
-    /// A service of one node, open and signed.
+    /// Creates a service of one node, opens it and appends a signature.
     pub fn found(seed: u64, at_ms: u64) -> Self {
         let key = ec_key(seed << 8);
         let service = ec_key((seed << 8) + 255);
@@ -146,7 +146,7 @@ impl Service {
         id
     }
 
-    /// The leader signs.
+    /// Appends a signature of the leader.
     pub fn sign(&mut self, flags: Flags) -> TxId {
         let (id, notary) = (self.next(), &self.nodes[self.leader]);
         let previous = self.signatures.last().copied().unwrap_or(0);
@@ -157,7 +157,7 @@ impl Service {
         self.append_with(writes, Digest::default(), flags)
     }
 
-    /// A new node asks to join, and is endorsed.
+    /// Adds a pending node with its certificate, and returns its index.
     pub fn join(&mut self) -> usize {
         let node = self.nodes.len();
         let mut notary = NodeNotary::new(ec_key((self.seed << 8) + node as u64));
@@ -174,7 +174,7 @@ impl Service {
         node
     }
 
-    /// One transaction makes nodes trusted and others retired.
+    /// Appends one transaction that trusts some nodes and retires others.
     pub fn reconfigure(&mut self, trusted: &[usize], retired: &[usize]) -> TxId {
         let mut set = WriteSet::new();
         for node in trusted {
@@ -186,14 +186,14 @@ impl Service {
         self.append(set)
     }
 
-    /// The retirement of a node is committed.
+    /// Records that the retirement of a node is committed.
     pub fn retire_for_good(&mut self, node: usize) {
         let mut set = WriteSet::new();
         self.put_node(&mut set, node, NodeStatus::Retired, true);
         self.append(set);
     }
 
-    /// The rows of a retired node are removed.
+    /// Deletes the rows of a retired node.
     pub fn remove(&mut self, node: usize) {
         let mut set = WriteSet::new();
         let key = node_key(&self.id(node));
@@ -202,14 +202,14 @@ impl Service {
         self.append(set);
     }
 
-    /// Another node leads, in a later view, behind a signature.
+    /// Makes `node` the leader, `views` views later. The last entry must be a signature.
     pub fn elect(&mut self, node: usize, views: u64) {
         assert_eq!(self.signatures.last(), Some(&(self.tree.size() - 1)), "behind a signature");
         self.leader = node;
         self.view += views;
     }
 
-    /// The snapshot behind the last entry, which is a signature.
+    /// Takes a snapshot after the last entry, which must be a signature.
     pub fn snapshot(&self) -> Snapshot {
         let seqno = self.tree.size() - 1;
         assert_eq!(self.signatures.last(), Some(&seqno), "at a signature");
@@ -218,7 +218,8 @@ impl Service {
         Snapshot { id, leaf, views, state: self.state.clone() }
     }
 
-    /// Writes a snapshot's evidence and signs: the snapshot's file and its name.
+    /// Appends a snapshot's evidence and a signature. Returns the name and bytes of the snapshot
+    /// file.
     pub fn prove(&mut self, of: &Snapshot) -> (SnapshotName, Vec<u8>) {
         let bytes = of.encode(&self.secret).expect("fits");
         let (writes, claims) = snapshot::evidence(&bytes, of.id.seqno).expect("small");
@@ -241,7 +242,7 @@ impl Service {
         Covering::new(&Transaction::decode(entry, &self.secret).expect("ours")).expect("ours")
     }
 
-    /// The ledger's files: cut where entries say, up to the last signature.
+    /// The ledger as chunk files, split where the entries' flags say. The last chunk may be open.
     pub fn files(&self) -> Vec<(ChunkName, Vec<u8>)> {
         let (mut files, mut first) = (Vec::new(), 1);
         for seqno in 1..self.tree.size() {
@@ -262,8 +263,8 @@ impl Service {
         files
     }
 
-    /// A life of a service: users' transactions in public and private maps, large ones, elections,
-    /// nodes that join, lead, retire and are removed, a snapshot. Returns the snapshot's file.
+    /// Appends a varied history: small and large writes to public and private maps, elections,
+    /// nodes that join, lead, retire and are removed, and a snapshot. Returns the snapshot file.
     pub fn live(&mut self) -> (SnapshotName, Vec<u8>) {
         for number in 0..10 {
             let (key, value) = (format!("key{number}"), format!("value{number}"));

@@ -1,25 +1,25 @@
 //! The Merkle tree over all entries of a ledger. `[7.2]` `[7.3]`
 //!
 //! Leaf 0 is 32 zero bytes; leaf i is the digest of transaction i. `node = SHA-256(left || right)`;
-//! a level with an odd number of nodes hands its last one up unchanged. So a tree's size is the
-//! seqno of the next transaction, and the root that a signature at seqno s signs is that of size s.
+//! a level with an odd number of nodes promotes its last one unchanged. So a tree's size is the
+//! seqno of the next transaction, and a signature at seqno s signs the root of the tree of size s.
 //!
-//! Leaves that are no longer asked for are flushed: of them only the roots of the complete subtrees
-//! stay that later roots need, one for each set bit of their number. So a tree of a signature,
-//! flushed up to the signature before, is enough for the paths of all transactions between.
+//! Flushing drops old leaves and keeps only the roots of their complete subtrees, one for each set
+//! bit of the number of flushed leaves. A signature's tree, flushed up to the previous signature,
+//! still yields the paths of all transactions between the two.
 
 use std::collections::VecDeque;
 
 use quorate_crypto::hash::{Digest, sha256_concat};
 
-/// Most leaves that a serialised tree may hold: its value must fit in a map.
+/// Maximum number of leaves in a serialised tree, which must fit in one value of a map.
 pub const MAX_SERIALISED_LEAVES: usize = (crate::state::MAX_VALUE - 16) / 32 - 64;
-/// Longest path: a level for each bit of a seqno.
+/// Maximum number of steps in a Merkle path: one for each bit of a seqno.
 pub const MAX_PATH: usize = 64;
-/// Levels there can be: sizes are below 2^63.
+/// Maximum number of levels, since a tree has fewer than 2^63 leaves.
 const MAX_LEVELS: usize = 63;
 
-/// A sibling on the way from a leaf to the root.
+/// A sibling on the path from a leaf to the root.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Step {
     /// Whether the sibling is on the left.
@@ -28,7 +28,7 @@ pub struct Step {
     pub digest: Digest,
 }
 
-/// The node above two.
+/// Hashes two siblings into their parent.
 #[must_use]
 pub fn parent(left: &Digest, right: &Digest) -> Digest {
     sha256_concat(&[&left.0, &right.0])
@@ -43,15 +43,15 @@ pub fn fold(leaf: Digest, path: &[Step]) -> Digest {
     })
 }
 
-/// Why a tree does not do what it is asked for, or bytes are not a tree.
+/// Why an operation on a tree has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TreeError {
-    /// The leaf, or a node that its path needs, is not there (any more).
+    /// The leaf, or a node on its path, is flushed or does not exist yet.
     #[error("the tree holds leaves {first} to {size} (exclusive), not what was asked for")]
     Outside {
-        /// The first leaf that is there.
+        /// The first leaf that is not flushed.
         first: u64,
-        /// The number of leaves, with those flushed.
+        /// The number of leaves, including flushed ones.
         size: u64,
     },
     /// The bytes are not a serialised tree.
@@ -62,10 +62,11 @@ pub enum TreeError {
     TooLarge(u64),
 }
 
-/// Complete subtrees of one height, from one of them on.
+/// The roots of the complete subtrees of one height, except flushed ones.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Level {
-    /// Number of the first one kept: even, or the one below the first leaf kept.
+    /// Index of `nodes[0]` in the level. Flushing keeps it even, so that every node has its left
+    /// sibling.
     first: u64,
     nodes: VecDeque<Digest>,
 }
@@ -75,7 +76,7 @@ impl Level {
         self.nodes.get(usize::try_from(index.checked_sub(self.first)?).ok()?)
     }
 
-    /// Number of nodes, with those flushed.
+    /// Number of nodes, including flushed ones.
     fn len(&self) -> u64 {
         self.first + self.nodes.len() as u64
     }
@@ -95,7 +96,7 @@ impl Level {
 /// The tree. Cloning copies its leaves.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Tree {
-    /// Heights from 0, the leaves, up.
+    /// The levels by height; level 0 holds the leaves.
     levels: Vec<Level>,
     flushed: u64,
 }
@@ -115,7 +116,8 @@ impl Tree {
         tree
     }
 
-    /// Number of leaves, with leaf 0 and those flushed: the seqno of the next transaction.
+    /// Number of leaves, including leaf 0 and flushed ones. It equals the seqno of the next
+    /// transaction.
     #[must_use]
     pub fn size(&self) -> u64 {
         self.levels.first().map_or(0, Level::len)
@@ -139,7 +141,7 @@ impl Tree {
     /// Adds the leaf of the next transaction. One hash on average.
     ///
     /// # Panics
-    /// Beyond 2^63 leaves: there are no such seqnos.
+    /// At 2^63 leaves, which no valid seqno reaches.
     pub fn append(&mut self, leaf: Digest) {
         let mut node = leaf;
         for height in 0..MAX_LEVELS {
@@ -151,7 +153,7 @@ impl Tree {
             if level.len() % 2 == 1 {
                 return;
             }
-            // Two are complete: the left one is kept, since a level's first is even or there.
+            // The node completes a pair. Flushing never drops the left node of an incomplete pair.
             let left = level.get(level.len() - 2).expect("the left sibling is kept");
             node = parent(left, &node);
         }
@@ -170,7 +172,8 @@ impl Tree {
     /// The root when the tree had `size` leaves: what a signature at seqno `size` signs.
     ///
     /// # Errors
-    /// [`TreeError::Outside`] if it has fewer leaves, or more are flushed, or `size` is 0.
+    /// [`TreeError::Outside`] if `size` is 0, above the tree's size, or below the number of flushed
+    /// leaves.
     pub fn root_at(&self, size: u64) -> Result<Digest, TreeError> {
         if size == 0 || size < self.flushed || size > self.size() {
             return Err(self.outside());
@@ -178,8 +181,8 @@ impl Tree {
         Ok(self.above(size, MAX_LEVELS).expect("size is not 0"))
     }
 
-    /// The root over the last leaves of a tree of `size`: those of the complete subtrees lower than
-    /// `height`. `None` if there are none.
+    /// In the tree of `size` leaves, the root over the trailing complete subtrees that are lower
+    /// than `height`; `None` if there are none.
     fn above(&self, size: u64, height: usize) -> Option<Digest> {
         let mut right: Option<Digest> = None;
         for (height, level) in self.levels.iter().enumerate().take(height) {
@@ -191,11 +194,11 @@ impl Tree {
         right
     }
 
-    /// The siblings from a leaf up to the root of `size`.
+    /// The Merkle path of a leaf in the tree of `size` leaves.
     ///
     /// # Errors
-    /// [`TreeError::Outside`] if the leaf is flushed or not among the first `size`, or there are
-    /// fewer.
+    /// [`TreeError::Outside`] if the leaf is flushed or not among the first `size`, or the tree is
+    /// smaller than `size`.
     pub fn path(&self, seqno: u64, size: u64) -> Result<Vec<Step>, TreeError> {
         if seqno < self.flushed || seqno >= size || size > self.size() {
             return Err(self.outside());
@@ -212,14 +215,14 @@ impl Tree {
             } else if index + 1 == size.div_ceil(1 << height) {
                 // The last node of its level has no sibling.
             } else if let Some(digest) = self.above(size, height) {
-                // The right sibling is incomplete: the last leaves' root.
+                // The right sibling is an incomplete subtree, so its root is not stored.
                 path.push(Step { left: false, digest });
             }
         }
         Ok(path)
     }
 
-    /// Forgets the leaves below `seqno`, at most all but the last.
+    /// Drops the leaves below `seqno`, but never the last leaf.
     pub fn flush(&mut self, seqno: u64) {
         let seqno = seqno.min(self.size() - 1);
         if seqno <= self.flushed {
@@ -231,11 +234,11 @@ impl Tree {
         }
     }
 
-    /// Takes leaves back until there are `size`.
+    /// Truncates the tree to `size` leaves.
     ///
     /// # Errors
-    /// [`TreeError::Outside`] if more are flushed or there are fewer; nothing has changed. A flushed
-    /// tree keeps at least one leaf.
+    /// [`TreeError::Outside`] if the tree is smaller, or if only flushed leaves would remain. The
+    /// tree is then unchanged.
     pub fn retract(&mut self, size: u64) -> Result<(), TreeError> {
         if size <= self.flushed || size > self.size() {
             return Err(self.outside());
@@ -252,7 +255,7 @@ impl Tree {
     /// bit first. `[7.3]`
     ///
     /// # Errors
-    /// [`TreeError`].
+    /// [`TreeError`] if the tree lacks these leaves, or they are too many.
     pub fn serialise(&self, from: u64, size: u64) -> Result<Vec<u8>, TreeError> {
         if from < self.flushed || from >= size || size > self.size() {
             return Err(self.outside());
@@ -314,7 +317,7 @@ impl Tree {
         Ok(tree)
     }
 
-    /// Digests held, for accounts of memory.
+    /// Number of digests in memory.
     #[must_use]
     pub fn footprint(&self) -> usize {
         self.levels.iter().map(|level| level.nodes.len()).sum()

@@ -5,21 +5,21 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Highest view an entry can have: the highest bit of its 32 marks snapshots. `[7.1]`
+/// Highest view of an entry. The field has 32 bits, and the top bit marks snapshots. `[7.1]`
 pub const MAX_VIEW: u64 = (1 << 31) - 1;
-/// Highest seqno an entry can have; below the 2^63 of the format by the limit of the log.
+/// Highest seqno of an entry. The format allows 2^63, but the Raft log has this lower limit.
 pub const MAX_SEQNO: u64 = 1 << 62;
-/// Most digits of either number.
+/// Maximum number of decimal digits in a view or seqno: those of `u64::MAX`.
 const DIGITS: usize = 20;
 
-/// Where a transaction is in the ledger, and who put it there: the leader of a view.
+/// A transaction's position in the ledger, and the view whose leader appended it.
 ///
 /// Ordered by view, then seqno, as Raft compares logs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct TxId {
-    /// The view (Raft's term) of its leader. 0: none.
+    /// The view (Raft's term); 0 means no transaction.
     pub view: u64,
-    /// Its place in the ledger, from 1. 0: none.
+    /// The position in the ledger, from 1; 0 means no transaction.
     pub seqno: u64,
 }
 

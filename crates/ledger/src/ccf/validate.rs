@@ -1,14 +1,14 @@
-//! Checks a whole ledger, entry by entry: what CCF's tools check, and what they leave out. `[8.1]`
+//! Validates a whole ledger, entry by entry, with the checks of CCF's tools and some more. `[8.1]`
 //!
-//! | checked | of |
+//! | check | applies to |
 //! |---|---|
-//! | one encoding, limits, types | every entry |
-//! | seqnos follow each other; views never go back, and go on only after a signature | every entry |
-//! | commit evidence is that of the ledger secret, private maps open | every entry, if the secret is given |
-//! | rows are understood; nodes and service change only as they may | built-in maps |
-//! | certificates are issued by the service, to the node they stand with | endorsed certificates |
+//! | canonical encoding, limits, types | every entry |
+//! | seqnos are consecutive; views never decrease, and increase only after a signature | every entry |
+//! | the ledger secret yields the commit evidence and decrypts private maps | every entry, if the secret is given |
+//! | rows are well-formed; nodes and service make only legal transitions | built-in maps |
+//! | the service has issued each certificate to the node of its row | endorsed certificates |
 //! | signed by a node that is or was trusted; root, both signatures, tree | every signature |
-//! | the claims digest is that of the snapshot | snapshot evidence |
+//! | the claims digest equals the snapshot's hash | snapshot evidence |
 //! | names, tables, contiguity, flags, ends on a signature | chunk files |
 
 use std::collections::BTreeMap;
@@ -29,12 +29,12 @@ use super::snapshot::{Snapshot, SnapshotError};
 use super::tree::Tree;
 use super::txid::TxId;
 
-/// Who says whether signatures and certificates hold.
+/// Verifies signatures and certificates for a [`Validator`].
 pub trait Verifier {
-    /// Whether both signatures over the root of signature transaction `id` are right.
+    /// Whether both signatures over the root of signature transaction `id` are valid.
     fn signed(&self, root: &Digest, id: TxId, signed: &Signed, by: Identities<'_>) -> bool;
 
-    /// Whether a certificate is that of this node, issued by the service.
+    /// Whether the service has issued `certificate` (PEM) to `node`.
     fn endorsed(&self, node: &NodeId, certificate: &str, service: &str) -> bool;
 }
 
@@ -52,7 +52,7 @@ impl Verifier for EcVerifier {
     }
 }
 
-/// Whoever signs can check, too.
+/// Every notary can act as a verifier.
 impl<N: Notary + ?Sized> Verifier for &N {
     fn signed(&self, root: &Digest, id: TxId, signed: &Signed, by: Identities<'_>) -> bool {
         self.verify(root, id, signed, by)
@@ -66,56 +66,57 @@ impl<N: Notary + ?Sized> Verifier for &N {
 /// What is wrong with a ledger.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Wrong {
-    /// The entry is none.
+    /// The entry is malformed.
     #[error("{0}")]
     Entry(#[from] EntryError),
-    /// A row of a built-in map is not understood.
+    /// A row of a built-in map is malformed.
     #[error("{0}")]
     Row(#[from] RowError),
-    /// The signature does not hold.
+    /// The signature transaction is invalid.
     #[error("{0}")]
     Signature(#[from] SignatureError),
-    /// The snapshot does not hold.
+    /// The snapshot is invalid.
     #[error("{0}")]
     Snapshot(#[from] SnapshotError),
-    /// The chunk file is none.
+    /// The chunk file is malformed.
     #[error("{0}")]
     Chunk(#[from] ChunkError),
-    /// The entry has another id than the one before lets it have.
+    /// The entry does not have the next seqno, or its view is lower than the previous entry's.
     #[error("transaction {found} follows {last}")]
     Order {
-        /// The entry before.
+        /// The id of the previous entry.
         last: TxId,
-        /// The entry.
+        /// The id of this entry.
         found: TxId,
     },
-    /// A new view begins, but the entry before is no signature.
+    /// A new view begins, but the previous entry is not a signature.
     #[error("view {view} begins behind unsigned transaction {last}")]
     UnsignedSuffix {
-        /// The entry before.
+        /// The id of the previous entry.
         last: TxId,
         /// The new view.
         view: u64,
     },
-    /// The commit evidence is not that of the ledger secret.
+    /// The commit evidence was not derived from the ledger secret.
     #[error("the commit evidence is not that of the ledger secret")]
     Evidence,
-    /// The claims are not those of what the transaction writes.
+    /// The claims digest differs from the snapshot hash that the transaction writes.
     #[error("the claims digest is not that of the snapshot")]
     Claims,
-    /// A node or the service changes as it may not.
+    /// A node or the service makes an illegal transition.
     #[error("{0}")]
     Change(String),
-    /// A node signs that is not trusted, or is unknown.
+    /// The signer is unknown or not trusted.
     #[error("node {0} signs, but may not")]
     Signer(NodeId),
-    /// The tree in a signature is not that of the ledger, or does not begin at the last signature.
+    /// The tree in a signature differs from the ledger's, or does not begin at the previous
+    /// signature.
     #[error("the tree of the signature is not that of the ledger since the last signature")]
     Tree,
-    /// A certificate does not hold.
+    /// The service has not issued the node's certificate to this node.
     #[error("the certificate of node {0} is not issued to it by the service")]
     Certificate(NodeId),
-    /// A file does not hold what its name says, or does not end where entries say.
+    /// A file's entries contradict its name, or the file does not end where their flags say.
     #[error("file {name}: {why}")]
     File {
         /// The file.
@@ -142,7 +143,7 @@ pub struct Accepted {
     pub id: TxId,
     /// Its flags.
     pub flags: Flags,
-    /// Whether it is a signature: everything up to here is proven.
+    /// Whether it is a signature, which authenticates all earlier entries.
     pub signature: bool,
 }
 
@@ -170,8 +171,8 @@ impl<V> std::fmt::Debug for Validator<V> {
 }
 
 impl<V: Verifier> Validator<V> {
-    /// For a ledger from its first entry on. With the ledger secret private maps and commit evidence
-    /// are checked, too.
+    /// Starts at the first entry of a ledger. With `secret` the validator also checks private maps
+    /// and commit evidence.
     #[must_use]
     pub fn new(verifier: V, secret: Option<LedgerSecret>) -> Self {
         Self {
@@ -186,10 +187,10 @@ impl<V: Verifier> Validator<V> {
         }
     }
 
-    /// For a ledger behind a snapshot, which the caller knows to be right.
+    /// Starts after a snapshot that the caller has verified.
     ///
     /// # Errors
-    /// [`Wrong`].
+    /// [`Wrong`] if the snapshot's tree or built-in rows are invalid.
     pub fn after(
         snapshot: &Snapshot,
         verifier: V,
@@ -214,7 +215,7 @@ impl<V: Verifier> Validator<V> {
         self.last
     }
 
-    /// The last signature accepted: what is behind it is not proven.
+    /// The last signature accepted. Later entries are not yet authenticated.
     #[must_use]
     pub const fn signed(&self) -> TxId {
         self.signed
@@ -241,17 +242,17 @@ impl<V: Verifier> Validator<V> {
     /// Checks the next entry.
     ///
     /// # Errors
-    /// [`ValidateError`].
+    /// [`ValidateError`] names the first check that fails.
     pub fn add(&mut self, entry: &[u8]) -> Result<Accepted, ValidateError> {
         let seqno = self.tree.size();
         self.check(entry).map_err(|wrong| ValidateError { seqno, wrong })
     }
 
-    /// Checks the next chunk file, whose entries are not known yet. A file that is still open may be
-    /// the last one only.
+    /// Checks the next chunk file, which must begin with the next entry. Only the last file may be
+    /// open.
     ///
     /// # Errors
-    /// [`ValidateError`].
+    /// [`ValidateError`] names the first check that fails.
     pub fn add_chunk(&mut self, name: &ChunkName, bytes: &[u8]) -> Result<(), ValidateError> {
         let fail = |seqno, wrong| ValidateError { seqno, wrong };
         let file = |why| Wrong::File { name: name.to_string(), why };
@@ -311,8 +312,9 @@ impl<V: Verifier> Validator<V> {
         Ok(Accepted { id, flags: head.flags, signature })
     }
 
-    /// Seqnos without a gap; views that never go back, and begin behind a signature: a new leader drops
-    /// what is not signed. Before the first signature there is nothing it could keep.
+    /// Checks that seqnos are consecutive and views never decrease. A new view must follow a
+    /// signature, because a new leader drops unsigned entries. Entries before the first signature
+    /// are exempt from that rule.
     fn check_order(&self, id: TxId) -> Result<(), Wrong> {
         if id.seqno != self.tree.size() || id.view < self.last.view {
             return Err(Wrong::Order { last: self.last, found: id });
@@ -324,7 +326,8 @@ impl<V: Verifier> Validator<V> {
         Ok(())
     }
 
-    /// Whether the service got a new identity, as it does when it is recovered.
+    /// Checks a write to the service's row. Returns whether the service has a new certificate, as
+    /// after a recovery.
     fn check_service(&mut self, transaction: &Transaction) -> Result<bool, Wrong> {
         let row = match transaction.writes.get(SERVICE_INFO, &SINGLE) {
             None => return Ok(false),
@@ -348,7 +351,8 @@ impl<V: Verifier> Validator<V> {
         Ok(recovered)
     }
 
-    /// In a recovery the nodes of before are gone, whether they retired or not.
+    /// Checks the writes to node rows. A recovery may retire a node and mark its retirement as
+    /// committed in one step.
     fn check_nodes(&mut self, transaction: &Transaction, recovered: bool) -> Result<(), Wrong> {
         for (node, row) in nodes_written(&transaction.writes)? {
             let now = self.nodes.get(&node).map(|known| &known.info);

@@ -66,8 +66,8 @@ fn every_field_is_where_the_format_has_it() {
     assert!(head.flags.ends_chunk() && !head.flags.starts_chunk());
 }
 
-/// Frozen: entries of yesterday must have the leaf they were signed with. The values were computed
-/// by a program that shares nothing with this one.
+/// Stored entries must keep the leaf that was signed. An independent implementation computed the
+/// expected values.
 #[test]
 fn the_leaf_of_a_known_entry() {
     let transaction = sample();
@@ -188,7 +188,8 @@ proptest! {
         prop_assert_eq!(Transaction::decode(&entry, &secret()), Ok(transaction));
     }
 
-    /// A flipped byte is refused, or is another entry: never another spelling of the same.
+    /// An entry with a flipped byte is either refused or the canonical encoding of what it decodes
+    /// to.
     #[test]
     fn there_is_one_encoding(set in any_writes(), at: prop::sample::Index, by in 1u8..) {
         let transaction = Transaction::new(TxId::new(2, 5), set, &secret());
@@ -207,7 +208,7 @@ proptest! {
         prop_assert!(Transaction::decode(&bytes, &secret()).is_err());
     }
 
-    /// Bytes that get past the head.
+    /// The head is valid, so that the random bytes reach the parser of the maps.
     #[test]
     fn any_public_part_is_read_or_refused(
         part in prop::collection::vec(prop_oneof![3 => Just(0u8), 1 => 0u8..20, 1 => any::<u8>()], 0..200),

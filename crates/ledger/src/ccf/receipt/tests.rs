@@ -103,7 +103,7 @@ fn a_receipt_of_another_service_does_not_hold() {
     let cose = one.covering(4).cose(one.entry(4), &one.secret).unwrap();
     let held = verify_cose(&cose, other.certificate());
     assert_eq!(held, Err(ReceiptError::Cose(CoseError::OtherKey)));
-    // A node is no service: what it signs as one is worth nothing.
+    // A node certificate must not be accepted as the service certificate.
     let usage = Err(ReceiptError::Certificate(CertificateError::Usage));
     assert_eq!(receipt.verify(&receipt.cert), usage);
     assert!(verify_cose(&cose, &receipt.cert).is_err());
@@ -129,7 +129,7 @@ fn commit_evidence_names_its_transaction() {
     assert_eq!(id_of(&format!("ce:0.18:{nonce}")), None);
 }
 
-/// Files of a ledger are enough to make the receipts again.
+/// The ledger files are enough to rebuild a receipt.
 #[test]
 fn receipts_are_the_same_when_made_again_from_files() {
     let service = lived();

@@ -74,7 +74,8 @@ fn snapshots_that_are_none_are_refused() {
 }
 
 proptest! {
-    /// There is one encoding: a changed byte is refused or means something else.
+    /// A snapshot with a changed byte is either refused or the canonical encoding of what it
+    /// decodes to.
     #[test]
     fn a_changed_byte_is_noticed(at: prop::sample::Index, byte: u8) {
         let service = service();

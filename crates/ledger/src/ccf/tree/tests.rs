@@ -16,7 +16,7 @@ fn tree(size: u64) -> Tree {
     tree
 }
 
-/// The definition, level by level.
+/// Computes the root by the definition, level by level.
 fn naive(size: u64) -> Digest {
     let mut level: Vec<Digest> = (0..size).map(leaf).collect();
     while level.len() > 1 {
@@ -141,7 +141,8 @@ fn act() -> impl Strategy<Value = Act> {
 }
 
 proptest! {
-    /// A tree that is appended to, flushed, cut and written out and read, against a list of leaves.
+    /// Compares a tree with a plain list of leaves under random appends, flushes, truncations and
+    /// reloads.
     #[test]
     fn a_tree_behaves_as_its_list_of_leaves(acts in prop::collection::vec(act(), 1..60)) {
         let mut tree = Tree::new();

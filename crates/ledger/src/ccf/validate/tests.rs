@@ -17,7 +17,7 @@ fn check(service: &Service) -> Result<Validator<EcVerifier>, ValidateError> {
     Ok(validator)
 }
 
-/// What is wrong with the last entry of a ledger.
+/// Expects validation to fail at the last entry, and returns the reason.
 fn wrong(service: &Service) -> Wrong {
     let error = check(service).unwrap_err();
     assert_eq!(error.seqno, service.tree.size() - 1, "{error}");
@@ -60,14 +60,14 @@ fn a_ledger_is_checked_from_a_snapshot_on() {
     assert!(validator.add(&service.entries[0]).is_err());
 }
 
-/// Every byte of every entry is under a signature that follows.
+/// A later signature covers every byte of an entry.
 #[test]
 fn no_flipped_byte_goes_unnoticed() {
     let mut service = Service::found(1, AT);
     service.append(puts(&[("public:m", "k", "v"), ("private", "k", "v")]));
     service.sign(Flags::NONE);
     service.sign(Flags::NONE);
-    // The last signature is under no other; what it signs is before it.
+    // No signature covers the last entry, so the loop skips it.
     for seqno in 1..service.tree.size() - 1 {
         let length = service.entry(seqno).len();
         for at in (0..length).step_by(if length > 1000 { 13 } else { 1 }) {
@@ -92,7 +92,7 @@ fn seqnos_and_views_are_checked() {
     gap.add(&service.entries[0]).unwrap();
     let error = gap.add(&service.entries[2]).unwrap_err();
     assert!(matches!(error.wrong, Wrong::Order { .. }), "{error}");
-    // A new view behind what is not signed.
+    // A new view begins after an unsigned entry.
     service.view += 1;
     service.append(puts(&[("public:m", "k", "w")]));
     let suffix = Wrong::UnsignedSuffix { last: TxId::new(2, 4), view: 3 };
@@ -156,7 +156,7 @@ fn the_signed_root_and_tree_are_those_of_the_ledger() {
     assert!(matches!(wrong(&service), Wrong::Signature(SignatureError::Root(_))));
     service.entries.pop();
     service.tree = tree;
-    // The tree does not begin at the signature before: receipts could not be made.
+    // The tree does not begin at the previous signature, as receipts require.
     service.signatures = vec![2];
     service.sign(Flags::NONE);
     assert_eq!(wrong(&service), Wrong::Tree);
@@ -244,7 +244,7 @@ fn files_hold_what_their_names_say() {
         let length = files[0].1.len() - 1;
         files[0].1.truncate(length);
     });
-    // Two chunks in one file: an entry says that the first ends.
+    // One file holds two chunks, although an entry's flag ends the first.
     refused(&|files| {
         let second = files.remove(1);
         let all: Vec<Vec<u8>> = [&files[0].1, &second.1]
