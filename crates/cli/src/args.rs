@@ -1,4 +1,4 @@
-//! The command line, as clap reads it. What a command does is in [`crate::commands`].
+//! The command line, as clap parses it. [`crate::commands`] implements the commands.
 
 mod backup;
 mod bench;
@@ -48,7 +48,7 @@ pub use self::token::{
 };
 pub use self::verify::{VerifyArgs, VerifyCommand, WrittenArgs};
 
-/// A ledger that several parties share and nobody owns alone.
+/// A ledger that several parties share and no single party controls.
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, propagate_version = true, max_term_width = 100)]
 pub struct Cli {
@@ -63,7 +63,7 @@ pub struct Cli {
 /// Flags of every command.
 #[derive(Args, Clone, Debug)]
 pub struct Global {
-    /// How the result is written on standard output.
+    /// Format of the result on standard output.
     #[arg(
         long,
         global = true,
@@ -72,7 +72,7 @@ pub struct Global {
         env = "QUORATE_OUTPUT"
     )]
     pub output: Format,
-    /// The node to talk to.
+    /// URL of the node's HTTP API.
     #[arg(
         long,
         global = true,
@@ -86,7 +86,7 @@ pub struct Global {
     pub token: Option<String>,
 }
 
-/// How a result is written.
+/// The output format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum Format {
     /// Tables and sentences.
@@ -104,81 +104,80 @@ pub enum Command {
     /// Run a bootstrap node, where nodes find each other.
     #[command(subcommand)]
     Bootstrap(BootstrapCommand),
-    /// Show and change whom a node connects to.
+    /// List, add and remove the peers of a node.
     #[command(subcommand)]
     Peer(PeerCommand),
     /// Create, join, show and leave groups.
     #[command(subcommand)]
     Group(GroupCommand),
-    /// Post to a group and read what was ordered.
+    /// Post to a group and read its ordered transactions.
     #[command(subcommand)]
     Trx(TrxCommand),
     /// Read blocks.
     #[command(subcommand)]
     Block(BlockCommand),
-    /// Show and change who orders a group.
+    /// Show and change the producers and the protocol of a group.
     #[command(subcommand)]
     Consensus(ConsensusCommand),
-    /// Show who orders a bft group, and vote about it.
+    /// Show the committee of a bft group, and vote on changes to it.
     #[command(subcommand)]
     Committee(CommitteeCommand),
-    /// Print what happens in a group: posts, and changes of its state.
+    /// Print the events of a group: posts, and changes of its state.
     Stream(StreamArgs),
-    /// Copy what happens in a group into another system, each event exactly once.
+    /// Copy the events of a group into another system, each exactly once.
     #[command(subcommand)]
     Sink(SinkCommand),
     /// Read the ledger of a group.
     #[command(subcommand)]
     Ledger(LedgerCommand),
-    /// Found, follow and look at parallel chains of a group.
+    /// Create, follow and inspect the parallel chains of a group.
     #[command(subcommand)]
     Para(ParaCommand),
-    /// Show and change who keeps the ledger of a signed-Raft group.
+    /// Show and change the nodes of a signed-Raft group.
     #[command(subcommand)]
     Member(MemberCommand),
     /// Write and read the key-value maps of a signed-Raft group.
     #[command(subcommand)]
     Kv(KvCommand),
-    /// Status and receipts of a signed-Raft group's transactions.
+    /// Get the status and receipts of a signed-Raft group's transactions.
     #[command(subcommand)]
     Tx(TxCommand),
-    /// Bring a signed-Raft group back that lost its quorum, from the ledger of one stopped node.
+    /// Recover a signed-Raft group that has lost its quorum, from the ledger of one stopped node.
     Recover(RecoverArgs),
     /// Announce this node's member of a group as producer or user.
     Announce(AnnounceArgs),
-    /// The keys of a node.
+    /// Manage the keystore of a node.
     #[command(subcommand)]
     Keys(KeysCommand),
     /// Give other machines and web pages access to a node, and see what they have done.
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Look at seed URLs.
+    /// Inspect seed URLs.
     #[command(subcommand)]
     Seed(SeedCommand),
-    /// Check files that a node gave away, without any node.
+    /// Verify blocks, proofs, receipts and ledgers offline.
     #[command(subcommand)]
     Verify(VerifyCommand),
-    /// Save what a node needs to come back, in one encrypted file, while it runs.
+    /// Back up a node into one encrypted file. The node may keep running.
     Backup(BackupArgs),
-    /// Send what is new in the ledgers to the node's archive, and show what the archive has.
+    /// Copy new ledger data to the node's archive, and show what the archive holds.
     Archive,
     /// Make a node's data directory from a backup or an archive.
     Restore(RestoreArgs),
     /// Check (and repair) the data of a node that is not running.
     Doctor(DoctorArgs),
-    /// A whole network on this machine: the main job from start to end.
+    /// Start a network on this machine and demonstrate a group from start to end.
     Dev(DevArgs),
     /// Run the protocol in a simulated network with faults.
     Sim(SimArgs),
-    /// Run scenarios of signed Raft: text files that say what a small group does, and what must
-    /// come of it.
+    /// Run signed-Raft scenarios: scripts of events in a small group, with the expected results.
     Scenario(ScenarioArgs),
-    /// Measure.
+    /// Run benchmarks on this machine.
     #[command(subcommand)]
     Bench(BenchCommand),
     /// Run a node with the flags of quorum, the Go program.
     Fullnode(Box<QuorumArgs>),
-    /// As `fullnode`: here every node can order groups.
+    /// Same as `fullnode`, because every quorate node can be a producer.
     Producernode(Box<QuorumArgs>),
     /// Run a bootstrap node with the flags of quorum.
     Bootstrapnode(Box<QuorumArgs>),
@@ -189,7 +188,7 @@ pub enum Command {
     /// Write the man pages of all commands into a directory.
     #[command(hide = true)]
     ManPages(ManPagesArgs),
-    /// Removes a directory when its parent has ended.
+    /// Remove a directory when the parent process has exited.
     #[command(hide = true)]
     Janitor(JanitorArgs),
 }
@@ -212,7 +211,7 @@ pub struct ManPagesArgs {
 /// `quorate janitor` (hidden).
 #[derive(Args, Clone, Debug)]
 pub struct JanitorArgs {
-    /// What to remove.
+    /// The directory to remove.
     #[arg(long)]
     pub dir: PathBuf,
 }

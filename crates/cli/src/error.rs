@@ -1,4 +1,4 @@
-//! What goes wrong in a command, what to do about it, and the exit code.
+//! The errors of commands, with hints and exit codes.
 
 use std::path::Path;
 
@@ -7,15 +7,15 @@ use serde_json::{Map, Value, json};
 /// Kinds of failure, each with an exit code of its own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
-    /// A check did not hold, or something that was waited for did not happen (1).
+    /// A check failed, or a wait timed out (1).
     Failed,
-    /// The command line or an input file is wrong (2, as clap's own).
+    /// The command line or an input file is invalid (2, like clap's errors).
     Usage,
     /// No node answers (3).
     Unreachable,
     /// The node answered, and refused (4).
     Refused,
-    /// Stopped by a signal (130, as a shell would say).
+    /// A signal stopped the command, or the user did not confirm it (130, as in shells).
     Interrupted,
 }
 
@@ -43,7 +43,7 @@ impl Kind {
     }
 }
 
-/// Why a command did not do what it was asked for.
+/// Why a command has failed.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct CliError {
@@ -53,7 +53,7 @@ pub struct CliError {
     pub message: String,
     /// What to do next.
     pub hint: Option<String>,
-    /// What is known nevertheless: written into the JSON object beside the error.
+    /// Partial results, which the JSON output has next to the error.
     pub partial: Map<String, Value>,
 }
 
@@ -64,7 +64,7 @@ impl CliError {
         Self { kind, message: message.into(), hint: None, partial: Map::new() }
     }
 
-    /// A check that did not hold.
+    /// A failed check.
     #[must_use]
     pub fn failed(message: impl Into<String>) -> Self {
         Self::new(Kind::Failed, message)
@@ -89,7 +89,7 @@ impl CliError {
         self
     }
 
-    /// Adds what is known nevertheless.
+    /// Adds the fields of a JSON object as partial results.
     #[must_use]
     pub fn with(mut self, partial: Value) -> Self {
         if let Value::Object(map) = partial {

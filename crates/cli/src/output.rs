@@ -14,35 +14,35 @@ pub use self::rows::{Rows, table};
 use crate::args::Format;
 use crate::error::CliError;
 
-/// What a command has to say at its end.
+/// The result of a command, in both output formats.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// For programs.
+    /// The JSON output.
     pub value: Value,
-    /// For people.
+    /// The human-readable output.
     pub human: String,
     /// JSON text in place of `value`, for posts: a [`Value`] cannot hold every number and string of JSON.
     exact: Option<String>,
-    /// Whether `human` is a value that pipes and files get as it is.
+    /// Whether `human` is a stored value, which pipes and files get unchanged.
     verbatim: bool,
 }
 
 impl Report {
-    /// A report.
+    /// A report with this JSON and this text.
     #[must_use]
     pub fn new(value: Value, human: impl Into<String>) -> Self {
         Self { value, human: human.into(), exact: None, verbatim: false }
     }
 
-    /// A report without its own words for people: the pretty JSON.
+    /// A report whose text is the pretty-printed JSON.
     #[must_use]
     pub fn plain(value: Value) -> Self {
         let human = pretty(&value);
         Self::new(value, human)
     }
 
-    /// A report whose JSON has the [`RawValue`](serde_json::value::RawValue)s of `value` digit by digit. Without
-    /// words for people they get the pretty JSON.
+    /// A report whose JSON keeps the [`RawValue`](serde_json::value::RawValue)s of `value`
+    /// verbatim. Without `human` its text is the pretty-printed JSON.
     #[must_use]
     pub fn exact(value: &impl Serialize, human: Option<String>) -> Self {
         let written = "a JSON value can be written";
@@ -51,13 +51,13 @@ impl Report {
         Self { exact: Some(exact), ..Self::new(Value::Null, human) }
     }
 
-    /// A report whose words for people are a stored value. Only a terminal gets it without control characters.
+    /// A report whose text is a stored value. Control characters are replaced only on a terminal.
     #[must_use]
     pub fn verbatim(value: Value, stored: impl Into<String>) -> Self {
         Self { verbatim: true, ..Self::new(value, stored) }
     }
 
-    /// Writes it.
+    /// Prints the report to standard output.
     pub fn print(&self, format: Format) {
         match format {
             Format::Human if self.verbatim && !std::io::stdout().is_terminal() => {
@@ -72,7 +72,7 @@ impl Report {
     }
 }
 
-/// Writes an error: to standard error for people, as the one object on standard output for programs.
+/// Prints an error: as text to standard error, or as a JSON object to standard output.
 pub fn print_error(error: &CliError, format: Format) {
     match format {
         Format::Human => {
@@ -85,7 +85,7 @@ pub fn print_error(error: &CliError, format: Format) {
     }
 }
 
-/// Writes a line to standard output. A reader that went away is no failure of ours.
+/// Writes a line to standard output. It ignores errors such as a closed pipe.
 pub fn print_line(text: &str) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "{}", plain(text)).and_then(|()| out.flush());
@@ -106,16 +106,16 @@ pub fn pretty(value: &Value) -> String {
     serde_json::to_string_pretty(value).expect("a JSON value can be written")
 }
 
-/// Text that may come from others, without control characters: a terminal would obey them. Line breaks and
-/// tabs stay.
+/// Replaces the control characters in untrusted text, because a terminal would interpret them. Line
+/// breaks and tabs stay.
 #[must_use]
 pub fn plain(text: &str) -> String {
     let obeyed = |c: char| c.is_control() && !matches!(c, '\n' | '\t');
     text.replace(obeyed, "\u{fffd}")
 }
 
-/// The same JSON value on one line and without control characters. Between the parts of a JSON text they are
-/// white space; inside of its strings only DEL and those from U+0080 on can stand unescaped.
+/// The same JSON value on one line and without control characters. Between tokens they are white
+/// space. Inside strings only DEL and those from U+0080 on can occur unescaped.
 #[must_use]
 pub fn one_line(json: &str) -> String {
     let mut line = String::with_capacity(json.len());
@@ -137,7 +137,7 @@ pub fn text<'a>(value: &'a Value, key: &str) -> &'a str {
     value.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// A field of an object as people read it, on one line.
+/// Formats a field of an object as one line of text.
 #[must_use]
 pub fn show(value: &Value, key: &str) -> String {
     match value.get(key) {
@@ -147,7 +147,7 @@ pub fn show(value: &Value, key: &str) -> String {
     }
 }
 
-/// A progress bar on standard error; invisible if that is no terminal.
+/// A progress bar on standard error; hidden unless that is a terminal.
 #[must_use]
 pub fn progress(length: u64, what: &str) -> ProgressBar {
     let bar = ProgressBar::with_draw_target(Some(length), target());
@@ -159,7 +159,7 @@ pub fn progress(length: u64, what: &str) -> ProgressBar {
     bar
 }
 
-/// A spinner on standard error; invisible if that is no terminal.
+/// A spinner on standard error; hidden unless that is a terminal.
 #[must_use]
 pub fn spinner(what: &str) -> ProgressBar {
     let bar = ProgressBar::with_draw_target(None, target());

@@ -1,9 +1,9 @@
 //! The command line of the reference node, quorum, so that its start scripts start a quorate node.
 //!
-//! [`adapt`] turns a command line of quorum into one that clap reads: flags of one dash, as Go's
-//! `flag` package writes them, get two; flags that are about something that this node does not need
-//! are taken out and named; and `fullnode` or `bootstrapnode` is added for scripts from before
-//! quorum had commands. [`settings`] gives the rest its meaning.
+//! [`adapt`] rewrites a command line of quorum for clap. It gives Go's single-dash flags two
+//! dashes, removes and reports flags that this node does not need, and adds `fullnode` or
+//! `bootstrapnode` for scripts that predate quorum's subcommands. [`settings`] translates the
+//! remaining flags.
 
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -85,12 +85,12 @@ const WITHOUT_MEANING: [(&str, bool, &str); 14] = [
     ),
 ];
 
-/// Port of a full node's API without a flag, and of a bootstrap node's.
+/// Default API ports of a full node and of a bootstrap node, as in quorum.
 const API_PORTS: (u16, u16) = (5215, 4216);
-/// Where a node listens without a flag.
+/// The default of `--listen`.
 const LISTEN: &str = "/ip4/127.0.0.1/tcp/4215";
 
-/// The name and value of a flag; `None` if the text is none, or one of a single letter.
+/// The name and value of a flag; `None` if the text is not a flag or the name is a single letter.
 fn flag(text: &str) -> Option<(&str, Option<&str>)> {
     let rest = text.strip_prefix("--").or_else(|| text.strip_prefix('-'))?;
     let (name, value) = match rest.split_once('=') {
@@ -101,11 +101,11 @@ fn flag(text: &str) -> Option<(&str, Option<&str>)> {
     good.then_some((name, value))
 }
 
-/// The command line for clap, and what the operator should know about it. A command line of quorate
-/// stays as it is.
+/// Returns the command line for clap, and notes for the operator. A command line of quorate stays
+/// unchanged.
 ///
 /// # Errors
-/// If the value of a boolean flag is none, or if quorum has a flag that this node cannot follow.
+/// If a boolean flag has an invalid value, or a flag asks for something that this node cannot do.
 pub fn adapt(arguments: Vec<OsString>) -> Result<(Vec<OsString>, Vec<String>)> {
     let texts: Option<Vec<&str>> = arguments.iter().map(|text| text.to_str()).collect();
     let Some([program, first, rest @ ..]) = texts.as_deref() else {
@@ -173,7 +173,7 @@ fn without_websocket(address: &str) -> String {
     left.collect::<Vec<_>>().join("/")
 }
 
-/// Reads the addresses of a flag, each once.
+/// Parses the addresses of a flag and drops duplicates.
 fn addresses<A>(flag: &str, texts: &[String], notes: &mut Vec<String>) -> Result<Vec<A>>
 where
     A: FromStr<Err: Display> + PartialEq,
@@ -218,7 +218,7 @@ fn api_address(args: &QuorumArgs, kind: NodeKind) -> Result<SocketAddr> {
     Ok(SocketAddr::new(host, args.apiport.unwrap_or(port)))
 }
 
-/// Reads the settings that have a meaning here from quorum's file for this node, if there is one.
+/// Reads the supported settings from quorum's options file, if it exists.
 fn read_options(path: &Path, overrides: &mut Overrides) -> Result<()> {
     let text = match std::fs::read_to_string(path) {
         Ok(text) => text,
@@ -239,7 +239,7 @@ fn read_options(path: &Path, overrides: &mut Overrides) -> Result<()> {
     Ok(())
 }
 
-/// The settings that a command line of quorum means, and what the operator should know about them.
+/// Translates quorum's flags into settings and notes for the operator.
 ///
 /// # Errors
 /// If a flag has a wrong value.
@@ -261,7 +261,8 @@ pub fn settings(
     let level = if args.debug == Some(true) { Some("debug") } else { args.loglevel.as_deref() };
     let mut overrides = Overrides {
         data_dir: Some(args.datadir.join(name)),
-        // Nodes of one machine may share quorum's keystore. Here the keystore has the node's identity.
+        // Nodes of one machine may share quorum's keystore. A quorate keystore holds the node's
+        // identity, so each node needs its own.
         keystore_dir: Some(args.keystoredir.join(&args.keystorename).join(name)),
         keystore_password: args.keystorepass.clone().filter(|password| !password.is_empty()),
         api_listen: Some(api),

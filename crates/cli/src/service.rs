@@ -1,5 +1,4 @@
-//! The HTTP API of a signed-Raft group (a service), as the commands use it: the one place that knows
-//! its paths.
+//! The client of the HTTP API of a signed-Raft group (a service).
 
 use std::fmt;
 use std::time::Duration;
@@ -21,9 +20,9 @@ pub enum TxStatus {
     Unknown,
     /// It is in the log, and may still be lost.
     Pending,
-    /// It is there for ever.
+    /// It is committed. This status is final.
     Committed,
-    /// It is not there, for ever.
+    /// It will never be committed. This status is final.
     Invalid,
 }
 
@@ -40,7 +39,7 @@ impl TxStatus {
     }
 }
 
-/// What became of a write.
+/// The result of a write.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Written {
     /// Its transaction.
@@ -50,30 +49,30 @@ pub struct Written {
     /// Whether the answer is that of an earlier request with the same idempotency key.
     #[serde(default)]
     pub replayed: bool,
-    /// What each operation of a batch gave.
+    /// The result of each operation of a batch.
     #[serde(default)]
     pub results: Vec<Value>,
 }
 
-/// On what a write depends.
+/// The precondition of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// On nothing.
+    /// The write is unconditional.
     None,
-    /// On the key being absent.
+    /// The key must be absent.
     Absent,
-    /// On the present value being this one.
+    /// The key must have this value.
     Equals(Vec<u8>),
 }
 
-/// How a write is done.
+/// The options of a write.
 #[derive(Clone, Debug)]
 pub struct WriteOptions {
-    /// Wait until it is committed, so long; otherwise the answer is early.
+    /// How long the node waits for the commit. With `None` it answers before the commit.
     pub wait: Option<Duration>,
-    /// On what it depends.
+    /// The precondition.
     pub condition: Condition,
-    /// The same key never writes twice.
+    /// An idempotency key. The service executes a write with this key only once.
     pub idempotency: Option<String>,
 }
 
@@ -86,7 +85,7 @@ impl Default for WriteOptions {
 /// How long a node waits for a commit unless told otherwise.
 pub const COMMIT_LIMIT: Duration = Duration::from_secs(10);
 
-/// How fresh a read is.
+/// The consistency level of a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum Consistency {
     /// Sees every write that was acknowledged before it.
@@ -122,7 +121,7 @@ pub struct MemberInfo {
     /// Last entry it is known to have.
     #[serde(default, rename = "match")]
     pub matched: Option<u64>,
-    /// Entries it lacks.
+    /// Number of entries that it lacks.
     #[serde(default)]
     pub behind: Option<u64>,
     /// Where it can be reached.
@@ -131,7 +130,7 @@ pub struct MemberInfo {
     /// Network identity.
     #[serde(default)]
     pub peer_id: Option<String>,
-    /// How far its retirement is.
+    /// The phase of its retirement.
     #[serde(default)]
     pub phase: Option<String>,
     /// Milliseconds since the leader last heard this node, if it asks to join.
@@ -140,7 +139,8 @@ pub struct MemberInfo {
 }
 
 impl MemberInfo {
-    /// Seconds since the leader last heard this node, if it should have asked again long ago.
+    /// Seconds since the leader last heard this pending node; `None` below 10 s, in which a live
+    /// node repeats its request.
     #[must_use]
     pub fn silent_seconds(&self) -> Option<u64> {
         self.silent_ms.filter(|ms| *ms >= 10_000).map(|ms| ms / 1_000)
@@ -150,7 +150,7 @@ impl MemberInfo {
 /// The nodes of a service.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Members {
-    /// All of them.
+    /// The nodes of every status.
     pub nodes: Vec<MemberInfo>,
     /// How many trusted nodes make a quorum.
     #[serde(default)]
@@ -176,7 +176,7 @@ impl Members {
     }
 }
 
-/// A service as one node shows it.
+/// A client of a service on one node.
 #[derive(Clone, Debug)]
 pub struct Service {
     api: Api,
@@ -197,7 +197,7 @@ impl Service {
         &self.api
     }
 
-    /// Where its paths begin.
+    /// The prefix of the service's paths; empty for the main service.
     #[must_use]
     pub fn root(&self) -> &str {
         &self.root
@@ -229,7 +229,7 @@ impl Service {
         self.get("/node/members").await
     }
 
-    /// The nodes, as the node writes them.
+    /// The nodes, as JSON.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -237,7 +237,7 @@ impl Service {
         self.get("/node/members").await
     }
 
-    /// What a change of the nodes would mean.
+    /// Asks for the consequences of a membership change without making it.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -261,7 +261,7 @@ impl Service {
         self.get("/node/members/change").await
     }
 
-    /// Gives a change up that is not in the log yet.
+    /// Aborts a change that is not in the log yet.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -269,7 +269,7 @@ impl Service {
         self.call(Method::DELETE, "/node/members/change", Vec::new(), &[]).await.map(drop)
     }
 
-    /// Lets the leader hand over.
+    /// Makes the leader transfer leadership.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -339,7 +339,7 @@ impl Service {
     /// Reads a value; `None` if there is none.
     ///
     /// # Errors
-    /// [`ApiError`], but for an absent key.
+    /// [`ApiError`]; an absent key is not an error.
     pub async fn read(
         &self,
         map: &str,
@@ -355,7 +355,7 @@ impl Service {
         }
     }
 
-    /// Reads keys in their order: entries with keys and values in bytes, and where to go on.
+    /// Reads one page of keys and values, in key order.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -384,7 +384,7 @@ impl Service {
         self.get::<RawListed>(&path).await?.decode(&path)
     }
 
-    /// Writes and reads several keys, all or nothing.
+    /// Writes and reads several keys atomically.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -424,7 +424,7 @@ impl Service {
         Ok((answer.status != 202).then_some(answer.body))
     }
 
-    /// Of the service: its certificate, status, leader, view.
+    /// The service's certificate, status, leader and view.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -448,7 +448,7 @@ impl Service {
         self.get("/node/network/removable_nodes").await
     }
 
-    /// What this node's Raft says.
+    /// This node's Raft state.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -465,7 +465,7 @@ impl Service {
         Ok(value["transaction_id"].as_str().unwrap_or_default().to_owned())
     }
 
-    /// What this node says of itself in the service.
+    /// This node's state in the service.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -474,14 +474,14 @@ impl Service {
     }
 }
 
-/// Keys that were listed.
+/// One page of a key listing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listed {
     /// Keys and values.
     pub entries: Vec<(Vec<u8>, Vec<u8>)>,
-    /// Where to go on; `None` at the end.
+    /// The key at which the next page begins; `None` on the last page.
     pub next: Option<Vec<u8>>,
-    /// The same as a text that can be used on a command line, whatever bytes the key has.
+    /// `next` in base64, which is printable even if the key is binary.
     pub token: Option<String>,
 }
 
@@ -532,11 +532,12 @@ fn stays_in_path(name: &str) -> bool {
     !matches!(name, "" | "." | "..")
 }
 
-/// What stays as it is in a segment of a path, or in a query.
+/// The characters to percent-encode in a path segment or a query: all but letters, digits and
+/// `-._~:`.
 const PLAIN: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b':');
 
-/// Percent-encodes what may not stand in one segment of a path, or in a query.
+/// Percent-encodes a text for use as a path segment or a query value.
 #[must_use]
 pub fn escape(text: &str) -> String {
     utf8_percent_encode(text, PLAIN).to_string()

@@ -4,8 +4,8 @@ use std::task::Poll;
 
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Ends when this process is asked to stop. A signal that the process was started to ignore, as SIGHUP
-/// under `nohup`, stays ignored.
+/// Completes when a signal asks this process to stop. A signal that was ignored at the start, such
+/// as SIGHUP under `nohup`, stays ignored.
 ///
 /// # Panics
 /// If the operating system refuses signal handlers.

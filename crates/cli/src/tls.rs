@@ -1,4 +1,5 @@
-//! TLS to the servers that commands talk to: which certificates count, and what to do about the others.
+//! TLS client settings: which server certificates the commands trust, and advice when a handshake
+//! fails.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -21,7 +22,8 @@ use crate::error::{CliError, Result};
 pub struct Settings {
     /// The trusted certificates; `None` for those of the system.
     pub ca: Option<PathBuf>,
-    /// Whether a certificate that `ca` vouches for counts for every host. It has no effect without `ca`.
+    /// Whether to skip the host name check for certificates that `ca` has issued. It has no effect
+    /// without `ca`.
     pub any_host: bool,
     /// The client's certificate.
     pub cert: Option<PathBuf>,
@@ -30,10 +32,10 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Reads the files.
+    /// Reads the files and builds the configuration for rustls.
     ///
     /// # Errors
-    /// If a file cannot be read or does not hold what it should.
+    /// If a file cannot be read or has no usable certificate or key.
     pub fn config(&self) -> Result<ClientConfig> {
         let trusted = match &self.ca {
             Some(file) => certificates(file)?,
@@ -142,8 +144,9 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-/// What to do about a failed handshake; `None` if `reason` tells of none that would fail again. `option` is how
-/// the user names trusted certificates. Clients wrap the errors of rustls in several ways, so this reads their text.
+/// Advice for a failed handshake; `None` unless `reason` is a permanent TLS error. `option` is how
+/// the user names trusted certificates. Clients wrap the errors of rustls in several ways, so this
+/// matches their text.
 pub fn advice(reason: &str, option: &str) -> Option<String> {
     const REISSUE: &str = "`openssl x509 -req -in server.csr -CA root.crt -CAkey root.key -days 365 \
                            -extfile <(echo subjectAltName=DNS:HOST) -out server.crt`";

@@ -1,35 +1,35 @@
-//! Waiting for a condition: asking again and again, up to a deadline, never just letting time pass.
+//! Polls a condition until it holds or a deadline passes.
 
 use std::future::Future;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-/// How often a condition is looked at. Short beside everything that is waited for.
+/// Polling interval.
 const INTERVAL: Duration = Duration::from_millis(20);
 
-/// What did not happen in time.
+/// A wait has timed out.
 #[derive(Debug, thiserror::Error)]
 #[error("{what} did not happen within {} s{last}", limit.as_secs_f32())]
 pub struct Late {
-    /// What was waited for.
+    /// A description of the condition.
     pub what: String,
-    /// How long.
+    /// The timeout.
     pub limit: Duration,
-    /// What the last look at it said, as `; last answer: ...`.
+    /// The state at the last poll, as `; last answer: ...`.
     pub last: String,
 }
 
-/// One look at a condition.
+/// The result of polling a condition once.
 #[derive(Debug)]
 pub enum Look<T> {
-    /// It holds.
+    /// The condition holds.
     Done(T),
-    /// Not yet, and this is how it stands.
+    /// The condition does not hold yet. The text describes the current state.
     NotYet(String),
 }
 
-/// Looks at a condition until it holds.
+/// Polls a condition until it holds.
 ///
 /// # Errors
 /// [`Late`] if it does not hold within the limit.
@@ -56,7 +56,7 @@ where
     }
 }
 
-/// Turns a check of an API into a look: an error is "not yet", as is `None`.
+/// Converts the result of a request for [`until`]. Errors and `None` both mean "not yet".
 pub fn look<T, E: std::fmt::Display>(result: Result<Option<T>, E>) -> Look<T> {
     match result {
         Ok(Some(value)) => Look::Done(value),

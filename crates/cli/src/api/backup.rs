@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::{Api, ApiError, refusal};
 
-/// How long a node may send nothing of a backup. It opens all ledgers before the first part, which takes long
-/// on a slow disk.
+/// Idle timeout of a backup download. The node opens all ledgers before it sends the first part,
+/// which takes long on a slow disk.
 const BACKUP_SILENCE: Duration = Duration::from_secs(60 * 60);
 
 impl Api {
@@ -38,7 +38,7 @@ impl Api {
         Ok(part.map_err(|error| self.unreachable(&error))?.map(Vec::from))
     }
 
-    /// What the node's archive has of each group.
+    /// The state of each group in the node's archive.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -46,7 +46,7 @@ impl Api {
         self.get("/api/v1/archive").await
     }
 
-    /// Sends what is new to the node's archive. Returns the number of the run.
+    /// Makes the node copy new data to its archive. Returns the number of the run.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -54,7 +54,7 @@ impl Api {
         self.post("/api/v1/archive", &json!({})).await
     }
 
-    /// Lets the only producer of a group go on after its data were lost or set back.
+    /// Lets the only producer of a group resume ordering after its data were lost or rolled back.
     ///
     /// # Errors
     /// [`ApiError`].

@@ -8,27 +8,27 @@ use serde_json::{Value, json};
 
 use super::{Api, ApiError, innermost, refusal};
 
-/// The node says something every 10 s. After so long without a word the connection is dead.
+/// Idle timeout of a stream: three times the 10 s between the node's keep-alive messages.
 const SILENCE: Duration = Duration::from_secs(30);
-/// Longest event: a block's content and what it has written, in base64, with room.
+/// Maximum size of an event, in bytes: enough for a block's content and writes in base64.
 const MAX_EVENT: usize = 256 * 1024 * 1024;
 
 /// An event of a stream.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Event {
-    /// Where to go on after it, if it says so.
+    /// The offset from which a client resumes after this event, if the event has one.
     pub offset: Option<String>,
     /// The hash of the offset's block, if the request has asked for hashes and the node has the block.
     pub hash: Option<String>,
     /// Its kind.
     pub kind: String,
-    /// One object of JSON.
+    /// A JSON object.
     pub data: String,
 }
 
 impl Event {
-    /// The fields of the data, and apart from them the text of `content`, which a [`Value`] may be unable to
-    /// hold. `None` if the data are no object.
+    /// Parses the data; `None` if they are not an object. The field `content` is returned
+    /// separately as text, because a [`Value`] may be unable to represent it.
     #[must_use]
     pub fn fields(&self) -> Option<(Value, Option<&str>)> {
         let mut raw: BTreeMap<String, &RawValue> = serde_json::from_str(&self.data).ok()?;
@@ -42,7 +42,7 @@ impl Event {
         self.fields().and_then(|(data, _)| data[name].as_u64()).unwrap_or_default()
     }
 
-    /// The object with `offset`, `event` and `data` that programs get. The data are the node's text.
+    /// The event as a JSON object with `offset`, `event` and `data`. The data are copied verbatim.
     #[must_use]
     pub fn to_json(&self) -> String {
         let (offset, kind) = (json!(self.offset), json!(self.kind));
@@ -112,7 +112,7 @@ impl Events {
     }
 }
 
-/// An event without its last empty line; `None` for a comment.
+/// Parses an event without its terminating blank line; `None` for a comment.
 fn parse(text: &[u8]) -> Option<Event> {
     let text = String::from_utf8_lossy(text);
     let mut event = Event::default();

@@ -4,34 +4,36 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
-/// Which ledgers a backup has.
+/// The ledgers that a backup includes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum BackupLedgers {
-    /// Of groups whose only producer the node is: perhaps nobody else has them.
+    /// Those of groups in which this node is the only producer, and may have the only copy.
     Needed,
-    /// Of all groups that producers order.
+    /// Those of all poa and bft groups.
     All,
-    /// None: other members have them.
+    /// None; a restored node fetches them from other members.
     None,
 }
 
 /// `quorate backup`.
 ///
-/// The password of the keystore opens the file. It has the keys, the groups, the peers and the settings.
+/// The file holds the keys, groups, peers and settings, and is encrypted with the keystore's
+/// password.
 #[derive(Args, Clone, Debug)]
 pub struct BackupArgs {
     /// The file to write, which must not exist; `-` for standard output.
     pub file: PathBuf,
-    /// Data directory of a node that does not run; otherwise the running node at --api is asked.
+    /// Data directory of a stopped node. Without it, the command backs up the running node at
+    /// --api.
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// Configuration file of a node that does not run (TOML).
+    /// Configuration file of the stopped node (TOML).
     #[arg(long, value_name = "FILE", requires = "data_dir")]
     pub config: Option<PathBuf>,
     /// File with the password; otherwise QUORATE_KEYSTORE_PASSWORD is read. A running node needs none.
     #[arg(long, value_name = "FILE", requires = "data_dir")]
     pub password_file: Option<PathBuf>,
-    /// Which ledgers are in it.
+    /// The ledgers to include.
     #[arg(long, value_enum, default_value_t = BackupLedgers::Needed)]
     pub ledgers: BackupLedgers,
 }
@@ -50,22 +52,22 @@ pub struct RestoreArgs {
     /// The backup; `-` for standard input.
     #[arg(required_unless_present_any = ["resume", "from_archive"], conflicts_with = "resume")]
     pub file: Option<PathBuf>,
-    /// The archive in which the node was saved: a directory or s3://BUCKET/PATH. The restored node
-    /// goes on using it there.
+    /// The archive to restore from: a directory or s3://BUCKET/PATH. The restored node continues to
+    /// use this archive.
     #[arg(long, value_name = "TO", conflicts_with_all = ["file", "resume"])]
     pub from_archive: Option<String>,
-    /// The node to restore, by the beginning of its id, if the archive has several.
+    /// The id of the node to restore, or a prefix of it, if the archive holds several nodes.
     #[arg(long, value_name = "ID", requires = "from_archive")]
     pub node: Option<String>,
-    /// The data directory to make; there must be none, or an empty one.
+    /// The data directory to create. If it exists, it must be empty.
     #[arg(long, value_name = "DIR", required_unless_present = "resume")]
     pub data_dir: Option<PathBuf>,
     /// File with the password; otherwise QUORATE_KEYSTORE_PASSWORD is read.
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
-    /// Let the running node, the only producer of this group, order again after it was restored. Say
-    /// so only if its old disk is gone for good and every member that may have newer blocks is
-    /// connected: blocks that only an absent member has are made a second time, with other contents.
+    /// Let the running node, the only producer of this group, resume ordering after a restore. Use
+    /// this only if its old disk is permanently lost and every member that may have newer blocks is
+    /// connected. Otherwise the node produces blocks that conflict with those of an absent member.
     #[arg(long, value_name = "GROUP")]
     pub resume: Option<String>,
 }

@@ -5,18 +5,18 @@ use clap::{Args, Subcommand, ValueEnum};
 /// `quorate committee`.
 #[derive(Debug, Subcommand)]
 pub enum CommitteeCommand {
-    /// Show who orders, who can be chosen, and what is being voted on.
+    /// Show the committee, the eligible members and the open votes.
     Show {
         /// Group id.
         group: String,
     },
-    /// Vote that a member can be chosen from now on. It must have announced itself as producer.
+    /// Vote to make a member eligible for the committee. It must have announced itself as producer.
     Add {
         /// Group id.
         group: String,
         /// Key of the member.
         member: String,
-        /// How much more often it is chosen than a member of weight 1.
+        /// The member's chance of being chosen, relative to a member of weight 1.
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=16))]
         weight: u32,
     },
@@ -27,17 +27,17 @@ pub enum CommitteeCommand {
         /// Key of the member.
         member: String,
     },
-    /// Take this node's member out of the group's members. Needs no votes.
+    /// Withdraw this node's member from the eligible members. Needs no votes.
     Leave {
         /// Group id.
         group: String,
     },
-    /// Vote for another committee of the same members.
+    /// Vote to choose a new committee from the eligible members.
     Rotate {
         /// Group id.
         group: String,
     },
-    /// Vote for how committees are chosen. What is not named stays as it is.
+    /// Vote to change how the group chooses committees. Omitted settings keep their values.
     Set(CommitteeSettings),
 }
 
@@ -46,26 +46,26 @@ pub enum CommitteeCommand {
 pub struct CommitteeSettings {
     /// Group id.
     pub group: String,
-    /// Faulty members that a committee tolerates at most: it has three times as many members and one more. 0: as
-    /// many as there are members for.
+    /// Maximum number f of faulty members that a committee tolerates; it has 3f + 1 members. 0: as
+    /// many as the eligible members allow.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(0..=33))]
     pub faulty: Option<u32>,
     /// Blocks after which the group chooses another committee; 0: only when the producers vote for it.
     #[arg(long, value_name = "BLOCKS")]
     pub rotate_after: Option<u64>,
-    /// Who lets a new member in besides the committee's votes.
+    /// Who may admit a new member, besides the committee by its votes.
     #[arg(long, value_enum)]
     pub admission: Option<AdmissionPolicy>,
 }
 
-/// Who lets a new member in.
+/// Who may admit a new member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum AdmissionPolicy {
     /// Only the votes of the committee.
     Votes,
     /// Also the owner of the group, alone.
     Owner,
-    /// Also the member itself, if the group's allow list permits it COMMITTEE trxs.
+    /// Also the member itself, if the group's allow list lets it send COMMITTEE trxs.
     AllowList,
 }
 

@@ -1,4 +1,4 @@
-//! Commands for groups that producers order, and for groups of any kind.
+//! Commands for `poa` and `bft` groups, and for groups of any kind.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ pub enum GroupCommand {
         /// Name, 2 to 100 characters.
         #[arg(long)]
         name: String,
-        /// What applications find their groups by, 4 to 20 characters.
+        /// A label by which applications find their groups, 4 to 20 characters.
         #[arg(long, default_value = "quorate")]
         app_key: String,
         /// How the group is ordered: by producers without a leader (poa), by a committee with a leader (bft), or
@@ -46,7 +46,7 @@ pub enum GroupCommand {
     },
     /// List the groups of a node.
     List,
-    /// Show whether a group works; if it stands still, who is missing and what to do.
+    /// Show whether a group makes progress; if not, which members are missing and what to do.
     Status {
         /// Group id.
         group: String,
@@ -54,20 +54,21 @@ pub enum GroupCommand {
     /// Show and change who can read the posts of a private group.
     #[command(subcommand)]
     User(UserCommand),
-    /// Remove the old blocks of a `poa` or `bft` group that this node can do without. Other nodes keep theirs.
+    /// Remove the old blocks of a `poa` or `bft` group that this node no longer needs. Other nodes
+    /// keep theirs.
     Prune {
         /// Group id.
         group: String,
     },
-    /// Leave a group; its data stays. Says what that does to the group if it counts on this node, and asks
-    /// if there is a terminal.
+    /// Leave a group and keep its data. If the group depends on this node, the command explains the
+    /// consequences and, on a terminal, asks for confirmation.
     Leave {
         /// Group id.
         group: String,
         /// Remove its data as well.
         #[arg(long)]
         clear: bool,
-        /// Do it without asking.
+        /// Do not ask for confirmation.
         #[arg(long)]
         yes: bool,
     },
@@ -142,13 +143,13 @@ pub enum TrxCommand {
     List {
         /// Group id.
         group: String,
-        /// At most so many.
+        /// Maximum number of posts.
         #[arg(long, default_value_t = 20)]
         num: usize,
         /// Newest first.
         #[arg(long)]
         reverse: bool,
-        /// Start behind this trx.
+        /// Start after this trx.
         #[arg(long, value_name = "TRX")]
         start: Option<String>,
     },
@@ -172,14 +173,14 @@ pub enum BlockCommand {
 /// `quorate consensus`.
 #[derive(Debug, Subcommand)]
 pub enum ConsensusCommand {
-    /// Show who orders a group now.
+    /// Show the current producers of a group.
     Show {
         /// Group id.
         group: String,
     },
-    /// Change who orders a group, or how often (only on the owner's node).
+    /// Change the producers, protocol or epoch length of a group (only on the owner's node).
     Change(ChangeArgs),
-    /// List every change there was, by nonce.
+    /// List all consensus changes, ordered by nonce.
     History {
         /// Group id.
         group: String,
@@ -214,7 +215,7 @@ pub struct ChangeArgs {
     /// First epoch of the new committee.
     #[arg(long, default_value_t = 1)]
     pub start_from_epoch: u64,
-    /// Length of an epoch in milliseconds, at least 500. Without it as before.
+    /// Length of an epoch in milliseconds, at least 500. Default: unchanged.
     #[arg(long, value_name = "MS")]
     pub epoch_tick: Option<u64>,
     /// Length of the first round of the agreement in milliseconds, at least 1000. Later ones grow while all
@@ -224,8 +225,8 @@ pub struct ChangeArgs {
     /// Rounds of the agreement, at least 10.
     #[arg(long, default_value_t = 10)]
     pub agreement_count: u64,
-    /// How the new committee orders; without it as before. `poa`: HoneyBadgerBFT, which needs no leader and no
-    /// timeouts. `bft`: Mod-SMaRt, whose leader orders a post as soon as it comes.
+    /// Protocol of the new committee. Default: unchanged. `poa`: HoneyBadgerBFT, which needs no
+    /// leader and no timeouts. `bft`: Mod-SMaRt, whose leader orders a post as soon as it arrives.
     #[arg(long, value_name = "NAME")]
     pub protocol: Option<String>,
     /// Newest format that blocks may have from now on; without it the newest that all producers and the owner
@@ -242,10 +243,10 @@ pub struct ChangeArgs {
 pub struct AnnounceArgs {
     /// Group id.
     pub group: String,
-    /// As what.
+    /// The role to announce.
     #[arg(long = "as", value_enum, default_value_t = AnnounceAs::Producer)]
     pub kind: AnnounceAs,
-    /// Take an announcement back.
+    /// Withdraw the announcement.
     #[arg(long)]
     pub remove: bool,
     /// Free text.
@@ -259,7 +260,7 @@ pub struct AnnounceArgs {
     pub timeout: u64,
 }
 
-/// As what a member announces itself.
+/// The role that a member announces.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum AnnounceAs {
     /// Wants to order the group.
@@ -271,7 +272,7 @@ pub enum AnnounceAs {
 /// `quorate seed`.
 #[derive(Debug, Subcommand)]
 pub enum SeedCommand {
-    /// Take a seed URL apart and check its signature, without any node.
+    /// Decode a seed URL and verify its signature, offline.
     Inspect {
         /// The seed URL (`rum://seed?...`).
         url: String,

@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 /// `quorate ledger`.
 #[derive(Debug, Subcommand)]
 pub enum LedgerCommand {
-    /// Print blocks (of a cft group: transactions) with what they hold.
+    /// Print blocks with their contents; in a cft group, transactions.
     Show(ShowArgs),
 }
 
@@ -14,10 +14,10 @@ pub enum LedgerCommand {
 pub struct ShowArgs {
     /// Group id.
     pub group: String,
-    /// First block; of a cft group the sequence number of the first transaction.
+    /// Number of the first block; in a cft group, the sequence number of the first transaction.
     #[arg(default_value_t = 1)]
     pub first: u64,
-    /// How many.
+    /// Number of blocks or transactions.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
     pub count: u64,
 }

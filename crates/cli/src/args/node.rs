@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 pub enum NodeCommand {
     /// Run a node until it is told to stop.
     Run(Box<RunArgs>),
-    /// Show what a running node says of itself.
+    /// Show the status of a running node.
     Status,
 }
 
@@ -23,19 +23,19 @@ pub enum BootstrapCommand {
 
 /// Flags of `node run` and `bootstrap run`.
 ///
-/// What is not given comes from the environment, then from the file, then from the defaults.
+/// Flags override the environment, which overrides the configuration file and the defaults.
 #[derive(Args, Clone, Debug)]
 pub struct RunArgs {
     /// Configuration file (TOML).
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Where everything of this node is kept.
+    /// The node's data directory.
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
     /// Where the HTTP API listens; port 0 takes a free one.
     #[arg(long, value_name = "IP:PORT")]
     pub api_listen: Option<SocketAddr>,
-    /// Where other nodes connect to (multiaddress; repeat for several).
+    /// Address on which the node listens for peers (repeat for several).
     #[arg(long, value_name = "MULTIADDR")]
     pub listen: Vec<String>,
     /// A node to connect to at the start, for example a bootstrap node (repeat for several).
@@ -44,7 +44,7 @@ pub struct RunArgs {
     /// File with the password of the keystore; otherwise QUORATE_KEYSTORE_PASSWORD is read.
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
-    /// Cost of the keystore's password function, as a power of two. Low values are for tests.
+    /// Work factor of the keystore's key derivation, as a power of two. Low values are for tests.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=20))]
     pub keystore_cost: Option<u8>,
     /// What to log, for example `info` or `quorate_node=debug`.
@@ -53,13 +53,13 @@ pub struct RunArgs {
     /// Log one JSON object per line.
     #[arg(long)]
     pub log_json: bool,
-    /// Stop when standard input ends: for a node that is another program's child.
+    /// Stop when standard input closes, so that the node exits with its parent process.
     #[arg(long)]
     pub exit_with_parent: bool,
     /// Look for nodes in the local network by multicast DNS.
     #[arg(long)]
     pub mdns: bool,
-    /// URL under which other machines reach the API; goes into seeds.
+    /// URL at which other machines reach the API. The node puts it into seeds.
     #[arg(long, value_name = "URL")]
     pub public_url: Option<String>,
 }
@@ -80,11 +80,12 @@ pub enum KeysCommand {
         #[arg(long, value_name = "FILE")]
         new_password_file: Option<PathBuf>,
     },
-    /// Replace the key that signs tokens. All tokens end at once, also those in seeds. The node may run meanwhile.
+    /// Replace the key that signs tokens. This invalidates all tokens at once, including those in
+    /// seeds. The node may keep running.
     RotateTokenKey(KeystoreArgs),
 }
 
-/// Where a keystore is.
+/// Flags that locate and open a keystore.
 #[derive(Args, Clone, Debug)]
 pub struct KeystoreArgs {
     /// The node's data directory.

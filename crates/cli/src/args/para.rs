@@ -12,14 +12,14 @@ pub enum ParaCommand {
         /// Group id.
         group: String,
     },
-    /// Show how far a chain is, who agrees, and what keeps it from going on.
+    /// Show a chain's height, which members agree, and what blocks its progress.
     Status {
         /// Group id.
         group: String,
         /// Title of the chain.
         chain: String,
     },
-    /// Found a parallel chain. Only the group's owner can.
+    /// Create a parallel chain. Only the group's owner can.
     Create(ParaCreate),
     /// Follow a chain on this node without being a member.
     Follow {
@@ -34,20 +34,20 @@ pub enum ParaCommand {
         group: String,
         /// Title of the chain.
         chain: String,
-        /// Also if this node has pruned the group and cannot follow the chain again.
+        /// Proceed even if this node has pruned the group and cannot follow the chain again.
         #[arg(long)]
         force: bool,
     },
     /// Execute a chain again on this node, and commit results that differ from what it has committed before.
     ///
-    /// For a member that has computed something else than the others, once its fault is repaired.
+    /// Use it on a member whose results differ from the others', after you have repaired the cause.
     Recommit {
         /// Group id.
         group: String,
         /// Title of the chain.
         chain: String,
     },
-    /// Change who commits the results of a chain.
+    /// Change the members that commit the results of a chain.
     #[command(subcommand)]
     Member(ParaMember),
     /// Issue assets, pay with them, and move them to a chain and back.
@@ -88,10 +88,10 @@ pub enum ParaCommand {
         /// First key.
         #[arg(long, value_name = "KEY")]
         from: Option<String>,
-        /// The key after the last.
+        /// Stop before this key.
         #[arg(long, value_name = "KEY")]
         to: Option<String>,
-        /// At most so many.
+        /// Maximum number of keys.
         #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
         limit: u32,
     },
@@ -142,10 +142,10 @@ pub struct ParaCreate {
     pub group: String,
     /// Title of the chain: lower-case letters, digits and hyphens.
     pub chain: String,
-    /// Key of a first member; can be given several times. Without it: this node's.
+    /// Key of an initial member (repeat for several). Default: this node's key.
     #[arg(long = "member", value_name = "KEY")]
     pub members: Vec<String>,
-    /// Blocks of the group without a trx for the chain after which the chain makes an empty block.
+    /// The chain makes an empty block after this many blocks of the group without a trx for it.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..))]
     pub empty_block_interval: u32,
 }
@@ -163,7 +163,7 @@ pub struct ParaStream {
     /// Only writes to this map.
     #[arg(long)]
     pub map: Option<String>,
-    /// Only writes to keys that begin so.
+    /// Only writes to keys with this prefix.
     #[arg(long)]
     pub prefix: Option<String>,
     /// Only events of these kinds. Without it: writes.
@@ -197,7 +197,7 @@ pub enum ParaMember {
         #[arg(long)]
         against: bool,
     },
-    /// Take a proposal of this node back.
+    /// Withdraw a proposal of this node.
     Cancel {
         /// Group id.
         group: String,
@@ -211,15 +211,15 @@ pub enum ParaMember {
 /// `quorate para asset`.
 #[derive(Debug, Subcommand)]
 pub enum ParaAsset {
-    /// Make some of an asset. Only the group's owner can.
+    /// Issue an amount of an asset. Only the group's owner can.
     Issue(ParaAmount),
     /// Pay another member, in the group or with --chain in a chain.
     Pay(ParaAmount),
-    /// Move some of an asset from the group to a chain.
+    /// Move an amount of an asset from the group to a chain.
     Deposit(ParaAmount),
-    /// Move some of an asset from a chain to the group.
+    /// Move an amount of an asset from a chain to the group.
     Withdraw(ParaAmount),
-    /// Show what a member has, in the group and in the chains that this node follows.
+    /// Show a member's balance in the group and in the chains that this node follows.
     Balance {
         /// Group id.
         group: String,
@@ -237,7 +237,7 @@ pub struct ParaAmount {
     pub group: String,
     /// Name of the asset: lower-case letters, digits and hyphens.
     pub asset: String,
-    /// How much.
+    /// The amount, in whole units.
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     pub amount: u64,
     /// Key of the receiver; without it: this node's.
@@ -248,7 +248,7 @@ pub struct ParaAmount {
     pub chain: Option<String>,
 }
 
-/// A member that is named.
+/// Arguments that name a member of a chain.
 #[derive(Args, Clone, Debug)]
 pub struct ParaSubject {
     /// Group id.
@@ -259,7 +259,7 @@ pub struct ParaSubject {
     pub member: String,
 }
 
-/// A member that may be left out.
+/// Arguments that name a member of a chain, by default this node's.
 #[derive(Args, Clone, Debug)]
 pub struct ParaProposed {
     /// Group id.

@@ -1,5 +1,5 @@
-//! The commands of the reference node (quorum, a Go program) that run a node, with its flags. What
-//! they mean here is in [`crate::quorum`], which also removes flags that have no meaning.
+//! The flags with which quorum, the Go program, runs a node. [`crate::quorum`] translates them and
+//! removes those that have no equivalent.
 
 use std::path::PathBuf;
 
@@ -26,29 +26,29 @@ pub struct QuorumArgs {
     /// Password of the keystore.
     #[arg(long, value_name = "PASSWORD", env = "RUM_KSPASSWD", hide_env_values = true)]
     pub keystorepass: Option<String>,
-    /// Where other nodes connect to (multiaddresses, repeated or separated by commas).
+    /// Addresses on which the node listens for peers (repeated or separated by commas).
     #[arg(long, value_name = "MULTIADDR", value_delimiter = ',')]
     pub listen: Vec<String>,
     /// Nodes to connect to at the start (multiaddresses, repeated or separated by commas).
     #[arg(long, value_name = "MULTIADDR", value_delimiter = ',')]
     pub peer: Vec<String>,
-    /// IP address on which the HTTP API listens; all without it.
+    /// IP address on which the HTTP API listens. Default: all addresses.
     #[arg(long, value_name = "IP")]
     pub apihost: Option<String>,
-    /// Port of the HTTP API; 5215 without it, 4216 for a bootstrap node.
+    /// Port of the HTTP API. Default: 5215, or 4216 for a bootstrap node.
     #[arg(long, value_name = "PORT")]
     pub apiport: Option<u16>,
-    /// The older form of both: `:8002`, or an IP address with a port.
+    /// The older form of --apihost and --apiport: `:8002`, or an IP address with a port.
     #[arg(long, value_name = "[IP]:PORT", conflicts_with_all = ["apihost", "apiport"])]
     pub apilisten: Option<String>,
-    /// Whether a bootstrap node also passes on connections to nodes that cannot be reached directly.
+    /// Whether a bootstrap node also relays connections to nodes that cannot be reached directly.
     #[arg(long, value_name = "true|false", num_args = 0..=1, default_missing_value = "true",
           value_parser = clap::builder::BoolishValueParser::new())]
     pub autorelay: Option<bool>,
     /// What to log, for example `info`.
     #[arg(long, value_name = "LEVEL")]
     pub loglevel: Option<String>,
-    /// Log much.
+    /// Log at the level `debug`.
     #[arg(long, value_name = "true|false", num_args = 0..=1, default_missing_value = "true",
           value_parser = clap::builder::BoolishValueParser::new())]
     pub debug: Option<bool>,

@@ -6,10 +6,10 @@ use clap::{Args, Subcommand};
 
 use crate::service::Consistency;
 
-/// Which signed-Raft group is meant.
+/// The flag that selects a signed-Raft group.
 #[derive(Args, Clone, Debug)]
 pub struct ServiceArgs {
-    /// Group id; without it the main service of the node.
+    /// Group id. Default: the node's main service.
     #[arg(long, value_name = "ID", env = "QUORATE_GROUP")]
     pub group: Option<String>,
 }
@@ -20,10 +20,10 @@ pub struct ChangeFlags {
     /// Which group.
     #[command(flatten)]
     pub service: ServiceArgs,
-    /// Do it without asking.
+    /// Do not ask for confirmation.
     #[arg(long)]
     pub yes: bool,
-    /// Do not wait until it is committed.
+    /// Do not wait until the change is committed.
     #[arg(long)]
     pub no_wait: bool,
     /// How long to wait, in seconds: a new node first has to catch up.
@@ -31,7 +31,7 @@ pub struct ChangeFlags {
     pub timeout: u64,
 }
 
-/// `quorate member`. Nodes are named by their id or the beginning of it, 6 digits at least.
+/// `quorate member`. Name a node by its id, or by a prefix of at least 6 digits.
 #[derive(Debug, Subcommand)]
 pub enum MemberCommand {
     /// List the nodes of a group.
@@ -40,52 +40,52 @@ pub enum MemberCommand {
         #[command(flatten)]
         service: ServiceArgs,
     },
-    /// Show what a change would mean, and change nothing.
+    /// Show the consequences of a change without making it.
     Plan {
-        /// A node to let in (repeat for several).
+        /// A node to add (repeat for several).
         #[arg(long, value_name = "NODE")]
         add: Vec<String>,
-        /// A node to take out (repeat for several).
+        /// A node to remove (repeat for several).
         #[arg(long, value_name = "NODE")]
         remove: Vec<String>,
         /// Which group.
         #[command(flatten)]
         service: ServiceArgs,
     },
-    /// Let nodes in that joined by the seed; without names all that wait.
+    /// Add nodes that have joined with the seed; by default all pending nodes.
     Add {
         /// The nodes.
         nodes: Vec<String>,
-        /// How.
+        /// Flags of the change.
         #[command(flatten)]
         flags: ChangeFlags,
     },
-    /// Take nodes out.
+    /// Remove nodes.
     Remove {
         /// The nodes.
         #[arg(required = true)]
         nodes: Vec<String>,
-        /// How.
+        /// Flags of the change.
         #[command(flatten)]
         flags: ChangeFlags,
     },
-    /// Let a node in and take another out, in one change once the new one has caught up.
+    /// Add a node and remove another in one change, once the new node has caught up.
     Replace {
-        /// The node that goes.
+        /// The node to remove.
         old: String,
-        /// The node that comes.
+        /// The node to add.
         new: String,
-        /// How.
+        /// Flags of the change.
         #[command(flatten)]
         flags: ChangeFlags,
     },
-    /// Give a change up that has not reached the log.
+    /// Abort a change that has not reached the log.
     Abort {
         /// Which group.
         #[command(flatten)]
         service: ServiceArgs,
     },
-    /// Let the leader hand over to another node.
+    /// Make the leader transfer leadership to another node.
     Nominate {
         /// Which group.
         #[command(flatten)]
@@ -102,18 +102,19 @@ pub struct WriteFlags {
     /// Which group.
     #[command(flatten)]
     pub service: ServiceArgs,
-    /// Answer as soon as the leader has it, before it is committed.
+    /// Return as soon as the leader has executed the write, before it is committed.
     #[arg(long)]
     pub early: bool,
     /// How long to wait for the commit, in seconds.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     pub timeout: u64,
-    /// The same key (up to 64 characters) never writes twice, whoever leads.
+    /// A key of up to 64 characters. The group executes a write with this key only once, even if
+    /// the leader changes.
     #[arg(long, value_name = "KEY")]
     pub idempotency_key: Option<String>,
 }
 
-/// `quorate kv`. Maps called `public:...` are plain in the ledger, all others encrypted.
+/// `quorate kv`. The ledger stores maps called `public:...` in plaintext and encrypts all others.
 #[derive(Debug, Subcommand)]
 pub enum KvCommand {
     /// Write the bytes of a value to standard output.
@@ -122,7 +123,7 @@ pub enum KvCommand {
         map: String,
         /// Key.
         key: String,
-        /// How fresh it must be.
+        /// Consistency level of the read.
         #[arg(long, value_enum, default_value_t = Consistency::Linearizable)]
         consistency: Consistency,
         /// Which group.
@@ -140,11 +141,11 @@ pub enum KvCommand {
         /// Only if there is no such key.
         #[arg(long)]
         absent: bool,
-        /// How.
+        /// Flags of the write.
         #[command(flatten)]
         flags: WriteFlags,
     },
-    /// Write a value if the key has another one.
+    /// Write a value if the key has the expected value (compare and swap).
     Cas {
         /// Map.
         map: String,
@@ -152,13 +153,13 @@ pub enum KvCommand {
         key: String,
         /// The new value, or `-` for standard input.
         value: String,
-        /// The value it must have.
+        /// The value that the key must have now.
         #[arg(long, required_unless_present = "absent")]
         expected: Option<String>,
         /// The key must be absent.
         #[arg(long, conflicts_with = "expected")]
         absent: bool,
-        /// How.
+        /// Flags of the write.
         #[command(flatten)]
         flags: WriteFlags,
     },
@@ -168,7 +169,7 @@ pub enum KvCommand {
         map: String,
         /// Key.
         key: String,
-        /// How.
+        /// Flags of the write.
         #[command(flatten)]
         flags: WriteFlags,
     },
@@ -183,13 +184,13 @@ pub enum KvCommand {
         /// First key.
         #[arg(long, value_name = "KEY")]
         from: Option<String>,
-        /// The key after the last.
+        /// Stop before this key.
         #[arg(long, value_name = "KEY")]
         to: Option<String>,
-        /// At most so many.
+        /// Maximum number of keys.
         #[arg(long, default_value_t = 100, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1000))]
         limit: usize,
-        /// How fresh it must be.
+        /// Consistency level of the read.
         #[arg(long, value_enum, default_value_t = Consistency::Linearizable)]
         consistency: Consistency,
         /// Which group.
@@ -205,7 +206,7 @@ pub enum TxCommand {
     Status {
         /// Its id, `view.seqno`.
         id: String,
-        /// Wait until it is committed; a failure if it never will be.
+        /// Wait until it is committed, and fail if it never will be.
         #[arg(long)]
         wait: bool,
         /// How long to wait, in seconds.
@@ -215,7 +216,7 @@ pub enum TxCommand {
         #[command(flatten)]
         service: ServiceArgs,
     },
-    /// Write the receipt of a committed transaction to a file, as CCF has it.
+    /// Write the receipt of a committed transaction to a file, in CCF's format.
     Receipt {
         /// Its id, `view.seqno`.
         id: String,
@@ -228,7 +229,7 @@ pub enum TxCommand {
         /// Add what the transaction has written, for `verify receipt --map`.
         #[arg(long, conflicts_with = "cose")]
         with_writes: bool,
-        /// Write also the service certificate that it is checked by.
+        /// Also write the service certificate that verifies the receipt.
         #[arg(long, value_name = "FILE")]
         service_cert: Option<PathBuf>,
         /// Which group.
@@ -249,7 +250,7 @@ pub struct RecoverArgs {
     /// Show what would be kept and dropped, and change nothing.
     #[arg(long, conflicts_with = "yes")]
     pub dry_run: bool,
-    /// Do it without asking.
+    /// Do not ask for confirmation.
     #[arg(long)]
     pub yes: bool,
     /// Configuration file of the node (TOML).

@@ -1,4 +1,4 @@
-//! Commands that copy what happens in a group into another system.
+//! Commands that copy the events of a group into another system.
 
 use std::path::PathBuf;
 
@@ -9,9 +9,9 @@ use super::Selection;
 /// `quorate sink`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum SinkCommand {
-    /// Into tables of a PostgreSQL database, which the command makes.
+    /// Copy into PostgreSQL. The command creates the tables.
     Postgres(PostgresArgs),
-    /// Into a stream of NATS JetStream, which the command makes.
+    /// Copy into NATS JetStream. The command creates the stream.
     Nats(NatsArgs),
 }
 
@@ -24,7 +24,7 @@ pub struct SinkArgs {
     /// copied.
     #[arg(long, default_value = "genesis")]
     pub from: String,
-    /// How long the target may take to answer. With --once also how long the command tries again.
+    /// Timeout for the target's responses. With --once it also limits how long the command retries.
     #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub timeout: u64,
     /// Which events.
@@ -56,14 +56,14 @@ pub struct NatsArgs {
     /// What to copy.
     #[command(flatten)]
     pub sink: SinkArgs,
-    /// The servers, separated by commas: `nats://HOST:4222` or `tls://HOST:4222`. `USER:PASSWORD@` or `TOKEN@` may
-    /// stand before the host.
+    /// The servers, separated by commas: `nats://HOST:4222` or `tls://HOST:4222`. `USER:PASSWORD@`
+    /// or `TOKEN@` may precede the host.
     #[arg(long, env = "QUORATE_NATS_URL", hide_env_values = true, value_name = "URL")]
     pub url: String,
     /// Name of the stream. Without it: `quorate-GROUP`.
     #[arg(long)]
     pub stream: Option<String>,
-    /// On how many servers of a cluster the command makes the stream.
+    /// Number of replicas with which the command creates the stream.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=5))]
     pub replicas: u8,
     /// File with a client certificate, for servers that ask for one.

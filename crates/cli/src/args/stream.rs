@@ -24,20 +24,20 @@ pub struct Selection {
     /// Only writes to this map.
     #[arg(long)]
     pub map: Option<String>,
-    /// Only writes to keys that begin so.
+    /// Only writes to keys with this prefix.
     #[arg(long)]
     pub prefix: Option<String>,
     /// Only events of these kinds. Without it: posts and writes.
     #[arg(long = "type", value_name = "KIND", value_delimiter = ',', value_parser = ["post", "write", "block"])]
     pub kinds: Vec<String>,
-    /// End with the last event that there is now.
+    /// Exit after the last event that exists now.
     #[arg(long)]
     pub once: bool,
-    /// Seed URL of the group: check the signatures of every block, and take nothing on the node's word. Not for groups
-    /// of kind cft.
+    /// Seed URL of the group. With it the command verifies the signatures of every block instead of
+    /// trusting the node. Not for cft groups.
     #[arg(long, value_name = "URL")]
     pub seed: Option<String>,
-    /// No state in place of writes that the node does not know.
+    /// Whether to refuse the state that a node sends in place of writes that it no longer has.
     #[arg(skip)]
     pub without_state: bool,
 }
@@ -60,7 +60,7 @@ impl Selection {
 pub struct WatchArgs {
     /// Map.
     pub map: String,
-    /// Only keys that begin so.
+    /// Only keys with this prefix.
     pub prefix: Option<String>,
     /// Where to begin: `genesis`, `latest`, or the offset of a change, which is not repeated.
     #[arg(long, default_value = "latest")]

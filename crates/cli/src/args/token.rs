@@ -11,15 +11,15 @@ use quorate_node::token::Role;
 pub enum TokenCommand {
     /// Make a token and write it to standard output.
     Create(CreateTokenArgs),
-    /// List the tokens that were made or revoked, until they end. Tokens in seeds are not listed.
+    /// List issued and revoked tokens that have not expired. Tokens in seeds are not listed.
     List(TokenPlace),
     /// Refuse a token from now on, and all tokens that were made with it.
     Revoke(RevokeTokenArgs),
     /// Accept tokens again that `quorate restore` has suspended.
     Resume(ResumeTokenArgs),
-    /// Show the latest administrative acts, each with its time, caller and token.
+    /// Show the audit log: the latest administrative actions, each with its time, caller and token.
     Log {
-        /// How many.
+        /// Number of entries.
         #[arg(long, default_value_t = 50)]
         num: usize,
         /// Read the node's data directory on this machine instead of calling its API.
@@ -52,27 +52,27 @@ fn roles() -> impl TypedValueParser<Value = Role> {
 /// `quorate token create`.
 #[derive(Args, Clone, Debug)]
 pub struct CreateTokenArgs {
-    /// Who or what it is for; `token revoke` takes it.
+    /// A name that says who uses the token. `token revoke` accepts it.
     #[arg(long)]
     pub name: String,
-    /// What it allows. Default: `node` if groups are given, else `chain`.
+    /// The token's role. Default: `node` if groups are given, else `chain`.
     #[arg(long, value_parser = roles())]
     pub role: Option<Role>,
-    /// A group that a token of the role read, post or node is for (repeat for several).
+    /// A group to which a token of the role read, post or node gives access (repeat for several).
     #[arg(long = "for-group", value_name = "GROUP")]
     pub groups: Vec<String>,
-    /// The member to which it belongs: a key, or in a cft group a node's id. The token ends when the group removes or
-    /// denies this member.
+    /// The member that owns the token: a key, or in a cft group a node's id. The token becomes
+    /// invalid when the group removes or denies this member.
     #[arg(long, value_name = "KEY", conflicts_with = "data_dir")]
     pub member: Option<String>,
     /// The group of that member. Default: the only --for-group.
     #[arg(long, value_name = "GROUP", requires = "member")]
     pub member_of: Option<String>,
-    /// When it ends: after some days or hours (`90d`, `12h`), or at a time
+    /// When the token expires: after some days or hours (`90d`, `12h`), or at a time
     /// (`2030-01-31T12:00:00Z`).
     #[arg(long, value_name = "WHEN", default_value = "365d")]
     pub expires: String,
-    /// Where it is made.
+    /// The node that issues the token.
     #[command(flatten)]
     pub place: TokenPlace,
 }
@@ -80,13 +80,13 @@ pub struct CreateTokenArgs {
 /// `quorate token revoke`.
 #[derive(Args, Clone, Debug)]
 pub struct RevokeTokenArgs {
-    /// Its name or id, or the token itself.
+    /// The token's name or id, or the token itself.
     #[arg(value_name = "TOKEN", required_unless_present = "seeds_of")]
     pub which: Option<String>,
-    /// Refuse the tokens in all seeds of this group that were given out until now.
+    /// Revoke the tokens in all seeds of this group that the node has issued so far.
     #[arg(long, value_name = "GROUP", conflicts_with = "which")]
     pub seeds_of: Option<String>,
-    /// Where it is revoked.
+    /// The node that has issued the token.
     #[command(flatten)]
     pub place: TokenPlace,
 }
@@ -94,7 +94,7 @@ pub struct RevokeTokenArgs {
 /// `quorate token resume`.
 #[derive(Args, Clone, Debug)]
 pub struct ResumeTokenArgs {
-    /// Its name or id.
+    /// The token's name or id.
     #[arg(value_name = "TOKEN", required_unless_present_any = ["seeds", "all"])]
     pub which: Option<String>,
     /// The tokens in seeds.
@@ -103,12 +103,13 @@ pub struct ResumeTokenArgs {
     /// All tokens, those in seeds included. First revoke again what you revoked after the backup.
     #[arg(long, conflicts_with_all = ["which", "seeds"])]
     pub all: bool,
-    /// Where it is resumed.
+    /// The node that has issued the token.
     #[command(flatten)]
     pub place: TokenPlace,
 }
 
-/// Whose tokens they are: those of the node at `--api`, or of a data directory.
+/// Flags that select the node whose tokens a command manages: the one at `--api`, or a data
+/// directory.
 #[derive(Args, Clone, Debug)]
 pub struct TokenPlace {
     /// Use the node's data directory on this machine instead of its API, whether it runs or not.

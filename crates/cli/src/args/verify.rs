@@ -1,4 +1,4 @@
-//! Commands that check files, without any node.
+//! Commands that verify files offline.
 
 use std::path::PathBuf;
 
@@ -13,10 +13,10 @@ pub enum VerifyCommand {
     Proof(VerifyArgs),
     /// Check a receipt written by `trx get --receipt` or `tx receipt`.
     Receipt {
-        /// What and by what.
+        /// The file and the trust anchor.
         #[command(flatten)]
         args: VerifyArgs,
-        /// Certificate of the service (PEM): the anchor of trust of a signed-Raft receipt.
+        /// Certificate of the service (PEM): the trust anchor of a signed-Raft receipt.
         #[arg(long, value_name = "FILE")]
         service_cert: Option<PathBuf>,
         /// What the transaction must have written.
@@ -25,11 +25,11 @@ pub enum VerifyCommand {
     },
     /// Check every entry of a signed-Raft ledger directory.
     Ledger {
-        /// The directory with the files `ledger_...`, or the one above it; further ones with what it
-        /// does not have (as the node's service.ledger.read_only_directories).
+        /// The directory with the files `ledger_...`, or its parent. Further directories supply
+        /// files that it lacks (like the node's service.ledger.read_only_directories).
         #[arg(required = true, value_name = "DIR")]
         dirs: Vec<PathBuf>,
-        /// Seed URL of the group: the anchor of trust.
+        /// Seed URL of the group: the trust anchor.
         #[arg(long, value_name = "URL")]
         seed: Option<String>,
         /// Certificate that the service must have at the end of the ledger (PEM).
@@ -38,7 +38,7 @@ pub enum VerifyCommand {
     },
     /// Check that a height of a parallel chain is final: a file written by `para proof --out`.
     Final {
-        /// What and by what.
+        /// The file and the trust anchor.
         #[command(flatten)]
         args: VerifyArgs,
         /// Certificate of the service (PEM), if the main group is of kind cft.
@@ -58,7 +58,8 @@ pub struct WrittenArgs {
     /// Key that was written.
     #[arg(long, requires = "map")]
     pub key: Option<String>,
-    /// The value that it got. Without it, the value is printed. `base64:...` stands for bytes, also in --key.
+    /// The expected value. Without it, the command prints the value. Write binary data as
+    /// `base64:...`, also in --key.
     #[arg(long, requires = "map")]
     pub value: Option<String>,
 }
@@ -68,8 +69,8 @@ pub struct WrittenArgs {
 pub struct VerifyArgs {
     /// The file.
     pub file: PathBuf,
-    /// Seed URL of the group: the anchor of trust. Without it the file's own genesis is shown for
-    /// you to compare.
+    /// Seed URL of the group: the trust anchor. Without it, the command prints the file's own
+    /// genesis for you to compare.
     #[arg(long, value_name = "URL")]
     pub seed: Option<String>,
 }

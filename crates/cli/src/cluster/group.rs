@@ -1,5 +1,4 @@
-//! A group on the nodes of a cluster: the steps that bring it up, and what must be the same on all
-//! of its nodes.
+//! Sets up a `poa` or `bft` group on a cluster, and checks that its nodes agree.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +12,7 @@ use crate::error::{CliError, Result};
 use crate::output::text;
 use crate::wait::{Look, look, until};
 
-/// How long anything may take that is a matter of a few epochs.
+/// Timeout for steps that take a few epochs.
 const LIMIT: Duration = Duration::from_secs(60);
 
 impl From<crate::wait::Late> for CliError {
@@ -44,7 +43,7 @@ pub struct Group {
     pub members: Vec<Member>,
 }
 
-/// A group whose committee was changed.
+/// The result of a consensus change.
 #[derive(Clone, Debug)]
 pub struct Formed {
     /// Id of the CONSENSUS trx.
@@ -62,7 +61,7 @@ impl Group {
         Self::create_of("poa", owner, name).await
     }
 
-    /// Creates a group of this kind, which has producers.
+    /// Creates a group with the protocol `poa` or `bft`.
     ///
     /// # Errors
     /// If the node refuses.
@@ -78,7 +77,7 @@ impl Group {
         Ok(group)
     }
 
-    /// The member that leads the group, as one of its producers knows; `None` in a group without a leader.
+    /// The group's leader according to the owner's node; `None` if there is no leader.
     ///
     /// # Errors
     /// If the owner's node does not answer.
@@ -91,7 +90,7 @@ impl Group {
     /// Lets a node join, and waits until it has the group's genesis.
     ///
     /// # Errors
-    /// If the node refuses, or hears nothing of the group in time.
+    /// If the node refuses, or does not receive the genesis in time.
     pub async fn join(&mut self, node: &NodeProcess) -> Result<()> {
         node.api().join_group(&self.seed, false).await?;
         self.add(node).await
@@ -118,7 +117,7 @@ impl Group {
         self.members.first().expect("a group has its owner's node")
     }
 
-    /// The node of a name.
+    /// The node with this name.
     ///
     /// # Panics
     /// If it is not in the group.
@@ -167,7 +166,7 @@ impl Group {
         for member in &self.members {
             let what = format!("the consensus change on {}", member.name);
             until(&what, limit, || async {
-                // Either the promised trx is ordered, or there is a result that is no success.
+                // The change ends when its trx is ordered or a proof reports a failure.
                 match self.proofs(member).await {
                     Ok(proofs) if ended_badly(proofs.get(known..)) => Look::Done(Ok(None)),
                     _ => match member.api.trx(&self.id, &trx_id).await {
@@ -212,8 +211,7 @@ impl Group {
         Ok(())
     }
 
-    /// Waits until every node of the group is at least at the head of the one that is furthest;
-    /// that head.
+    /// Waits until every node has reached the highest current head, and returns that head.
     ///
     /// # Errors
     /// If one does not get there in time.
@@ -236,7 +234,7 @@ impl Group {
         Ok(head)
     }
 
-    /// The proof of the last change, the same on every node.
+    /// Returns the proof of the last change, after checking that every node has the same.
     ///
     /// # Errors
     /// If a node has another one.
@@ -256,8 +254,8 @@ impl Group {
     }
 }
 
-/// Checks that every node of a group has the same blocks up to a head, linked to each other, and
-/// that no trx is in two of them: the trxs, with their blocks.
+/// Checks that all nodes have the same hash-linked blocks up to `head`, and that no trx is in two
+/// blocks. Returns the block number of each trx.
 ///
 /// # Errors
 /// The first difference.
@@ -300,12 +298,12 @@ pub async fn same_blocks(group: &Group, head: u64) -> Result<BTreeMap<String, u6
     Ok(trxs)
 }
 
-/// Whether the last of new proofs says that a change failed.
+/// Whether the last of the new proofs reports a failed change.
 fn ended_badly(new: Option<&[Value]>) -> bool {
     new.and_then(<[Value]>::last).is_some_and(|last| text(last, "result") != "SUCCESS")
 }
 
-/// What must be equal in a block everywhere: all but who signed it, since any `2f + 1` producers
+/// The block without its signatures. Those may differ between nodes, since any `2f + 1` producers
 /// make a certificate.
 fn linked(block: &Value) -> Value {
     let mut block = block.clone();

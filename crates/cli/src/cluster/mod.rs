@@ -26,7 +26,7 @@ impl From<ProcessError> for CliError {
     }
 }
 
-/// A network of nodes. Everything ends when it is dropped.
+/// A network of node processes. Dropping it kills them.
 #[derive(Debug)]
 pub struct Cluster {
     // Dropped in this order: first the nodes, then the directory they write to.
@@ -39,16 +39,17 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// An empty network. `binary` is the `quorate` program, `keep` a directory that stays.
+    /// An empty network. `binary` is the `quorate` program. The data go to `keep`, or else to a
+    /// temporary directory.
     ///
     /// # Errors
-    /// If there is no place for the data.
+    /// If the directory cannot be used.
     pub fn new(binary: &Path, keep: Option<&Path>) -> Result<Self> {
         let workdir = match keep {
             Some(path) => Workdir::keep(path)?,
             None => Workdir::temporary(binary)?,
         };
-        // Lives as long as this process; nobody needs to know it but the nodes.
+        // Only this process and its nodes need the password.
         let password = hex::encode(rand::rng().random::<[u8; 16]>());
         Ok(Self {
             nodes: Vec::new(),
@@ -60,7 +61,7 @@ impl Cluster {
         })
     }
 
-    /// Sets what nodes log that are started from now on.
+    /// Sets the log filter of nodes that are started from now on.
     pub fn set_log(&mut self, filter: &str) {
         filter.clone_into(&mut self.log);
     }
@@ -71,7 +72,7 @@ impl Cluster {
         self.settings = settings.iter().map(owned).collect();
     }
 
-    /// Where the data is.
+    /// The directory with the nodes' data and logs.
     #[must_use]
     pub fn dir(&self) -> &Path {
         self.workdir.path()
@@ -83,8 +84,8 @@ impl Cluster {
         &self.password
     }
 
-    /// Starts a node without waiting for it; its position in [`Cluster::nodes`]. It connects to the
-    /// bootstrap node of the network, if there is one that is ready.
+    /// Starts a node without waiting for it, and returns its index in [`Cluster::nodes`]. The node
+    /// connects to the network's bootstrap node, if there is one.
     ///
     /// # Errors
     /// If the process cannot be started.
@@ -92,13 +93,13 @@ impl Cluster {
         self.spawn_wrapped(name, role, &[])
     }
 
-    /// As [`Cluster::spawn`], run by another program, which must replace itself by the node.
+    /// As [`Cluster::spawn`], through a wrapper program that must `exec` the node.
     ///
     /// # Errors
     /// If the process cannot be started.
     pub fn spawn_wrapped(&mut self, name: &str, role: Role, wrapper: &[String]) -> Result<usize> {
         let bootstrap = self.nodes.iter().find(|n| n.role() == Role::Bootstrap);
-        // Without one, nodes connect to those that were there before them.
+        // Without a bootstrap node, a node connects to those that were started before it.
         let known: Vec<&NodeProcess> = match bootstrap {
             Some(node) => vec![node],
             None => self.nodes.iter().filter(|n| n.has_been_ready()).collect(),
@@ -123,7 +124,7 @@ impl Cluster {
     /// Waits until every node that was started is ready.
     ///
     /// # Errors
-    /// The first that does not become ready, with the end of its log.
+    /// If a node does not become ready. The error includes the end of its log.
     pub async fn ready(&mut self) -> Result<()> {
         for node in &mut self.nodes {
             node.ready().await?;
@@ -131,7 +132,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// A bootstrap node, `producers` nodes `p1`.. and `users` nodes `u1`.., all ready.
+    /// Starts a bootstrap node, `producers` nodes `p1`.. and `users` nodes `u1`.., and waits until
+    /// all are ready.
     ///
     /// # Errors
     /// If one does not become ready.
@@ -147,7 +149,8 @@ impl Cluster {
         self.ready().await
     }
 
-    /// Nodes `p1`.. without a bootstrap node, all ready, connected to each other.
+    /// Starts the nodes `p1`.., which connect to each other without a bootstrap node, and waits
+    /// until all are ready.
     ///
     /// # Errors
     /// If one does not become ready.
@@ -170,7 +173,7 @@ impl Cluster {
         &mut self.nodes
     }
 
-    /// The node of a name.
+    /// The node with this name.
     ///
     /// # Panics
     /// If there is none.
@@ -179,7 +182,7 @@ impl Cluster {
         self.nodes.iter().find(|n| n.name() == name).expect("the node was started")
     }
 
-    /// The node of a name.
+    /// The node with this name.
     ///
     /// # Panics
     /// If there is none.
@@ -192,10 +195,10 @@ impl Cluster {
         self.nodes.iter().filter(|n| n.role() != Role::Bootstrap)
     }
 
-    /// Stops every node in order.
+    /// Stops every node gracefully.
     ///
     /// # Errors
-    /// The first that does not stop well; the others are stopped nevertheless.
+    /// If a node does not exit cleanly. The other nodes are still stopped.
     pub async fn stop(&mut self) -> Result<()> {
         let mut result = Ok(());
         for node in self.nodes.iter_mut().rev() {

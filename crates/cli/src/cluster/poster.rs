@@ -1,4 +1,4 @@
-//! Posts that go on while something else happens to the network.
+//! A background load of posts.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use tokio::time::{MissedTickBehavior, interval};
 use crate::api::Api;
 use crate::error::{CliError, Result};
 
-/// What became of the posts so far.
+/// The outcomes of the posts so far.
 #[derive(Clone, Debug, Default)]
 pub struct Posted {
     /// Ids of those that a node acknowledged: they must never be lost.
     pub trxs: Vec<String>,
     /// How many were not acknowledged.
     pub refused: usize,
-    /// Why the last of them was not.
+    /// The error of the last failed post.
     pub trouble: String,
 }
 
@@ -68,25 +68,25 @@ impl Poster {
         self.state.borrow().trxs.len()
     }
 
-    /// What became of them so far.
+    /// The outcomes of the posts so far.
     #[must_use]
     pub fn posted(&self) -> Posted {
         self.state.borrow().clone()
     }
 
-    /// Stops; what became of them all.
+    /// Stops posting and returns the outcomes.
     ///
     /// # Errors
-    /// If posting ended before.
+    /// If the posting task has panicked.
     pub async fn finish(self) -> Result<Posted> {
-        // A post that is under way is waited for: it may have been acknowledged.
+        // Wait for the post in flight, because the node may have acknowledged it.
         let _ = self.stop.send(true);
         self.task.await.map_err(|e| CliError::failed(format!("posting ended early: {e}")))?;
         Ok(self.state.borrow().clone())
     }
 }
 
-/// A post as applications make them.
+/// A typical post of an application.
 #[must_use]
 pub fn note(content: &str) -> Value {
     json!({ "type": "Create", "object": { "type": "Note", "content": content } })

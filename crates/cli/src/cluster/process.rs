@@ -1,8 +1,8 @@
 //! One node as a child process.
 //!
-//! The child holds the read end of a pipe whose only write end is here, and stops when that closes:
-//! so it ends with this process, however this one ends. It is in a process group of its own, so
-//! that Ctrl-C at a terminal reaches this process alone, which then ends its children in order.
+//! The child stops when its standard input closes. Only this process holds the write end of that
+//! pipe, so the child exits even if this process is killed. The child has its own process group, so
+//! that Ctrl-C reaches only this process, which then stops its children gracefully.
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
@@ -25,17 +25,17 @@ const READY_LIMIT: Duration = Duration::from_secs(30);
 const STOP_LIMIT: Duration = Duration::from_secs(10);
 /// How many lines of a node's log an error shows.
 const TAIL_LINES: usize = 15;
-/// How much of the end of a log is read for that.
+/// How many bytes are read from the end of a log to find those lines.
 const TAIL_BYTES: u64 = 16 * 1024;
 
-/// What a node is for.
+/// A node's role in the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
-    /// Where the others find each other.
+    /// Lets the other nodes discover each other.
     Bootstrap,
-    /// Meant to order groups.
+    /// Will join committees.
     Producer,
-    /// Meant to use groups.
+    /// Posts and reads without joining a committee.
     User,
 }
 
@@ -58,11 +58,11 @@ pub struct Ready {
     pub api: String,
     /// Its network identity.
     pub peer_id: String,
-    /// Addresses that other nodes reach it at, with its identity.
+    /// Its multiaddresses, including the peer id.
     pub listen: Vec<String>,
 }
 
-/// Why a node process did not do what it should.
+/// A node process has failed to start or stop.
 #[derive(Debug, thiserror::Error)]
 #[error("node {name}: {what}{tail}")]
 pub struct ProcessError {
@@ -88,13 +88,13 @@ pub struct Listen {
 pub struct NodeSpec {
     /// Program.
     pub binary: PathBuf,
-    /// What runs the program, with its arguments: for example `unshare`. Usually nothing.
+    /// A command that runs the program, such as `unshare` with its arguments. Usually empty.
     pub wrapper: Vec<String>,
-    /// Its name, for people.
+    /// The node's name in messages.
     pub name: String,
-    /// What it is for.
+    /// The node's role.
     pub role: Role,
-    /// Data directory, logs beside it.
+    /// The data directory. The log file is next to it.
     pub dir: PathBuf,
     /// Where it listens; `None`: on free ports of the loopback interface.
     pub listen: Option<Listen>,
@@ -211,7 +211,7 @@ impl NodeProcess {
     /// Waits until the node's API answers.
     ///
     /// # Errors
-    /// [`ProcessError`] with the end of its log if it ends before, or takes too long.
+    /// [`ProcessError`] with the end of its log if the node exits or takes too long.
     pub async fn ready(&mut self) -> Result<(), ProcessError> {
         let Some(pending) = self.pending.take() else { return Ok(()) };
         match timeout(READY_LIMIT, pending).await {
@@ -239,10 +239,10 @@ impl NodeProcess {
         }
     }
 
-    /// Stops the process in order: closes its standard input and waits.
+    /// Stops the process gracefully: closes its standard input and waits.
     ///
     /// # Errors
-    /// [`ProcessError`] if it does not end in time (it is killed then), or with a failure.
+    /// [`ProcessError`] if it exits with a failure, or does not exit in time and is killed.
     pub async fn stop(&mut self) -> Result<(), ProcessError> {
         self.pending = None;
         let Some(child) = self.child.as_mut() else { return Ok(()) };
@@ -275,7 +275,7 @@ impl NodeProcess {
         &self.spec.name
     }
 
-    /// What it is for.
+    /// The node's role.
     #[must_use]
     pub const fn role(&self) -> Role {
         self.spec.role
@@ -293,10 +293,10 @@ impl NodeProcess {
         self.child.as_ref().map(Child::id)
     }
 
-    /// What it said when it became ready.
+    /// The node's ready line.
     ///
     /// # Panics
-    /// If it never was.
+    /// If the node has never been ready.
     #[must_use]
     pub fn info(&self) -> &Ready {
         self.ready.as_ref().expect("the node was waited for")
@@ -342,8 +342,8 @@ impl Drop for NodeProcess {
     }
 }
 
-/// Reads the ready line (or the error in its place), and then everything else, so that the child
-/// never waits for its reader.
+/// Reads the ready line or the error in its place. Then drains the pipe, so that the child never
+/// blocks on it.
 fn read_ready(
     mut stdout: BufReader<impl std::io::Read>,
     sender: oneshot::Sender<Result<Ready, String>>,

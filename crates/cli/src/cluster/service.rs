@@ -1,4 +1,4 @@
-//! A signed-Raft group (a service) on the nodes of a cluster: how it comes up, grows and shrinks.
+//! Sets up a signed-Raft group (a service) on a cluster, and changes its members.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::output::text;
 use crate::service::{MemberInfo, Members, Service};
 use crate::wait::{Look, look, until};
 
-/// How long a step may take that needs a few round trips, or an election.
+/// Timeout for steps that take a few round trips or an election.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A node in the service.
@@ -20,11 +20,11 @@ pub struct Joined {
     pub name: String,
     /// Its id in the service.
     pub node_id: String,
-    /// The service as it shows it.
+    /// A client of the service on this node.
     pub service: Service,
 }
 
-/// A service and the nodes that are in it or want to be.
+/// A service with its trusted and pending nodes.
 #[derive(Clone, Debug)]
 pub struct ServiceGroup {
     /// Id of the group.
@@ -64,17 +64,16 @@ impl ServiceGroup {
     /// Lets a node join by the seed, and waits until the service knows it: then it is pending.
     ///
     /// # Errors
-    /// If the node refuses, or nobody hears of it in time.
+    /// If the node refuses, or the service does not list it in time.
     pub async fn join(&mut self, node: &NodeProcess) -> Result<()> {
         node.api().join_group(&self.seed, false).await?;
         self.came(node).await
     }
 
-    /// A node that came back as another one: waits until the service knows it. The one that it was is
-    /// not asked any more.
+    /// Forgets a node's old identity, and waits until the service lists its new one.
     ///
     /// # Errors
-    /// If nobody hears of it in time.
+    /// If the service does not list it in time.
     pub async fn rejoin(&mut self, node: &NodeProcess) -> Result<()> {
         self.forget(node.name());
         self.came(node).await
@@ -109,7 +108,7 @@ impl ServiceGroup {
         Ok(())
     }
 
-    /// The node of a name.
+    /// The node with this name.
     ///
     /// # Panics
     /// If it is not in the service.
@@ -118,7 +117,7 @@ impl ServiceGroup {
         self.nodes.iter().find(|n| n.name == name).expect("the node joined")
     }
 
-    /// The members as the first node shows them that answers.
+    /// The members according to the first node that answers.
     ///
     /// # Errors
     /// If none answers.
@@ -138,12 +137,12 @@ impl ServiceGroup {
         Err(last)
     }
 
-    /// Leaves a node out of everything from now on: it is removed, or its process is gone.
+    /// Stops using a node that was removed or whose process has exited.
     pub fn forget(&mut self, name: &str) {
         self.nodes.retain(|n| n.name != name);
     }
 
-    /// Waits for a leader that is known, and that answers for itself.
+    /// Waits until a node reports itself as the leader, and returns it.
     ///
     /// # Errors
     /// If there is none in time.
@@ -161,11 +160,11 @@ impl ServiceGroup {
         Ok(&self.nodes[found])
     }
 
-    /// Waits until the leader shows so many trusted nodes, none of them behind by more than what is
-    /// on its way, and no change under way; the members.
+    /// Waits until the service has `count` trusted nodes and no change in progress. Returns the
+    /// members.
     ///
     /// # Errors
-    /// If it does not come to that in time.
+    /// If that times out.
     pub async fn trusted(&self, count: usize) -> Result<Members> {
         let what = format!("{count} trusted nodes");
         let members = until(&what, LIMIT, || async {
@@ -217,10 +216,10 @@ impl ServiceGroup {
         .await?
     }
 
-    /// Starts `count` nodes' worth of service: the first creates, the others join and are added.
+    /// Forms a service of these nodes: the first creates it, and the others join and are added.
     ///
     /// # Errors
-    /// If a step is not done.
+    /// If a step fails or times out.
     pub async fn form(nodes: &[NodeProcess], name: &str) -> Result<Self> {
         let (first, others) = nodes.split_first().expect("a service has a node");
         let mut group = Self::create(first, name).await?;
@@ -235,11 +234,11 @@ impl ServiceGroup {
         Ok(group)
     }
 
-    /// Waits until every one of these nodes has committed what the furthest had when this was
-    /// called.
+    /// Waits until all these nodes have committed the highest seqno that any of them has committed
+    /// now. Returns that seqno.
     ///
     /// # Errors
-    /// If one does not in time.
+    /// If that times out.
     pub async fn level(&self, names: &[&str]) -> Result<u64> {
         let mut head = 0;
         for name in names {
@@ -260,7 +259,7 @@ impl ServiceGroup {
     }
 }
 
-/// The place in the log that a transaction id names; 0 if it is none.
+/// The seqno of a transaction id; 0 if the id is malformed.
 fn seqno(id: &str) -> u64 {
     id.split_once('.').and_then(|(_, seqno)| seqno.parse().ok()).unwrap_or_default()
 }

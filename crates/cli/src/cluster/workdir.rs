@@ -1,7 +1,7 @@
-//! A directory that is gone when its owner is gone, however that ends.
+//! A temporary directory that is removed even if this process is killed.
 //!
-//! Normally it is removed when dropped. A helper process, the janitor, waits for the end of this
-//! process (it holds a pipe of it) and removes the directory then if that did not happen.
+//! Dropping a [`Workdir`] removes it. As a fallback a helper process, the janitor, waits on a pipe
+//! until this process exits, and then removes it.
 
 use std::fs::DirEntry;
 use std::io::Read as _;
@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 
 use crate::error::{CliError, Result};
 
-/// A file that says that a directory may be removed.
+/// The janitor removes only directories that contain this file.
 const MARKER: &str = ".quorate-removable";
-/// How long the janitor tries: nodes that end with their parent may still write.
+/// How long the janitor retries, because nodes may still write while they shut down.
 const REMOVE_LIMIT: Duration = Duration::from_secs(30);
 
 /// A working directory.
@@ -26,7 +26,7 @@ pub struct Workdir {
 }
 
 impl Workdir {
-    /// A directory that stays.
+    /// Uses `path` as a directory that is never removed.
     ///
     /// # Errors
     /// If it cannot be made.
@@ -36,7 +36,7 @@ impl Workdir {
         Ok(Self { path, remove: false, janitor: None })
     }
 
-    /// A new temporary directory that goes, and its janitor.
+    /// Creates a temporary directory and starts its janitor.
     ///
     /// # Errors
     /// If it cannot be made, or the janitor cannot be started.
@@ -64,7 +64,7 @@ impl Workdir {
         Ok(dir)
     }
 
-    /// Where it is.
+    /// The directory's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -83,7 +83,7 @@ impl Drop for Workdir {
     }
 }
 
-/// Whether the command line of another process names the directory, as far as the system tells.
+/// Whether `/proc` shows another process whose command line names the directory.
 fn is_used(dir: &Path) -> bool {
     let Ok(processes) = std::fs::read_dir("/proc") else { return false };
     let number = |process: &DirEntry| process.file_name().to_str()?.parse::<u32>().ok();
@@ -94,15 +94,15 @@ fn is_used(dir: &Path) -> bool {
     lines.any(|line| line.windows(name.len()).any(|part| part == name))
 }
 
-/// What the janitor process does: waits for the end of its parent, then removes the directory.
+/// The entry point of the janitor: waits until its parent exits, then removes the directory.
 ///
 /// # Errors
-/// If the directory was not made for this, or cannot be removed.
+/// If the directory lacks the marker file or cannot be removed.
 pub fn janitor(dir: &Path) -> Result<()> {
     if !dir.join(MARKER).is_file() {
         return Err(CliError::usage(format!("{} is not a directory to remove", dir.display())));
     }
-    // Nothing is ever written to the pipe; it ends when the parent closes it or ends.
+    // The parent never writes to the pipe, so the read returns when the parent closes it or exits.
     let mut sink = Vec::new();
     let _ = std::io::stdin().take(1).read_to_end(&mut sink);
     let deadline = Instant::now() + REMOVE_LIMIT;

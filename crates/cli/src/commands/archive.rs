@@ -8,7 +8,7 @@ use crate::api::Api;
 use crate::error::{CliError, Result};
 use crate::output::{Report, show, table};
 
-/// Pause between two looks at a run.
+/// Polling interval.
 const LOOK: Duration = Duration::from_millis(200);
 
 pub async fn run(api: &Api) -> Result<Report> {

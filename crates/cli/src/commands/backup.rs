@@ -183,7 +183,7 @@ fn config(
     NodeConfig::load(file, std::env::vars(), overrides).map_err(|e| CliError::usage(e.to_string()))
 }
 
-/// Writes a backup of a node that does not run. Returns the groups that it lacks.
+/// Writes a backup of a stopped node. Returns the groups that it lacks.
 fn of_stopped(args: &BackupArgs, dir: &Path, out: impl Write) -> Result<Vec<String>> {
     let settings =
         args.config.clone().or_else(|| Some(dir.join(SETTINGS)).filter(|own| own.exists()));
@@ -223,7 +223,7 @@ pub async fn restore(api: &Api, args: &RestoreArgs) -> Result<Report> {
         return Err(CliError::usage("name the directory to make with --data-dir"));
     };
     let config = config(dir, None, args.password_file.as_ref())?;
-    // Not asked for on a terminal: it would be taken for that of a new keystore.
+    // Do not prompt: no keystore exists yet, so the prompt would ask for a new password.
     let password = password_of(&config).map_err(|e| CliError::usage(e.to_string()))?;
     let contents = match (&args.file, &args.from_archive) {
         (Some(file), _) if file.as_os_str() == "-" => {
@@ -266,7 +266,8 @@ async fn from_archive(
     restored.await.map_err(|error| CliError::failed(error.to_string()))?.map_err(failed)
 }
 
-/// What a group needs after the restored node has started, and the command for it.
+/// What the operator must do for a group after the restored node has started, and the command for
+/// it.
 fn next(group: &Saved, dir: &Path) -> (&'static str, Option<String>) {
     let Saved { id, member, ledger, .. } = group;
     match group.role {

@@ -27,8 +27,8 @@ pub async fn run(api: &Api, command: BlockCommand) -> Result<Report> {
     Ok(Report::plain(value))
 }
 
-/// The first block in the node's ledger of a group: not 1 if the node has removed some, or has joined with a state. 0 if
-/// the node does not say.
+/// The first block in the node's ledger; 0 if the node does not report it. It is above 1 if the
+/// node has pruned the group or has joined with a state.
 pub async fn first_block(api: &Api, group: &str) -> u64 {
     api.own(group, "status").await.unwrap_or_default()["first"].as_u64().unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! `quorate committee`: who orders a `bft` group, changed by the votes of its committee.
+//! `quorate committee`: shows the committee of a `bft` group and votes on changes.
 
 use serde_json::{Value, json};
 
@@ -43,7 +43,7 @@ async fn list(api: &Api, group: &str) -> Result<Report> {
             (Some(true), _) => "key missing",
             _ => "",
         };
-        // Equal votes have equal names; their beginning tells them apart.
+        // Equal votes have equal ids, so a prefix is enough to compare them.
         let vote: String = text(member, "vote").chars().take(8).collect();
         rows.add_row([
             show(member, "member"),

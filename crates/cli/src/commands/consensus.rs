@@ -14,7 +14,8 @@ use crate::error::{CliError, Result};
 use crate::output::{Report, plain, print_note, show, spinner, table, text};
 use crate::wait::{Late, Look, until};
 
-/// An announcement may be in a block already and reach the owner's node a moment later than the producer's.
+/// How long the command retries a change whose producer "is not announced". The announcement's
+/// block may reach the owner's node shortly after the producer's.
 const ANNOUNCED_WITHIN: Duration = Duration::from_secs(2);
 
 pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
@@ -26,7 +27,7 @@ pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
             let which = req_id.as_deref().unwrap_or("last");
             let proof = api.proof(&group, which).await?;
             if let Some(path) = out {
-                // The form with the responses is the one that can be checked.
+                // Only the proof fetched by request id has the responses that verification needs.
                 let full = api.proof(&group, text(&proof["req"], "ReqId")).await?;
                 write_json(&path, &full)?;
             }
@@ -53,7 +54,7 @@ async fn show_current(api: &Api, group: &str) -> Result<Report> {
         show(&value, "curr_block_id"),
         show(&value, "proof_req_id"),
     );
-    // A node of an earlier release does not say it.
+    // Nodes of earlier releases do not report the protocol.
     if let Some(protocol) = status["protocol"].as_str() {
         human.push_str(&format!(
             "\nprotocol {protocol}, blocks of format {}",
@@ -101,7 +102,7 @@ fn committee(now: Vec<String>, args: &ChangeArgs) -> Result<Vec<String>> {
     Ok(stay.chain(args.add.iter().cloned()).collect())
 }
 
-/// What the committee of a `bft` group has voted for and a change by the owner resets.
+/// The settings that a `bft` committee has voted for, which a change by the owner resets.
 fn voted_settings(roster: &Value) -> Vec<String> {
     let usual =
         [("faulty", "0"), ("rotate_after", "0"), ("admission", Admission::default().as_str_name())];
@@ -168,7 +169,7 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     let limit = Duration::from_millis(ticks_ms) + Duration::from_secs(30);
     let bar = spinner("waiting for the agreement");
     let look = || async {
-        // Either the promised trx is ordered, or the history has a new entry that is no success.
+        // The change ends when its trx is ordered or the history reports a new failure.
         if let Ok(Some(_)) = api.trx(&args.group, &trx).await {
             return Look::Done("SUCCESS".to_owned());
         }
@@ -188,7 +189,7 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     if ended.is_err()
         && api.own(&args.group, "status").await.is_ok_and(|status| status["waiting_for"].is_null())
     {
-        // No member is missing, so the attempts have grown.
+        // No member is missing, so the agreement has lengthened its rounds and needs more time.
         let more = Duration::from_millis(ticks_ms.saturating_mul(MAX_ATTEMPT_TICKS - 1));
         let again = until("the end of the agreement", more, look).await;
         ended = again.map_err(|late| Late { limit: limit + more, ..late });
@@ -213,7 +214,7 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     Err(CliError::failed(text).hint(advice(&result, &last, change.agreement_tick)).with(started))
 }
 
-/// What helps after a change that has ended with this result and proof. `tick` is in milliseconds.
+/// Advice for a change that has failed with this result and proof. `tick` is in milliseconds.
 fn advice(result: &str, proof: &Value, tick: u64) -> String {
     if result != "TIMEOUT" {
         "a newer change has replaced this one, or a participant's answer was wrong or its release is too old; \

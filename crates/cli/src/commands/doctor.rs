@@ -1,4 +1,4 @@
-//! `quorate doctor`: looks through the data of a node that is not running, and repairs what can be.
+//! `quorate doctor`: checks and repairs the data of a stopped node.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -16,10 +16,11 @@ use crate::output::{Report, print_note, progress, table};
 
 /// Where a node keeps its groups, each in a directory named by its id.
 const GROUPS: &str = "groups";
-/// File systems keep times more coarsely than clocks do.
+/// How far a file's time may lie in the future without a warning. File systems store times
+/// coarsely.
 const AHEAD: Duration = Duration::from_secs(10);
 
-/// Looks at every group of a data directory.
+/// Checks every group of a data directory.
 ///
 /// # Errors
 /// If something is wrong and was not repaired.
@@ -29,7 +30,7 @@ pub fn run(args: &DoctorArgs) -> Result<Report> {
     let config = NodeConfig::load(args.config.as_deref(), std::env::vars(), overrides)
         .map_err(|e| CliError::usage(e.to_string()))?;
     let read_only = &config.service.read_only_directories;
-    // As a running node keeps us out, we keep nodes out.
+    // The lock fails if a node is running, and keeps a node from starting meanwhile.
     let _lock = lock(&args.data_dir).map_err(|e| {
         CliError::failed(e.to_string()).hint("stop the node first; it must not write meanwhile")
     })?;
@@ -71,7 +72,8 @@ pub fn run(args: &DoctorArgs) -> Result<Report> {
     Err(CliError::failed(message).hint(hint).with(value))
 }
 
-/// What the data directory tells about this machine's clock. A wrong clock damages no data.
+/// Finds signs of a wrong system clock in the data directory. They are only warnings, because a
+/// wrong clock damages no data.
 fn clock(data_dir: &Path) -> Vec<String> {
     let mut found = Vec::new();
     if let Some(last) = clocks::last_in(data_dir).filter(Comparison::is_wrong) {
@@ -85,7 +87,7 @@ fn clock(data_dir: &Path) -> Vec<String> {
     found
 }
 
-/// When something in a directory was last written, `depth` directories deep.
+/// The latest modification time in a directory, down to `depth` levels.
 fn newest(dir: &Path, depth: usize) -> Option<SystemTime> {
     let entries = std::fs::read_dir(dir).ok()?.flatten();
     entries
@@ -116,7 +118,7 @@ fn groups(data_dir: &Path) -> Result<Vec<(String, PathBuf)>> {
     Ok(groups)
 }
 
-/// A group as it was found, and what was done.
+/// The problems found in one group, and the repairs made.
 struct Examined {
     name: String,
     files: usize,
@@ -124,7 +126,7 @@ struct Examined {
     problems: Vec<Problem>,
     actions: Vec<String>,
     amnesia: bool,
-    /// Problems there are still.
+    /// Number of problems that remain.
     left: usize,
 }
 

@@ -1,5 +1,5 @@
-//! Ids that are given by their beginnings: before a command runs, they are replaced by the whole ids, which
-//! the node is asked for. What no known id begins with stays as it is, for the node to refuse.
+//! Expands abbreviated ids before a command runs, using the ids that the node knows. A prefix that
+//! matches none stays unchanged, and the node refuses it.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use crate::args::{
 };
 use crate::error::{CliError, Result};
 
-/// Fewest characters of a beginning. Fewer are a slip of the finger.
+/// Minimum length of an abbreviated id, in characters. A shorter one is probably a typo.
 const SHORTEST: usize = 4;
 /// Length of a UUID.
 const UUID: usize = 36;
@@ -24,13 +24,13 @@ const UUID: usize = 36;
 const PEER: usize = 52;
 /// Length of a member's key.
 const KEY: usize = 44;
-/// Among so many posts, the newest ones, a beginning is looked for: as many as one request gives.
+/// Number of recent posts that are searched for a trx id prefix: the most that one request returns.
 const NEWEST_POSTS: usize = 1000;
 
 /// Completes the ids of a command.
 ///
 /// # Errors
-/// If a beginning fits several ids, or the node does not answer.
+/// If a prefix is ambiguous, or the node does not answer.
 pub async fn complete(api: &Api, command: &mut Command) -> Result<()> {
     if let Command::Peer(PeerCommand::Remove { peer }) = command
         && (SHORTEST..PEER).contains(&peer.len())
@@ -83,15 +83,15 @@ fn is_beginning_of_uuid(text: &str) -> bool {
         && text.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-')
 }
 
-/// The texts of a field of all objects of a list.
+/// The string `field` of each object in a list.
 fn texts<'a>(list: &'a Value, field: &'static str) -> impl Iterator<Item = &'a str> {
     list.as_array().into_iter().flatten().filter_map(move |item| item[field].as_str())
 }
 
-/// Replaces the beginning of an id by the whole id.
+/// Replaces a prefix by the one known id that has it.
 ///
 /// # Errors
-/// If several ids begin like this.
+/// If several ids have this prefix.
 fn one_of<'a>(what: &str, given: &mut String, known: impl Iterator<Item = &'a str>) -> Result<()> {
     let fitting: BTreeSet<&str> = known.filter(|id| id.starts_with(given.as_str())).collect();
     match fitting.len() {
@@ -107,12 +107,12 @@ fn one_of<'a>(what: &str, given: &mut String, known: impl Iterator<Item = &'a st
     Ok(())
 }
 
-/// The members of a group that the node knows: those who have announced themselves, those who order, those who
-/// are or were connected, and its own.
+/// The member keys that the node knows in a group: its own, the owner's, and those of announced
+/// members, producers, and present or past peers.
 async fn members(api: &Api, group: &str) -> Result<BTreeSet<String>> {
     let own = api.group(group).await?;
     let mut known = BTreeSet::from([own.owner_pubkey, own.user_pubkey]);
-    // A group of another kind has no producers.
+    // These requests fail for a `cft` group, which has no producers.
     known.extend(api.announced_producers(group).await.unwrap_or_default());
     known.extend(api.announced_users(group).await.unwrap_or_default());
     known.extend(api.consensus(group).await.map(|now| now.keys()).unwrap_or_default());
@@ -123,7 +123,7 @@ async fn members(api: &Api, group: &str) -> Result<BTreeSet<String>> {
     Ok(known)
 }
 
-/// The groups that a command is about. All but `token create` are about one at most.
+/// The group ids in a command. Only `token create` can have several.
 fn groups_of(command: &mut Command) -> Vec<&mut String> {
     match command {
         Command::Group(

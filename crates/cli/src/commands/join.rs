@@ -63,13 +63,14 @@ pub async fn run(api: &Api, seed: &str, from_checkpoint: bool) -> Result<Report>
     Ok(Report::new(joined, human))
 }
 
-/// How many peers of the group are connected, as soon as there is one and the group can be used.
+/// Waits up to [`LIMIT`] until the group has a peer and is usable. Returns the number of connected
+/// peers.
 async fn reached(api: &Api, group: &str) -> u64 {
     let peers = Cell::new(0);
     let look = || async {
         let status = api.own(group, "status").await.unwrap_or_default();
         peers.set(status["peers"].as_u64().unwrap_or(0));
-        // A new node of a `cft` group can be used when an operator has let it in.
+        // A new `cft` node is not ready until an operator adds it, so do not wait for that.
         let usable = status["ready"] == true || status.get("role").is_some();
         if peers.get() > 0 && usable { Look::Done(()) } else { Look::NotYet(String::new()) }
     };

@@ -1,4 +1,4 @@
-//! `quorate keys`: the keystore of a node, never its secrets.
+//! `quorate keys`: manages the keystore of a node without printing its secrets.
 
 use std::io::IsTerminal as _;
 use std::path::Path;
@@ -26,14 +26,14 @@ pub fn run(command: KeysCommand) -> Result<Report> {
     }
 }
 
-/// How often a new password may be typed.
+/// Number of attempts that the user has to enter and confirm a new password.
 const ATTEMPTS: usize = 3;
 
-/// The password of a node's keystore: that of the configuration, or else one typed on the terminal,
-/// twice if the keystore is to be made.
+/// Takes the keystore's password from the configuration, or else prompts for it: twice for a new
+/// keystore.
 ///
 /// # Errors
-/// If there is none.
+/// If no password is configured and none can be read from a terminal.
 pub fn password(config: &NodeConfig) -> Result<Secret> {
     match password_of(config) {
         Err(KeystoreError::NoPassword) if has_terminal() => {
@@ -102,7 +102,8 @@ pub fn tokens(args: &KeystoreArgs) -> Result<Tokens> {
     Tokens::of(&config, Arc::new(keystore)).map_err(failed)
 }
 
-/// Adds an act of this command to the audit log of a data directory. The act is done, so a failure is only reported.
+/// Adds an action to the audit log of a data directory. The action has already happened, so a
+/// failure only prints a note.
 pub fn record(dir: &Path, act: &str, details: Value) {
     if let Err(error) = Record::of_command(act, details).store(dir) {
         print_note(&format!("the audit log in {} lacks this act: {error}", dir.display()));

@@ -13,7 +13,7 @@ use crate::error::{CliError, Kind, Result};
 use crate::output::{Report, print_line, table};
 use crate::service::{Condition, Consistency, Service, TxStatus, WriteOptions, Written};
 
-/// Runs the command; `None` if it has said everything already.
+/// Runs the command; `None` if it has already printed its output.
 ///
 /// # Errors
 /// If the service refuses, or a write is not committed.
@@ -60,7 +60,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
     Ok(Some(report))
 }
 
-/// A value of the command line, or standard input.
+/// The bytes of an argument, or of standard input for `-`.
 fn bytes_of(value: String) -> Result<Vec<u8>> {
     if value != "-" {
         return Ok(value.into_bytes());
@@ -92,7 +92,7 @@ async fn put(
     report(written, flags)
 }
 
-/// What became of a write. One that was to be waited for and is not committed is a failure.
+/// Reports the result of a write. Without `--early`, a write that is not committed is an error.
 fn report(written: Written, flags: &WriteFlags) -> Result<Report> {
     let value = json!({
         "transaction_id": written.transaction_id,
@@ -136,7 +136,7 @@ async fn get(
             drop(out);
             print_line(&String::from_utf8_lossy(&found.body));
         } else {
-            // The bytes as they are: a value may be anything.
+            // Write the raw bytes, because a value may be binary.
             let _ = out.write_all(&found.body).and_then(|()| out.flush());
         }
         return Ok(None);
@@ -178,7 +178,7 @@ pub(super) fn list(map: &str, listed: &crate::service::Listed) -> Report {
     Report::new(value, human)
 }
 
-/// Says what to do next in words of the command line.
+/// Converts an API error, and adds a hint that names commands.
 fn explain(error: ApiError) -> CliError {
     let code = match &error {
         ApiError::Refused { code, .. } => code.clone(),

@@ -1,4 +1,4 @@
-//! `quorate group leave`: what it does to the group, and whether it shall be done all the same.
+//! `quorate group leave`: warns of the consequences for the group and asks for confirmation.
 
 use std::io::IsTerminal as _;
 
@@ -15,7 +15,7 @@ use crate::service::Service;
 pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Report> {
     if let Some(warning) = consequence(api, group, clear).await {
         print_note(&warning);
-        // Scripts that leave groups without a terminal go on working.
+        // Ask only on a terminal, so that scripts do not block.
         let asks = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
         if asks && !yes {
             confirm("leave all the same?", Format::Human)?;
@@ -30,8 +30,7 @@ pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Repor
     Ok(Report::new(left, format!("left group {group}; {rest}")))
 }
 
-/// What the group loses with this node. `None` if it does not depend on the node, or if the node does not
-/// tell.
+/// The warning for a group that depends on this node; `None` if it does not, or if a request fails.
 async fn consequence(api: &Api, group: &str, clear: bool) -> Option<String> {
     let status = api.own(group, "status").await.ok()?;
     if status.get("role").is_some() {
@@ -57,7 +56,7 @@ async fn consequence(api: &Api, group: &str, clear: bool) -> Option<String> {
     })
 }
 
-/// What a committee of `n` producers loses with one of them.
+/// The warning for a producer that leaves a committee of `n`.
 fn group_loses(n: u64) -> String {
     let after = match (n, tolerated(n)) {
         (1, _) => "the only one: nobody orders the group's trxs afterwards".to_owned(),
@@ -68,8 +67,8 @@ fn group_loses(n: u64) -> String {
     format!("warning: this node is a producer of the group, {after}")
 }
 
-/// What `--clear` takes from a producer, one of `n`, besides. The keystore keeps the keys of those that a
-/// group cannot do without.
+/// The additional warning for `--clear` on one of `n` producers. The keystore keeps the keys of a
+/// producer that the group cannot do without.
 const fn clear_loses(n: u64) -> &'static str {
     match (n, tolerated(n)) {
         (1, _) => "\n  --clear removes the ledger: it is lost, unless another member has it",

@@ -1,4 +1,4 @@
-//! What `make install` puts beside the program: completions of shells, and man pages.
+//! Generates the shell completions and man pages for `make install`.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! `quorate member`: who keeps the ledger of a signed-Raft group, changed by its operators.
+//! `quorate member`: lets operators show and change the nodes of a signed-Raft group.
 
 use std::io::{BufRead as _, IsTerminal as _};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::wait::{Look, until};
 /// Runs the command.
 ///
 /// # Errors
-/// If the service refuses, or a change does not come to its end in time.
+/// If the service refuses, or a change does not finish in time.
 pub async fn run(api: &Api, command: MemberCommand, format: Format) -> Result<Report> {
     let service = |group: &Option<String>| Service::new(api.clone(), group.as_deref());
     match command {
@@ -101,7 +101,7 @@ fn removable_text(removable: &Value) -> String {
     text
 }
 
-/// The nodes that ask to join and are not silent, for an `add` that names none.
+/// The pending nodes that the leader has heard recently. `member add` without names adds these.
 async fn pending(service: &Service) -> Result<Vec<String>> {
     let members = service.members().await?;
     let (silent, waiting): (Vec<_>, Vec<_>) =
@@ -161,7 +161,7 @@ async fn change(
     }
 }
 
-/// What can be said when a change is through.
+/// The summary after a committed change.
 async fn after_text(service: &Service, added: &[String], removed: &[String]) -> String {
     let Ok(members) = service.members().await else {
         return "this node does not show the members any more; ask another one".to_owned();
@@ -214,7 +214,7 @@ async fn follow(service: &Service, limit: Duration) -> Result<Value> {
     })
 }
 
-/// How far the learners are.
+/// How many entries the slowest learner lags, as text for the spinner.
 async fn progress_text(service: &Service, change: &Value) -> String {
     let Ok(members) = service.members().await else { return String::new() };
     let added = change["add"].as_array().cloned().unwrap_or_default();
@@ -256,7 +256,7 @@ async fn leader_id(service: &Service) -> Result<Option<String>> {
     Ok(service.members().await?.leader().map(|leader| leader.node_id.clone()))
 }
 
-/// Asks on the terminal.
+/// Asks for confirmation on the terminal, and fails unless the user gives it.
 pub fn confirm(question: &str, format: Format) -> Result<()> {
     let no_terminal = format == Format::Json || !std::io::stdin().is_terminal();
     if no_terminal {
@@ -274,7 +274,7 @@ pub fn confirm(question: &str, format: Format) -> Result<()> {
     }
 }
 
-/// What a plan says, for people.
+/// Formats a plan for the terminal.
 fn plan_text(plan: &Value, add: &[String], remove: &[String]) -> String {
     let mut rows = table(["", "now", "after"]);
     for (name, before, after) in [
@@ -320,7 +320,7 @@ fn change_text(change: &Value) -> String {
     text
 }
 
-/// The beginning of an id, as much as tells nodes apart.
+/// Abbreviates a node id to 12 digits.
 fn short(id: &str) -> &str {
     id.get(..12).unwrap_or(id)
 }
@@ -329,7 +329,7 @@ fn count(n: u64, what: &str) -> String {
     if n == 1 { format!("1 {what}") } else { format!("{n} {what}s") }
 }
 
-/// Says what to do next in words of the command line.
+/// Converts an API error, and adds a hint that names commands.
 fn explain(error: ApiError, known: &[MemberInfo]) -> CliError {
     let code = match &error {
         ApiError::Refused { code, .. } => code.clone(),

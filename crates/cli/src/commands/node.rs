@@ -14,8 +14,8 @@ use crate::error::{CliError, Result};
 use crate::output::{Report, print_line, print_note, show};
 use crate::{quorum, signals};
 
-/// How long an orderly stop may take before the process ends without it. Everything that was
-/// acknowledged is on disk already.
+/// Timeout for a graceful shutdown. Exiting without one is safe, because all acknowledged data are
+/// already on disk.
 const STOP_LIMIT: Duration = Duration::from_secs(8);
 
 pub async fn run(api: &Api, command: NodeCommand, format: Format) -> Result<Option<Report>> {
@@ -43,7 +43,7 @@ pub async fn bootstrap(
     serve(args, NodeKind::Bootstrap, format).await
 }
 
-/// Runs a node as a command line of quorum says.
+/// Runs a node with quorum's flags.
 ///
 /// # Errors
 /// As `quorate node run`.
@@ -145,11 +145,11 @@ fn config(args: RunArgs) -> Result<NodeConfig> {
         .map_err(|e| CliError::usage(e.to_string()))
 }
 
-/// Ends when standard input does: its writer is the parent process.
+/// Completes when the parent process closes standard input or exits.
 async fn parent_gone() {
     let (sender, receiver) = tokio::sync::oneshot::channel();
-    // A thread of its own: a pending read of standard input cannot be cancelled, and must not keep
-    // the runtime from ending.
+    // A read of standard input cannot be cancelled. On its own thread it does not block the
+    // runtime's shutdown.
     std::thread::spawn(move || {
         let mut input = std::io::stdin().lock();
         let mut bytes = [0; 64];

@@ -108,7 +108,7 @@ async fn result(
     let chain_path = format!("{}/{chain}", path(group));
     let path = format!("{chain_path}/trx/{}", escaped(trx));
     let found = match wait {
-        // A node that does not follow the chain never finds the trx, and says so at once.
+        // A node that does not follow the chain never finds the trx, so do not wait there.
         Some(limit) if api.get::<Value>(&chain_path).await?["here"].is_object() => {
             final_result(api, &path, limit).await?
         }
@@ -145,10 +145,10 @@ async fn final_result(api: &Api, path: &str, limit: Duration) -> Result<Value> {
     Ok(ended.await.map_err(|late| CliError::from(late).hint(hint))??)
 }
 
-/// The file for `verify final`, and what the main group says of the height.
+/// Returns the file for `verify final`, and the main group's record of the height.
 ///
 /// # Errors
-/// If the height is not final, or the node does not know what proves it.
+/// If the height is not final, or the node lacks its proof.
 pub async fn proof(api: &Api, group: &str, chain: &str, height: u64) -> Result<(Value, Value)> {
     let settled: Value = api.get(&format!("{}/{chain}/final/{height}", path(group))).await?;
     if let Some(id) = settled["transaction_id"].as_str() {
@@ -220,7 +220,7 @@ async fn asset(api: &Api, command: ParaAsset) -> Result<Report> {
     Ok(Report::new(answer, human))
 }
 
-/// Lets the node execute a chain. `does` says so to people.
+/// Asks the node to execute a chain. `does` describes the action in the report.
 async fn execute(api: &Api, group: &str, chain: &str, action: &str, does: &str) -> Result<Report> {
     let body = json!({ "action": action, "title": chain });
     let answer: Value = api.post(&path(group), &body).await?;

@@ -1,5 +1,5 @@
-//! `quorate recover`: a signed-Raft group that lost its quorum, brought back from the ledger of one
-//! node that is not running.
+//! `quorate recover`: recovers a signed-Raft group that has lost its quorum, from the ledger of one
+//! stopped node.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,16 +20,17 @@ use crate::output::{Report, print_note};
 const GROUPS: &str = "groups";
 /// File with the certificate of the recovered service, beside the ledger.
 const CERTIFICATE: &str = "service_cert.pem";
-/// By how much the view rises: nothing that an old leader may still send is of the new view.
+/// Number of views that a recovery advances, so that no message of an old leader belongs to the new
+/// view.
 const VIEW_STEP: u64 = 2;
 
-/// Shows what a recovery would keep and drop, and does it.
+/// Shows what a recovery would keep and drop, then performs it after confirmation.
 ///
 /// # Errors
-/// If the ledger does not hold, or the node is running.
+/// If the ledger is invalid, or the node is running.
 pub fn run(args: &RecoverArgs, format: Format) -> Result<Report> {
     let (group, dir) = find(&args.data_dir, args.group.as_deref())?;
-    // As a running node keeps us out, we keep nodes out.
+    // The lock fails if a node is running, and keeps a node from starting meanwhile.
     let _lock = lock(&args.data_dir).map_err(|e| {
         CliError::failed(e.to_string()).hint("stop the node first; it must not write meanwhile")
     })?;
@@ -88,7 +89,7 @@ fn config(args: &RecoverArgs) -> Result<NodeConfig> {
         .map_err(|e| CliError::usage(e.to_string()))
 }
 
-/// Does it, with the node's keystore.
+/// Opens the node's keystore and performs the recovery.
 fn recover(config: NodeConfig, group: &str, dir: PathBuf) -> Result<Recovered> {
     let password = super::keys::password(&config)?;
     let keystore = Keystore::open(config.keystore_dir(), &password, None)
@@ -109,7 +110,7 @@ fn recover(config: NodeConfig, group: &str, dir: PathBuf) -> Result<Recovered> {
     };
     cft::recover(recovery).map_err(|e| {
         let hint = match e {
-            // It says itself what to do.
+            // This error's message already says what to do.
             ServiceError::OtherService { .. } => "nothing has changed",
             _ => "nothing is lost: run it again, it goes on where it ended",
         };

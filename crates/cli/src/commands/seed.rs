@@ -1,4 +1,4 @@
-//! `quorate seed`: needs no node.
+//! `quorate seed`: inspects seed URLs offline.
 
 use std::io::{self, IsTerminal as _, Read as _};
 use std::path::Path;
@@ -11,24 +11,24 @@ use crate::args::SeedCommand;
 use crate::error::{CliError, Result};
 use crate::output::{Report, show};
 
-/// Most bytes that are read of a seed on standard input. A seed has about 700.
+/// Maximum number of bytes read from standard input. A seed has about 700.
 const MAX_INPUT: u64 = 1 << 20;
 
 /// Runs the command.
 ///
 /// # Errors
-/// If the seed is no seed, or its signature does not hold.
+/// If the seed is malformed or its signature is invalid.
 pub fn run(command: SeedCommand) -> Result<Report> {
     let SeedCommand::Inspect { url } = command;
     inspect(&url)
 }
 
-/// Everything there is to see in a seed, given itself or in a file; an error unless its signatures hold.
+/// Reports all fields of a seed, given as a URL or a file. Fails if its signature is invalid.
 fn inspect(url: &str) -> Result<Report> {
     let seed = Seed::parse(&url_of(url)?).map_err(|error| refused(&error))?;
     let value = serde_json::to_value(seed.inspect()).expect("an inspection is JSON");
     seed.verify().map_err(|error| refused(&error).with(value.clone()))?;
-    // Hashes and keys are for copying, and a table would break them.
+    // A table would wrap the hashes and keys that users want to copy.
     let fields = value.as_object().into_iter().flatten();
     let lines: String =
         fields.map(|(name, _)| format!("{name:<17} {}\n", show(&value, name))).collect();
@@ -43,10 +43,10 @@ fn refused(error: &SeedError) -> CliError {
         .hint("ask the owner for the seed again; a seed must be copied to the last character")
 }
 
-/// Reads a seed given as an anchor of trust.
+/// Reads and verifies a seed that serves as the trust anchor.
 ///
 /// # Errors
-/// If it is no seed, or its signature does not hold.
+/// If the seed is malformed or its signature is invalid.
 pub fn anchor(url: &str) -> Result<Seed> {
     Seed::parse_verified(&url_of(url)?).map_err(|error| refused(&error))
 }
@@ -68,7 +68,7 @@ pub fn url_of(argument: &str) -> Result<String> {
     Ok(text.split_whitespace().collect())
 }
 
-/// All of standard input; on a terminal one line, which is not shown.
+/// Reads all of standard input, or on a terminal one line without echo.
 fn from_input() -> io::Result<String> {
     if io::stdin().is_terminal() && io::stderr().is_terminal() {
         let terminal = console::Term::stderr();

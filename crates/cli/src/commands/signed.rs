@@ -27,21 +27,21 @@ use crate::args::WrittenArgs;
 use crate::error::{CliError, Result};
 use crate::output::Report;
 
-/// Where a receipt file has the entry in the ledger, in base64. Other programs pass it over.
+/// The field of a receipt file that holds the ledger entry in base64. Other programs ignore it.
 pub const ENTRY: &str = "quorate_entry";
-/// Name of the ledger in a node's directory of a group.
+/// The subdirectory with the snapshots in a node's directory of a group.
 const SNAPSHOTS: &str = "snapshots";
-/// Name of the ledger in a node's directory of a group.
+/// The subdirectory with the chunk files in a node's directory of a group.
 const LEDGER: &str = "ledger";
-/// Longest chunk file read: as long as one can be.
+/// Maximum size of a chunk file, in bytes, because its positions have 32 bits.
 const MAX_CHUNK: u64 = u32::MAX as u64;
 /// Rows that tie a service to the group's seed.
 const GENESIS_BLOCK: &[u8] = b"genesis_block";
 const OWNER_SIGNATURE: &[u8] = b"owner_signature";
 
-/// Whether a file is a receipt of a signed-Raft group: COSE, or JSON with its own members.
+/// Whether a file is a receipt of a signed-Raft group: COSE, or JSON with CCF's fields.
 pub fn is_receipt(bytes: &[u8]) -> bool {
-    // The tag of COSE_Sign1 is one byte in the one spelling that is accepted.
+    // The canonical encoding of the COSE_Sign1 tag is this one byte.
     if bytes.first() == Some(&0xd2) {
         return true;
     }
@@ -52,7 +52,7 @@ pub fn is_receipt(bytes: &[u8]) -> bool {
 /// Checks a receipt.
 ///
 /// # Errors
-/// If it does not hold, or there is no service certificate to check it by.
+/// If the receipt is invalid, or no service certificate is given.
 pub fn receipt(bytes: &[u8], certificate: Option<&Path>, written: &WrittenArgs) -> Result<Report> {
     let certificate = certificate.ok_or_else(|| {
         CliError::usage("a receipt of a signed-Raft group is checked by the service certificate").hint(
@@ -86,8 +86,8 @@ pub fn receipt(bytes: &[u8], certificate: Option<&Path>, written: &WrittenArgs) 
     })
 }
 
-/// What the transaction of a receipt has written to public maps: the entry is in the file, and the receipt has its
-/// digest.
+/// Decodes the public writes of the entry in a receipt file, after checking the entry against the
+/// receipt's digest.
 fn writes_of(entry: Option<&Value>, proven: &Proven) -> Result<WriteSet> {
     let entry = entry.and_then(Value::as_str).ok_or_else(|| {
         CliError::usage("the file does not say what was written")
@@ -101,10 +101,10 @@ fn writes_of(entry: Option<&Value>, proven: &Proven) -> Result<WriteSet> {
     Ok(transaction.map_err(|error| CliError::failed(format!("the entry: {error}")))?.writes)
 }
 
-/// What the transaction of a receipt that holds has written to public maps, and its id.
+/// Verifies a receipt, and returns the id and the public writes of its transaction.
 ///
 /// # Errors
-/// If the receipt does not hold, or the entry is not that of the receipt.
+/// If the receipt is invalid or does not match the entry.
 pub fn written(
     receipt: &Value,
     entry: &Value,
@@ -144,47 +144,47 @@ fn receipt_report(proven: &Proven, form: &str, node: Option<&str>) -> Report {
     Report::new(value, human)
 }
 
-/// What a ledger directory holds.
+/// The summary of a validated ledger.
 #[derive(Debug)]
 pub struct Ledger {
     /// Its chunk files, in order.
     pub files: Vec<PathBuf>,
-    /// The snapshot after which it begins; 0.0 if it has everything.
+    /// The snapshot after which the ledger begins; 0.0 if it begins with the first entry.
     pub after: TxId,
     /// The last entry.
     pub last: TxId,
-    /// The last signature: what is behind it is proven by nothing.
+    /// The last signature. Later entries are not authenticated.
     pub signed: TxId,
-    /// Signatures checked.
+    /// Number of verified signatures.
     pub signatures: u64,
-    /// Root of the Merkle tree over all entries: equal roots are equal ledgers.
+    /// Root of the Merkle tree over all entries. Ledgers with equal roots are equal.
     pub root: String,
     /// Certificate of the service at the end, PEM.
     pub service_certificate: String,
     /// Status of the service at the end.
     pub service_status: String,
-    /// Genesis block and owner's statement of the first entry.
+    /// The genesis block and the owner's signature from the first entry.
     genesis: Option<(Vec<u8>, Vec<u8>)>,
     /// Certificate of the service at the start, PEM.
     first_certificate: String,
-    /// Recoveries, in order: the service had another certificate from there on.
+    /// The recoveries, in order. Each gave the service a new certificate.
     pub recoveries: Vec<Recovery>,
 }
 
 /// A change of the service's identity.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Recovery {
-    /// Where.
+    /// The transaction that changed the certificate.
     pub at: TxId,
-    /// Whether the key of the service before signed the new certificate.
+    /// Whether the previous service key signed the new certificate.
     pub handed_over: bool,
 }
 
-/// Checks a ledger directory, or a node's directory of a group with one in it, or several that have it
-/// together.
+/// Verifies a ledger whose files may be spread over `dirs`. Each is a ledger directory or a node's
+/// directory of a group.
 ///
 /// # Errors
-/// If anything in it does not hold.
+/// If the ledger is invalid, or does not match the certificate or the seed.
 pub fn ledger(dirs: &[PathBuf], certificate: Option<&Path>, seed: Option<&Seed>) -> Result<Report> {
     let ledger = read_ledger(dirs)?;
     if let Some(path) = certificate {
@@ -211,7 +211,7 @@ pub fn ledger(dirs: &[PathBuf], certificate: Option<&Path>, seed: Option<&Seed>)
 }
 
 impl Ledger {
-    /// Entries behind the last signature.
+    /// Number of entries after the last signature.
     pub const fn unsigned(&self) -> u64 {
         self.last.seqno - self.signed.seqno
     }
@@ -267,11 +267,11 @@ impl Ledger {
         )
     }
 
-    /// Checks that the first service certificate is stated by the owner that the seed names, and that
-    /// every later one was signed by the key of the one before.
+    /// Checks that the seed's owner has signed the first service certificate, and that each service
+    /// key has signed the next certificate.
     ///
     /// # Errors
-    /// If that is not so.
+    /// If the ledger belongs to another group, or one of these signatures is missing or invalid.
     pub fn belongs_to(&self, seed: &Seed) -> Result<()> {
         let wrong = |what: &str| Err(CliError::failed(format!("the ledger and the seed: {what}")));
         let Some((block, statement)) = &self.genesis else {
@@ -300,10 +300,10 @@ impl Ledger {
     }
 }
 
-/// Reads and checks every entry of a ledger directory, or of several that have it together.
+/// Reads and validates every entry of a ledger whose files may be spread over `dirs`.
 ///
 /// # Errors
-/// If anything in it does not hold.
+/// If a file cannot be read or the ledger is invalid.
 pub fn read_ledger<P: AsRef<Path>>(dirs: &[P]) -> Result<Ledger> {
     let mut names = Vec::new();
     for dir in dirs {
@@ -339,7 +339,7 @@ pub fn read_ledger<P: AsRef<Path>>(dirs: &[P]) -> Result<Ledger> {
     if let Some(Snapshot { state, .. }) = &snapshot {
         let row = |key: &[u8]| state.get(GENESIS, key).map(|row| row.to_vec());
         genesis = row(GENESIS_BLOCK).zip(row(OWNER_SIGNATURE));
-        // After a recovery the owner's statement is about a certificate that is not here.
+        // If a recovery preceded the snapshot, this is not the certificate that the owner signed.
         first_certificate = validator.service().map(|s| s.cert.clone()).unwrap_or_default();
     }
     let mut recoveries = Vec::new();
@@ -354,7 +354,7 @@ pub fn read_ledger<P: AsRef<Path>>(dirs: &[P]) -> Result<Ledger> {
         let bytes = std::fs::read(&path).map_err(|e| CliError::file("read", &path, &e))?;
         let open = name.last.is_none();
         if open && files::entries(&bytes).is_ok_and(|(entries, _)| entries.is_empty()) {
-            // Made ahead of its first entry.
+            // The node creates a chunk file before it has an entry for it.
             continue;
         }
         let before = validator.service().map(|service| service.cert.clone());
@@ -387,8 +387,7 @@ pub fn read_ledger<P: AsRef<Path>>(dirs: &[P]) -> Result<Ledger> {
     })
 }
 
-/// The snapshot with everything up to an entry, from the directories beside the ledger. It holds if the service has
-/// written its digest into the ledger.
+/// Finds the snapshot at `seqno` next to the ledger directories, and verifies its receipt.
 fn snapshot_at<P: AsRef<Path>>(dirs: &[P], seqno: u64) -> Result<Snapshot> {
     let begins = format!("snapshot_{seqno}_");
     for dir in dirs.iter().map(AsRef::as_ref) {
@@ -439,8 +438,8 @@ fn service_of(transaction: &Transaction) -> Option<ServiceInfo> {
     read_row(SERVICE_INFO, transaction.writes.get(SERVICE_INFO, &SINGLE)??).ok()
 }
 
-/// The changes of the service's identity in a chunk that holds, whose service was `certificate`
-/// before.
+/// The changes of the service's identity in a validated chunk. `certificate` is the service
+/// certificate before the chunk.
 fn recoveries_in(chunk: &[u8], mut certificate: Option<String>) -> Vec<Recovery> {
     let mut found = Vec::new();
     let entries = files::entries(chunk).map(|(entries, _)| entries).unwrap_or_default();
@@ -463,7 +462,7 @@ fn has_certificates(dir: &Path) -> bool {
     entries.any(|entry| entry.file_name().to_string_lossy().starts_with("certificates_"))
 }
 
-/// Chunk files. What has another name is none.
+/// Lists the chunk files of a directory, ignoring all other files.
 fn chunk_names(dir: &Path) -> Result<Vec<(ChunkName, PathBuf)>> {
     let entries = std::fs::read_dir(dir).map_err(|e| CliError::file("read", dir, &e))?;
     let mut names = Vec::new();

@@ -1,4 +1,4 @@
-//! `quorate sink`: copies what happens in a group into another system, each event exactly once.
+//! `quorate sink`: copies the events of a group into another system, each exactly once.
 //!
 //! The target stores the [`Position`] of the copy. After any failure the command connects again, reads
 //! the position, compares it with the node's [`history`], and goes on from there.
@@ -29,9 +29,9 @@ use crate::args::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note};
 
-/// Most events that are stored in one step.
+/// Maximum number of events in a batch. It bounds the work that a failure repeats.
 const MOST_EVENTS: usize = 2_000;
-/// Events are stored when they have so many bytes.
+/// A batch is stored once it has this many bytes, which bounds the command's memory.
 const MOST_BYTES: usize = 4 * 1024 * 1024;
 /// How long a copy waits for more events before it stores those it has.
 const LINGER: Duration = Duration::from_millis(20);
@@ -40,28 +40,30 @@ const PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(5
 /// How often the command repeats a note about the same failure.
 const REMINDER: Duration = Duration::from_secs(60);
 
-/// A system that takes events. After an error the command drops the value and opens another.
+/// A system that stores events. After an error the command drops the value and connects again.
 trait Target: Sized {
     /// The advice for a copy that cannot go on.
     const ANOTHER_COPY: &str;
 
-    /// How far the copy has come; `None` if it has not begun.
+    /// The stored position; `None` if the copy has not begun.
     async fn position(&mut self) -> Result<Option<Position>, Trouble>;
 
     /// Checks that the target still has what this process has stored. A failover may lose events, and in a quiet
     /// group no write would notice.
     async fn check(&mut self) -> Result<(), Trouble>;
 
-    /// Stores the events that follow `before`, and the position after them. If the last event has no offset,
-    /// nothing counts before the batch that ends with one. A `heartbeat` only moves the position. A `rewind`
-    /// comes alone, and withdraws all events after its offset.
+    /// Stores the events that follow `before`, and the position after them. If the last event has
+    /// no offset, the batch takes effect only with a later batch that ends with one. A `heartbeat`
+    /// only moves the position. A `rewind` is alone in its batch, and withdraws all events after
+    /// its offset.
     async fn store(&mut self, before: &Position, events: &[Event]) -> Result<(), Trouble>;
 }
 
 /// Runs the command.
 ///
 /// # Errors
-/// If the node or the target refuses for good; with `--once` also if one of them stays away.
+/// If the node or the target fails permanently; with `--once` also if one of them stays
+/// unreachable.
 pub async fn run(api: &Api, command: SinkCommand) -> Result<Report> {
     let (SinkCommand::Postgres(PostgresArgs { sink: args, .. })
     | SinkCommand::Nats(NatsArgs { sink: args, .. })) = &command;
@@ -91,7 +93,7 @@ struct Copier<'a> {
 }
 
 impl Copier<'_> {
-    /// Copies until there are no more events, which only `--once` lets happen.
+    /// Copies events and retries after transient errors. It returns `Ok` only with `--once`.
     async fn run<T: Target>(&mut self, open: impl AsyncFn() -> Result<T, Trouble>) -> Result<()> {
         let (mut pause, mut stuck_since) = (PAUSES[0], Instant::now());
         let mut said: Option<(String, Instant)> = None;
@@ -129,7 +131,8 @@ impl Copier<'_> {
     ) -> Result<(), Trouble> {
         let (api, args) = (self.api, self.args);
         if self.from == "latest" {
-            // Before the target is asked, so that the copy gets what happens while the target is away.
+            // Resolve `latest` before connecting, so that the copy misses no event while the target
+            // is down.
             let latest = history::latest(api, &args.group).await;
             if let Some(offset) = latest.map_err(|error| of_node(args, error, false))? {
                 self.from = offset;
@@ -208,7 +211,8 @@ impl Copier<'_> {
     }
 }
 
-/// Sorts an error of the node. `resumes` says whether the offset that it was asked for comes from the target.
+/// Classifies an error of the node as transient or permanent. `resumes` says whether the requested
+/// offset came from the target.
 fn of_node(args: &SinkArgs, error: CliError, resumes: bool) -> Trouble {
     let is_behind = resumes && is_behind(&error);
     if !args.selection.once && (is_behind || may_pass(&error) || is_other_history(&error)) {

@@ -1,4 +1,4 @@
-//! What a group waits for, in words: for `group status` and `consensus show`.
+//! Explains what a group waits for, in `group status` and `consensus show`.
 
 use std::fmt::Write as _;
 
@@ -144,7 +144,7 @@ pub fn status(status: &Value) -> String {
     let peers = show(status, "peers");
     let mut lines = format!("{head}\n{role}; peers: {peers}");
     let leader = text(status, "leader");
-    // The role says it in a `cft` group.
+    // Only `bft` needs this line: the role of a `cft` node already names the leader.
     if !leader.is_empty() && status.get("regency").is_some() {
         write!(lines, "\nleader: {}, regency {}", plain(leader), status["regency"])
             .expect("a text");

@@ -1,4 +1,5 @@
-//! `quorate stream`, `quorate kv watch` and `quorate kv history`: what happens in a group.
+//! Commands that print events: `quorate stream`, `para stream`, `kv watch`, `kv history` and
+//! `ledger show`.
 
 pub mod checks;
 pub mod follower;
@@ -36,7 +37,7 @@ pub async fn chain(api: &Api, args: ParaStream, format: Format) -> Result<()> {
     each(follower, |event| print(event, format, None)).await
 }
 
-/// Gives every event to `tell`.
+/// Calls `tell` with every event except heartbeats.
 async fn each(mut follower: Follower<'_>, mut tell: impl FnMut(&Event)) -> Result<()> {
     while let Some(event) = follower.next_reconnecting().await? {
         if event.kind != "heartbeat" {
@@ -46,7 +47,7 @@ async fn each(mut follower: Follower<'_>, mut tell: impl FnMut(&Event)) -> Resul
     Ok(())
 }
 
-/// The writes to a map.
+/// Selects the writes to a map.
 fn writes_to(map: &str, prefix: Option<&str>) -> Selection {
     Selection {
         map: Some(map.to_owned()),
@@ -131,7 +132,7 @@ pub async fn ledger(api: &Api, args: &ShowArgs, format: Format) -> Result<()> {
         .hint("`quorate group status GROUP` shows where it ends"))
 }
 
-/// The line above what a block holds.
+/// The heading above the contents of a block.
 fn heading(block: &Value) -> String {
     if let Some(id) = block["transaction_id"].as_str() {
         return format!("transaction {id}");
@@ -190,7 +191,7 @@ pub async fn entry(api: &Api, group: Option<&str>, id: &str) -> Result<Value> {
     Err(CliError::failed(format!("the node does not have the entry of transaction {id}")))
 }
 
-/// Prints an event in a line. `map`: the only one there is, which need not be said.
+/// Prints an event on one line. If the selection has a single `map`, the line omits its name.
 fn print(event: &Event, format: Format, map: Option<&str>) {
     if format == Format::Json {
         return print_line(&one_line(&event.to_json()));
@@ -200,7 +201,7 @@ fn print(event: &Event, format: Format, map: Option<&str>) {
     }
 }
 
-/// An event for people; `None` if it says nothing to them.
+/// Formats an event for the terminal; `None` if it is not shown.
 fn human(event: &Event, map: Option<&str>) -> Option<String> {
     let (data, content) = event.fields().unwrap_or_default();
     let bytes = |name: &str| match &data[name] {
@@ -232,7 +233,7 @@ fn human(event: &Event, map: Option<&str>) -> Option<String> {
     })
 }
 
-/// Others have written the text: what would steer the terminal is shown as an escape.
+/// Escapes control characters, so that text from other members cannot control the terminal.
 fn visible(text: &str) -> String {
     let shown =
         |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };

@@ -1,5 +1,5 @@
-//! `quorate token`: through the API of a node, or with its keystore on its own machine. The second
-//! way needs no token, and the node need not run.
+//! `quorate token`: manages tokens through a node's API or in its data directory. The second way
+//! needs no token, and the node need not run.
 
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -44,7 +44,7 @@ fn refused(error: TokenError) -> CliError {
     }
 }
 
-/// A time, or a number of days or hours from now, in seconds since the Unix epoch.
+/// Parses `--expires` into seconds since the Unix epoch.
 fn end_of(text: &str) -> Result<i64> {
     let wrong = || {
         CliError::usage(format!("--expires {text} is no time"))
@@ -56,7 +56,7 @@ fn end_of(text: &str) -> Result<i64> {
     let count: u32 = count.parse().map_err(|_| wrong())?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let end = i64::try_from(now).unwrap_or(i64::MAX).saturating_add(i64::from(count) * seconds);
-    // The time is outside the calendar.
+    // Refuse a time that cannot be formatted as a date.
     if text_of(end).is_some() { Ok(end) } else { Err(wrong()) }
 }
 
@@ -135,7 +135,7 @@ async fn list(api: &Api, place: &TokenPlace) -> Result<Report> {
     Ok(Report::new(json!({ "tokens": tokens }), human))
 }
 
-/// Whether a listed token is valid, and with which member and token it ends.
+/// Describes whether a token is valid, and on which member and parent token it depends.
 fn state(token: &Value) -> String {
     if let Some(time) = token["revoked_at"].as_str() {
         return format!("revoked {}", minute(time));
@@ -146,7 +146,7 @@ fn state(token: &Value) -> String {
     state
 }
 
-/// A time as the API has it (`2030-01-31T12:00:00Z`) without seconds.
+/// Shortens a time of the API (`2030-01-31T12:00:00Z`) to minutes.
 fn minute(time: &str) -> String {
     time.get(..16).unwrap_or(time).replace('T', " ")
 }

@@ -67,7 +67,7 @@ async fn post(api: &Api, group: &str, data: &str, wait: Option<Duration>) -> Res
 /// Waits until a trx is in a certified block.
 ///
 /// # Errors
-/// If it is not in time, if the node drops it, or if it is in a block without effect.
+/// If the wait times out, the node drops the trx, or it is in a block without effect.
 pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Result<Value> {
     let bar = spinner("waiting for the block");
     let found = until(&format!("trx {trx} in a block"), limit, || async {
@@ -94,8 +94,8 @@ pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Resu
     }
 }
 
-/// The result of an ordered trx. Posts have no conditions, blocks of format 1 record no results,
-/// and a token may not allow reading them.
+/// The result of an ordered trx. `None` for posts, which have no conditions, for blocks of format
+/// 1, and if the token may not read receipts.
 async fn result(api: &Api, group: &str, trx: &Value) -> Result<Option<Value>> {
     if trx["Type"].as_i64().unwrap_or_default() == TrxType::Post as i64 {
         return Ok(None);
@@ -107,10 +107,10 @@ async fn result(api: &Api, group: &str, trx: &Value) -> Result<Option<Value>> {
     }
 }
 
-/// What people see in place of the content of a post that was not decrypted.
+/// The placeholder for a post that the node cannot decrypt.
 pub const UNREADABLE: &str = "(encrypted)";
 
-/// A post with its content, digit by digit as on the ledger.
+/// A post with its JSON content exactly as the ledger has it.
 #[derive(Serialize)]
 struct Post {
     #[serde(flatten)]
@@ -120,7 +120,8 @@ struct Post {
 }
 
 impl Post {
-    /// A post as the API lists it, with `Data` in base64; and its text, if it is one.
+    /// Decodes a post that the API lists with `Data` in base64. Also returns its text for the
+    /// terminal.
     fn read(trx: Value) -> (Self, String) {
         let text = STANDARD.decode(text(&trx, "Data")).ok().and_then(|b| String::from_utf8(b).ok());
         let text = text.unwrap_or_default();

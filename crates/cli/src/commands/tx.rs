@@ -14,13 +14,13 @@ use crate::output::{Report, spinner, text};
 use crate::service::{Service, TxStatus};
 use crate::wait::{Late, Look, until};
 
-/// How long a node may take to load what a receipt is made of.
+/// Timeout for the node to load the ledger entries of a receipt.
 const RECEIPT_LIMIT: Duration = Duration::from_secs(30);
 
 /// Runs the command.
 ///
 /// # Errors
-/// If the service refuses, or what is waited for does not happen.
+/// If the service refuses, or a wait ends without success.
 pub async fn run(api: &Api, command: TxCommand) -> Result<Report> {
     match command {
         TxCommand::Status { id, wait, timeout, service } => {

@@ -1,4 +1,4 @@
-//! `quorate group user`: who can read the posts of a private group.
+//! `quorate group user`: manages the readers of a private group.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! `quorate dev --protocol para`: a parallel chain of four members over a `poa` group, with real processes.
 //!
-//! One member, `p4`, computes wrong results. The other three agree all the same; the faulty one is told; one of the
-//! three is killed, and nothing is final until it is back; a proof that a height is final is checked offline.
+//! One member, `p4`, computes wrong results. The other three still agree, and `p4` reports that it
+//! differs. The command kills one of the three, so that no height becomes final until it restarts.
+//! Finally it verifies the proof of a final height offline.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::commands::{para, seed, verify};
 use crate::error::{CliError, Result};
 use crate::wait::{Look, until};
 
-/// How long a step may take that waits for blocks.
+/// Timeout for steps that wait for a few blocks.
 const LIMIT: Duration = Duration::from_secs(60);
 /// Title of the chain.
 const CHAIN: &str = "store";
@@ -24,7 +25,7 @@ const MEMBERS: [&str; 4] = ["p1", "p2", "p3", "p4"];
 /// Makes the last member compute wrong results.
 const FAULT: [&str; 2] = ["env", "QUORATE_PARALLEL_WRONG_RESULTS=true"];
 
-/// What a run has shown.
+/// The results of a run.
 #[derive(Debug, Default)]
 pub struct Outcome {
     final_height: u64,
@@ -33,7 +34,7 @@ pub struct Outcome {
     group: Option<Group>,
 }
 
-/// The run of this kind.
+/// The demonstration of a parallel chain.
 pub(super) fn play() -> Play<Outcome> {
     let object = |outcome: &Outcome, steps: &Steps| {
         json!({
@@ -49,7 +50,7 @@ pub(super) fn play() -> Play<Outcome> {
 /// Runs every step.
 ///
 /// # Errors
-/// The first one that did not hold.
+/// The error of the first step that fails.
 pub async fn run(
     args: &DevArgs,
     cluster: &mut Cluster,
@@ -155,7 +156,7 @@ async fn write(group: &Group, value: &str, nodes: &[&str]) -> Result<((), String
     Ok(((), format!("a write is in height {height}, which is final")))
 }
 
-/// The faulty member sees that the others agree on something else.
+/// Waits until the faulty member reports that the others agree on another result.
 async fn differs(group: &Group) -> Result<((), String)> {
     let faulty = MEMBERS[3];
     let said = until("the faulty member is told", LIMIT, || async {
@@ -170,7 +171,7 @@ async fn differs(group: &Group) -> Result<((), String)> {
     Ok(((), format!("{faulty}: {}", said.split(':').next().unwrap_or_default())))
 }
 
-/// Two of four that agree are not enough.
+/// Kills a correct member, and checks that the remaining two cannot make a height final.
 async fn kill(cluster: &mut Cluster, group: &Group) -> Result<((), String)> {
     cluster.node_mut("p3").kill();
     let height = put(group, "4").await?;

@@ -15,14 +15,14 @@ use crate::wait::{Look, until};
 
 /// How long posts may take to be ordered.
 const ORDER_LIMIT: Duration = Duration::from_secs(60);
-/// How often the user node posts while a producer is away.
+/// Interval between the user node's posts while a producer is down.
 const POST_EVERY: Duration = Duration::from_millis(100);
-/// Posts of the step before that.
+/// Number of posts before a producer is killed.
 const POSTS: usize = 20;
-/// Posts that must be ordered while a producer is away.
+/// Number of posts that the user node must accept while a producer is down.
 const POSTS_WHILE_DOWN: usize = 10;
 
-/// What a run has shown.
+/// The results of a run.
 #[derive(Debug, Default)]
 pub struct Outcome {
     /// From the start of the program to the first certified block, in milliseconds.
@@ -61,7 +61,7 @@ impl Outcome {
     }
 }
 
-/// The run of this kind.
+/// The demonstration of a `poa` or `bft` group.
 pub(super) fn play() -> Play<Outcome> {
     let object = |outcome: &Outcome, steps: &Steps| {
         json!({
@@ -79,7 +79,7 @@ pub(super) fn play() -> Play<Outcome> {
 /// Runs every step.
 ///
 /// # Errors
-/// The first that does not hold.
+/// The error of the first step that fails.
 pub async fn run(
     args: &DevArgs,
     cluster: &mut Cluster,
@@ -102,7 +102,7 @@ pub async fn run(
     outcome.proof_verified = true;
     let mut posted = steps.run("post", post(&group)).await?;
     let last = names.last().expect("there is a producer");
-    // A leader is missed most.
+    // Kill the leader if there is one, since that is the hardest case.
     let killed = group.leader().await?.map_or(last, |leader| &leader.name).clone();
     let survives = producers >= 4;
     let poster = Poster::start(vec![group.member("u1").api.clone()], &group.id, POST_EVERY);
@@ -174,7 +174,7 @@ pub(super) async fn change(
     Ok(((), what))
 }
 
-/// The proof is the same on every node and holds without any of them.
+/// Checks that all nodes have the same proof, and verifies it offline.
 async fn verify_proof(group: &Group) -> Result<((), String)> {
     let last = group.same_proof().await?;
     if text(&last, "result") != "SUCCESS" {
@@ -198,8 +198,8 @@ async fn post(group: &Group) -> Result<(Vec<String>, String)> {
     Ok((trxs, format!("{POSTS} posts from the user node are in blocks")))
 }
 
-/// Kills a producer without warning. The others go on if they are enough; if not, nothing is
-/// ordered until it is back, and nothing is lost.
+/// Kills a producer. If the others still form a quorum, they keep ordering. Otherwise the posts
+/// wait until it restarts.
 async fn kill(
     cluster: &mut Cluster,
     group: &Group,
@@ -247,7 +247,7 @@ async fn finish_posts(group: &Group, poster: Poster) -> Result<(Vec<String>, Str
     Ok((trxs, what))
 }
 
-/// Every block is the same on all nodes, and every acknowledged post is in exactly one.
+/// Checks that all nodes have the same blocks, and that every acknowledged post is in exactly one.
 async fn compare(group: &Group, posted: &[String]) -> Result<(u64, String)> {
     let head = group.level().await?;
     let trxs = same_blocks(group, head).await?;

@@ -1,9 +1,8 @@
 //! `quorate dev --protocol cft`: a signed-Raft group with real processes, from start to end.
 //!
-//! Nodes; a service created on one of them; the others join by the seed and are added; writes that
-//! are committed, read back from every node; a receipt in both forms checked offline; the leader
-//! killed while a client writes, and started again; all ledgers equal, and each of them checked
-//! offline down to the seed.
+//! The command creates a service on one node and adds the others. It writes keys, reads them from
+//! every node, and verifies a receipt offline in both forms. It kills the leader while a client
+//! writes, and restarts it. Finally it compares all ledgers and verifies each against the seed.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,17 +19,17 @@ use crate::output::text;
 use crate::service::{Consistency, TxStatus, WriteOptions};
 use crate::wait::{Look, look, until};
 
-/// How long a step may take that is a matter of a few round trips.
+/// Timeout for steps that take a few round trips.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Writes of a step.
+/// Number of writes in a step.
 const WRITES: usize = 20;
 /// The map that is written.
 const MAP: &str = "public:dev";
-/// Short, so that a lost leader is soon replaced.
+/// Short timeouts, so that the group replaces a killed leader quickly.
 const SETTINGS: [(&str, &str); 2] =
     [("service.election_timeout", "1000ms"), ("service.message_timeout", "100ms")];
 
-/// What a run has shown.
+/// The results of a run.
 #[derive(Debug, Default)]
 pub struct Outcome {
     first_commit_ms: Option<u64>,
@@ -42,7 +41,7 @@ pub struct Outcome {
     written: usize,
 }
 
-/// The run of this kind.
+/// The demonstration of a `cft` group.
 pub(super) fn play() -> Play<Outcome> {
     let object = |outcome: &Outcome, steps: &Steps| {
         json!({
@@ -60,7 +59,7 @@ pub(super) fn play() -> Play<Outcome> {
 /// Runs every step.
 ///
 /// # Errors
-/// The first one that did not hold.
+/// The error of the first step that fails.
 pub async fn run(
     args: &DevArgs,
     cluster: &mut Cluster,
@@ -131,7 +130,7 @@ fn value(n: usize) -> Vec<u8> {
     format!("value {n}").into_bytes()
 }
 
-/// Some more keys, each committed before the next.
+/// Writes [`WRITES`] new keys, and waits for the commit of each.
 async fn write(group: &ServiceGroup, at: &str, outcome: &mut Outcome) -> Result<((), String)> {
     let service = &group.node(at).service;
     for _ in 0..WRITES {
@@ -147,7 +146,7 @@ async fn write(group: &ServiceGroup, at: &str, outcome: &mut Outcome) -> Result<
     Ok(((), format!("{WRITES} writes committed, the last is {}", outcome.last_transaction)))
 }
 
-/// Every node answers every key, through the leader.
+/// Checks every key with a linearizable read on every node.
 async fn read(group: &ServiceGroup, written: usize) -> Result<((), String)> {
     for node in &group.nodes {
         for n in 0..written {
@@ -161,7 +160,7 @@ async fn read(group: &ServiceGroup, written: usize) -> Result<((), String)> {
     Ok(((), format!("{written} keys, linearizable, from {} nodes", group.nodes.len())))
 }
 
-/// Both forms of a receipt hold without any node.
+/// Verifies a JSON and a COSE receipt offline.
 async fn receipts(cluster: &Cluster, group: &ServiceGroup, id: &str) -> Result<((), String)> {
     let last = group.nodes.last().expect("a service has a node");
     let what = format!("the receipt of {id} on {}", last.name);
@@ -177,7 +176,7 @@ async fn receipts(cluster: &Cluster, group: &ServiceGroup, id: &str) -> Result<(
     Ok(((), format!("{id}: JSON and COSE hold offline by the service certificate")))
 }
 
-/// Kills the leader; a client that asks the others again and again soon has a write committed.
+/// Kills the leader, and retries a write on the other nodes until it is committed.
 async fn kill(
     cluster: &mut Cluster,
     group: &ServiceGroup,
@@ -189,7 +188,7 @@ async fn kill(
     cluster.node_mut(&killed).kill();
     let from = Instant::now();
     let n = outcome.written;
-    // The same name again and again: whichever attempt gets through, it is written once.
+    // All attempts share an idempotency key, so the group executes the write once.
     let options = WriteOptions {
         wait: Some(Duration::from_secs(2)),
         idempotency: Some(format!("dev-failover-{n}")),
@@ -234,8 +233,8 @@ fn dir_of(cluster: &Cluster, name: &str, group: &str) -> PathBuf {
     cluster.node(name).dir().join("groups").join(group)
 }
 
-/// The ledger directories hold, down to the seed, and are equal. Nobody writes now; a node that is a
-/// signature behind is waited for.
+/// Checks that all ledger directories are equal and valid for the seed. No client writes meanwhile,
+/// but a node may lag by a signature, so the check retries.
 async fn ledgers(cluster: &Cluster, group: &ServiceGroup) -> Result<((), String)> {
     let anchor = seed::anchor(&group.seed)?;
     level(group).await?;

@@ -1,4 +1,4 @@
-//! The steps of a run: each is shown when it ends, with its time, and remembered for the report.
+//! Runs, times and prints the steps of a demonstration, and records them for the report.
 
 use std::future::Future;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use crate::output::{print_line, print_note};
 pub struct StepReport {
     /// Its name, the same in every run.
     pub name: &'static str,
-    /// Whether it held.
+    /// Whether it succeeded.
     pub ok: bool,
     /// How long it took, in milliseconds.
     pub ms: u64,
@@ -29,7 +29,7 @@ pub struct Steps {
 }
 
 impl Steps {
-    /// No steps yet; the time starts now.
+    /// Starts the clock of a run.
     #[must_use]
     pub fn new(format: Format) -> Self {
         Self { format, started: Instant::now(), done: Vec::new() }
@@ -41,10 +41,10 @@ impl Steps {
         self.started.elapsed()
     }
 
-    /// Runs a step. What it returns beside its result is shown behind its name.
+    /// Runs a step, and prints its name with the text that it returns.
     ///
     /// # Errors
-    /// The step's own, with its name.
+    /// The step's error, prefixed with its name.
     pub async fn run<T>(
         &mut self,
         name: &'static str,
@@ -69,8 +69,8 @@ impl Steps {
         }
     }
 
-    /// Says something to whoever watches: standard output belongs to the JSON object if one is
-    /// asked for.
+    /// Prints progress. With `--output json` it uses standard error, because the JSON object needs
+    /// standard output.
     pub fn say(&self, text: &str) {
         match self.format {
             Format::Human => print_line(text),

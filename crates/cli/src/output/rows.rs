@@ -1,5 +1,5 @@
-//! Tables for people. Where a table is wider than the terminal, ids are shown by their beginnings, which
-//! commands take, too. Where standard output is no terminal they are whole, for scripts.
+//! Text tables. If a table is wider than the terminal, it shortens ids to prefixes, which the
+//! commands accept. Without a terminal it keeps whole ids, for scripts.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,10 +7,11 @@ use std::fmt;
 use comfy_table::presets::UTF8_BORDERS_ONLY;
 use comfy_table::{ColumnConstraint, ContentArrangement, Table};
 
-/// Shorter texts in columns of ids are words (`genesis`) and stay whole.
+/// Minimum length of an id, in characters. Shorter texts in a column of ids are words (`genesis`)
+/// and stay whole.
 const SHORTEST_ID: usize = 30;
 
-/// What stands between several ids in one cell.
+/// The separator between several ids in one cell.
 const SEPARATOR: &str = ", ";
 
 fn is_long(id: &&str) -> bool {
@@ -61,7 +62,7 @@ impl Rows {
         self.rows.is_empty()
     }
 
-    /// The table for a terminal with so many columns; `None`: without a limit.
+    /// Renders the table for a terminal of this width; `None` means no limit.
     fn fitted(&self, columns: Option<u16>) -> String {
         let mut whole = self.drawn(&self.rows);
         whole.set_content_arrangement(ContentArrangement::Disabled);
@@ -106,7 +107,7 @@ impl Rows {
     }
 }
 
-/// How many characters tell these ids apart, and probably from others that come later.
+/// A prefix length that distinguishes these ids from each other, and probably from future ones.
 fn beginning(ids: &BTreeSet<&str>) -> usize {
     let usual = |id: &&str| match id {
         // The first group of a UUID.

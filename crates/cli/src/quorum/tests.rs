@@ -11,7 +11,7 @@ fn words(line: &str) -> Vec<OsString> {
     line.split_whitespace().map(OsString::from).collect()
 }
 
-/// What a command line of quorum means.
+/// Translates a command line of quorum into settings and notes.
 fn meaning(line: &str) -> (Overrides, Vec<String>) {
     let (arguments, mut notes) = adapt(words(line)).expect("flags of quorum");
     let cli = Cli::try_parse_from(arguments).unwrap_or_else(|error| panic!("{line}: {error}"));

@@ -28,8 +28,8 @@ pub async fn latest(api: &Api, group: &str) -> Result<Option<String>> {
     Ok(opening(api, group, "latest".to_owned()).await?.and_then(|event| event.offset))
 }
 
-/// The `rewind` event that takes a copy back to a block that the node has, too. `None` if no block of the node
-/// contradicts the copy: a shorter ledger alone may be that of a node that catches up.
+/// The `rewind` event that takes a copy back to a block that it shares with the node. `None` if no
+/// block of the node contradicts the copy: a node with a shorter ledger may just be catching up.
 ///
 /// # Errors
 /// If the node does not answer, or has another history and no block of the copy. `another_copy` is the advice then.

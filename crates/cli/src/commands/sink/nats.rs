@@ -1,9 +1,10 @@
 //! Publishes events in a stream of NATS JetStream.
 //!
-//! Messages expire and servers forget their ids, but a stream keeps its last sequence number. Before the command
-//! publishes messages, it writes a [`Record`] of the numbers that they will get into a second stream. Record and
-//! number give the position, wherever the command was interrupted. Each message names the number before it, and the
-//! server refuses it after another one. So no event is missing, and none is there twice.
+//! Messages expire and servers forget their ids, but a stream keeps its last sequence number.
+//! Before the command publishes messages, it writes a [`Record`] of the numbers that they will get
+//! into a second stream. The record and the last number determine the position, wherever the
+//! command was interrupted. Each message names the expected last number, and the server refuses it
+//! on a mismatch. So no event is lost or duplicated.
 
 mod record;
 mod session;
@@ -22,11 +23,11 @@ use crate::api::stream::Event;
 use crate::args::NatsArgs;
 use crate::output::print_note;
 
-/// Most messages that one record announces. It keeps a record below 64 kB.
+/// Maximum number of messages that one record announces. It keeps a record below 64 kB.
 const MOST_MESSAGES: usize = 500;
 /// How many records the second stream keeps. Only the last is read.
 const KEPT_RECORDS: i64 = 4;
-/// Its size in bytes. Some accounts may only make streams that have one.
+/// Size limit of the second stream, in bytes. Some accounts may create only streams with a limit.
 const KEPT_BYTES: i64 = 1024 * 1024;
 /// Header with the hash of the event's block.
 const HASH: &str = "Quorate-Hash";
@@ -39,11 +40,11 @@ pub struct Stream {
     stream: stream::Stream,
     /// Whether the command has just made the stream.
     is_new: bool,
-    /// Beginning of all subjects.
+    /// The prefix of all subjects.
     subject: String,
     /// The sequence number of the last message.
     sequence: u64,
-    /// How often the copy has gone back.
+    /// Number of rewinds so far.
     rewinds: u64,
     /// The subject of records and the sequence number of the last one; `None` if the account cannot keep any.
     records: Option<(String, u64)>,
@@ -57,7 +58,7 @@ impl Stream {
         let session = Session::open(args).await?;
         let group = &args.sink.group;
         let usual = format!("quorate.{group}");
-        // A server has no two streams with the same subjects.
+        // A server refuses two streams with the same subjects.
         let (name, subject) = match &args.stream {
             Some(name) => (name.clone(), format!("quorate.{name}.{group}")),
             None => (format!("quorate-{group}"), usual.clone()),
@@ -72,7 +73,7 @@ impl Stream {
         let (stream, is_new) = session.stream(config).await?;
         let info = stream.cached_info();
         let hint = format!("give it the subjects {subject}.>, or {}", Self::ANOTHER_COPY);
-        // An earlier release gave a stream with a name of its own the usual subjects.
+        // A named stream that an earlier release has created has the default subjects.
         let has = |subject: &String| info.config.subjects.contains(&format!("{subject}.>"));
         let Some(subject) = [subject, usual].into_iter().find(has) else {
             return Err(lasting("the stream was not made for this group", hint));

@@ -1,4 +1,4 @@
-//! How far a copy has come, and in which history.
+//! The position of a copy: its offset, and block hashes that identify the history it has read.
 
 use quorate_node::stream::events::{Kind, Offset};
 use serde::{Deserialize, Serialize};
@@ -18,7 +18,7 @@ pub struct Mark {
     pub hash: Option<String>,
 }
 
-/// How far a copy has come.
+/// The progress of a copy, which the target stores.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Position {
     /// The target has all selected events up to here.
@@ -33,7 +33,7 @@ pub struct Position {
 }
 
 impl Position {
-    /// The hash of the offset's block, if a node has told it.
+    /// The hash of the offset's block, if a node has sent it.
     pub fn hash(&self) -> Option<&str> {
         self.marks.last().filter(|mark| mark.block == self.offset.block)?.hash.as_deref()
     }

@@ -26,7 +26,7 @@ use crate::args::PostgresArgs;
 use crate::output::print_note;
 
 const ANOTHER_COPY: &str = "begin another copy with --schema NAME";
-/// Further time for statements that read all rows of a group.
+/// Extra timeout for statements that scan all rows of a group.
 const SCAN_TIME: Duration = Duration::from_secs(600);
 
 const TABLES: &str = "
@@ -56,7 +56,7 @@ earlier as (
     select distinct on (map, key) map, key, value from SCHEMA.writes join withdrawn using (map, key)
     where group_id = $1::uuid and block <= $2 order by map, key, block desc, event desc)";
 
-/// The tables.
+/// The PostgreSQL target of a copy.
 pub struct Tables {
     session: Session,
     charset: Charset,
@@ -71,17 +71,18 @@ pub struct Tables {
     has_cleared: bool,
 }
 
-/// Makes what is missing of schema and tables. It looks first, because `if not exists` needs the right to create
-/// even what exists. Returns whether `copies` has the columns of [`ADD_HASHES`].
+/// Creates the schema and tables if they are missing. It checks first, because `if not exists`
+/// needs the CREATE privilege even if the object exists. Returns whether `copies` has the columns
+/// of [`ADD_HASHES`].
 async fn migrate(session: &Session) -> Result<bool, Trouble> {
     let schema: &[Parameter<'_>] = &[(&session.schema, Type::TEXT)];
     session.begin().await?;
-    // Commands that begin at the same time take turns. The number has no meaning.
+    // The lock serialises concurrent migrations. Its key is arbitrary.
     session.run("select pg_advisory_xact_lock(7318349394477056)").await?;
     if !session.finds("select 1 from pg_namespace where oid = to_regnamespace($1)", schema).await? {
         session.run("create schema SCHEMA").await?;
     }
-    // If another table is missing later, the copy is not whole: the command does not make it again.
+    // Check only `copies`. Recreating another table would hide that the copy has lost rows.
     let columns = "select 1 from pg_attribute where attrelid = to_regclass($1 || '.copies')";
     if !session.finds(columns, schema).await? {
         session.run(TABLES).await?;
@@ -126,8 +127,8 @@ impl Tables {
         })
     }
 
-    /// Begins a transaction that has this copy to itself, and reads the position. It waits for a commit that a lost
-    /// connection may still have under way.
+    /// Begins a transaction, locks this copy and reads its position. The lock waits for a commit
+    /// that a lost connection may still have in flight.
     async fn lock(&self) -> Result<Option<Position>, Trouble> {
         let session = &self.session;
         session.begin().await?;

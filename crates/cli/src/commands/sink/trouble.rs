@@ -1,13 +1,13 @@
-//! Errors of a copy, sorted by whether another attempt can help, and time limits.
+//! Transient and permanent errors of a copy, and its timeouts.
 
 use std::time::Duration;
 
 use crate::error::CliError;
 
-/// Bytes per second of the slowest line that time limits allow for (128 kbit/s).
+/// The lowest bandwidth that the timeouts allow for, in bytes per second (128 kbit/s).
 const SLOWEST_LINE: usize = 16_000;
 
-/// Why a copy does not go on.
+/// Why an attempt to copy has failed.
 #[derive(Debug)]
 pub enum Trouble {
     /// Another attempt may succeed.
@@ -28,7 +28,7 @@ pub fn lasting(message: impl Into<String>, hint: impl Into<String>) -> Trouble {
     Trouble::Lasting(CliError::failed(message).hint(hint))
 }
 
-/// The time that sending so many bytes may add to a request.
+/// The extra timeout for a request that transfers `bytes`.
 pub const fn transfer_time(bytes: usize) -> Duration {
     Duration::from_secs((bytes / SLOWEST_LINE) as u64)
 }
@@ -43,8 +43,8 @@ pub async fn within<T>(
     tokio::time::timeout(limit, answer).await.map_err(late)
 }
 
-/// Connects to the first server that accepts. If none does, a lasting error counts before passing ones: a standby
-/// that takes no writes must not hide that the primary refuses the password.
+/// Connects to the first server that accepts. If none does, a permanent error takes precedence over
+/// transient ones: a read-only standby must not hide that the primary refuses the password.
 pub async fn first_of<S, T>(
     servers: &[S],
     connect: impl AsyncFn(&S) -> Result<T, Trouble>,

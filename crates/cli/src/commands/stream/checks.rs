@@ -1,4 +1,4 @@
-//! Events made of blocks whose signatures hold, so that nothing is taken on a node's word.
+//! Verifies the blocks of a stream, so that the command need not trust the node.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -22,10 +22,10 @@ use crate::args::Selection;
 use crate::error::{CliError, Result};
 use crate::output::text;
 
-/// Makes the events itself, from blocks whose signatures hold.
+/// Verifies blocks and derives their events locally.
 pub(super) struct Checks {
     seed: Seed,
-    /// Decrypts posts. `None` in private groups, whose posts open only with the keys of their members.
+    /// Decrypts posts. `None` in private groups, where only members' keys decrypt them.
     opener: Option<Opener>,
     views: Vec<View>,
     filter: Filter,
@@ -82,7 +82,7 @@ impl Checks {
         {
             return Err(wrong("it does not follow the one before it".to_owned()));
         }
-        // The header covers the trxs by a root, which the receipt of each of them checks.
+        // Each trx's receipt checks it against the Merkle root in the header.
         for trx in &block.trxs {
             let trx = TrxId::from_canonical(&trx.trx_id);
             let receipt = trx.and_then(|trx| Receipt::new(&block, &certificate, trx));

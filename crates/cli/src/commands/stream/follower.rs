@@ -1,4 +1,4 @@
-//! Reads what happens in a group, and goes on after a lost connection where it was.
+//! Reads the events of a group, and resumes after a lost connection.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -17,24 +17,24 @@ use crate::tls;
 /// Pause before a lost connection is opened again.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// Follows one group. Calls can be cancelled: nothing is lost then.
+/// Follows one group. Its methods are cancel-safe: cancelling a call loses no event.
 pub struct Follower<'a> {
     api: &'a Api,
     /// The path of the group or parallel chain.
     ledger: String,
     query: Vec<(&'static str, String)>,
     checks: Option<Checks>,
-    /// The offset to go on from.
+    /// The offset from which to resume.
     from: String,
-    /// The hash of the block of `from`, by which a node with another history refuses to go on.
+    /// The hash of the block of `from`. A node with another block there refuses the request.
     hash: Option<String>,
     /// The last block of the node, as its latest heartbeat has named it.
     head: u64,
-    /// The last block whose writes are in a state that the node has told before `from`.
+    /// The last block whose writes are included in a state that the node sent before `from`.
     known: u64,
-    /// The same for a state that the node has told since.
+    /// As `known`, for a state that the node has sent after `from`.
     told: u64,
-    /// Whether a node has given `from`. Then a node that does not have it yet will have it.
+    /// Whether `from` came from a node. If so, a node that lacks this offset is only lagging.
     resumes: bool,
     once: bool,
     events: Option<Events>,
@@ -44,7 +44,7 @@ pub struct Follower<'a> {
 }
 
 impl<'a> Follower<'a> {
-    /// Follows a group from a place on.
+    /// Follows a group, starting at `from`.
     ///
     /// # Errors
     /// If the seed is wrong, or the node does not give the group's views.
@@ -94,18 +94,18 @@ impl<'a> Follower<'a> {
         Self { ledger: format!("{}/parallel/{title}", self.ledger), ..self }
     }
 
-    /// Goes on where an earlier follower of this group has ended, in a block with this `hash`. `known`: the last
-    /// block whose writes are in a state that it has told; 0 if it has told none.
+    /// Resumes where an earlier follower has stopped, in the block with this `hash`. `known` is the
+    /// last block included in a state that it has delivered, or 0.
     #[must_use]
     pub fn resuming(self, hash: Option<String>, known: u64) -> Self {
         Self { hash, known, resumes: true, ..self }
     }
 
-    /// As [`Self::next`], but a follower without an end waits for a node that it has lost. Events that came after
-    /// the last one with an offset then come again.
+    /// As [`Self::next`], but reconnects after transient errors unless the selection has `once`. It
+    /// then repeats the events after the last one that had an offset.
     ///
     /// # Errors
-    /// If the node refuses for good, or if something does not verify.
+    /// If the node refuses permanently, or verification fails.
     pub async fn next_reconnecting(&mut self) -> Result<Option<Event>> {
         let mut said = String::new();
         loop {
@@ -131,7 +131,7 @@ impl<'a> Follower<'a> {
     /// The next event, which may be a heartbeat. `None` after the last event of a selection with `once`.
     ///
     /// # Errors
-    /// If the node is lost, refuses or cannot go on, or if something does not verify.
+    /// If the connection is lost, the node reports an error, or verification fails.
     pub async fn next(&mut self) -> Result<Option<Event>> {
         loop {
             if let Some(event) = self.ready.pop_front() {
@@ -185,7 +185,7 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Checks the event that has arrived, and makes it ready.
+    /// Verifies the event in `arrived` and queues the result in `ready`.
     async fn take_arrived(&mut self) -> Result<()> {
         let Some(event) = self.arrived.clone() else { return Ok(()) };
         match event.kind.as_str() {

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::sink::position::{Mark, Position};
 
-/// The form of records that this release reads and writes.
+/// The version of the record format that this release reads and writes.
 const VERSION: u32 = 1;
 
 /// The id of a message, and the hash of its event's block.
@@ -13,9 +13,9 @@ pub type Step = (String, Option<String>);
 /// The position of a copy at the end of its stream.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Cursor {
-    /// How far the copy has come.
+    /// The position after the stream's last message.
     pub position: Position,
-    /// How often it has gone back.
+    /// Number of rewinds so far.
     pub rewinds: u64,
 }
 
@@ -29,7 +29,7 @@ impl Cursor {
         }
     }
 
-    /// The cursor after a message; `None` if its id is not one of a copy.
+    /// The cursor after a message; `None` if its id does not have the form of [`Cursor::id`].
     pub fn after(mut self, (id, hash): &Step) -> Option<Self> {
         let (offset, rewinds) = id.split_once('/').unwrap_or((id, "0"));
         self.position.move_to(offset.parse().ok()?, hash.as_deref());
@@ -57,7 +57,7 @@ impl Record {
         Self { version: VERSION, sequence, id: cursor.id(), hashes: marks, selection, next }
     }
 
-    /// Reads a record; `None` if the bytes are none of this version.
+    /// Parses a record; `None` if it is malformed or has another version.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes).ok().filter(|record: &Self| record.version == VERSION)
     }

@@ -1,4 +1,4 @@
-//! A connection to NATS JetStream, with time limits and sorted errors.
+//! A connection to NATS JetStream that applies timeouts and classifies errors.
 
 use std::error::Error as _;
 use std::time::Duration;
@@ -33,13 +33,13 @@ const NEVER: Duration = Duration::from_secs(7 * 86_400);
 pub struct Session {
     context: jetstream::Context,
     has_jetstream: bool,
-    /// The last permission that the server has denied. It leaves the request itself without an answer.
+    /// The last permission error. The server reports it separately and never answers the request.
     denied: watch::Receiver<String>,
     /// How long the server may take for a small request.
     limit: Duration,
 }
 
-/// The servers in a list of URLs. A comma inside of a password separates nothing.
+/// Parses a comma-separated list of URLs, whose passwords may contain commas.
 fn servers(urls: &str) -> Result<Vec<ServerAddr>, Trouble> {
     let (mut parts, mut start) = (Vec::new(), 0);
     for (at, _) in urls.match_indices(',') {
@@ -60,7 +60,8 @@ fn servers(urls: &str) -> Result<Vec<ServerAddr>, Trouble> {
     parts.into_iter().map(str::trim).filter(|url| !url.is_empty()).map(parse).collect()
 }
 
-/// The account and the certificates for one of the servers. Without an account in its URL it gets the first one.
+/// The credentials and certificates for `server`. If its URL has no credentials, it gets the first
+/// in `all`.
 async fn options(
     args: &NatsArgs,
     server: &ServerAddr,
@@ -112,7 +113,8 @@ impl Session {
                 }
                 async {}
             });
-            // The library's limit holds for each address of the host, and not for resolving its name.
+            // The library's timeout applies to each address of the host, and not to resolving its
+            // name.
             let connecting = options.connection_timeout(limit).connect(server.clone());
             within(SERVER, 4 * limit, connecting).await?.map_err(|error| not_connected(&error))
         };
@@ -123,7 +125,7 @@ impl Session {
         Ok(Self { context, has_jetstream, denied, limit })
     }
 
-    /// Waits for the answer to a request that moves so many bytes.
+    /// Awaits a request, with a timeout that grows with the `bytes` that it transfers.
     async fn answer<T>(
         &self,
         bytes: usize,

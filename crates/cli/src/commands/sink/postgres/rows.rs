@@ -45,7 +45,7 @@ struct Writes {
 }
 
 impl Rows {
-    /// The rows of events, for a database with these characters.
+    /// Converts events to rows for a database with this character set.
     pub fn of(events: &[Event], charset: &mut Charset) -> Result<Self, Trouble> {
         let mut rows = Self::default();
         for event in events {
@@ -180,7 +180,7 @@ impl Rows {
     }
 }
 
-/// A field that is text, or base64 under another name.
+/// The bytes of the text field `name`, or else of the field `<name>_base64`.
 fn bytes(data: &Value, name: &str) -> Option<Vec<u8>> {
     match &data[name] {
         Value::String(text) => Some(text.as_bytes().to_vec()),

@@ -1,4 +1,4 @@
-//! A connection to PostgreSQL, with time limits and sorted errors.
+//! A connection to PostgreSQL that applies timeouts and classifies errors.
 //!
 //! It keeps nothing on the server beyond a transaction: no named statements, settings or locks. So a pooler may
 //! give each transaction another connection.
@@ -32,7 +32,7 @@ pub struct Session {
     pub schema: String,
     /// How long the server may take for a small statement.
     limit: Duration,
-    /// The time that the current statements get in addition.
+    /// Extra timeout for the current statements.
     pub extra_time: Duration,
 }
 
@@ -70,8 +70,8 @@ impl Session {
             .map_err(|error| sort(&error, &self.schema))
     }
 
-    /// Begins a transaction. The server ends it if the command vanishes, so that its locks do not block the next
-    /// attempt. The idle time is longer than that for which the command waits for a silent node.
+    /// Begins a transaction. The server aborts it if the command dies, so that its locks do not
+    /// block the next attempt. The idle timeout exceeds the command's timeout for a silent node.
     pub async fn begin(&self) -> Result<(), Trouble> {
         let seconds = self.limit.as_secs();
         self.run(&format!(
@@ -167,7 +167,8 @@ fn sort_refusal(refusal: &DbError, schema: &str) -> Trouble {
         "run the pooler in transaction or session mode, and leave `options` out of the URL"
             .to_owned()
     } else if is(&["08", "25006", "25P03", "25P04", "40", "53", "55", "57", "58"]) {
-        // Connection, read-only server, timeouts, other transactions, resources, locks, shutdown, system.
+        // Transient errors: connection, read-only server, timeouts, conflicts, resources, locks,
+        // shutdown, system.
         return passing(why);
     } else if is(&["42501"]) {
         format!(
@@ -176,7 +177,7 @@ fn sort_refusal(refusal: &DbError, schema: &str) -> Trouble {
              tables in schema {schema} to ROLE`"
         )
     } else if is(&["23", "42P01", "42703"]) {
-        // A row that exists, an unknown table or column.
+        // A constraint violation, or an unknown table or column.
         format!("the tables are not as the command has left them: {ANOTHER_COPY}")
     } else {
         "look at the URL and the server's log".to_owned()

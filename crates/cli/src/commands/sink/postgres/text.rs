@@ -1,19 +1,20 @@
-//! Makes the texts of members fit for PostgreSQL.
+//! Converts the text and JSON that members have written into forms that PostgreSQL accepts.
 //!
 //! PostgreSQL stores some JSON that its operators refuse, and one such row fails every query over the table.
 
 use std::collections::{BTreeSet, HashMap};
 
-/// Stands for U+0000, which no text of PostgreSQL can hold.
+/// Replaces U+0000, which PostgreSQL cannot store in text.
 const NUL: char = '\u{2400}';
-/// Most digits of a number when it is written without an exponent. `jsonb` takes 16,383 after the point.
+/// Maximum number of digits of a number written without an exponent. `jsonb` accepts 16,383 after
+/// the point.
 const MAX_DIGITS: usize = 16_383;
 
-/// The characters that the encoding of a database has.
+/// The characters that a database's encoding can represent.
 #[derive(Default)]
 pub struct Charset {
     is_utf8: bool,
-    /// What the server has answered, at most once for each character.
+    /// Caches whether the server accepts a character.
     pub answers: HashMap<char, bool>,
     /// Characters that were replaced because the server has not been asked for them.
     pub unknown: BTreeSet<char>,
@@ -47,7 +48,8 @@ impl Charset {
         stored
     }
 
-    /// The nearest JSON that the operators of `json` and `jsonb` accept; `None` if the post is no JSON.
+    /// The nearest JSON that the operators of `json` and `jsonb` accept; `None` if the post is not
+    /// JSON.
     pub fn json(&mut self, post: &str) -> Option<String> {
         let mut rest = quorate_node::post::json(post.as_bytes())?.get();
         let (mut stored, mut in_string) = (String::with_capacity(rest.len()), false);
