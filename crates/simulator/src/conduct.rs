@@ -1,5 +1,5 @@
-//! What a correct member may say, checked as its core says it. Blocks show whether members agree;
-//! that a secret was told too early shows nowhere else.
+//! Checks the messages of correct members for equivocation and for shares revealed too early. The
+//! blocks alone would show neither.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,30 +19,30 @@ use quorate_ledger::view::View;
 
 use crate::properties::Violation;
 
-/// Coins of these rounds are fixed, so nobody can tell them too early.
+/// Number of initial rounds of binary agreement whose coins are fixed, and so are no secret.
 const FIXED_COINS: u64 = 2;
 
 thread_local! {
-    /// The first breach in the world that runs in this thread.
+    /// The first violation in this thread's simulation.
     static BREACH: RefCell<Option<Violation>> = const { RefCell::new(None) };
     /// The coins that correct members have shown.
     static COINS: RefCell<BTreeMap<CoinName, Joint>> = const { RefCell::new(BTreeMap::new()) };
-    /// The coins that correct members have given shares of: a member that says so again, be it in
-    /// its next life, tells nothing new.
+    /// The coins for which each correct member has sent its share. Sending it again, even after a
+    /// restart, reveals nothing new.
     static SHARED: RefCell<BTreeSet<(CoinName, NodeIndex)>> = const { RefCell::new(BTreeSet::new()) };
-    /// What correct members have been heard to say, each word once and for all.
+    /// The value of each binding statement that a correct member has sent.
     static WORDS: RefCell<BTreeMap<(MemberPublicKey, Word), u64>> =
         const { RefCell::new(BTreeMap::new()) };
-    /// Members that may break their word: they have lost notes, and nothing could notice it.
+    /// The members that may contradict themselves, because they have lost notes undetectably.
     static EXCUSED: RefCell<BTreeSet<MemberPublicKey>> = const { RefCell::new(BTreeSet::new()) };
 }
 
-/// The first breach since the last call.
+/// Takes the first violation since the last call.
 pub fn breach() -> Option<Violation> {
     BREACH.with(RefCell::take)
 }
 
-/// Another world begins: what the one before has left behind is none of its business.
+/// Resets this thread's state for a new simulation.
 pub fn begin() {
     BREACH.with(RefCell::take);
     COINS.with(RefCell::take);
@@ -51,15 +51,17 @@ pub fn begin() {
     EXCUSED.with(RefCell::take);
 }
 
-/// A member has lost notes without any way to notice it: from now on it counts as a traitor.
+/// Treats a member as faulty from now on, because it has lost notes undetectably.
 pub fn excuse(member: MemberPublicKey) {
     EXCUSED.with(|cell| cell.borrow_mut().insert(member));
 }
 
-/// What a member can say only once: group, view, epoch, proposer, kind and round.
+/// Identifies a statement for which a member may send only one value: group, view, epoch, proposer,
+/// kind and round.
 type Word = (GroupId, ViewNumber, Epoch, NodeIndex, &'static str, u64);
 
-/// What a message says that its sender may never say otherwise, and how it says it.
+/// The proposer, kind, round and value of a message that binds its sender; `None` for other
+/// messages.
 fn word(message: &HoneyBadgerMessage) -> Option<(NodeIndex, &'static str, u64, u64)> {
     use AgreementMessage::{Aux, BVal, Coin, Conf, Share, Term};
     let EpochMessage::Slot(proposer, said) = &message.body else { return None };
@@ -80,15 +82,15 @@ fn word(message: &HoneyBadgerMessage) -> Option<(NodeIndex, &'static str, u64, u
     Some((*proposer, kind, round, value))
 }
 
-/// A correct member is heard to say something: it must not have said something else before,
-/// whatever it has lost since (AMN-1).
+/// Checks that a delivered message of a correct member contradicts none of its earlier ones, even
+/// after a loss of data (AMN-1).
 pub fn heard(group: GroupId, view: &View, from: NodeIndex, message: &HoneyBadgerMessage) {
     if let Some(word) = word(message) {
         keeps(group, view, from, message.epoch, word);
     }
 }
 
-/// As [`heard`], in the words of Mod-SMaRt.
+/// As [`heard`], for Mod-SMaRt.
 pub fn heard_led(group: GroupId, view: &View, from: NodeIndex, message: &ModSmartMessage) {
     let start = |digest: Digest| u64::from_be_bytes(*digest.0.first_chunk().expect("32 bytes"));
     let (kind, regency, value) = match &message.body {
@@ -100,7 +102,7 @@ pub fn heard_led(group: GroupId, view: &View, from: NodeIndex, message: &ModSmar
     keeps(group, view, from, message.epoch, (NodeIndex(0), kind, regency.0, value));
 }
 
-/// Notes a word of a correct member, or a breach.
+/// Records a binding statement, and reports a violation if the member has sent another value.
 fn keeps(
     group: GroupId,
     view: &View,
@@ -128,16 +130,16 @@ fn report(property: &'static str, detail: String) {
 /// Group, view, epoch, proposer and round.
 type CoinName = (GroupId, ViewNumber, Epoch, NodeIndex, u64);
 
-/// Members by what they have decided, and the first round in which their TERM is their CONF.
+/// Each member's decision, and the first round in which its TERM counts as its CONF.
 type Terms = BTreeMap<NodeIndex, (bool, u64)>;
 
-/// One member's record of what it has heard and said.
+/// The CONF and TERM messages that one member has received and sent.
 pub(crate) struct Conduct {
     group: GroupId,
     view: ViewNumber,
     committee: Committee,
     me: NodeIndex,
-    /// Who has said CONF, by epoch, proposer and round; only where the coin is a secret.
+    /// The senders of CONF by epoch, proposer and round, for rounds with a secret coin.
     confirmed: BTreeMap<(Epoch, NodeIndex, u64), BTreeSet<NodeIndex>>,
     terms: BTreeMap<(Epoch, NodeIndex), Terms>,
 }
@@ -160,7 +162,8 @@ impl Conduct {
         }
     }
 
-    /// The member shows a coin to somebody behind it: it has acted on it.
+    /// Checks a coin that the member has used and now sends to a lagging member: all correct
+    /// members must have the same.
     pub(crate) fn shows(&self, (epoch, proposer, round, joint): &(Epoch, NodeIndex, u64, Joint)) {
         let name = (self.group, self.view, *epoch, *proposer, *round);
         let same = COINS
@@ -172,7 +175,7 @@ impl Conduct {
         }
     }
 
-    /// Whether a message is one that must not be said too early, or that decides about one.
+    /// Whether a message is a share, or one of those that decide when a share may be sent.
     pub(crate) const fn concerns(message: &HoneyBadgerMessage) -> bool {
         use AgreementMessage::{Conf, Share, Term};
         matches!(
@@ -185,7 +188,7 @@ impl Conduct {
         )
     }
 
-    /// The member, which is in `epoch`, hears (or says) something.
+    /// Records a message that the member receives or sends while it is in `epoch`.
     pub(crate) fn hears(&mut self, epoch: Epoch, from: NodeIndex, message: &HoneyBadgerMessage) {
         let oldest = Epoch(epoch.0.saturating_sub(PAST_EPOCHS + 1));
         let of = message.epoch;
@@ -213,7 +216,7 @@ impl Conduct {
         }
     }
 
-    /// The member says this to all in one step.
+    /// Checks the messages that the member broadcasts in one step.
     pub(crate) fn says(&mut self, epoch: Epoch, said: &[HoneyBadgerMessage]) {
         let me = self.me;
         said.iter().for_each(|message| self.hears(epoch, me, message));
@@ -230,7 +233,8 @@ impl Conduct {
         }
     }
 
-    /// DEC-2: a decryption share is told when the subset is known and the proposal is in it.
+    /// DEC-2: a member sends a decryption share only when it knows the subset and the proposal is
+    /// in it.
     fn early_share(&self, epoch: Epoch, proposer: NodeIndex) -> Option<String> {
         let own = |member| self.terms.get(&(epoch, member))?.get(&self.me).map(|term| term.0);
         let known = self.committee.members().all(|member| own(member).is_some());
@@ -241,7 +245,7 @@ impl Conduct {
         })
     }
 
-    /// BA-6: a coin share is told when `n - f` members have confirmed.
+    /// BA-6: a member sends a coin share only when `n - f` members have confirmed.
     fn early_coin(&self, epoch: Epoch, proposer: NodeIndex, round: u64) -> Option<String> {
         let name = ((self.group, self.view, epoch, proposer, round), self.me);
         if !SHARED.with(|cell| cell.borrow_mut().insert(name)) {

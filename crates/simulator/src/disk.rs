@@ -1,9 +1,9 @@
-//! A disk that forgets, tears and fills up: the [`Disk`] the real storage code runs on in the
-//! simulator.
+//! The simulated [`Disk`] under the real storage code. It can lose and tear writes, fail, and fill
+//! up.
 //!
-//! Content written since the last sync of a file is a list of pending writes; a crash keeps, drops
-//! or tears each of them on its own, in any order. Names are apart from content: pending creations,
-//! renames and removals survive a crash as a prefix. All of it is drawn from the seed.
+//! Each file has a list of the writes since its last sync. A crash keeps, drops or tears each of
+//! them independently. Of the unsynced creations, renames and removals, a crash keeps a prefix. The
+//! seed determines all these choices.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,7 +12,7 @@ use quorate_storage::disk::{Disk, DiskError, Result};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// What a file's unsynced history holds.
+/// An unsynced change to a file.
 #[derive(Clone, Debug)]
 enum Pending {
     Write { offset: u64, bytes: Vec<u8> },
@@ -33,23 +33,23 @@ enum NameOp {
     Remove(String),
 }
 
-/// How a disk misbehaves while it runs.
+/// The fault rates and the capacity of a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct DiskFaults {
-    /// Most bytes the disk holds; 0 for no limit.
+    /// Capacity in bytes; 0 for no limit.
     pub capacity: u64,
     /// Chance that a read fails, per call.
     pub read_error: f64,
     /// Chance that a write or a sync fails, per call.
     pub write_error: f64,
-    /// Chance that a write lands at another place, also of another file, per call.
+    /// Chance that a write is misdirected to another offset or file, per call.
     pub misdirect: f64,
 }
 
-/// What was asked of a disk since it was made.
+/// A disk's I/O counters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Wear {
-    /// Times somebody waited for a sync; files synced together count once.
+    /// Number of syncs. Files that are synced together count once.
     pub syncs: u64,
     /// Bytes written.
     pub bytes: u64,
@@ -64,20 +64,21 @@ struct State {
     next: u64,
     rng: ChaCha8Rng,
     faults: DiskFaults,
-    /// Calls until the power goes; afterwards every call fails.
+    /// Number of writes and syncs until the power fails. After that every call fails.
     fuse: Option<u64>,
     used: u64,
     counts: BTreeMap<&'static str, u64>,
-    /// Writes that went astray: where to, and on top of which file.
+    /// The misdirected writes, each as the intended file and the file that it hit.
     strays: Vec<(String, String)>,
     wear: Wear,
 }
 
-/// A handle on a directory of a simulated disk; the world keeps one of the whole disk to crash it.
+/// A handle on a directory of a simulated disk. The world keeps a handle on the root to inject
+/// crashes.
 #[derive(Clone, Debug)]
 pub struct FaultyDisk {
     disk: Arc<Mutex<State>>,
-    /// Path of the directory with a `/` behind it; empty for the root.
+    /// Path of the directory with a trailing `/`; empty for the root.
     root: String,
 }
 
@@ -111,7 +112,7 @@ fn apply(names: &mut BTreeMap<String, u64>, op: &NameOp) {
     }
 }
 
-/// The kind of a file: its name in its group's directory without number, or its directory there.
+/// The kind of a file: its name within the group's directory, up to the first `_` or `/`.
 fn kind_of(path: &str) -> &str {
     let name = path.split_once('/').map_or(path, |(_, name)| name);
     name.split(['_', '/']).next().unwrap_or(name)
@@ -147,8 +148,8 @@ impl State {
         self.fuse == Some(0)
     }
 
-    /// A random file among those that are not empty and that `allowed` allows: first the kind of
-    /// file, so that a kind with few files is met as often as one with many.
+    /// Picks a random non-empty file that `allowed` accepts. It draws the kind first, so that a
+    /// kind with few files is hit as often as one with many.
     fn pick(&mut self, allowed: impl Fn(&str) -> bool) -> Option<(String, u64, usize)> {
         let mut kinds: BTreeMap<&str, Vec<(&String, u64)>> = BTreeMap::new();
         for (name, id) in &self.names {
@@ -183,8 +184,8 @@ impl State {
         Ok(())
     }
 
-    /// A write to `path` goes astray: its file has the length that it should have and the old
-    /// content, and the bytes land on top of others, of any file.
+    /// Misdirects a write to `path`. That file gets its new length but not the bytes, which
+    /// overwrite part of a random file.
     fn stray(&mut self, path: &str, offset: u64, bytes: &[u8]) -> Result<()> {
         let file = self.file_mut(path)?;
         let end = offset + bytes.len() as u64;
@@ -220,7 +221,7 @@ impl State {
 }
 
 impl FaultyDisk {
-    /// An empty disk whose misbehaviour follows `seed`.
+    /// An empty disk whose random faults are determined by `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let state = State {
@@ -240,7 +241,7 @@ impl FaultyDisk {
         Self { disk: Arc::new(Mutex::new(state)), root: String::new() }
     }
 
-    /// A handle on a directory of it.
+    /// A handle on a subdirectory.
     #[must_use]
     pub fn dir(&self, name: &str) -> Self {
         Self { disk: Arc::clone(&self.disk), root: format!("{}{name}/", self.root) }
@@ -260,17 +261,17 @@ impl FaultyDisk {
         [self.root.as_str(), path].concat()
     }
 
-    /// Sets how it misbehaves from now on.
+    /// Sets the fault rates and the capacity.
     pub fn set_faults(&self, faults: DiskFaults) {
         self.state().faults = faults;
     }
 
-    /// Lets the power go after `calls` more writes and syncs: in the middle of a turn.
+    /// Schedules a power loss after `calls` more writes and syncs, so that it can interrupt a turn.
     pub fn light_fuse(&self, calls: u64) {
         self.state().fuse = Some(calls);
     }
 
-    /// Takes a lit fuse back, unless the power is gone already.
+    /// Cancels a scheduled power loss, unless it has happened already.
     pub fn defuse(&self) {
         let mut state = self.state();
         if state.fuse != Some(0) {
@@ -278,13 +279,13 @@ impl FaultyDisk {
         }
     }
 
-    /// Whether the power is gone.
+    /// Whether the disk has lost power.
     #[must_use]
     pub fn is_dead(&self) -> bool {
         self.state().is_dead()
     }
 
-    /// Does something while nothing fails.
+    /// Runs `act` with the fault rates and the capacity limit turned off.
     pub fn at_its_best<T>(&self, act: impl FnOnce() -> T) -> T {
         let faults = std::mem::take(&mut self.state().faults);
         let result = act();
@@ -299,7 +300,7 @@ impl FaultyDisk {
         state.is_dead() || state.faults != DiskFaults::default()
     }
 
-    /// Whether writes may go astray now.
+    /// Whether writes may be misdirected now.
     #[must_use]
     pub fn misdirects(&self) -> bool {
         self.state().faults.misdirect > 0.0
@@ -311,20 +312,20 @@ impl FaultyDisk {
         self.state().used
     }
 
-    /// How often each kind of fault struck.
+    /// How often each kind of fault has occurred.
     #[must_use]
     pub fn counts(&self) -> BTreeMap<&'static str, u64> {
         self.state().counts.clone()
     }
 
-    /// What was asked of it so far.
+    /// The I/O counters so far.
     #[must_use]
     pub fn wear(&self) -> Wear {
         self.state().wear
     }
 
-    /// The power goes: every unsynced write is kept, dropped or torn on its own; names keep a
-    /// prefix of their pending changes. What is left is what the next start finds.
+    /// Simulates a power loss: keeps, drops or tears each unsynced write, and keeps a prefix of the
+    /// unsynced directory changes.
     pub fn crash(&self) {
         let mut guard = self.state();
         let state = &mut *guard;
@@ -361,7 +362,7 @@ impl FaultyDisk {
         *state.counts.entry("torn_write").or_default() += torn;
     }
 
-    /// Flips one random bit of a random file that `allowed` allows; its path.
+    /// Flips a random bit in a random file that `allowed` accepts, and returns its path.
     pub fn flip_bit(&self, allowed: impl Fn(&str) -> bool) -> Option<String> {
         let mut state = self.state();
         let (name, id, len) = state.pick(allowed)?;
@@ -370,7 +371,7 @@ impl FaultyDisk {
         Some(name)
     }
 
-    /// Cuts some bytes off the end of a random file that `allowed` allows; its path.
+    /// Truncates a random file that `allowed` accepts, and returns its path.
     pub fn cut_tail(&self, allowed: impl Fn(&str) -> bool) -> Option<String> {
         let mut state = self.state();
         let (name, id, len) = state.pick(allowed)?;
@@ -383,13 +384,13 @@ impl FaultyDisk {
         Some(name)
     }
 
-    /// Writes that went astray: where to, and on top of which file.
+    /// The misdirected writes, each as the intended file and the file that it hit.
     #[must_use]
     pub fn strays(&self) -> Vec<(String, String)> {
         self.state().strays.clone()
     }
 
-    /// A disk with the same content that works, and is apart from this one.
+    /// An independent copy of the disk, without faults.
     #[must_use]
     pub fn copy(&self) -> Self {
         let state = self.state();
@@ -410,7 +411,7 @@ impl FaultyDisk {
         Self { disk: Arc::new(Mutex::new(copy)), root: self.root.clone() }
     }
 
-    /// Everything is gone: a new disk in the same machine.
+    /// Erases all files, as if the disk had been replaced.
     pub fn wipe(&self) {
         let mut state = self.state();
         state.files.clear();
@@ -458,7 +459,7 @@ impl Disk for FaultyDisk {
         }
         let file = state.file_mut(path)?;
         splice(&mut file.visible, offset, bytes);
-        // Content that is written over before a sync is written back as it was last.
+        // As in a page cache, a write replaces an unsynced write to the same range.
         file.pending.retain(|pending| {
             !matches!(pending, Pending::Write { offset: o, bytes: b }
                 if *o == offset && b.len() == bytes.len())

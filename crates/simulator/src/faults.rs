@@ -1,6 +1,7 @@
-//! Which faults a seed suffers, as data: [`Faults`] are the knobs, combined per seed in swarm
-//! fashion so that some seeds see one kind alone and others many at once; [`schedule`] draws from
-//! them every blow that has a moment. What strikes single packets or disk calls stays a rate.
+//! The faults of a seed, as data. [`Faults`] has a rate (a knob) for each kind. Each seed enables a
+//! random subset of them (swarm testing), so that some seeds have one kind and others many.
+//! [`schedule`] draws the timed faults in advance; faults of single packets and disk calls are
+//! drawn as they happen.
 //!
 //! A schedule is a list, so a failing seed can be reduced: see [`crate::shrink`].
 
@@ -9,18 +10,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-/// The knobs of one seed. Rates are chances per packet, per disk call or per second.
+/// The fault rates of one seed, as probabilities per packet, disk call, crash or second.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Faults {
     /// Chance that a packet is lost.
     pub drop: f64,
-    /// Chance that a packet comes twice.
+    /// Chance that a packet is delivered twice.
     pub duplicate: f64,
     /// Chance that a bit of a packet flips.
     pub corrupt: f64,
     /// Chance that a packet is held back while later ones pass it.
     pub reorder: f64,
-    /// Chance that a packet comes once more, much later.
+    /// Chance that a packet is delivered again much later.
     pub replay: f64,
     /// Longest delay of a packet in milliseconds; each packet draws its own.
     pub delay_ms: u64,
@@ -28,17 +29,17 @@ pub struct Faults {
     pub partition: f64,
     /// Chance per second that one direction between two nodes is cut for a while.
     pub one_way: f64,
-    /// Chance per second that what is sent to a node queues up and arrives at once later.
+    /// Chance per second that the packets to a node are held back and then delivered in a burst.
     pub clog: f64,
     /// Chance per second that one node's packets take a second longer for a while.
     pub slow_link: f64,
-    /// Chance per second that a node's line carries few bytes for a while.
+    /// Chance per second that a node's bandwidth is throttled for a while.
     pub bandwidth: f64,
     /// Chance per second that one node loses power (unsynced writes lost or torn).
     pub crash: f64,
     /// Chance per second that all nodes lose power at once.
     pub crash_all: f64,
-    /// Chance per second that a node stands still for a while.
+    /// Chance per second that a node is paused for a while.
     pub pause: f64,
     /// Chance per second that a node's clock jumps by up to two seconds.
     pub clock_jump: f64,
@@ -66,7 +67,7 @@ pub struct Faults {
     pub wipe: f64,
 }
 
-/// A knob: its name, and its place.
+/// The name of a fault rate, and an accessor for its field.
 type Knob = (&'static str, fn(&mut Faults) -> &mut f64);
 
 impl Faults {
@@ -99,7 +100,7 @@ impl Faults {
         ("wipe", |f| &mut f.wipe),
     ];
 
-    /// The swarm of a seed: each knob is off or has a rate of its own.
+    /// Draws the faults of a seed: each knob is either off or has a random rate.
     #[must_use]
     pub fn swarm(rng: &mut ChaCha8Rng) -> Self {
         let mut knob = |odds: f64, most: f64| {
@@ -133,7 +134,8 @@ impl Faults {
             wipe: knob(0.15, 0.5),
             delay_ms: 0,
         };
-        // From a stream of their own, so that what the seeds of older bugs draw stays as it was.
+        // These knobs use a separate random stream, so that regression seeds keep their other
+        // values.
         let mut own = rng.clone();
         own.set_stream(1);
         if own.random_bool(0.15) {
@@ -150,7 +152,7 @@ impl Faults {
     /// One knob alone, at a high rate; with crashes, if it needs them.
     ///
     /// # Panics
-    /// If there is no knob of that name: an own mistake.
+    /// If there is no knob of that name.
     #[must_use]
     pub fn alone(name: &str) -> Self {
         let knob = Self::KNOBS.into_iter().find(|(known, _)| *known == name);
@@ -178,51 +180,51 @@ impl Faults {
     }
 }
 
-/// What a crash leaves on the disk beside what was not synced.
+/// The damage that a crash does to a disk, beyond losing unsynced writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Harm {
-    /// Nothing more.
+    /// No further damage.
     None,
     /// A bit of some file has flipped.
     BitFlip,
-    /// Some file has lost its end.
+    /// A file is truncated.
     Truncate,
-    /// Everything is gone.
+    /// The disk is erased.
     Wipe,
 }
 
 /// One node's loss of power.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Outage {
-    /// Writes and syncs until the power goes; `None`: at once.
+    /// Number of writes and syncs until the power fails; `None` means at once.
     pub fuse: Option<u64>,
-    /// When the node is back, in ms after the power went.
+    /// Time from the power loss to the restart, in ms.
     pub back_after_ms: u64,
-    /// What its disk suffers meanwhile.
+    /// The damage to the node's disk.
     pub harm: Harm,
 }
 
-/// Something that happens to nodes at a moment.
+/// A timed fault. `ms` is its duration, or the size of a clock jump.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "the fields are what the knobs say")]
 pub enum Misfortune {
     /// Nodes lose power, one or all.
     Crash(BTreeMap<usize, Outage>),
-    /// The nodes of one side hear nothing of the others.
+    /// The nodes in `side` are cut off from the others.
     Partition { side: BTreeSet<usize>, ms: u64 },
     /// One direction is cut.
     OneWay { from: usize, to: usize, ms: u64 },
-    /// What is sent to the node arrives at the end.
+    /// The packets to the node are held back until the fault ends.
     Clog { node: usize, ms: u64 },
     /// All packets of the node take a second longer.
     SlowLink { node: usize, ms: u64 },
-    /// The node's line carries few bytes.
+    /// The node's bandwidth is throttled.
     Bandwidth { node: usize, bytes_per_ms: u64, ms: u64 },
-    /// The node stands still.
+    /// The node is paused.
     Pause { node: usize, ms: u64 },
     /// The node's clock jumps ahead.
     ClockJump { node: usize, ms: u64 },
-    /// The node's clock gains (or loses) so many microseconds a second.
+    /// The node's clock gains `ppm` microseconds per second, or loses them if negative.
     ClockDrift { node: usize, ppm: i64 },
     /// The node speaks the next wire version.
     WireVersion { node: usize, ms: u64 },
@@ -236,16 +238,16 @@ pub enum Misfortune {
     Rot { node: usize },
 }
 
-/// A misfortune and its moment, in ms after the beginning of the faulty phase.
+/// A fault with its start time.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Blow {
-    /// When.
+    /// Milliseconds after the start of the fault phase.
     pub at_ms: u64,
-    /// What.
+    /// The fault to inject.
     pub misfortune: Misfortune,
 }
 
-/// Draws all blows of a faulty phase over `nodes` nodes.
+/// Draws the timed faults for `nodes` nodes and a fault phase of `ms` milliseconds.
 #[must_use]
 pub fn schedule(rng: &mut ChaCha8Rng, faults: &Faults, nodes: usize, ms: u64) -> Vec<Blow> {
     let mut blows = Vec::new();
@@ -384,24 +386,24 @@ pub const KINDS: [Kind; 30] = [
     ("slow_sync", "the disk takes long to sync for a while"),
 ];
 
-/// How often each kind of fault struck.
+/// How often each kind of fault has occurred.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts(pub BTreeMap<&'static str, u64>);
 
 impl Counts {
-    /// One more of `kind`.
+    /// Counts one fault of this kind.
     pub fn add(&mut self, kind: &'static str) {
         self.add_many(kind, 1);
     }
 
-    /// `count` more of `kind`.
+    /// Counts `count` faults of this kind.
     pub fn add_many(&mut self, kind: &'static str, count: u64) {
         if count > 0 {
             *self.0.entry(kind).or_default() += count;
         }
     }
 
-    /// Adds another count.
+    /// Adds the counts of `other`.
     pub fn merge(&mut self, other: &Self) {
         for (kind, count) in &other.0 {
             self.add_many(kind, *count);

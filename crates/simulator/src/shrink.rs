@@ -1,9 +1,8 @@
-//! Makes a failing seed small: takes away whatever the failure does not need, until what is left is
-//! what a reader has to look at.
+//! Minimises a failing seed by removing everything that the failure does not need.
 //!
-//! A [`Reduction`] says what is taken from the plan of a seed; as text it goes into the replay
-//! command. Everything taken away changes what happens afterwards, so each attempt is a run, and is
-//! kept if the same property fails.
+//! A [`Reduction`] lists what to remove from the plan of a seed, and its text goes into the replay
+//! command. Each removal changes the rest of the run, so the search runs every candidate and keeps
+//! it if the same property fails.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,28 +12,29 @@ use crate::faults::{Faults, Misfortune};
 use crate::properties::Violation;
 use crate::world::Plan;
 
-/// What is taken from a plan.
+/// The parts to remove from a plan.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Reduction {
-    /// Knobs of [`Faults::KNOBS`] whose rate is 0, and `delay`. The schedule, drawn before, stays.
+    /// The knobs of [`Faults::KNOBS`] to set to 0, and `delay`. They do not affect the schedule,
+    /// which is already drawn.
     calm: BTreeSet<&'static str>,
-    /// Blows of the schedule that do not strike.
+    /// Indices of the scheduled faults to skip.
     skip: BTreeSet<usize>,
-    /// Posts to each group, if fewer.
+    /// An upper limit on the posts to each group.
     posts: Option<usize>,
-    /// Length of the faulty phase in ms, if shorter.
+    /// An upper limit on the length of the fault phase, in ms.
     faulty_ms: Option<u64>,
-    /// No users, no joiners, one group.
+    /// Whether to keep only one group, without users and joiners.
     alone: bool,
 }
 
 /// Name of the delay's knob, which has no rate.
 const DELAY: &str = "delay";
-/// Delay of packets, in ms, once it is calmed.
+/// Maximum packet delay with `delay` turned off, in ms; the same as in [`Faults::none`].
 const CALM_DELAY_MS: u64 = 10;
 
 impl Reduction {
-    /// Takes it from a plan.
+    /// Applies the reduction to a plan.
     pub fn apply(&self, plan: &mut Plan) {
         for (name, knob) in Faults::KNOBS {
             if self.calm.contains(name) {
@@ -59,7 +59,8 @@ impl Reduction {
     }
 }
 
-/// Takes nodes that are not there from a misfortune; whether it still strikes anybody.
+/// Removes from a fault the nodes that the plan no longer has. Returns whether it still affects a
+/// node.
 fn strikes(misfortune: &mut Misfortune, nodes: usize) -> bool {
     match misfortune {
         Misfortune::Crash(outages) => {
@@ -126,7 +127,7 @@ fn ranges(numbers: &BTreeSet<usize>) -> String {
     text.collect::<Vec<_>>().join(",")
 }
 
-/// Why a text is no [`Reduction`].
+/// Why a text cannot be parsed as a [`Reduction`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("'{part}' is no part of a reduction: {why}")]
 pub struct ReductionError {
@@ -134,7 +135,8 @@ pub struct ReductionError {
     why: String,
 }
 
-/// Most blows a schedule has: bounds what a range of a text may name.
+/// Limit on the fault indices in a parsed range, so that it cannot exhaust memory. Real schedules
+/// are far shorter.
 const MAX_BLOWS: usize = 100_000;
 
 impl FromStr for Reduction {
@@ -177,21 +179,21 @@ impl FromStr for Reduction {
     }
 }
 
-/// A seed made small.
+/// The result of minimising a seed.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// What could be taken away.
+    /// The parts that the failure does not need.
     pub reduction: Reduction,
-    /// The failure of what is left.
+    /// The violation of the reduced plan.
     pub violation: Violation,
-    /// Runs it took.
+    /// Number of runs that the search took.
     pub runs: usize,
-    /// Blows of the schedule before, and those left.
+    /// Number of scheduled faults before and after the reduction.
     pub blows: (usize, usize),
 }
 
-/// Takes away what the failure of `plan` does not need, in at most `most` runs. `run` runs a plan and
-/// says what failed. Nothing if the plan does not fail.
+/// Minimises `plan` in at most `most` calls of `run`, which returns a plan's violation. `None` if
+/// the plan does not fail.
 pub fn shrink(
     plan: &Plan,
     most: usize,
@@ -227,7 +229,7 @@ struct Search<'a, R> {
 }
 
 impl<R: FnMut(Plan) -> Option<Violation>> Search<'_, R> {
-    /// Keeps a candidate if the same property fails without more; whether it was kept.
+    /// Runs a candidate, and keeps it if the same property fails. Returns whether it was kept.
     fn attempt(&mut self, candidate: Reduction) -> bool {
         if candidate == self.reduction || self.runs >= self.most {
             return false;
@@ -248,7 +250,8 @@ impl<R: FnMut(Plan) -> Option<Violation>> Search<'_, R> {
         self.attempt(Reduction { alone: true, ..self.reduction.clone() });
     }
 
-    /// Halves posts and the faulty phase for as long as it fails still.
+    /// Halves the posts, then cuts the fault phase by a third, each for as long as the plan still
+    /// fails.
     fn shorter(&mut self) {
         loop {
             let posts = self.reduction.posts.unwrap_or(self.plan.posts);
@@ -282,7 +285,8 @@ impl<R: FnMut(Plan) -> Option<Violation>> Search<'_, R> {
         }
     }
 
-    /// Delta debugging over the blows: halves, quarters, ... single ones.
+    /// Delta debugging over the scheduled faults: removes halves, then quarters, down to single
+    /// faults.
     fn fewer_blows(&mut self) {
         let total = self.plan.schedule.len();
         let mut part = total.div_ceil(2);

@@ -1,5 +1,5 @@
-//! Opening the real store on a simulated disk, as a node does: if what it finds is corrupt, the
-//! operator's repair runs and the lost blocks come from peers.
+//! Opens the real store on a simulated disk. If it is corrupt, the simulator runs the repair that
+//! an operator would, and the node fetches lost blocks from its peers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use rand_chacha::ChaCha20Rng;
 
 use crate::disk::FaultyDisk;
 
-/// Size of a chunk in bytes: so small that chunks are closed and indexed within a seed, and that
-/// little is zeroed ahead.
+/// Size of a chunk in bytes; small so that chunks are closed and indexed within a seed, and little
+/// is preallocated.
 const CHUNK_SIZE: u64 = 8 << 10;
 /// Size of a journal's segment in bytes: so small that it is compacted within a seed.
 const JOURNAL_SIZE: u64 = 64 << 10;
@@ -28,11 +28,11 @@ pub type TrxIds = fn(&[u8]) -> Vec<[u8; 16]>;
 
 /// A store just opened.
 pub struct Opened {
-    /// It.
+    /// The store.
     pub store: GroupStore<FaultyDisk>,
-    /// What a restart needs.
+    /// The state from which the replica restarts.
     pub recovered: Recovered,
-    /// Whether the operator's repair ran before.
+    /// Whether the store was repaired before it was opened.
     pub repaired: bool,
 }
 
@@ -44,10 +44,10 @@ fn options(seed: u64, trx_ids: TrxIds) -> Options {
     }
 }
 
-/// Opens the store, repairing it once if it is corrupt, or first if the operator wants so.
+/// Opens the store. It repairs the store first if `repair` is set or the store is corrupt.
 ///
 /// # Errors
-/// The disk's, or corruption that repair could not cure.
+/// If the disk fails, or the store is still corrupt after the repair.
 pub fn open(disk: &FaultyDisk, seed: u64, repair: bool) -> Result<Opened, OpenError> {
     open_with(disk, seed, repair, trx_ids)
 }
@@ -72,18 +72,18 @@ pub fn open_with(
     }
 }
 
-/// Whose loss the loss of a file is.
+/// Classifies a file by how its contents can be restored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
-    /// What only this member knows: what it said, and its secrets.
+    /// The member's statements and secrets, which no other member has.
     Notes,
-    /// What all members have.
+    /// Blocks and certificates, which other members have, too.
     Blocks,
-    /// What is made again from the rest, or says more about it.
+    /// Data that the node can rebuild or do without.
     Derived,
 }
 
-/// What a file of a machine's disk holds.
+/// Classifies the file at `path` on a machine's disk.
 #[must_use]
 pub fn kind_of(path: &str) -> Kind {
     let name = path.split_once('/').map_or(path, |(_, name)| name);
@@ -99,7 +99,7 @@ pub fn kind_of(path: &str) -> Kind {
     }
 }
 
-/// Everything that a store would give back.
+/// All data that can be read from a store.
 #[derive(PartialEq, Eq, Debug)]
 pub struct Contents {
     notes: Vec<(Topic, Vec<u8>, Arc<[u8]>)>,
@@ -111,10 +111,10 @@ pub struct Contents {
 }
 
 impl Contents {
-    /// Reads all of a group's directory on a copy of a disk, which is changed by it.
+    /// Reads a group's whole store. Opening it may write, so pass a copy of the disk.
     ///
     /// # Errors
-    /// What is found to be corrupt.
+    /// If the store detects corruption.
     pub fn read(copy: &FaultyDisk) -> Result<Self, OpenError> {
         let (store, recovered) = GroupStore::open(copy.clone(), options(0, trx_ids))?;
         let mut blocks = Vec::new();

@@ -1,4 +1,5 @@
-//! The tests of whole networks, one program: each one would compile the world again.
+//! The tests of whole networks. They share one executable, so that the generic world is compiled
+//! once.
 
 mod cft;
 mod knobs;
@@ -12,7 +13,8 @@ mod seeds;
 mod set_back;
 mod treasons;
 
-/// So many seeds of a usual number: half of them in the short form of the tests, which CI runs.
+/// The number of seeds to run: `seeds`, or half as many in the short form of the tests, which CI
+/// runs.
 fn share(seeds: u64) -> u64 {
     let short = std::env::var("QUORATE_TEST_FORM").as_deref() == Ok("short");
     if short { seeds.div_ceil(2) } else { seeds }

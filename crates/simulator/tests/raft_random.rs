@@ -1,5 +1,5 @@
-//! Random scenarios of signed Raft: the invariants after every command, and the same state as a
-//! second, plain account of the rules.
+//! Runs random scenarios of signed Raft, checks the invariants after every command, and compares
+//! the state with the reference model.
 
 use quorate_simulator::scenario::dump::dump;
 use quorate_simulator::scenario::random::Taste;
@@ -7,7 +7,7 @@ use quorate_simulator::scenario::random::Taste;
 use crate::raft_model::Model;
 use crate::raft_play::{Play, play};
 
-/// Seeds to run: `QUORATE_RAFT_SEEDS` for more than the usual.
+/// The seeds to run. `QUORATE_RAFT_SEEDS` overrides their number.
 fn seeds(usual: u64) -> std::ops::Range<u64> {
     let wanted = std::env::var("QUORATE_RAFT_SEEDS").ok().and_then(|text| text.parse().ok());
     0..wanted.unwrap_or(usual)

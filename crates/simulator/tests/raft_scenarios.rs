@@ -1,4 +1,4 @@
-//! The scenarios of signed Raft in `vectors/raft`, and others if there are any.
+//! Runs the scenarios of signed Raft in `vectors/raft` and in `QUORATE_RAFT_SCENARIOS`.
 
 use std::path::{Path, PathBuf};
 

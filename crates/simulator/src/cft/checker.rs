@@ -1,4 +1,5 @@
-//! All members together: one leader, one vote, one log.
+//! Checks Raft's safety across all members: one leader per view, one vote per member and view, and
+//! one committed log.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -25,7 +26,7 @@ pub struct Found {
     pub view: View,
     /// Its vote.
     pub voted_for: Option<NodeId>,
-    /// What it knows to be committed.
+    /// Its stored commit index.
     pub commit: Seqno,
     /// Its log begins after this entry.
     pub base: Seqno,
@@ -33,7 +34,7 @@ pub struct Found {
     pub entries: Vec<Arc<[u8]>>,
 }
 
-/// All members of a group.
+/// Tracks the durable state of all members of a group, and checks each of their steps.
 #[derive(Debug)]
 pub struct Checker {
     secret: LedgerSecret,
@@ -42,9 +43,9 @@ pub struct Checker {
     by_id: BTreeMap<NodeId, usize>,
     leaders: BTreeMap<View, usize>,
     votes: BTreeMap<(usize, View), NodeId>,
-    /// The longest log that anybody knows to be committed.
+    /// The longest log that any member knows to be committed.
     committed: Vec<Rc<Made>>,
-    /// Where it was committed up to, one after the other, and the view of that signature.
+    /// Each commit index that the group has reached, with the view of the signature there.
     commits: Vec<(Seqno, View)>,
     kv: Kv,
     digest: Digest,
@@ -52,7 +53,7 @@ pub struct Checker {
 
 type Checked = Result<(), Violation>;
 
-/// Who led before the group was recovered: nobody that there is now.
+/// Stands for the leader of a view before a recovery. It equals no machine's index.
 const FORMER: usize = usize::MAX;
 
 fn broken(property: &'static str, who: usize, text: impl AsRef<str>) -> Checked {
@@ -60,7 +61,7 @@ fn broken(property: &'static str, who: usize, text: impl AsRef<str>) -> Checked 
 }
 
 impl Checker {
-    /// Of a group with this ledger secret, which has no members yet.
+    /// A checker without members, for a group with this ledger secret.
     #[must_use]
     pub fn new(secret: LedgerSecret) -> Self {
         Self {
@@ -77,13 +78,13 @@ impl Checker {
         }
     }
 
-    /// The next machine has a node with this id.
+    /// Registers the node of the next machine.
     pub fn join(&mut self, id: NodeId) {
         self.by_id.insert(id, self.members.len());
         self.members.push(Shadow::new(id));
     }
 
-    /// A member.
+    /// The model of the member on machine `who`.
     #[must_use]
     pub fn member(&self, who: usize) -> &Shadow {
         &self.members[who]
@@ -95,12 +96,12 @@ impl Checker {
         self.by_id.get(id).copied()
     }
 
-    /// Its disk is lost.
+    /// Records that a member has lost its disk.
     pub fn lose(&mut self, who: usize) {
         self.members[who].gone = true;
     }
 
-    /// Whether its last turn is on its disk is not known.
+    /// Records that a member's last turn may not have reached its disk.
     pub fn doubt(&mut self, who: usize) {
         self.members[who].uncertain = true;
     }
@@ -111,15 +112,15 @@ impl Checker {
         &self.committed
     }
 
-    /// The committed entry at a place.
+    /// The committed entry at `seqno`.
     #[must_use]
     pub fn committed_at(&self, seqno: Seqno) -> Option<&Rc<Made>> {
         self.committed.get(usize::try_from(seqno.checked_sub(1)?).ok()?)
     }
 
-    /// Whether a transaction is committed. The checkers hear what a member commits only in turns that its disk
-    /// has taken whole. A member whose disk fails again in the turn in which it took the one before tells its
-    /// clients earlier what is committed: then the logs on all disks decide.
+    /// Whether a transaction is committed. The checker learns of a commit only from a turn that is
+    /// fully durable. A member whose disk fails in consecutive turns can report a commit to its
+    /// clients before that, and then the logs on all disks decide.
     #[must_use]
     pub fn is_committed(&self, tx: TxId) -> bool {
         if let Some(made) = self.committed_at(tx.seqno) {
@@ -146,7 +147,7 @@ impl Checker {
         }
     }
 
-    /// Maps, at every place of the committed log.
+    /// The versioned maps of the committed log.
     #[must_use]
     pub const fn kv(&self) -> &Kv {
         &self.kv
@@ -158,13 +159,13 @@ impl Checker {
         self.digest
     }
 
-    /// Something becomes part of the digest.
+    /// Mixes bytes into the run's digest.
     pub fn note(&mut self, what: &[u8]) {
         let hasher = Hasher::new("quorate.simulated-log.v1").field(self.digest.as_bytes());
         self.digest = hasher.field(what).finish();
     }
 
-    /// The newest view that anybody has led.
+    /// The highest view that has had a leader.
     #[must_use]
     pub fn newest_view(&self) -> Option<View> {
         self.leaders.last_key_value().map(|(view, _)| *view)
@@ -182,8 +183,8 @@ impl Checker {
         members
     }
 
-    /// All sets of members that are in force, or will be if what anybody has made is committed: what
-    /// was sent may be in no log yet.
+    /// The committed configuration and all that uncommitted entries could establish, including
+    /// entries that are still in flight and in no log.
     #[must_use]
     pub fn prospects(&self) -> Vec<Members> {
         let newest = self.newest();
@@ -193,15 +194,15 @@ impl Checker {
         all
     }
 
-    /// Whether an entry is one that was made.
+    /// Whether a leader has created an entry with these bytes.
     #[must_use]
     pub fn knows(&self, bytes: &Arc<[u8]>) -> bool {
         self.made.knows(bytes)
     }
 
-    /// The group is lost but for the disk of one member, and will be recovered from it up to its last
-    /// signature `cut`, by other nodes: the first has that disk, the others have nothing. What follows
-    /// `cut` there may be found until [`Checker::is_recovered`].
+    /// Prepares for a disaster recovery from the disk of `survivor`, up to its last signature
+    /// `cut`. The first of `nodes` inherits that disk, and the others start empty. The disk may
+    /// still hold entries after `cut` until [`Checker::is_recovered`].
     pub fn begin_again(&mut self, survivor: usize, cut: Seqno, nodes: Vec<NodeId>) {
         let mut first = self.members[survivor].clone();
         self.committed.truncate(usize::try_from(cut).unwrap_or(usize::MAX));
@@ -228,7 +229,7 @@ impl Checker {
         self.members[0] = first;
     }
 
-    /// The recovery is on the disk: nothing else of before is left anywhere.
+    /// Records that the recovery is durable. From now on no entry that it has dropped may appear.
     pub fn is_recovered(&mut self) {
         let last = self.committed.len() as Seqno;
         let cut = self.committed.iter().rev().find(|made| made.recovers).map_or(last, |m| m.seqno);
@@ -240,15 +241,15 @@ impl Checker {
         });
     }
 
-    /// A member recovers the group.
+    /// Records that this member performs the recovery.
     pub fn recovers(&mut self, who: usize) {
         self.members[who].renews = true;
     }
 
-    /// A member has made something durable.
+    /// Checks and records what a member has made durable.
     ///
     /// # Errors
-    /// What does not hold.
+    /// The violated property.
     pub fn durable(&mut self, who: usize, facts: Vec<Fact>) -> Checked {
         self.members[who].peak = self.members[who].last();
         facts.into_iter().try_for_each(|fact| match fact {
@@ -283,7 +284,7 @@ impl Checker {
         })
     }
 
-    /// A leader sends entries, perhaps before its own disk has them: these are what it has made.
+    /// Registers the entries that a leader sends, which it may do before its own disk has them.
     fn sends(&mut self, who: usize, append: &AppendEntries) -> Checked {
         let mut after = append.prev_term;
         for entry in &append.entries {
@@ -357,10 +358,10 @@ impl Checker {
         Ok(())
     }
 
-    /// A member has taken a turn, all of which is durable, and its protocol stands so.
+    /// Checks a member's Raft state after a turn that is fully durable.
     ///
     /// # Errors
-    /// What does not hold.
+    /// The violated property.
     pub fn stands(&mut self, who: usize, raft: &Raft, now: u64) -> Checked {
         let member = &self.members[who];
         let found = (raft.last_idx(), raft.view());
@@ -395,7 +396,7 @@ impl Checker {
         self.matches(who, raft)
     }
 
-    /// What a member knows to be committed.
+    /// Checks and records a member's commit index.
     fn commits(&mut self, who: usize, commit: Seqno, now: u64) -> Checked {
         let before = self.members[who].commit;
         if commit == before {
@@ -439,8 +440,8 @@ impl Checker {
         Ok(())
     }
 
-    /// What is committed is on the disks of a quorum of each configuration that counts: signature
-    /// by signature, for each may end a configuration.
+    /// Checks that a quorum of each active configuration has stored the newly committed entries. It
+    /// advances by signatures, because each may end a configuration.
     fn is_held_by_quorums(&self, who: usize, known: Seqno, commit: Seqno) -> Checked {
         let mut reached = known;
         while reached < commit {
@@ -460,8 +461,8 @@ impl Checker {
         Ok(())
     }
 
-    /// Which configuration has no quorum that has this entry on its disks, if what was committed
-    /// before is this.
+    /// Describes a configuration in which no quorum has stored `made`, given the earlier commit
+    /// index `known`; `None` if all have a quorum.
     fn lacks_quorum(&self, who: usize, known: Seqno, made: &Made) -> Option<String> {
         let configurations = self.members[who].configurations_from(known);
         configurations.iter().filter(|(at, _)| *at <= made.seqno).find_map(|(at, members)| {
@@ -477,7 +478,7 @@ impl Checker {
         })
     }
 
-    /// What a member believes about members follows from its log.
+    /// Checks that a member's configurations and retirement phase follow from its log.
     fn believes(&self, who: usize, raft: &Raft) -> Checked {
         let member = &self.members[who];
         // A member that resumes with a snapshot does not know which earlier entry began the configuration.
@@ -504,7 +505,7 @@ impl Checker {
         Ok(())
     }
 
-    /// A new leader has everything that was committed in views before its own.
+    /// Checks that a new leader has all entries committed in earlier views.
     fn is_complete(&self, who: usize, view: View) -> Checked {
         let before = self.commits.iter().rev().find(|(_, of)| *of < view);
         let Some(made) = before.and_then(|(seqno, _)| self.committed_at(*seqno)) else {
@@ -517,7 +518,8 @@ impl Checker {
         broken("leader_completeness", who, text)
     }
 
-    /// What a leader believes that others of its view have is on their disks, unless these are lost.
+    /// Checks that a leader's match indices do not exceed what the followers in its view have
+    /// stored, unless their disks are lost.
     fn matches(&self, who: usize, raft: &Raft) -> Checked {
         for (id, peer) in raft.peers() {
             let Some(member) = self.machine(id).map(|node| &self.members[node]) else { continue };
@@ -531,10 +533,10 @@ impl Checker {
         Ok(())
     }
 
-    /// The maps of a member, as of what it knows to be committed.
+    /// Compares a member's committed state with the state that the committed log yields.
     ///
     /// # Errors
-    /// They are not what they must be.
+    /// If they differ.
     pub fn has_state(&self, who: usize, state: Option<&State>) -> Checked {
         let commit = self.members[who].commit;
         if commit != self.committed.len() as Seqno || state == Some(self.kv.state()) {
@@ -550,10 +552,10 @@ impl Checker {
         broken("state_digest", who, format!("after {commit}, found and expected: {other:?}"))
     }
 
-    /// A member says something to another one.
+    /// Checks a message that a member sends.
     ///
     /// # Errors
-    /// What does not hold.
+    /// The violated property.
     pub fn says(&mut self, who: usize, to: Option<NodeId>, message: &RaftMessage) -> Checked {
         let member = &self.members[who];
         match message {
@@ -580,10 +582,10 @@ impl Checker {
         }
     }
 
-    /// A member is open again, with what it has found on its disk.
+    /// Checks what a member has found on its disk after a restart.
     ///
     /// # Errors
-    /// What is missing, or not what it was.
+    /// If durable data are missing or changed.
     pub fn reopened(&mut self, who: usize, found: &Found) -> Checked {
         let member = &self.members[who];
         let (promised, uncertain) = (member.promised, member.uncertain);
@@ -612,7 +614,8 @@ impl Checker {
         self.rebuild(who, found)
     }
 
-    /// The log as it was found, against the one that was there.
+    /// Rebuilds a member's model from the log that it has found, and compares that with its log
+    /// before the restart.
     fn rebuild(&mut self, who: usize, found: &Found) -> Checked {
         let old = self.members[who].clone();
         let mut fresh = Shadow::new(old.id);

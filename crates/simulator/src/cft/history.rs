@@ -1,8 +1,9 @@
-//! What clients asked and were told, against the one committed log. The order is known, so nothing
-//! has to be searched: every check takes time in the size of what is checked. Short histories are
-//! searched all the same ([`crate::properties::linearizability`]), by another program.
+//! Checks the requests and responses of clients against the committed log. The log gives the order,
+//! so these checks take linear time. As an independent check,
+//! [`crate::properties::linearizability`] also searches short histories.
 //!
-//! Every write also puts a row of its own into [`MARKS`], so that its transactions can be counted.
+//! Every write also puts its own row into [`MARKS`], so that the checker can count how often it was
+//! executed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,40 +18,41 @@ use super::Checker;
 use crate::properties::Violation;
 use crate::properties::linearizability::{Call, RegisterCall, check_map};
 
-/// Map of the marks: number of the operation to number of the attempt.
+/// The map from the number of an operation to the number of the attempt that was executed.
 pub const MARKS: &str = "public:marks";
-/// Longest history of a key that is searched.
+/// Maximum number of operations on a key for the linearizability search, which can take exponential
+/// time.
 const SEARCHED: usize = 24;
 
-/// What a client wants.
+/// A client's request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Wish {
-    /// A transaction that writes; with an idempotency key, or answered once.
+    /// A write transaction.
     Write {
-        /// What to do, without the mark.
+        /// Its operations, without the mark.
         ops: Vec<Op>,
-        /// Whether it may be tried again.
+        /// Whether it has an idempotency key, so that the client may retry it.
         again: bool,
-        /// When to answer.
+        /// The stage at which the node answers.
         wait: Wait,
     },
-    /// Reads.
+    /// A read-only request.
     Read {
         /// What to read.
         ops: Vec<Op>,
-        /// What may be missing.
+        /// The consistency level.
         consistency: Consistency,
     },
 }
 
-/// What became of it.
+/// The outcome of an operation, as its client knows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Fate {
-    /// Nobody has said anything that is final.
+    /// The client has no final answer.
     Open,
-    /// This transaction, and what it gave.
+    /// The node has answered with this transaction and these results.
     Done(TxId, Vec<OpResult>),
-    /// A comparison failed: nothing was done.
+    /// A compare-and-set failed, so nothing was written.
     Compared,
 }
 
@@ -58,49 +60,51 @@ enum Fate {
 struct Operation {
     wish: Wish,
     invoked: u64,
-    /// Until when it may have been done, for the client knows.
+    /// When the client got the final answer: the latest time at which the operation can have taken
+    /// effect.
     returned: Option<u64>,
-    /// How many writes were certainly done before it began.
+    /// Number of writes known to be committed when it began.
     floor: usize,
     session: Option<TxId>,
     attempts: u64,
-    /// Attempts of which nobody knows whether they were done.
+    /// The attempts whose outcome the client does not know.
     unknown: BTreeSet<u64>,
     fate: Fate,
-    /// Transactions that it was told of.
+    /// The transaction ids that answers have named.
     told: BTreeSet<TxId>,
 }
 
 /// What a client does next.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Next {
-    /// The operation is over; the last transaction that it saw.
+    /// The operation has ended. The value is the last transaction that it saw.
     Over(Option<TxId>),
-    /// Nothing was done: it may be tried again by anybody.
+    /// The attempt had no effect, so the client may retry.
     Again,
-    /// Whether it was done is not known: it may be tried again if it has a key.
+    /// The outcome is unknown. The client may retry a read, or a write with an idempotency key.
     Unknown,
-    /// Its session is over.
+    /// The client's session is no longer valid.
     Lost,
 }
 
-/// What all clients did and saw.
+/// The operations of all clients, with their answers.
 #[derive(Debug, Default)]
 pub struct History {
     operations: Vec<Operation>,
-    /// Writes that are certainly done.
+    /// Number of writes known to be committed.
     floor: usize,
-    /// Answers that cannot be judged before more is committed.
+    /// The operations whose answers can be checked only when more is committed.
     unsettled: Vec<usize>,
-    /// What anybody was told of a transaction for ever.
+    /// The final statuses that clients have seen: `true` for committed, `false` for invalid.
     final_status: BTreeMap<TxId, bool>,
     /// Linearizable reads answered.
     reads: u64,
     /// Writes known to be committed.
     writes: u64,
-    /// Operations of before the group was recovered. Nobody waits for them any more.
+    /// Number of operations that began before the last recovery. Their clients have stopped
+    /// waiting.
     former: usize,
-    /// When the group was recovered last, and what every key was then.
+    /// The time of the last recovery, and the value of every key at that time.
     recovered: (u64, BTreeMap<Place, Value>),
 }
 
@@ -108,9 +112,9 @@ fn wrong(property: &'static str, text: String) -> Result<(), Violation> {
     Err(Violation::new(property, text))
 }
 
-/// A map, and a key of it.
+/// A map name and a key.
 type Place = (String, Vec<u8>);
-/// What somebody did to one.
+/// An operation on one key.
 type KeyCall = Call<RegisterCall<Value>>;
 
 /// Key of an operation's mark.
@@ -118,7 +122,7 @@ fn mark(operation: usize) -> Vec<u8> {
     (operation as u64).to_be_bytes().to_vec()
 }
 
-/// Which violation it is if an order in time is not kept.
+/// The property that a violation of real-time order breaks.
 const REAL_TIME: &str = "linearizable";
 
 impl History {
@@ -128,8 +132,8 @@ impl History {
         (self.reads, self.writes)
     }
 
-    /// The group is recovered, with what the checker has as committed. Of everything else that anybody
-    /// was told of it is certain that it will never be.
+    /// Records a recovery. The checker's committed log survives, and every other transaction that a
+    /// client has heard of becomes invalid.
     pub fn begin_again(&mut self, now: u64, checker: &Checker) {
         self.former = self.operations.len();
         self.unsettled.clear();
@@ -147,7 +151,7 @@ impl History {
         self.recovered = (now, state.maps().flat_map(of).collect());
     }
 
-    /// A client begins an operation; its number.
+    /// Records the start of an operation, and returns its number.
     pub fn begin(&mut self, wish: Wish, session: Option<TxId>, now: u64) -> usize {
         self.operations.push(Operation {
             wish,
@@ -177,7 +181,7 @@ impl History {
         let command = match &operation.wish {
             Wish::Write { ops, again, wait } => {
                 let mut ops = ops.clone();
-                // A request that is tried again must be the same request.
+                // A retry with an idempotency key must repeat the same request.
                 let value = if *again { 0 } else { attempt };
                 let value: Value = Arc::from(value.to_be_bytes().as_slice());
                 ops.push(Op::Put { map: MARKS.into(), key: mark(number), value });
@@ -197,7 +201,7 @@ impl History {
         (command, attempt)
     }
 
-    /// Whether an operation may be tried again although nobody knows whether it was done.
+    /// Whether the client may retry an operation whose outcome is unknown.
     #[must_use]
     pub fn may_try_again(&self, number: usize) -> bool {
         match &self.operations[number].wish {
@@ -206,10 +210,10 @@ impl History {
         }
     }
 
-    /// An attempt was answered.
+    /// Checks and records the answer to an attempt.
     ///
     /// # Errors
-    /// The answer cannot be true.
+    /// If the answer contradicts the log or an earlier answer.
     pub fn answer(
         &mut self,
         (number, attempt): (usize, u64),
@@ -275,7 +279,7 @@ impl History {
             && checker.committed_at(before.seqno).is_some_and(|made| made.view == before.view)
         {
             if status != TxStatus::Committed {
-                // A leader of before, which does not know yet that it leads no more.
+                // The answer comes from a deposed leader that has not noticed the election yet.
                 return Ok(Next::Over(Some(*before)));
             }
             let text = format!("operation {number} is transaction {before} and {tx}");
@@ -351,10 +355,10 @@ impl History {
         Ok(Next::Over(Some(tx)))
     }
 
-    /// Somebody was told how a transaction stands.
+    /// Checks and records a transaction status that a client has received.
     ///
     /// # Errors
-    /// It cannot be so.
+    /// If it contradicts the log or an earlier final status.
     pub fn says(&mut self, tx: TxId, status: TxStatus, checker: &Checker) -> Result<(), Violation> {
         let known = checker.committed_at(tx.seqno);
         let committed = match status {
@@ -376,10 +380,10 @@ impl History {
         Ok(())
     }
 
-    /// Judges what can be judged now.
+    /// Checks the answers whose seqnos the committed log has now reached.
     ///
     /// # Errors
-    /// An answer was not true.
+    /// If an answer contradicts the log.
     pub fn settle(&mut self, checker: &Checker) -> Result<(), Violation> {
         let committed = checker.committed().len() as Seqno;
         for number in std::mem::take(&mut self.unsettled) {
@@ -393,13 +397,13 @@ impl History {
         Ok(())
     }
 
-    /// The log is committed up to an operation's transaction.
+    /// Checks the answer to an operation whose seqno the committed log has reached.
     fn judge(&self, number: usize, checker: &Checker) -> Result<(), Violation> {
         let operation = &self.operations[number];
         let Fate::Done(tx, results) = &operation.fate else { return Ok(()) };
         let made = checker.committed_at(tx.seqno);
         if tx.seqno > 0 && made.is_none_or(|made| made.view != tx.view) {
-            // It was rolled back: nobody may have said that it was committed.
+            // The transaction was rolled back, so no node may have reported it as committed.
             return match self.final_status.get(tx) {
                 Some(true) => {
                     wrong("no_acknowledged_loss", format!("{tx} was committed, and is not there"))
@@ -424,7 +428,7 @@ impl History {
         }
     }
 
-    /// What a session has seen is there for whoever answers it.
+    /// Checks that a node has not answered from a log that has lost the session's last transaction.
     fn keeps_its_session(
         &self,
         number: usize,
@@ -441,7 +445,7 @@ impl History {
         wrong("session_order", format!("{text}, after which {seen} cannot be"))
     }
 
-    /// The results are those of the maps after the entry `at` (and after the own writes before).
+    /// Compares results with the maps after the entry `at` and the operation's own earlier writes.
     fn gave(
         &self,
         number: usize,
@@ -515,11 +519,11 @@ impl History {
         Ok(())
     }
 
-    /// The end, when everybody agrees on what is committed: nothing acknowledged is lost, nothing
-    /// is done twice, nothing refused is done.
+    /// The final check, once all members have the same commit index: no acknowledged write is lost,
+    /// none is executed twice, and no refused write is executed.
     ///
     /// # Errors
-    /// What does not hold.
+    /// The violated property.
     pub fn examine(&mut self, checker: &Checker) -> Result<(), Violation> {
         self.settle(checker)?;
         for (tx, committed) in &self.final_status {
@@ -554,7 +558,7 @@ impl History {
         self.search()
     }
 
-    /// Searches an order of the operations on each key with a short history.
+    /// Searches for a linearization of the operations on each key that has a short history.
     fn search(&self) -> Result<(), Violation> {
         let mut calls: BTreeMap<Place, Vec<((), KeyCall)>> = BTreeMap::new();
         let (since, values) = &self.recovered;
@@ -581,14 +585,15 @@ impl History {
 }
 
 impl Operation {
-    /// What it did to single keys, as far as it takes part in the order of all operations.
+    /// The operation's calls on single keys that take part in the linearizability search.
     fn calls(&self) -> Vec<(Place, RegisterCall<Value>)> {
         let at = |map: &Arc<str>, key: &Vec<u8>| (map.to_string(), key.clone());
         match &self.wish {
             Wish::Write { ops, wait, .. } => {
-                // What was never answered may have been done, or may still be.
+                // An unanswered write may have taken effect, or may still do so.
                 let possible = !self.unknown.is_empty() || !self.told.is_empty();
-                // Who does not wait for the commit is refused by what may be rolled back.
+                // Without waiting for the commit, a comparison can fail on a value that is later
+                // rolled back.
                 let waits = *wait != Wait::Response;
                 let compared = waits && self.fate == Fate::Compared && ops.len() == 1;
                 ops.iter()

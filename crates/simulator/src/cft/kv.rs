@@ -1,4 +1,4 @@
-//! The maps as they were at every place of the committed log.
+//! A multi-version model of the maps, readable at every seqno of the committed log.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +6,20 @@ use quorate_consensus::raft::Seqno;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::state::{State, Value, WriteSet};
 
-/// When a key got which value.
+/// The writes to one key, by seqno.
 type Versions = Vec<(Seqno, Option<Value>)>;
 
 /// All versions of all keys.
 #[derive(Debug, Default)]
 pub struct Kv {
     maps: BTreeMap<String, BTreeMap<Vec<u8>, Versions>>,
-    /// Places of entries that write to maps of users, ascending.
+    /// Seqnos of the entries that write to users' maps, ascending.
     writes: Vec<Seqno>,
     state: State,
 }
 
 impl Kv {
-    /// The next entry is committed.
+    /// Applies the next committed entry.
     pub fn apply(&mut self, seqno: Seqno, writes: &WriteSet) {
         let mut user = false;
         for (map, key, value) in writes.iter() {
@@ -69,8 +69,8 @@ impl Kv {
             .collect()
     }
 
-    /// How many entries up to `seqno` write to maps of users: places between which no user can tell
-    /// a difference have the same number.
+    /// Number of entries up to `seqno` that write to users' maps. Users cannot distinguish two
+    /// seqnos with the same number.
     #[must_use]
     pub fn writes_up_to(&self, seqno: Seqno) -> usize {
         self.writes.partition_point(|at| *at <= seqno)

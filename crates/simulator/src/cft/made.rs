@@ -1,4 +1,4 @@
-//! Entries as they were made: what their bytes say, read once.
+//! The entries that leaders have created, each decoded once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -10,14 +10,14 @@ use quorate_ledger::ccf::maps::{self, NodeStatus, SERVICE_ENDORSEMENTS};
 use quorate_ledger::ccf::{Head, LedgerSecret, Transaction, signature};
 use quorate_ledger::state::WriteSet;
 
-/// An entry, and what its bytes say.
+/// A decoded entry.
 #[derive(Clone, Debug)]
 pub struct Made {
-    /// View of its bytes.
+    /// The view encoded in the entry.
     pub view: View,
-    /// Place of its bytes.
+    /// The seqno encoded in the entry.
     pub seqno: Seqno,
-    /// View of the entry before; 0 if it is the first.
+    /// View of the previous entry; 0 for the first entry.
     pub after: View,
     /// SHA-256 of its bytes.
     pub digest: Digest,
@@ -27,7 +27,7 @@ pub struct Made {
     pub signature: bool,
     /// Rows of nodes that it writes: their status, and whether their retirement is committed.
     pub nodes: Vec<(NodeId, Option<(NodeStatus, bool)>)>,
-    /// Whether the group is recovered with it.
+    /// Whether it records a disaster recovery.
     pub recovers: bool,
     /// Everything it writes.
     pub writes: WriteSet,
@@ -37,7 +37,7 @@ impl Made {
     /// Reads an entry that follows one of view `after`.
     ///
     /// # Errors
-    /// What is wrong with the bytes.
+    /// Why the entry is malformed.
     pub fn read(bytes: &Arc<[u8]>, after: View, secret: &LedgerSecret) -> Result<Self, String> {
         let transaction = Transaction::decode(bytes, secret).map_err(|error| error.to_string())?;
         let rows = maps::nodes_written(&transaction.writes).map_err(|error| error.to_string())?;
@@ -58,7 +58,7 @@ impl Made {
         })
     }
 
-    /// The members after it, if it changes them: those trusted.
+    /// The trusted members after this entry; `None` if it does not change them.
     #[must_use]
     pub fn members(&self, before: &Members) -> Option<Members> {
         let mut after = before.clone();
@@ -75,17 +75,17 @@ impl Made {
 /// A set of nodes.
 pub type Members = BTreeMap<NodeId, ()>;
 
-/// All entries that anybody ever made, by view and place: in one view there is one leader, which
-/// puts one entry in a place.
+/// All entries ever created, by view and seqno. That key is unique, because a view has one leader,
+/// which assigns each seqno once.
 #[derive(Debug, Default)]
 pub struct All {
     entries: BTreeMap<(View, Seqno), Rc<Made>>,
-    /// Those that were lost with the group, by view and place: nobody ever makes them again.
+    /// The ids of entries that a recovery has dropped. No leader may use them again.
     lost: BTreeSet<(View, Seqno)>,
 }
 
 impl All {
-    /// The group is recovered: of all entries these are left.
+    /// Keeps the entries that survive a recovery, and marks the others as lost.
     pub fn keep(&mut self, is_left: impl Fn(&Made) -> bool) {
         self.entries.retain(|id, made| {
             let left = is_left(made);
@@ -96,7 +96,7 @@ impl All {
         });
     }
 
-    /// Whether these bytes are an entry that somebody made.
+    /// Whether a leader has created an entry with these bytes.
     #[must_use]
     pub fn knows(&self, bytes: &Arc<[u8]>) -> bool {
         let Ok(head) = Head::read(bytes) else { return false };
@@ -104,8 +104,8 @@ impl All {
         known.is_some_and(|made| made.bytes == *bytes)
     }
 
-    /// The members after each entry above `seqno` that changes them, wherever it is now, given those
-    /// after `seqno`.
+    /// The configurations that the entries above `seqno` would establish, on any branch of the log.
+    /// `members` is the configuration at `seqno`.
     pub fn changes_after<'a>(
         &'a self,
         seqno: Seqno,
@@ -125,10 +125,11 @@ impl All {
         })
     }
 
-    /// The entry of these bytes, which follows one of view `after`: the one known, or a new one.
+    /// Registers an entry that follows one of view `after`. Returns it decoded, and whether it is
+    /// new.
     ///
     /// # Errors
-    /// If another one is known, or the bytes are no entry.
+    /// If it is malformed, or conflicts with a known or lost entry of the same id.
     pub fn meet(
         &mut self,
         bytes: &Arc<[u8]>,

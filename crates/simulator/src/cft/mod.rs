@@ -1,18 +1,18 @@
-//! What must hold in a group of signed Raft, checked on whole members: what they made durable, what
-//! they say to each other, and what their clients are told.
+//! The properties of signed Raft and their checkers, which observe the members' durable writes,
+//! their messages, and their answers to clients.
 //!
-//! | module | what it checks | when |
+//! | module | job | checks at |
 //! |---|---|---|
-//! | [`watched`] | nothing: the real log, which shows what was made durable | |
-//! | [`made`] | entries as they were made: what their bytes say | every new entry |
-//! | [`shadow`] | one member: what is on its disk, what follows from it | every turn |
-//! | [`checker`] | all members together: one leader, one vote, one log | every turn, every packet |
-//! | [`keys`] | nothing: keys, by keyed hashes or real ones | |
-//! | [`kv`] | nothing: the maps as they were at every place of the committed log | |
-//! | [`history`] | what clients asked and were told | every answer, the end |
+//! | [`watched`] | reports what the real log has made durable | |
+//! | [`made`] | decodes entries and checks that their ids are unique | every new entry |
+//! | [`shadow`] | models one member's durable state | every turn |
+//! | [`checker`] | checks leaders, votes and logs across members | every turn, every packet |
+//! | [`keys`] | provides real keys or keyed hashes | |
+//! | [`kv`] | models the maps at every committed seqno | |
+//! | [`history`] | checks the answers to clients | every answer, the end |
 //!
-//! The members are numbered by the machine they run on; one that lost its disk comes back on
-//! another machine, as another node.
+//! A member's index is that of its machine. A member that loses its disk returns as a new node on
+//! another machine.
 pub mod checker;
 pub mod history;
 pub mod keys;
@@ -25,7 +25,7 @@ pub use checker::Checker;
 
 use crate::properties::Property;
 
-/// Properties of signed Raft alone; the others are those of every protocol.
+/// The properties specific to signed Raft. [`crate::properties`] has the others.
 pub const PROPERTIES: &[Property] = &[
     Property {
         name: "one_leader",

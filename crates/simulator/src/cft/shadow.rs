@@ -1,4 +1,5 @@
-//! One member: what is on its disk, and what follows from it.
+//! A model of one member's durable state, from which the checker derives what its Raft state must
+//! be.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -11,23 +12,24 @@ use super::made::{Made, Members};
 /// What a member has made durable.
 #[derive(Clone, Debug)]
 pub struct Shadow {
-    /// Who it is.
+    /// The member's node id.
     pub id: NodeId,
-    /// Its disk is lost: it has what it had, and will never say anything again.
+    /// Whether its disk is lost. The model keeps its last state, and the member never sends again.
     pub gone: bool,
-    /// The last turn may or may not be on its disk: the power went in it, or the disk failed.
+    /// Whether its last turn may be missing from its disk, after a power loss or a disk error.
     pub uncertain: bool,
     /// Its view.
     pub view: View,
-    /// Its vote in it.
+    /// Its vote in that view.
     pub voted_for: Option<NodeId>,
-    /// The longest its log has been in its last turn: it may have acknowledged that before it cut.
+    /// The highest seqno in its log during its last turn. It may have acknowledged that before it
+    /// truncated the log.
     pub peak: Seqno,
-    /// What it knows to be committed, in this life.
+    /// Its commit index since its last restart.
     pub commit: Seqno,
-    /// What it has ever known to be committed.
+    /// The highest commit index that it has ever had.
     pub promised: Seqno,
-    /// What its disk was given as committed, or was found to say.
+    /// The commit index that it has stored, or has found on its disk.
     pub kept: Seqno,
     /// Its log begins after this entry.
     base: Seqno,
@@ -36,17 +38,17 @@ pub struct Shadow {
     /// All configurations in its log, and the one in force at the base.
     configurations: Vec<(Seqno, Members)>,
     signatures: Vec<Seqno>,
-    /// Statements about retirements.
+    /// The entries that mark a node's retirement as committed.
     retired: Vec<(Seqno, NodeId)>,
-    /// It recovers the group, or reads its log after a restart: of a recovery in its log it knows that
-    /// nothing before counts.
+    /// Whether it is recovering the group or replaying its log after a restart. In both cases a
+    /// recovery entry ends all earlier configurations at once.
     pub renews: bool,
-    /// The last recovery of which it knows that.
+    /// Seqno of the last recovery entry that it appended while `renews` was set.
     renewed: Option<Seqno>,
 }
 
 impl Shadow {
-    /// A member with nothing.
+    /// A member with an empty disk.
     #[must_use]
     pub const fn new(id: NodeId) -> Self {
         Self {
@@ -76,32 +78,32 @@ impl Shadow {
         self.base
     }
 
-    /// Its last entry.
+    /// Seqno of its last entry.
     #[must_use]
     pub fn last(&self) -> Seqno {
         self.base + self.entries.len() as u64
     }
 
-    /// The view of its last entry; 0 if it has nothing.
+    /// The view of its last entry; 0 if it has neither entries nor a snapshot.
     #[must_use]
     pub fn last_view(&self) -> View {
         self.entries.last().map_or(self.base_view, |entry| entry.view)
     }
 
-    /// The entry at a place, if it has it.
+    /// The entry at `seqno`, if its log has it.
     #[must_use]
     pub fn entry(&self, seqno: Seqno) -> Option<&Rc<Made>> {
         let at = seqno.checked_sub(self.base + 1)?;
         self.entries.get(usize::try_from(at).ok()?)
     }
 
-    /// Whether it has this entry, which is committed or may be soon, or a snapshot of it.
+    /// Whether its log has this entry, or its snapshot covers the entry's seqno.
     #[must_use]
     pub fn holds(&self, made: &Made) -> bool {
         made.seqno <= self.base || self.entry(made.seqno).is_some_and(|own| own.view == made.view)
     }
 
-    /// Whether an entry is a signature; what it has as a snapshot ends with one.
+    /// Whether the entry at `seqno` is a signature. The last entry of a snapshot always is.
     #[must_use]
     pub fn is_signature(&self, seqno: Seqno) -> bool {
         seqno == self.base || self.signatures.binary_search(&seqno).is_ok()
@@ -113,7 +115,7 @@ impl Shadow {
         self.signatures.last().copied().unwrap_or(self.base)
     }
 
-    /// Whether its log has a recovery of the group after this entry, which is signed.
+    /// Whether its log has a signed recovery entry after `seqno`.
     #[must_use]
     pub fn is_recovered_after(&self, seqno: Seqno) -> bool {
         let mut later = self.entries.iter().filter(|made| made.recovers && made.seqno > seqno);
@@ -126,8 +128,8 @@ impl Shadow {
         self.configurations.iter().rev().find(|(at, _)| *at <= seqno)
     }
 
-    /// Configurations from the one in force at `seqno` on. A recovery ends all that were before it,
-    /// without anybody's consent.
+    /// The configurations from the one in force at `seqno` on. A recovery ends all earlier ones
+    /// without their quorums.
     pub fn configurations_from(&self, seqno: Seqno) -> &[(Seqno, Members)] {
         let later = self.configurations.partition_point(|(at, _)| *at <= seqno);
         let renewed = self.renewed.unwrap_or_default();
@@ -135,7 +137,7 @@ impl Shadow {
         &self.configurations[later.saturating_sub(1).max(ended)..]
     }
 
-    /// It begins after a snapshot: of this entry, when these members were in force.
+    /// Replaces the log by a snapshot at `seqno` with the configuration `members`.
     pub fn install(&mut self, seqno: Seqno, view: View, members: Option<(Seqno, Members)>) {
         self.entries.clear();
         self.signatures.clear();
@@ -148,10 +150,10 @@ impl Shadow {
         self.kept = self.kept.max(seqno);
     }
 
-    /// The next entry is in its log.
+    /// Appends an entry.
     ///
     /// # Errors
-    /// If it cannot be the next one.
+    /// If its seqno or view cannot follow the last entry.
     pub fn append(&mut self, made: Rc<Made>) -> Result<(), String> {
         let (last, view) = (self.last(), self.last_view());
         if made.seqno != last + 1 {
@@ -184,7 +186,7 @@ impl Shadow {
         Ok(())
     }
 
-    /// What the last entry means to the protocol, by its bytes.
+    /// The Raft kind of the last entry, derived from its writes.
     #[must_use]
     pub fn last_kind(&self) -> Option<Kind> {
         let last = self.entries.last()?;
@@ -201,10 +203,10 @@ impl Shadow {
         Some(if retired.is_empty() { Kind::Raw } else { Kind::Retired(retired) })
     }
 
-    /// Entries after this one are gone.
+    /// Drops the entries after `after`.
     ///
     /// # Errors
-    /// If they were known to be committed.
+    /// If the member has known one of them to be committed.
     pub fn truncate(&mut self, after: Seqno) -> Result<(), String> {
         if after < self.promised {
             return Err(format!("cuts its log after {after}, and {} is committed", self.promised));
@@ -218,7 +220,7 @@ impl Shadow {
         Ok(())
     }
 
-    /// The configurations that must be active, given what it knows to be committed.
+    /// The configurations that must be active at its commit index.
     pub fn active(&self) -> impl Iterator<Item = Configuration> {
         self.configurations_from(self.commit).iter().map(|(idx, members)| Configuration {
             idx: *idx,
@@ -226,7 +228,7 @@ impl Shadow {
         })
     }
 
-    /// The commit that ended the last configuration that does not count any more, if there is one.
+    /// Seqno of the oldest active configuration, if its commit has ended an earlier one.
     #[must_use]
     pub fn ended(&self) -> Option<Seqno> {
         let all = self.configurations_from(0);
@@ -235,7 +237,7 @@ impl Shadow {
         (all.len() > active.len()).then_some(first)
     }
 
-    /// How far its own retirement must be.
+    /// The retirement phase that follows from its log and commit index.
     #[must_use]
     pub fn phase(&self) -> Option<Phase> {
         let mut was = false;

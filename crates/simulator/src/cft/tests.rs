@@ -1,4 +1,4 @@
-//! The checkers are checked: by a group of one node that is real, and told lies about.
+//! Tests the checkers by feeding them true and false reports about a real Raft node.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -68,7 +68,7 @@ impl Durable<LogRecord> for Sink {
     }
 }
 
-/// A group of one node, and what is known of it.
+/// A group of one node, with its checker.
 struct One {
     raft: Raft,
     env: Env,
@@ -381,7 +381,7 @@ fn a_write_has_a_mark_of_its_own() {
     assert_eq!(marks(&first).len(), 1);
 }
 
-/// A group of which entries 1 to 4 are committed, and which is lost but for a disk with the first two.
+/// A group that has committed entries 1 to 4, and recovers from a disk with only the first two.
 fn lost() -> (One, TxId, TxId) {
     let mut one = One::new();
     let first = one.checker.committed().to_vec();
@@ -432,7 +432,7 @@ fn a_view_of_before_a_recovery_has_no_leader_after_it() {
 fn transactions_that_were_cut_are_invalid_for_ever() {
     let (one, kept, lost) = lost();
     let mut history = History::default();
-    // Both were committed, and somebody was told so.
+    // A client has seen both transactions as committed.
     let mut before = One::new();
     assert_eq!(before.commit(table("k", "v")), lost);
     for tx in [kept, lost] {

@@ -1,5 +1,5 @@
-//! The log of a member, which tells what was made durable: what a member believes it wrote, and what
-//! its disk was given, are then two things.
+//! Observes a member's real log, so that the checker can compare what the member believes it has
+//! written with what is durable.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use quorate_storage::cft::{MemberLog, Options, SignedLog, Watch};
 use quorate_storage::disk::Disk;
 use quorate_storage::error::{OpenError, StoreError};
 
-/// Something that is durable now.
+/// A write that has become durable.
 #[derive(Clone, Debug)]
 pub enum Fact {
     /// A record.
@@ -19,10 +19,10 @@ pub enum Fact {
     Installed(Seqno),
 }
 
-/// The log that a node has, watched.
+/// The production log with an observer.
 pub type Watched<D> = MemberLog<D, Facts>;
 
-/// What became durable.
+/// Collects the durable writes of a log.
 #[derive(Debug, Default)]
 pub struct Facts {
     new: RefCell<Vec<Fact>>,
@@ -30,12 +30,12 @@ pub struct Facts {
 }
 
 impl Facts {
-    /// What became durable since the last call.
+    /// Returns the writes that have become durable since the last call.
     pub fn take(&self) -> Vec<Fact> {
         self.new.take()
     }
 
-    /// How often something was made durable.
+    /// Number of durable write operations so far.
     #[must_use]
     pub const fn writes(&self) -> u64 {
         self.writes
@@ -58,10 +58,10 @@ impl Watch for Facts {
     }
 }
 
-/// Opens the log on a disk; with what a member is told of it.
+/// Opens the log on a disk. Also returns the state from which the member restarts.
 ///
 /// # Errors
-/// The disk's, or damage.
+/// If the disk fails or the log is corrupt.
 pub fn open<D: Disk>(
     disk: D,
     options: Options,
@@ -71,10 +71,10 @@ pub fn open<D: Disk>(
     Ok((log, recovered))
 }
 
-/// How often a node reads entries again if its disk fails for a moment.
+/// Number of retries of a read after a transient disk error.
 const READS: u32 = 20;
 
-/// Examines the entries that a member has not executed, as patiently as a node does.
+/// Examines the entries that a member has not executed. It retries failed reads, as a node does.
 pub fn examine<D: Disk>(history: &History, log: &SignedLog<D>) -> Examined {
     history.examine(|from| {
         let read = || log.entries(from..=log.last(), usize::MAX);
@@ -87,7 +87,7 @@ pub fn examine<D: Disk>(history: &History, log: &SignedLog<D>) -> Examined {
 /// All entries of a log.
 ///
 /// # Errors
-/// The disk's, or damage.
+/// If the disk fails or the log is corrupt.
 pub fn entries<D: Disk>(log: &SignedLog<D>) -> Result<Vec<Arc<[u8]>>, StoreError> {
     let (mut entries, first) = (Vec::new(), log.base() + 1);
     loop {

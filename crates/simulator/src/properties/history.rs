@@ -1,6 +1,6 @@
-//! What clients did and saw in one group, against its one order. Every check takes time in the size
-//! of what is checked, not of the history: the order is known, nothing has to be searched.
-//! `docs/reference/consistency.md` says what clients may rely on.
+//! Checks the posts and reads of a group's clients against the order of the ledger. That order is
+//! known, so most checks need no search. `docs/reference/consistency.md` says what clients may rely
+//! on.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,8 @@ use quorate_ledger::proto::TrxType;
 use super::Violation;
 use super::linearizability::{self, Call, Log, LogCall};
 
-/// Longest part of the log that is searched at once.
+/// Number of posts that one linearizability search covers; small because the search can take
+/// exponential time.
 const WINDOW: usize = 32;
 
 /// What a client read at one node.
@@ -24,7 +25,7 @@ pub enum Read {
     Block(BlockId, Option<Digest>),
     /// The block of a trx, if it was there.
     Trx(TrxId, Option<BlockId>),
-    /// So many of the newest posts were asked for, these came, newest first.
+    /// The requested number of newest posts, and the posts returned, newest first.
     Newest(usize, Vec<TrxId>),
 }
 
@@ -32,10 +33,10 @@ pub enum Read {
 struct Submission {
     node: usize,
     invoked: u64,
-    /// The highest block anybody had seen when it was made.
+    /// The highest block that any node had shown when the post was submitted.
     floor: BlockId,
     acknowledged: Option<TrxId>,
-    /// Its place in the log, and its block.
+    /// Its index in the log, and its block.
     place: Option<(usize, BlockId)>,
     /// When its node showed it as final.
     seen: Option<u64>,
@@ -44,7 +45,7 @@ struct Submission {
 /// The history of one group.
 #[derive(Debug)]
 pub struct History {
-    /// By the number of the client's command.
+    /// The submitted posts, by ticket.
     submissions: BTreeMap<u64, Submission>,
     acknowledged: BTreeMap<TrxId, u64>,
     hashes: BTreeMap<BlockId, Digest>,
@@ -52,19 +53,19 @@ pub struct History {
     log: Vec<TrxId>,
     /// How long the log is after a block.
     ends: BTreeMap<BlockId, usize>,
-    /// Where each trx is, with the command it came of if that is known.
+    /// The block of each trx, and the ticket of its command if that is known.
     trxs: BTreeMap<TrxId, (BlockId, Option<u64>)>,
-    /// The highest block that a node has shown, to anybody, since its disk was last damaged.
+    /// The highest block that each node has shown since its disk was last damaged.
     shown: BTreeMap<usize, BlockId>,
     /// The first block that each node has, for those that lack some.
     begins: BTreeMap<usize, BlockId>,
-    /// The highest block that anybody has seen.
+    /// The highest block that any node has shown.
     frontier: BlockId,
     reads: u64,
 }
 
 impl History {
-    /// Of a group with this genesis block.
+    /// The empty history of a group whose genesis block has this hash.
     #[must_use]
     pub fn new(genesis: Digest) -> Self {
         Self {
@@ -81,7 +82,7 @@ impl History {
         }
     }
 
-    /// Reads checked.
+    /// Number of reads checked.
     #[must_use]
     pub const fn reads(&self) -> u64 {
         self.reads
@@ -93,13 +94,13 @@ impl History {
         &self.log
     }
 
-    /// The highest block that anybody has seen.
+    /// The highest block that any node has shown.
     #[must_use]
     pub const fn frontier(&self) -> BlockId {
         self.frontier
     }
 
-    /// A client gives a node a post, with the command `ticket`.
+    /// Records that a client submits a post to a node, as the command `ticket`.
     pub fn submit(&mut self, ticket: u64, node: usize, now: u64) {
         let floor = self.frontier;
         let made =
@@ -107,10 +108,10 @@ impl History {
         self.submissions.insert(ticket, made);
     }
 
-    /// The node answers: it is accepted as `trx`.
+    /// Records that the node has accepted the command `ticket` as `trx`.
     ///
     /// # Errors
-    /// It was told so before, of another command or by another id.
+    /// If the command or the trx was acknowledged before, or the trx belongs to another command.
     pub fn acknowledge(&mut self, ticket: u64, trx: TrxId) -> Result<(), Violation> {
         let twice = |text: String| Err(Violation::new("exactly_once", text));
         if let Some(other) = self.acknowledged.insert(trx, ticket) {
@@ -128,11 +129,10 @@ impl History {
         }
     }
 
-    /// A block that no node has shown before is final; `submitted` are the posts of clients in it,
-    /// with their commands.
+    /// Records a newly final block. `submitted` maps the clients' posts in it to their tickets.
     ///
     /// # Errors
-    /// A trx is ordered before what was seen when it was submitted.
+    /// If a post is in a block that a node had already shown when the post was submitted.
     pub fn ordered(
         &mut self,
         block: &Block,
@@ -164,7 +164,7 @@ impl History {
         Ok(())
     }
 
-    /// A correct node says that a block is final.
+    /// Records that a correct node reports a block as final.
     pub fn seen(&mut self, node: usize, block: &Block, now: u64) {
         let id = block.header.id;
         self.frontier = self.frontier.max(id);
@@ -179,15 +179,15 @@ impl History {
         }
     }
 
-    /// A node's disk is damaged: it may go back to what others have.
+    /// Records damage to a node's disk, after which its head may go back.
     pub fn damaged(&mut self, node: usize) {
         self.shown.remove(&node);
     }
 
-    /// A client read something at a node whose head was `head`.
+    /// Checks a client's read at a node whose head was `head`.
     ///
     /// # Errors
-    /// It is not what the ledger up to `head` says, or the node has gone back.
+    /// If the result differs from the ledger up to `head`, or the node's head has gone back.
     pub fn read(&mut self, node: usize, head: BlockId, read: &Read) -> Result<(), Violation> {
         self.reads += 1;
         let shown = self.shown.get(&node).copied().unwrap_or_default();
@@ -247,8 +247,8 @@ impl History {
         }
     }
 
-    /// The submissions as operations on a log: each is an append that ends when its node shows it as
-    /// final, and a read of the log up to there. What has no place in the log has not happened yet.
+    /// Converts each ordered submission into two operations on a log: an append, and a read up to
+    /// the end of its block. Both return when the submitting node shows the block as final.
     #[must_use]
     pub fn log(&self) -> Vec<Call<LogCall>> {
         let mut calls = Vec::new();
@@ -261,7 +261,8 @@ impl History {
             calls.push(call(LogCall::Append(place)));
             let length = self.ends.get(&block).copied().unwrap_or_default();
             let read = call(LogCall::Read(length));
-            // Of the reads of one length those tell most that begin last and that end first.
+            // Of the reads of one length, the last to begin and the first to end constrain the
+            // order most.
             let kept = reads.entry(length).or_insert_with(|| (read.clone(), read.clone()));
             let end = |call: &Call<LogCall>| call.returned.unwrap_or(u64::MAX);
             if read.invoked > kept.0.invoked {
@@ -277,7 +278,7 @@ impl History {
             }
             calls.push(first);
         }
-        // Nobody knows when strangers began.
+        // Posts that no simulated client has submitted have unknown start times.
         let strange = (0..self.log.len()).filter(|place| strangers[*place]);
         calls.extend(strange.map(|place| Call {
             invoked: 0,
@@ -287,10 +288,10 @@ impl History {
         calls
     }
 
-    /// Whether the submissions are linearizable, a part of the log at a time.
+    /// Checks that the submissions are linearizable, in windows of [`WINDOW`] posts.
     ///
     /// # Errors
-    /// They are not.
+    /// If a window has no linearization.
     pub fn linearizable(&self) -> Result<(), Violation> {
         let calls = self.log();
         for begin in (0..self.log.len()).step_by(WINDOW) {

@@ -1,4 +1,4 @@
-//! One ledger: what all correct nodes together have shown.
+//! Checks that all correct nodes report the same ledger.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,20 +12,20 @@ use quorate_ledger::view::View;
 
 use super::{Violation, limits};
 
-/// What all correct nodes together have shown so far.
+/// The union of the blocks and views that correct nodes have reported.
 #[derive(Debug)]
 pub struct Ledger {
     group: GroupId,
     blocks: BTreeMap<BlockId, Digest>,
     trxs: BTreeMap<TrxId, BlockId>,
     views: BTreeMap<ViewNumber, Arc<View>>,
-    /// Acknowledged trxs, with the node that did.
+    /// The acknowledged trxs, each with the node that acknowledged it.
     acknowledged: BTreeMap<TrxId, usize>,
     digest: Digest,
 }
 
 impl Ledger {
-    /// Nothing yet of this group, whose genesis block has this hash.
+    /// The empty ledger of a group whose genesis block has this hash.
     #[must_use]
     pub fn new(group: GroupId, genesis: Digest) -> Self {
         Self {
@@ -38,10 +38,10 @@ impl Ledger {
         }
     }
 
-    /// A correct node said that a block is final.
+    /// Checks and records a block that a correct node reports as final.
     ///
     /// # Errors
-    /// The property that does not hold.
+    /// The violated property.
     pub fn committed(&mut self, block: &Block, certificate: &Certificate) -> Result<(), Violation> {
         let header = &block.header;
         let (id, hash) = (header.id, header.hash());
@@ -89,10 +89,10 @@ impl Ledger {
         self.blocks.contains_key(&id)
     }
 
-    /// A correct node knows a view.
+    /// Checks and records a view that a correct node knows.
     ///
     /// # Errors
-    /// Another node knows another one of that number.
+    /// If another node has a different view with the same number.
     pub fn view(&mut self, view: &Arc<View>) -> Result<(), Violation> {
         let known = self.views.entry(view.number).or_insert_with(|| Arc::clone(view));
         if **known == **view {
@@ -101,12 +101,13 @@ impl Ledger {
         Err(Violation::new("one_view", format!("two views of number {}", view.number)))
     }
 
-    /// A client was told by a node that a trx is accepted.
+    /// Records that a node has acknowledged a trx to a client.
     pub fn acknowledge(&mut self, id: TrxId, node: usize) {
         self.acknowledged.insert(id, node);
     }
 
-    /// A node has lost its disk: nobody else knows what it alone acknowledged.
+    /// Stops expecting the unordered trxs that a node has acknowledged, because it has lost its
+    /// disk and may have had the only copy.
     pub fn forgive(&mut self, node: usize) {
         let ordered = &self.trxs;
         self.acknowledged.retain(|id, by| *by != node || ordered.contains_key(id));
@@ -124,13 +125,13 @@ impl Ledger {
         (*id, *hash)
     }
 
-    /// Mixes something into the run's digest.
+    /// Mixes bytes into the run's digest.
     pub fn note(&mut self, bytes: &[u8]) {
         let hasher = Hasher::new("quorate.simulation.v1").field(self.digest.as_bytes());
         self.digest = hasher.field(bytes).finish();
     }
 
-    /// Digest of everything that happened in some groups: the same seed gives the same one.
+    /// Combines the digests of several groups. The same seed always gives the same result.
     #[must_use]
     pub fn digest_of<'a>(ledgers: impl Iterator<Item = &'a Self>) -> Digest {
         let hasher = Hasher::new("quorate.simulated-groups.v1");
@@ -138,8 +139,7 @@ impl Ledger {
     }
 }
 
-/// Producers named by a certificate. Counted here once more: the checker must not ask the code that
-/// it checks.
+/// Counts the distinct producers in a certificate, independently of the code under test.
 fn signers(certificate: &Certificate, view: &View) -> usize {
     let members = certificate.signatures.iter().map(|(index, _)| *index);
     members.filter(|index| index.get() < view.producers.len()).collect::<BTreeSet<_>>().len()

@@ -1,4 +1,4 @@
-//! Sizes against limits.
+//! Checks the sizes of buffers, packets and blocks against their limits.
 
 use prost::Message as _;
 use quorate_consensus::footprint::Footprint;
@@ -8,10 +8,10 @@ use quorate_replica::limits::MAX_PACKET;
 
 use super::Violation;
 
-/// The buffers of a correct node, `who`, after a turn.
+/// Checks the buffers of the correct node `who` after a turn.
 ///
 /// # Errors
-/// One holds more than it may.
+/// If a buffer exceeds its limit.
 pub fn buffers(who: impl FnOnce() -> String, footprint: &Footprint) -> Result<(), Violation> {
     let Some(buffer) = footprint.overflow() else { return Ok(()) };
     let mut text = format!("{}: {} holds {} of {}", who(), buffer.name, buffer.held, buffer.limit);
@@ -22,10 +22,10 @@ pub fn buffers(who: impl FnOnce() -> String, footprint: &Footprint) -> Result<()
     Err(Violation::new("bounded_memory", text))
 }
 
-/// A packet that a correct node, `who`, sends.
+/// Checks the size of a packet that the correct node `who` sends.
 ///
 /// # Errors
-/// Nobody would read it.
+/// If it exceeds the size that receivers accept.
 pub fn packet(who: impl FnOnce() -> String, bytes: usize) -> Result<(), Violation> {
     if bytes <= MAX_PACKET {
         return Ok(());
@@ -34,10 +34,10 @@ pub fn packet(who: impl FnOnce() -> String, bytes: usize) -> Result<(), Violatio
     Err(Violation::new("limits", text))
 }
 
-/// A final block with its certificate, in a committee of so many producers.
+/// Checks the size of a final block and its certificate, for a committee of `producers`.
 ///
 /// # Errors
-/// It is larger than a block may be.
+/// If it has too many trxs, bytes or signatures.
 pub fn block(block: &Block, certificate: &Certificate, producers: usize) -> Result<(), Violation> {
     let id = block.header.id;
     let content: usize = block.trxs.iter().map(|trx| trx.encoded_len()).sum();

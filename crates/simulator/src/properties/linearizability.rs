@@ -1,9 +1,10 @@
-//! Whether a short history could have happened one operation at a time: Wing and Gong's search with
-//! Lowe's memory of what has been tried, from `todc-utils`, over models of what is replicated.
+//! Checks short histories for linearizability with `todc-utils`, which implements Wing and Gong's
+//! search with Lowe's memoisation.
 //!
-//! A model is a [`Specification`]: a state, and what an operation does to it. An operation holds its
-//! answer. [`Log`] is the ledger; [`Register`] one key of a map, and [`check_map`] a whole map, key by
-//! key: a map is linearizable if and only if each of its keys is (Herlihy and Wing: locality).
+//! A model is a [`Specification`]: a state, and the effect of each operation. An operation includes
+//! its answer. [`Log`] models the ledger and [`Register`] one key of a map. [`check_map`] checks a
+//! map key by key, since a map is linearizable if and only if each key is (Herlihy and Wing:
+//! locality).
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
@@ -15,21 +16,22 @@ use todc_utils::{Action, History, Specification, WGLChecker};
 /// One operation of a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Call<O> {
-    /// When it began. Moments are of one clock; only their order counts.
+    /// When it began. All times come from one clock, and only their order matters.
     pub invoked: u64,
-    /// When its answer came; `None`: never. It may have happened at any moment since, or not at all.
+    /// When its answer arrived. With `None` the operation may take effect at any later time, or
+    /// never.
     pub returned: Option<u64>,
-    /// What was asked, with the answer.
+    /// The request with its answer.
     pub operation: O,
 }
 
-/// What may be done to a replicated object.
+/// The sequential specification of a replicated object.
 pub trait Model: Specification<Operation: Clone + Debug, State: Clone + Eq + Hash> {
-    /// Whether an operation without an answer tells nothing and changes nothing: a read.
+    /// Whether the search may ignore this operation if it has no answer, as it may a read.
     fn is_void(operation: &Self::Operation) -> bool;
 }
 
-/// A history that no order explains.
+/// A history that has no linearization.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NotLinearizable {
     /// Its operations in the order they began, one in each line.
@@ -43,10 +45,11 @@ impl fmt::Display for NotLinearizable {
     }
 }
 
-/// Looks for an order. The search takes long for many operations at once: histories should be short.
+/// Searches for a linearization. The search is exponential in the number of concurrent operations,
+/// so histories must be short.
 ///
 /// # Errors
-/// There is none.
+/// If there is no linearization.
 pub fn check<M: Model>(calls: &[Call<M::Operation>]) -> Result<(), NotLinearizable> {
     if explains::<M>(calls) {
         return Ok(());
@@ -65,7 +68,7 @@ fn explains<M: Model>(calls: &[Call<M::Operation>]) -> bool {
     let mut actions = Vec::new();
     for (process, call) in told.enumerate() {
         let operation = call.operation.clone();
-        // What begins at the moment at which another ends is at once with it.
+        // Calls sort before responses of the same time, so those operations count as concurrent.
         actions.push(((call.invoked, 0, process), Action::Call(operation.clone())));
         let end = call.returned.unwrap_or(u64::MAX);
         actions.push(((end, 1, process), Action::Response(operation)));
@@ -78,16 +81,16 @@ fn explains<M: Model>(calls: &[Call<M::Operation>]) -> bool {
     WGLChecker::<M>::is_linearizable(History::from_actions(actions.collect()))
 }
 
-/// An operation on a log that only grows.
+/// An operation on an append-only log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LogCall {
-    /// Appended, at this place.
+    /// An append that got this index.
     Append(usize),
-    /// Read whole: so long it was.
+    /// A read that found a log of this length.
     Read(usize),
 }
 
-/// A log that only grows. What is at each place is the business of other checkers.
+/// The length of an append-only log. Other checkers verify its contents.
 #[derive(Clone, Copy, Debug)]
 pub struct Log;
 
@@ -113,25 +116,25 @@ impl Model for Log {
     }
 }
 
-/// An operation on one key of a map. `None` as a value: it is not there.
+/// An operation on one key of a map. The value `None` means that the key is absent.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RegisterCall<V> {
-    /// Read this.
+    /// A read that returned this value.
     Read(Option<V>),
-    /// Put this, or deleted.
+    /// A write of this value, or a deletion.
     Write(Option<V>),
-    /// Put `new` if `expected` was there.
+    /// A write of `new` if the key has the value `expected`.
     CompareAndSet {
-        /// What had to be there.
+        /// The value that the key must have.
         expected: Option<V>,
-        /// What is put.
+        /// The value to write.
         new: Option<V>,
-        /// Whether it was; `None` if no answer came.
+        /// Whether the comparison succeeded; `None` if the client got no answer.
         done: Option<bool>,
     },
 }
 
-/// One key of a map, not there at first.
+/// One key of a map, initially absent.
 #[derive(Clone, Copy, Debug)]
 pub struct Register<V>(PhantomData<V>);
 
@@ -162,10 +165,10 @@ impl<V: Clone + Eq + Hash + Debug> Model for Register<V> {
     }
 }
 
-/// Looks for an order of the operations on each key of a map.
+/// Searches for a linearization of the operations on each key of a map.
 ///
 /// # Errors
-/// The first key whose operations no order explains, and they.
+/// The first key that has none, with its operations.
 pub fn check_map<K, V>(calls: &[(K, Call<RegisterCall<V>>)]) -> Result<(), (K, NotLinearizable)>
 where
     K: Ord + Clone,
@@ -237,7 +240,7 @@ mod tests {
         assert_eq!(check::<Register<u32>>(&good), Ok(()));
         let stale = with(&[call(7, 8, Read(Some(1)))]);
         check::<Register<u32>>(&stale).expect_err("the second write had ended");
-        // Each read alone is fine; together they go back.
+        // Each read alone is valid, but the later one returns the older value.
         let back = with(&[call(3, 4, Read(Some(2))), call(5, 6, Read(Some(1)))]);
         let error = check::<Register<u32>>(&back).expect_err("seen and unseen again");
         assert_eq!(error.timeline.len(), 4);

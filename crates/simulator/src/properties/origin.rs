@@ -1,4 +1,4 @@
-//! Integrity: nothing is ordered that nobody submitted.
+//! Checks integrity: every ordered trx was submitted by its sender.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,19 +29,19 @@ pub struct Origins {
     posts: BTreeMap<(MemberPublicKey, Vec<u8>), Post>,
     /// Types of trxs, other than posts, that a member has a reason to send.
     others: BTreeSet<(MemberPublicKey, i32)>,
-    /// Whoever has these keys may submit what he likes.
+    /// The keys of Byzantine members, whose trxs are not checked.
     traitors: BTreeSet<MemberPublicKey>,
 }
 
 impl Origins {
-    /// Nothing submitted yet to a group with this cipher key.
+    /// A checker for a group with this cipher key.
     #[must_use]
     pub fn new(cipher: SymmetricKey) -> Self {
         let (posts, others) = (BTreeMap::new(), BTreeSet::new());
         Self { cipher, posts, others, traitors: BTreeSet::new() }
     }
 
-    /// A member is told to do something, with the command of this number.
+    /// Records the command `ticket` that a member receives.
     pub fn commanded(&mut self, ticket: u64, member: MemberPublicKey, command: &Command) {
         match command {
             Command::Submit { kind: TrxType::Post, payload } => {
@@ -69,16 +69,15 @@ impl Origins {
         }
     }
 
-    /// A member signs what it likes from now on.
+    /// Stops checking the trxs of a member that has become Byzantine.
     pub fn distrust(&mut self, member: MemberPublicKey) {
         self.traitors.insert(member);
     }
 
-    /// A block that no node has shown before is final: the posts of clients in it, with the numbers
-    /// of their commands.
+    /// Checks a newly final block. Returns the clients' posts in it, with their tickets.
     ///
     /// # Errors
-    /// A trx of it was submitted by nobody, or is the second one of a submission.
+    /// If a trx was never submitted, or is the second trx of one submission.
     pub fn ordered(&mut self, block: &Block) -> Result<BTreeMap<TrxId, u64>, Violation> {
         let mut submitted = BTreeMap::new();
         for trx in &block.trxs {
@@ -92,13 +91,13 @@ impl Origins {
         Ok(submitted)
     }
 
-    /// The command a trx came of, if it is a client's post.
+    /// Checks the origin of a trx. For a client's post it returns the id and the ticket.
     fn trx(&mut self, trx: &Trx) -> Result<Option<(TrxId, u64)>, (&'static str, String)> {
         let forged = |what: &str| Err(("integrity", what.to_owned()));
         let Some(Sender::Key(sender)) = trx.sender() else {
             return forged("its sender is no key");
         };
-        // Members of a committee that has been voted for name their keys by themselves.
+        // After a vote the members of the new committee publish their keys without a command.
         let voted = |(_, kind): &(MemberPublicKey, i32)| *kind == TrxType::Committee as i32;
         let asked = self.others.contains(&(sender, trx.r#type))
             || (trx.trx_type() == Some(TrxType::Committee) && self.others.iter().any(voted));

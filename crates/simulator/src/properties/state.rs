@@ -1,4 +1,4 @@
-//! Equal states after equal blocks.
+//! Checks that all nodes have the same state after the same block.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use quorate_replica::executor::{self, Ground};
 
 use super::Violation;
 
-/// The state that follows from the blocks alone, and its digest after each of them.
+/// A reference state computed from the blocks alone, and its digest after each block.
 #[derive(Debug)]
 pub struct States {
     descriptor: GroupDescriptor,
@@ -22,16 +22,16 @@ pub struct States {
 }
 
 impl States {
-    /// Of a group whose genesis documents are not known yet.
+    /// A checker for a group whose genesis documents are not known yet.
     #[must_use]
     pub const fn new(descriptor: GroupDescriptor) -> Self {
         Self { descriptor, documents: None, state: State::new(), digests: BTreeMap::new() }
     }
 
-    /// A correct node has these genesis documents.
+    /// Checks and records the genesis documents of a correct node.
     ///
     /// # Errors
-    /// Another one has others.
+    /// If another node has different documents.
     pub fn documents(&mut self, documents: &GenesisDocuments) -> Result<(), Violation> {
         match &self.documents {
             Some(known) if known == documents => Ok(()),
@@ -45,10 +45,10 @@ impl States {
         }
     }
 
-    /// A block that no node has shown before is final: it is executed here, too. `view` has made it.
+    /// Executes a newly final block of `view` on the reference state.
     ///
     /// # Errors
-    /// It does not write what its header says.
+    /// If its writes do not match its header.
     pub fn ordered(&mut self, view: &View, block: &Block) -> Result<(), Violation> {
         let id = block.header.id;
         let ground = Ground { descriptor: &self.descriptor, state: &self.state };
@@ -59,11 +59,11 @@ impl States {
         Ok(())
     }
 
-    /// A correct node, `who`, has this state after block `head`. Nothing is known of blocks that
-    /// nobody has shown yet.
+    /// Checks the state of the correct node `who` after block `head`. It skips blocks that no node
+    /// has reported as final.
     ///
     /// # Errors
-    /// It is another one than that of the others.
+    /// If the state differs from the reference state.
     pub fn same(&self, who: &str, head: BlockId, state: &State) -> Result<(), Violation> {
         let Some(known) = self.digests.get(&head) else { return Ok(()) };
         let digest = state.digest();
@@ -77,7 +77,7 @@ impl States {
     }
 }
 
-/// The first entry in which two states differ, for a reader.
+/// Describes the first entry in which two states differ.
 fn first_difference(ours: &State, theirs: &State) -> String {
     let maps = ours.maps().chain(theirs.maps());
     for map in maps {

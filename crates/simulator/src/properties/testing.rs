@@ -22,7 +22,7 @@ use rand_chacha::ChaCha20Rng;
 use uuid::Builder;
 
 const NOW: i64 = 1_700_000_000_000_000_000;
-/// Producers of the group.
+/// Number of producers: the fewest that tolerate a fault.
 const PRODUCERS: u64 = 4;
 
 /// A group whose view 0 has four producers, and a head.

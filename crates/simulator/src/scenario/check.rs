@@ -1,4 +1,4 @@
-//! What must hold after every command, whatever the scenario does.
+//! The safety checks that run after every command of a scenario.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ fn prefix(node: &Node, seqno: Seqno) -> Option<&[Entry]> {
     node.log().get(..usize::try_from(seqno).ok()?)
 }
 
-/// The states of these nodes are equal: view, log, commit index.
+/// Checks that these nodes have the same view, log and commit index.
 ///
 /// # Errors
 /// The first difference.
@@ -36,11 +36,10 @@ pub fn in_sync(group: &Group, nodes: &[NodeId]) -> Result<(), String> {
     Ok(())
 }
 
-/// What a node has committed is on a quorum of each of its active configurations that are
-/// committed.
+/// Checks that a quorum of each of a node's committed, active configurations has its committed log.
 ///
 /// # Errors
-/// Where it is missing.
+/// The configuration that lacks a quorum.
 pub fn commit_safety(group: &Group, id: NodeId) -> Result<(), String> {
     let Some(node) = group.nodes.get(&id) else { return Ok(()) };
     let commit_idx = node.raft.commit_idx();
@@ -63,11 +62,11 @@ pub fn commit_safety(group: &Group, id: NodeId) -> Result<(), String> {
     Ok(())
 }
 
-/// Remembers what may only grow.
+/// Checks a group, and remembers views and commit indices, which must never decrease.
 #[derive(Clone, Debug, Default)]
 pub struct Checker {
     seen: BTreeMap<NodeId, (View, Seqno)>,
-    /// The longest committed log anybody had.
+    /// The longest committed log that any node has had.
     committed: Vec<Entry>,
 }
 
@@ -75,7 +74,7 @@ impl Checker {
     /// Checks all properties.
     ///
     /// # Errors
-    /// The first that does not hold, and what was seen.
+    /// A description of the first violation.
     pub fn check(&mut self, group: &Group) -> Result<(), String> {
         said(group)?;
         for (id, node) in &group.nodes {
@@ -158,7 +157,7 @@ fn views_ascend(id: NodeId, node: &Node) -> Result<(), String> {
     Ok(())
 }
 
-/// Two logs with an entry of the same view at the same place are equal up to there.
+/// Checks that two logs with an entry of the same view and seqno are equal up to that entry.
 fn logs_match(group: &Group) -> Result<(), String> {
     let mut nodes: Vec<_> = group.nodes.iter().collect();
     let mut seen = BTreeSet::new();

@@ -1,6 +1,5 @@
-//! Invariants that look into the nodes: what a node believes follows from its log and commit index.
-//! They hold in every reachable state, but take more time than those of [`super::check`]; the tests
-//! check them after every command.
+//! Invariants of the nodes' internal state, which must follow from their logs and commit indices.
+//! They cost more than the checks of [`super::check`], so only the tests run them.
 
 use std::collections::BTreeSet;
 
@@ -8,19 +7,19 @@ use quorate_consensus::raft::{Configuration, Entry, Kind, NodeId, Phase, Role};
 
 use super::group::{Group, Node};
 
-/// Checks all of them.
+/// The checker of these invariants.
 #[derive(Clone, Debug, Default)]
 pub struct Invariants {
-    /// Nodes that left and came back in anybody's log. By the rules they may forget that they left,
-    /// when a second leave is taken back; a real group does not let an id come back.
+    /// The nodes that have left and rejoined in some log. Such a node may forget its first
+    /// retirement when a second is rolled back. A real group never readmits an id.
     returned: BTreeSet<NodeId>,
 }
 
 impl Invariants {
-    /// Checks all of them; to be called after every command.
+    /// Checks all invariants. Call it after every command.
     ///
     /// # Errors
-    /// The first that does not hold, and what was seen.
+    /// A description of the first violation.
     pub fn check(&mut self, group: &Group) -> Result<(), String> {
         for node in group.nodes.values() {
             self.note_returned(node.log());
@@ -49,7 +48,7 @@ impl Invariants {
     }
 }
 
-/// No log reaches further in a leader's view than the leader's own.
+/// Checks that no log has an entry of a leader's view beyond the leader's own log.
 fn election_safety(group: &Group, id: NodeId, leader: &Node) -> Result<(), String> {
     let view = leader.raft.view();
     for (other, node) in &group.nodes {
@@ -66,7 +65,7 @@ fn election_safety(group: &Group, id: NodeId, leader: &Node) -> Result<(), Strin
     Ok(())
 }
 
-/// What a leader believes that a follower of the same view has is there.
+/// Checks that a leader's match indices do not exceed the logs of the followers in its view.
 fn matches_are_bounded(group: &Group, id: NodeId, leader: &Node) -> Result<(), String> {
     for (other, peer) in leader.raft.peers() {
         let Some(node) = group.nodes.get(other) else { continue };
@@ -81,7 +80,7 @@ fn matches_are_bounded(group: &Group, id: NodeId, leader: &Node) -> Result<(), S
     Ok(())
 }
 
-/// Whatever anybody has committed is in the log of the leader of the highest view.
+/// Checks that the leader of the highest view has every committed entry.
 fn leader_completeness(group: &Group, id: NodeId, leader: &Node) -> Result<(), String> {
     let highest = group.nodes.values().map(|node| node.raft.view()).max();
     if highest != Some(leader.raft.view()) {
@@ -110,7 +109,7 @@ fn configurations(log: &[Entry]) -> Vec<Configuration> {
     found
 }
 
-/// Active configurations are the last committed one in the log and all later ones.
+/// Checks that the active configurations are the last committed one in the log and all later ones.
 fn configurations_follow(id: NodeId, node: &Node) -> Result<(), String> {
     let all = configurations(node.log());
     let committed = all.iter().filter(|c| c.idx <= node.raft.commit_idx()).count();
@@ -124,7 +123,8 @@ fn configurations_follow(id: NodeId, node: &Node) -> Result<(), String> {
     Ok(())
 }
 
-/// The phase of a node that was left out, and stayed out, follows from its log and commit index.
+/// Checks that the retirement phase of a node that was removed once follows from its log and commit
+/// index.
 fn phase_follows(id: NodeId, node: &Node) -> Result<(), String> {
     let members: Vec<_> =
         configurations(node.log()).into_iter().map(|c| (c.idx, c.nodes.contains(&id))).collect();

@@ -1,13 +1,13 @@
-//! Scenarios of signed Raft: text that says step by step what a small group does, and checks what
-//! comes of it. The language is on the page `docs/develop/raft-scenarios.md`.
+//! Scenarios of signed Raft: scripts that drive a small group step by step and assert its state.
+//! `docs/develop/raft-scenarios.md` describes the language.
 //!
 //! | module | what it holds |
 //! |---|---|
 //! | [`parse`] | the language: a line is a [`parse::Command`] |
 //! | [`group`] | nodes, their logs and outboxes, the links between them |
-//! | [`runner`] | what each command does |
-//! | [`check`] | what must hold after every command |
-//! | [`invariants`] | what must hold besides, checked by the tests |
+//! | [`runner`] | executes the commands |
+//! | [`check`] | safety checks after every command |
+//! | [`invariants`] | further checks that only the tests run |
 //! | [`dump`] | the state at the end, as JSON |
 //! | [`random`] | scenarios drawn from a seed |
 
@@ -23,7 +23,7 @@ use self::group::Group;
 use self::parse::Command;
 use self::runner::Runner;
 
-/// A leader of a scenario says something at least so often, in milliseconds.
+/// The leader's heartbeat interval in a scenario, in milliseconds.
 pub const MESSAGE_TIMEOUT_MS: u64 = 10;
 
 /// Election timeout of a scenario, in milliseconds.
@@ -35,12 +35,12 @@ pub struct Options {
     /// 0: no jitter. Otherwise election timers get a random head start of up to half the election
     /// timeout. Also decides how outboxes are shuffled.
     pub seed: u64,
-    /// Whether the scenario closes with `loop_until_sync`, as it must unless its state is wanted as
-    /// its last command leaves it.
+    /// Whether to skip the implicit `loop_until_sync` at the end, so that the state stays as the
+    /// last command left it.
     pub open_end: bool,
 }
 
-/// A scenario that did not hold.
+/// The failure of a scenario.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{file}:{line}: {command}: {reason}")]
 pub struct Failure {
@@ -50,16 +50,16 @@ pub struct Failure {
     pub line: usize,
     /// The command there.
     pub command: String,
-    /// What was expected, and what was.
+    /// The expected and the actual state.
     pub reason: String,
 }
 
-/// What a scenario came to.
+/// The result of a scenario that has passed.
 #[derive(Debug)]
 pub struct Outcome {
     /// The group at the end.
     pub group: Group,
-    /// Commands carried out.
+    /// Number of commands executed.
     pub commands: usize,
     /// What the scenario printed.
     pub printed: Vec<String>,

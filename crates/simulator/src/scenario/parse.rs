@@ -7,20 +7,20 @@ use quorate_consensus::raft::{NodeId, Seqno, View};
 /// Which leader a command is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Leader {
-    /// The one of this view; there must be one.
+    /// The leader of this view, which must exist.
     Of(View),
-    /// The one of the highest view; without one the command does nothing.
+    /// The leader of the highest view. Without a leader the command does nothing.
     Latest,
 }
 
-/// What `assert_detail` looks at.
+/// The field that `assert_detail` checks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Detail {
     /// `None`, `Follower`, `PreVoteCandidate`, `Candidate` or `Leader`.
     LeadershipState,
     /// `Active` or `Retired`.
     MembershipState,
-    /// `Ordered`, `Signed`, `Completed` or `RetiredCommitted`; not there in an active node.
+    /// `Ordered`, `Signed`, `Completed` or `RetiredCommitted`; absent in an active node.
     RetirementPhase,
     /// A number.
     CurrentView,
@@ -29,7 +29,7 @@ pub enum Detail {
 }
 
 impl Detail {
-    /// All of them by name.
+    /// All fields with their names.
     const ALL: [(&'static str, Self); 5] = [
         ("leadership_state", Self::LeadershipState),
         ("membership_state", Self::MembershipState),
@@ -49,21 +49,21 @@ impl Detail {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "the fields are those of the language, in its order")]
 pub enum Command {
-    /// Whether nodes made from now on ask before they run for election.
+    /// Sets whether nodes created from now on use pre-vote.
     PreVoteEnabled(bool),
-    /// The first node.
+    /// Creates the first node and starts the group.
     StartNode(NodeId),
-    /// New nodes, and the configuration of all nodes.
+    /// Creates nodes, and appends a configuration of all nodes.
     TrustNodes(Leader, Vec<NodeId>),
-    /// New nodes, and the configuration of all nodes but those that leave.
+    /// Creates the nodes in `join`, and appends a configuration of all nodes except `leave`.
     SwapNodes { leader: Leader, join: Vec<NodeId>, leave: Vec<NodeId> },
-    /// The statement that these nodes' retirement is committed.
+    /// Appends the entry that marks these nodes' retirement as committed.
     CleanupNodes(Leader, Vec<NodeId>),
-    /// An entry of the application.
+    /// Appends an application entry.
     Replicate(Leader, String),
-    /// A signature.
+    /// Appends a signature.
     EmitSignature(Leader),
-    /// The node, if it leads, asks its successor to run.
+    /// Makes the node, if it leads, ask its successor to start an election.
     NominateSuccessor(NodeId),
     /// Makes a link (`connect` and `reconnect`).
     Connect(NodeId, NodeId),
@@ -73,21 +73,21 @@ pub enum Command {
     DisconnectNode(NodeId),
     /// Makes all links of a node.
     ReconnectNode(NodeId),
-    /// Time passes for one node.
+    /// Advances one node's clock by this many milliseconds.
     PeriodicOne(NodeId, u64),
-    /// Time passes for all nodes.
+    /// Advances all clocks by this many milliseconds.
     PeriodicAll(u64),
     /// Delivers all messages of a node.
     DispatchOne(NodeId),
     /// Delivers as many messages as there are now.
     DispatchAllOnce,
-    /// The same up to five times, while there are messages.
+    /// Repeats `dispatch_all_once` up to five times, while there are messages.
     DispatchAll,
     /// Delivers the first message from one node to another.
     DispatchSingle(NodeId, NodeId),
-    /// Loses all messages of a node.
+    /// Drops all pending messages of a node.
     DropPending(NodeId),
-    /// Loses all messages of a node to another.
+    /// Drops the pending messages from one node to another.
     DropPendingTo(NodeId, NodeId),
     /// Reorders the messages of a node.
     ShuffleOne(NodeId),
@@ -103,28 +103,28 @@ pub enum Command {
     SummariseLogsAll,
     /// Prints the messages from one node to another.
     SummariseMessages(NodeId, NodeId),
-    /// A detail of a node has (or, if not `equal`, has not) this value.
+    /// Asserts that a field of a node has this value or, if not `equal`, another value.
     AssertDetail { node: NodeId, detail: Detail, value: String, equal: bool },
-    /// A node's commit index.
+    /// Asserts a node's commit index.
     AssertCommitIdx(NodeId, Seqno),
-    /// View and sequence number of a node's last entry.
+    /// Asserts the view and seqno of a node's last entry.
     AssertLastTxid(NodeId, View, Seqno),
-    /// The active configuration of a node that began there has exactly these members.
+    /// Asserts that a node's active configuration from this seqno has exactly these members.
     AssertConfig(NodeId, Seqno, Vec<NodeId>),
-    /// A node has no active configuration that began there.
+    /// Asserts that a node has no active configuration from this seqno.
     AssertAbsentConfig(NodeId, Seqno),
-    /// All nodes have the same view, log and commit index.
+    /// Asserts that all nodes have the same view, log and commit index.
     AssertStateSync,
-    /// What a node has committed is on a quorum of each of its configurations.
+    /// Asserts that a quorum of each of a node's committed configurations has its committed log.
     AssertCommitSafety(NodeId),
-    /// The latest leader brings all active nodes to one state.
+    /// Runs the latest leader until all active nodes have the same state.
     LoopUntilSync,
-    /// The leaders among these nodes bring them to one state.
+    /// Runs the leaders among these nodes until the nodes have the same state.
     AssertLoopSync(u64, Vec<NodeId>),
 }
 
-/// The lines with a command in them, with their numbers from 1: without comments, white space at
-/// the end, empty lines, and everything from a line that begins with `====`.
+/// The command lines with their numbers, from 1. It strips comments and trailing white space, skips
+/// empty lines, and stops at a line that begins with `====`.
 pub fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.lines()
         .map(|line| line.split('#').next().unwrap_or_default().trim_end())
@@ -256,7 +256,7 @@ impl FromStr for Command {
     }
 }
 
-/// Commands with fields of several kinds.
+/// Parses the commands whose fields have mixed types.
 fn parse_other(name: &str, fields: &[&str]) -> Result<Command, String> {
     Ok(match name {
         "pre_vote_enabled" => match exactly(fields)? {

@@ -1,5 +1,4 @@
-//! Scenarios drawn at random. Each command fits the group it is drawn for, so that it can be
-//! carried out; what it leads to is up to the protocol.
+//! Generates random scenarios. Each command is valid for the group's current state.
 
 use quorate_consensus::raft::NodeId;
 use rand::seq::IndexedRandom as _;
@@ -7,15 +6,15 @@ use rand::{Rng, RngExt as _};
 
 use super::group::Group;
 
-/// Most nodes of a random group, retired ones included.
+/// Maximum number of nodes in a random group, including retired ones. It keeps scenarios fast.
 const MAX_NODES: usize = 8;
 
-/// What may be drawn.
+/// The optional commands that the generator may use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Taste {
-    /// Reorder outboxes, which no other program can repeat.
+    /// Whether to shuffle outboxes, which another implementation cannot reproduce.
     pub shuffle: bool,
-    /// Bring everybody to one state now and then.
+    /// Whether to use `loop_until_sync` occasionally.
     pub sync: bool,
 }
 
@@ -63,12 +62,12 @@ fn leader(group: &Group, rng: &mut impl Rng) -> String {
 }
 
 fn data(rng: &mut impl Rng) -> String {
-    // Now and then so much that it is sent at once.
+    // A few entries are so large that the leader sends them at once.
     let length = if rng.random_bool(0.01) { 12_000 } else { rng.random_range(1..12) };
     char::from(rng.random_range(b'a'..=b'z')).to_string().repeat(length)
 }
 
-/// A message that waits, delivered alone.
+/// A command that delivers one pending message.
 fn single(group: &Group, rng: &mut impl Rng) -> Option<String> {
     let waiting: Vec<_> = group
         .nodes
@@ -81,7 +80,7 @@ fn single(group: &Group, rng: &mut impl Rng) -> Option<String> {
 fn reconfigure(group: &Group, rng: &mut impl Rng, at: &str) -> String {
     let ids = group.ids();
     let next = NodeId::named(&ids.len().to_string()).filter(|_| ids.len() < MAX_NODES);
-    // Nodes that have left stay away, mostly.
+    // Most new configurations leave out the nodes that have retired.
     let mut leave: Vec<_> = ids
         .iter()
         .filter(|id| !group.nodes[*id].is_active() && rng.random_bool(0.9))
@@ -102,7 +101,7 @@ fn reconfigure(group: &Group, rng: &mut impl Rng, at: &str) -> String {
     }
 }
 
-/// The statement about a node whose retirement the latest leader has committed.
+/// A `cleanup_nodes` command for a node whose retirement the latest leader has committed.
 fn clean_up(group: &Group, rng: &mut impl Rng) -> Option<String> {
     let (_, leader) = group.leaders().pop()?;
     let leader = &group.nodes.get(&leader)?.raft;

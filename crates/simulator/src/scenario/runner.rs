@@ -1,4 +1,4 @@
-//! What each command does.
+//! Executes the commands of a scenario.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,10 @@ use super::check::{Checker, in_sync};
 use super::group::Group;
 use super::parse::{Command, Detail, Leader};
 
-/// Rounds of `dispatch_all`.
+/// Maximum number of rounds of `dispatch_all`, as the language defines it.
 const DISPATCH_ROUNDS: usize = 5;
 
-/// Rounds in which nodes must come to one state.
+/// Maximum number of rounds until nodes must have the same state, so that a stuck scenario fails.
 const SYNC_ROUNDS: usize = 20;
 
 /// A scenario in progress.
@@ -41,10 +41,10 @@ impl Runner {
         (self.group, self.printed)
     }
 
-    /// Carries a command out and checks what must hold after it.
+    /// Executes a command and then runs the safety checks.
     ///
     /// # Errors
-    /// What was expected, and what was.
+    /// If the command or a check fails, with the expected and the actual state.
     pub fn execute(&mut self, command: &Command) -> Result<(), String> {
         self.carry_out(command)?;
         self.checker.check(&self.group)
@@ -53,7 +53,7 @@ impl Runner {
     /// Stops a node and starts it again; see [`Group::restart`].
     ///
     /// # Errors
-    /// If what it has written is no log, or a property does not hold.
+    /// If its stored log is invalid, or a check fails.
     pub fn restart(&mut self, id: NodeId, commit_idx: Seqno) -> Result<(), String> {
         self.group.restart(id, commit_idx)?;
         self.checker.restarted(id);
@@ -103,7 +103,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Commands that change nothing.
+    /// Executes the commands that only print or assert.
     fn look(&mut self, command: &Command) -> Result<(), String> {
         match command {
             Command::StateOne(id) => self.print_state(*id),

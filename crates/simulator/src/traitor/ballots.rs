@@ -1,5 +1,5 @@
-//! Votes for blocks that nobody decided: another hash to some, both to others, and votes for ids far
-//! ahead.
+//! Byzantine member that votes for two blocks at one height, for a block that was not decided, and
+//! for future heights.
 
 use quorate_consensus::core::Message;
 use quorate_crypto::hash::Digest;
@@ -26,11 +26,11 @@ fn vote(purse: &Purse, seat: &Seat, id: BlockId, hash: Digest) -> BlockVote {
 }
 
 fn any_hash(rng: &mut ChaCha8Rng) -> Digest {
-    // Few, so that two traitors vote for the same false block now and then.
+    // With only two hashes, two traitors sometimes vote for the same false block.
     Digest([rng.random_range(0..2); 32])
 }
 
-/// No frame leaves with the true vote alone.
+/// Adds a false vote to each block vote in a frame, or replaces the vote by it.
 pub(super) fn rewrite<M: Message>(
     from: &Vantage<'_>,
     rng: &mut ChaCha8Rng,
@@ -56,7 +56,7 @@ pub(super) fn rewrite<M: Message>(
     Some(vec![from.purse.frame(seat, seat.me, &said)])
 }
 
-/// Votes for ids to come, and for ids out of every window.
+/// Sends votes for future block ids, inside and outside the vote window.
 pub(super) fn scheme<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
     let Some(seat) = from.purse.seat() else { return Vec::new() };
     let head = from.status.head.0;

@@ -1,4 +1,4 @@
-//! A core that runs the real protocol and rewrites what it says.
+//! Wraps the real protocol core and rewrites its outgoing messages.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,24 +14,24 @@ use quorate_ledger::view::View;
 
 use super::{Treason, role_of};
 
-/// A core as the simulated world plays it.
+/// A protocol core that the simulator can observe.
 pub trait Actor: Core {
-    /// Somebody has received this message of a correct member of a view.
+    /// Checks a message of a correct member when another member receives it.
     fn overheard(group: GroupId, view: &View, from: NodeIndex, message: &Self::Message);
 }
 
-/// What the traitors of one protocol make of its messages.
+/// The Byzantine behaviours for the messages of one protocol.
 pub trait Adversary<C: Core> {
-    /// For one member of a view, which signs with this key.
+    /// Creates the adversary of the member `me`, which signs with `key` in `view`.
     fn new(view: &Arc<View>, me: NodeIndex, key: &ViewKey) -> Self;
 
-    /// Somebody has received this message of a correct member of a view.
+    /// Checks a message of a correct member when another member receives it.
     fn overheard(group: GroupId, view: &View, from: NodeIndex, message: &C::Message);
 
-    /// The member receives a message in this epoch.
+    /// Observes a message that the member receives while it is in `epoch`.
     fn hears(&mut self, epoch: Epoch, from: NodeIndex, message: &C::Message);
 
-    /// What leaves in place of what the protocol says. Without a treason, exactly that.
+    /// Rewrites the messages of a step. If `treason` is `None`, they stay unchanged.
     fn speaks(
         &mut self,
         env: &mut Env,
@@ -41,7 +41,7 @@ pub trait Adversary<C: Core> {
     ) -> Step<C::Message>;
 }
 
-/// A core as a member of the simulated network runs it: honest unless cast otherwise.
+/// The core of a simulated member. It is honest unless the world has made the member Byzantine.
 pub struct Traitor<C, A> {
     core: C,
     member: MemberPublicKey,

@@ -1,4 +1,5 @@
-//! Sends again what it has heard and said: as it was, in other views and groups, in its own frames.
+//! Byzantine member that replays packets: unchanged, for other groups, or signed as its own in each
+//! of its views.
 
 use quorate_consensus::core::Message;
 use quorate_ledger::ids::GroupId;
@@ -9,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::packets::{Addressed, Vantage};
 
-/// Packets sent again at a beat.
+/// Number of packets replayed at each tick.
 const AGAIN: usize = 4;
 
 pub(super) fn scheme<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
@@ -27,7 +28,7 @@ pub(super) fn scheme<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Ve
     sent
 }
 
-/// Another group of its machine, or one that there is none of.
+/// Another group of its machine, or else a random group id.
 fn elsewhere(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> GroupId {
     let others: Vec<&GroupId> = from.groups.iter().filter(|id| **id != from.purse.group).collect();
     if others.is_empty() {
@@ -41,7 +42,7 @@ fn elsewhere(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> GroupId {
 /// The same packet with another group's id in its header.
 fn in_group(packet: &[u8], group: GroupId) -> Packet {
     let mut bytes = packet.to_vec();
-    // Magic, version, kind.
+    // The group id follows the magic, version and kind.
     let start = MAGIC.len() + 2;
     if let Some(place) = bytes.get_mut(start..start + 16) {
         place.copy_from_slice(group.0.as_bytes());
@@ -49,7 +50,8 @@ fn in_group(packet: &[u8], group: GroupId) -> Packet {
     bytes.into()
 }
 
-/// What another member said, said by the traitor in each of its views: another's votes among it.
+/// Signs the payloads of a frame, including other members' votes, as the traitor's own in each of
+/// its views.
 fn in_own_frames<M: Message>(
     from: &Vantage<'_>,
     rng: &mut ChaCha8Rng,

@@ -1,4 +1,5 @@
-//! Much, far ahead and too large: what fills buffers, and what makes others work for nothing.
+//! Byzantine member that floods the others with requests, junk, oversized packets and messages for
+//! future epochs.
 
 use std::sync::Arc;
 
@@ -27,38 +28,38 @@ use super::{in_slot, noise};
 /// of each seed.
 const LIFE_NS: i64 = 30_000_000_000;
 
-/// Chance that a step of its core carries a flood.
+/// Chance that a step of its core sends a flood.
 const POURS: f64 = 0.1;
-/// Messages of the protocol in one flood.
+/// Number of protocol messages in one flood.
 const MESSAGES: usize = 40;
-/// Pause after a flood in ms. A line carries no more than it does; and without it two flooders
-/// answer each other's floods with more, and no machine could hold that.
+/// Pause after a flood, in ms. It models limited bandwidth. Without it two flooders would amplify
+/// each other until the simulator runs out of memory.
 const PAUSE_MS: u64 = 10;
-/// Questions for blocks at a beat.
+/// Number of block requests at each tick.
 const QUESTIONS: usize = 5;
-/// Statuses in one frame, each of which asks for everything again.
+/// Number of status messages in one frame. Each asks for a full retransmission.
 const STATUSES: usize = 20;
-/// Payloads in one frame that are none.
+/// Number of malformed payloads in one frame.
 const JUNK: usize = 200;
-/// Trxs at a beat.
+/// Number of junk trxs at each tick.
 const TRXS: usize = 10;
 /// Length of a big payload in bytes.
 const BIG: usize = 256 * 1024;
 
 thread_local! {
-    /// It takes long to fill.
+    /// An oversized packet, cached because it is slow to allocate.
     static TOO_LARGE: Packet = Packet::from(vec![0; MAX_PACKET + 1]);
 }
 
-/// One member's floods.
+/// The rate limit of one member's floods.
 #[derive(Debug, Default)]
 pub(super) struct Flood {
-    /// When it may pour again.
+    /// The earliest time of the next flood.
     next: Time,
 }
 
 impl Flood {
-    /// Adds messages of epochs and rounds that are not in progress to what the core says.
+    /// Adds messages for epochs and rounds that are not in progress to a step.
     pub(super) fn pour(
         &mut self,
         committee: Committee,
@@ -139,7 +140,7 @@ pub(super) fn scheme(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed>
     packets.into_iter().map(|packet| (Address::Everybody, packet)).collect()
 }
 
-/// Requests to say everything again, many in one frame.
+/// The payloads of a frame with many requests for a full retransmission.
 fn statuses(from: &Vantage<'_>) -> Vec<(u8, Vec<u8>)> {
     let (epoch, head, hash) = (from.status.epoch, from.status.head, from.status.head_hash);
     let status = Status {
@@ -151,7 +152,7 @@ fn statuses(from: &Vantage<'_>) -> Vec<(u8, Vec<u8>)> {
         head,
         hash,
     };
-    // The ordering protocol's messages are none of its business here.
+    // A status has the same encoding for every protocol, so any message type will do.
     let payload = wire::encode_payload(&CommitteeMessage::<
         quorate_consensus::honeybadger::HoneyBadgerMessage,
     >::Status(status));
@@ -162,7 +163,7 @@ fn junk(rng: &mut ChaCha8Rng) -> Vec<(u8, Vec<u8>)> {
     (0..JUNK).map(|_| (rng.random_range(0..5), noise(rng, 40))).collect()
 }
 
-/// Trxs with a good signature and no meaning.
+/// Trxs with valid signatures and random payloads.
 fn junk_trxs(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Packet {
     let kinds = [TrxType::Post, TrxType::Announce, TrxType::User, TrxType::ChainConfig];
     let trxs: Vec<Arc<[u8]>> = (0..TRXS)
@@ -180,7 +181,7 @@ fn junk_trxs(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Packet {
     wire::encode_trxs(&from.purse.group, &trxs)
 }
 
-/// Part of a change of the consensus that nobody asked for.
+/// A message for a consensus change that was never requested.
 fn change(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &Seat) -> Packet {
     let request = Digest(noise(rng, 32).try_into().expect("32 bytes"));
     let message = match rng.random_range(0..3) {
@@ -203,7 +204,7 @@ mod tests {
 
     use super::{Flood, MESSAGES, PAUSE_MS};
 
-    /// Each message of one is an event for the other, one ms later.
+    /// Each message of one flooder causes a step of the other 1 ms later.
     #[test]
     fn two_flooders_do_not_feed_each_other() {
         let rng = ChaCha20Rng::seed_from_u64(1);
@@ -217,7 +218,7 @@ mod tests {
                 let pour = |_| floods[me].pour(Committee::new(10), Epoch(1), &mut env, Step::new());
                 (0..arriving[me]).map(pour).filter(|step| !step.is_empty()).count() * MESSAGES
             });
-            // Both have something of their own to say, too.
+            // Both also send one ordinary message.
             arriving = [said[1] + 1, said[0] + 1];
             poured += said[0] + said[1];
             let most = 2 * MESSAGES * (ms / PAUSE_MS + 1) as usize;

@@ -1,5 +1,5 @@
-//! Lies to those who catch up: false blocks and certificates, false genesis documents, false heads,
-//! false statuses.
+//! Byzantine member that sends false blocks, certificates, genesis documents, heads and statuses to
+//! nodes that catch up.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use super::noise;
 use super::packets::{Addressed, Vantage};
 use super::purse::{Purse, Seat};
 
-/// Everything its replica says about the past is changed on the way.
+/// Falsifies an outgoing packet that describes the ledger.
 pub(super) fn rewrite<M: Message>(
     from: &Vantage<'_>,
     rng: &mut ChaCha8Rng,
@@ -61,7 +61,7 @@ pub(super) fn rewrite<M: Message>(
     }
 }
 
-/// Unasked it claims heads that there are none of, and shows false blocks and documents.
+/// Sends unsolicited false heads, statuses and blocks.
 pub(super) fn scheme<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
     let mut sent = vec![(Address::Everybody, false_head(from, rng))];
     if let Some(seat) = from.purse.seat()
@@ -85,7 +85,7 @@ pub(super) fn scheme<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Ve
     sent
 }
 
-/// A position that is not the traitor's, sometimes as far as numbers go.
+/// A random block or epoch number: close to `near`, far ahead, or at the limits of `u64`.
 fn somewhere(rng: &mut ChaCha8Rng, near: u64) -> u64 {
     match rng.random_range(0..6) {
         0 => u64::MAX,
@@ -109,7 +109,8 @@ fn false_head(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Packet {
     wire::encode_head(&from.purse.group, id, &any_digest(rng), epoch)
 }
 
-/// `asked`: the challenge that the true one answers; without it the lie would not count.
+/// A false status. It answers the challenge `asked` like the true one, or the receiver would ignore
+/// it.
 fn false_status(own: &GroupStatus, asked: Option<u64>, rng: &mut ChaCha8Rng) -> Status {
     let resend_from = Epoch(somewhere(rng, own.epoch.0));
     Status {
@@ -123,7 +124,8 @@ fn false_status(own: &GroupStatus, asked: Option<u64>, rng: &mut ChaCha8Rng) -> 
     }
 }
 
-/// Documents of another genesis block, of the right one signed by the traitor, or without proof.
+/// Falsifies genesis documents: changes the block, signs parts as the traitor, or damages the
+/// proof.
 fn false_documents(
     from: &Vantage<'_>,
     rng: &mut ChaCha8Rng,
@@ -153,7 +155,7 @@ fn false_documents(
     documents
 }
 
-/// Blocks with something wrong about them: one of them, or their order.
+/// Corrupts one of the blocks or certificates, or their order.
 fn tamper(
     purse: &Purse,
     rng: &mut ChaCha8Rng,
@@ -200,7 +202,7 @@ fn false_certificate(rng: &mut ChaCha8Rng, mut certificate: Certificate) -> Cert
     }
     let at = rng.random_range(0..signatures.len());
     match rng.random_range(0..5) {
-        // A signer twice, in a row or under another's number.
+        // Repeat one signature, under the same index or under those of other members.
         0 => {
             let twice = signatures[at];
             signatures.fill(twice);
@@ -218,8 +220,8 @@ fn false_certificate(rng: &mut ChaCha8Rng, mut certificate: Certificate) -> Cert
     certificate
 }
 
-/// A block with other trxs; a careful liar makes the header fit them, and certifies it as far as it
-/// can.
+/// Changes a block's trxs or write set. Half of the time it also adjusts the header and forges a
+/// certificate.
 fn false_block(
     purse: &Purse,
     rng: &mut ChaCha8Rng,
@@ -253,7 +255,7 @@ fn false_block(
     (block.to_bytes().into(), certificate)
 }
 
-/// As many signatures as a quorum has, all of them the traitor's.
+/// A certificate that names a quorum of signers but has only the traitor's signature.
 fn own_certificate(purse: &Purse, seat: &Seat, block: &Block) -> Certificate {
     let vote = BlockVote::sign(&block.header, seat.me, &seat.key, &purse.member);
     let n = seat.view.producers.len();

@@ -20,7 +20,7 @@ use crate::conduct::{self, Conduct};
 /// HoneyBadgerBFT as a member of the simulated network runs it.
 pub type PoaTraitor<G> = Traitor<HoneyBadger<G>, PoaAdversary>;
 
-/// What a member makes of the messages of HoneyBadgerBFT, and whether a correct one keeps its rules.
+/// Rewrites the HoneyBadgerBFT messages of a Byzantine member, and checks those of a correct one.
 pub struct PoaAdversary {
     me: NodeIndex,
     committee: Committee,
@@ -29,7 +29,7 @@ pub struct PoaAdversary {
 }
 
 impl PoaAdversary {
-    /// A correct member's conduct is looked at.
+    /// Checks the outgoing messages of a correct member.
     fn watch(&mut self, epoch: Epoch, step: Step<HoneyBadgerMessage>) -> Step<HoneyBadgerMessage> {
         let mut said = Vec::new();
         let step = step.redirect(|target, message| {
@@ -87,7 +87,8 @@ where
                 step.redirect(|to, message| silence::withhold(n, me, env, to, &message))
             }
             Some(Treason::Flooder) => self.flood.pour(committee, epoch, env, step),
-            // They lie in packets, or are honest copies: see the table of the folder.
+            // These behaviours act on packets or machines, not on the core: see the table in
+            // `mod.rs`.
             Some(
                 Treason::FalseHistorian
                 | Treason::Twins

@@ -1,5 +1,5 @@
-//! Speaks in other members' names: frames with their number or their key and its own signature, and
-//! trxs said to be theirs.
+//! Byzantine member that impersonates others. It signs frames and trxs that name another member as
+//! their sender.
 
 use std::sync::Arc;
 
@@ -22,26 +22,26 @@ use super::purse::Seat;
 pub(super) fn scheme<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
     let Some(seat) = from.purse.seat() else { return Vec::new() };
     let n = seat.view.producers.len() as u16;
-    // A number that nobody has is tried, too.
+    // The range includes one index outside the committee.
     let victim = NodeIndex((seat.me.0 + rng.random_range(1..=n)) % (n + 1));
     let mut packets = vec![from.purse.frame(seat, victim, &heard::<M>(from, rng))];
     let lies = lies::<M>(from, seat, victim);
     packets.push(from.purse.frame(seat, victim, &lies));
-    // Another's vote in a frame of its own.
+    // The traitor also sends the victim's forged vote in a frame of its own.
     packets.push(from.purse.frame(seat, seat.me, &lies));
     packets.push(another_members(from, rng, seat));
     packets.push(another_senders_trx(from, rng, seat));
     packets.into_iter().map(|packet| (Address::Everybody, packet)).collect()
 }
 
-/// What somebody said in a frame it has heard.
+/// The payloads of a random frame that the traitor has recorded.
 fn heard<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<(u8, Vec<u8>)> {
     let packet = from.memory.any(rng).and_then(|packet| from.purse.open::<M>(packet));
     let Some(Inbound::Committee(frame)) = packet else { return Vec::new() };
     frame.into_inner().payloads.iter().map(wire::encode_payload).collect()
 }
 
-/// A status that would end epochs and a vote, in the victim's name.
+/// A vote in the victim's name, and a status with an epoch far ahead.
 fn lies<M: Message>(from: &Vantage<'_>, seat: &Seat, victim: NodeIndex) -> Vec<(u8, Vec<u8>)> {
     let (id, hash) = (from.status.head.next(), Digest([1; 32]));
     let vote = BlockVote {
@@ -75,7 +75,7 @@ fn another_members(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &Seat) -> Pac
     let request = Digest(noise(rng, 32).try_into().expect("32 bytes"));
     let message = ChangeMessage::Ask { request };
     let own = wire::encode_member(&from.purse.group, &from.purse.member, &to, &message);
-    // Magic, version, kind, group; then the sender's key.
+    // The sender's key follows the magic, version, kind and group id.
     let start = wire::MAGIC.len() + 2 + 16;
     let mut bytes = own.bytes().to_vec();
     let mut writer = quorate_ledger::codec::Writer::new();
@@ -85,7 +85,7 @@ fn another_members(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &Seat) -> Pac
     bytes.into()
 }
 
-/// A trx that names another sender than the one who signed it.
+/// A trx whose sender is not its signer.
 fn another_senders_trx(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &Seat) -> Packet {
     let mut bytes = [0; 16];
     rng.fill_bytes(&mut bytes);

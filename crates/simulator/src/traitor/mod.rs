@@ -1,23 +1,23 @@
-//! Named adversaries: who betrays, and how. One file tells each family's story.
+//! Byzantine members (traitors), with one file for each kind of attack.
 //!
-//! | module | story | where it acts |
+//! | module | attack | acts on |
 //! |---|---|---|
-//! | `silence` | says nothing, or says it to some, now and then to the same for good | the core's step |
-//! | `proposals` | shares out two proposals, or shards that are none | the core's step |
+//! | `silence` | withholds messages from some members | the core's step |
+//! | `proposals` | broadcasts two proposals, or invalid shards | the core's step |
 //! | `votes` | votes both ways in binary agreement | the core's step |
-//! | `shares` | noise for threshold shares and joint signatures | the core's step |
-//! | `modsmart` | all this in the words of Mod-SMaRt, where a leader can lie most | the core's step |
-//! | `flood` | far-future epochs, storms of questions, junk, too large | the core's step, packets |
+//! | `shares` | forges threshold shares and joint signatures | the core's step |
+//! | `modsmart` | the same attacks on Mod-SMaRt, mainly as the leader | the core's step |
+//! | `flood` | sends future epochs, requests, junk and oversized packets | the core's step, packets |
 //! | `history` | false blocks, certificates, heads, statuses, documents | packets |
 //! | `ballots` | votes for other blocks than the decided one | packets |
-//! | `echoes` | what was said before: in older views, elsewhere, by others | packets |
-//! | `masks` | speaks in other members' names | packets |
-//! | `twins` | two machines with the same keys and the same past | the world |
-//! | `amnesia` | forgets at every restart what it said | the world |
+//! | `echoes` | replays packets, also in other views and groups | packets |
+//! | `masks` | impersonates other members | packets |
+//! | `twins` | runs on two machines with the same keys and data | the world |
+//! | `amnesia` | forgets its votes at every restart | the world |
 //!
-//! A traitor holds its own keys ([`purse::Purse`]), so what it makes is signed like anybody's; it
-//! cannot forge others' signatures. At most `f` producers betray, never the owner, who must lead
-//! changes; both twins are one traitor. A lying owner is not played.
+//! A traitor signs with its own keys ([`purse::Purse`]) and cannot forge the signatures of others.
+//! At most `f` producers are traitors, and a pair of twins counts as one. The owner is always
+//! correct, because it leads consensus changes.
 
 pub mod amnesia;
 mod ballots;
@@ -50,36 +50,35 @@ pub use self::core::{Actor, Adversary, Traitor};
 pub use self::honeybadger::PoaTraitor;
 pub use self::modsmart::BlockTraitor;
 
-/// What a member does wrong.
+/// The behaviour of a Byzantine member.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Treason {
-    /// Says nothing at all.
+    /// Sends no protocol messages.
     Silent,
-    /// Shares out another proposal to the second half of the committee.
+    /// Sends a different proposal to the second half of the committee.
     Equivocator,
-    /// Sends shards that don't fit their root, or a root whose shards are no proposal.
+    /// Sends shards that do not match their root, or that do not decode to one proposal.
     WrongShards,
     /// Sends random bytes as coin and decryption shares and joint signatures.
     Forger,
     /// Votes both ways in binary agreement and differently to different members.
     DoubleVoter,
-    /// Says each message to some and not to others; in every other epoch to the same ones, also
-    /// when it is asked again.
+    /// Sends each message to only some members. In every other epoch these stay the same, even for
+    /// retransmissions.
     Withholder,
-    /// Answers those who catch up with false blocks, certificates and documents, and says false
-    /// heads and statuses.
+    /// Sends false blocks, certificates, documents, heads and statuses to nodes that catch up.
     FalseHistorian,
-    /// Sends much, far ahead and too large.
+    /// Floods the others with requests, junk, oversized packets and messages for future epochs.
     Flooder,
-    /// Is two machines with the same keys, each of which is honest.
+    /// Runs on two machines with the same keys, each of which follows the protocol.
     Twins,
-    /// Loses the notes of what it said at every restart, and restarts often.
+    /// Restarts often, and forgets its votes each time.
     Amnesiac,
     /// Votes for blocks that were not decided, and too early.
     WrongBallots,
-    /// Sends again what it has heard and said, in other views, epochs and groups.
+    /// Replays packets, also in other views, epochs and groups.
     Echo,
-    /// Speaks in other members' names.
+    /// Names other members as the senders of its messages.
     Impersonator,
 }
 
@@ -127,9 +126,9 @@ impl Treason {
         Self::ALL.into_iter().find(|treason| treason.name() == name)
     }
 
-    /// Whether `f + 1` of this kind alone stop a committee, split it or keep it busy for ever. The
-    /// others have no power over what is ordered: they lie where a correct member looks, say nothing
-    /// new, or give up only their own proposal; or they do harm by chance.
+    /// Whether `f + 1` members with this behaviour are enough to stop, split or livelock a
+    /// committee. The other behaviours fail validation, add nothing new, cost only the traitor's
+    /// own proposal, or do harm only by chance.
     #[must_use]
     pub const fn breaks_beyond_f(self) -> bool {
         matches!(self, Self::Silent | Self::Forger | Self::DoubleVoter | Self::Twins)
@@ -137,30 +136,30 @@ impl Treason {
 }
 
 thread_local! {
-    /// The roles of the world that runs in this thread. A core is opened with nothing but its view
-    /// and keys, as in production, so it looks its role up by its member key.
+    /// The traitors of this thread's simulation. A core gets only its view and keys, as in
+    /// production, so it looks up its behaviour here by its member key.
     static ROLES: RefCell<BTreeMap<MemberPublicKey, Treason>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// Sets who betrays in this thread's world from the next step on.
+/// Sets the traitors of this thread's simulation, from the next step on.
 pub fn cast(roles: BTreeMap<MemberPublicKey, Treason>) {
     ROLES.with(|cell| *cell.borrow_mut() = roles);
 }
 
-/// What a member does wrong in this thread's world, if anything.
+/// A member's Byzantine behaviour; `None` if it is correct.
 #[must_use]
 pub fn role_of(member: &MemberPublicKey) -> Option<Treason> {
     ROLES.with(|cell| cell.borrow().get(member).copied())
 }
 
-/// What one message of a core becomes.
+/// The messages that a traitor sends in place of one message of its core.
 type Sent = Vec<(Target, HoneyBadgerMessage)>;
 
 fn in_slot(epoch: Epoch, proposer: NodeIndex, message: SlotMessage) -> HoneyBadgerMessage {
     HoneyBadgerMessage { epoch, body: EpochMessage::Slot(proposer, message) }
 }
 
-/// What everybody is told, told to each on its own.
+/// Expands a broadcast into one target for each member.
 fn each(n: usize, target: Target) -> Vec<Target> {
     match target {
         Target::All => (0..n).map(|i| Target::One(NodeIndex(i as u16))).collect(),

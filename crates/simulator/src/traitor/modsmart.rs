@@ -1,13 +1,13 @@
 //! The traitors of Mod-SMaRt, and of groups that change between the two protocols of blocks.
 //!
-//! | treason | what a member says, above all as the leader |
+//! | behaviour | what the member sends, mainly as the leader |
 //! |---|---|
 //! | silent | nothing |
 //! | equivocate | one value to half of the committee and another one to the rest, with votes for both |
-//! | wrong_shards | proposals that are none: junk, no trxs, a time far ahead, trxs that nobody signed |
+//! | wrong_shards | invalid proposals: junk, no trxs, a time far ahead, unsigned trxs |
 //! | forged_shares | reports that hide or invent votes, signed by itself; noise for signatures |
 //! | double_vote | votes for a value to some and for another one to others; complaints about every leader |
-//! | withhold | each message to some and not to others: also SYNC, so that a regency opens for a part only |
+//! | withhold | each message to only some members, including SYNC, so that only they enter a regency |
 //! | flood | regencies, epochs and values that do not exist |
 
 use std::collections::BTreeMap;
@@ -36,34 +36,35 @@ use crate::conduct;
 /// A member of a group that either protocol may order, as the simulated network runs it.
 pub type BlockTraitor<G> = Traitor<Ordering<G>, BlockAdversary>;
 
-/// Chance that a step of a flooder carries a flood.
+/// Chance that a step of a flooder sends a flood.
 const POURS: f64 = 0.1;
-/// Messages in one flood.
+/// Number of messages in one flood.
 const MESSAGES: usize = 40;
 /// Pause after a flood in ms, so that two flooders do not answer each other without end.
 const PAUSE_MS: u64 = 10;
-/// Chance that a double voter complains about the leader with a message.
+/// Chance per message that a double voter also complains about the leader.
 const COMPLAINS: f64 = 0.05;
 
 type Sent = Vec<(Target, ModSmartMessage)>;
 
-/// What a member of one view makes of its messages.
+/// The adversary for the protocol of one view.
 #[expect(clippy::large_enum_variant, reason = "a few in a world")]
 pub enum BlockAdversary {
     /// The view is ordered by HoneyBadgerBFT.
     Poa(PoaAdversary),
-    /// The view has a leader.
+    /// The view is ordered by Mod-SMaRt.
     Bft(BftAdversary),
 }
 
-/// A traitor's place in a view with a leader.
+/// Rewrites the Mod-SMaRt messages of a Byzantine member.
 pub struct BftAdversary {
     view: Arc<View>,
     key: ViewKey,
     me: NodeIndex,
-    /// What equivocators tell each half of the committee in place of each of these values.
+    /// Maps a value's hash to the hashes of the two variants that equivocators send to the halves
+    /// of the committee.
     tales: BTreeMap<Digest, [Digest; 2]>,
-    /// When a flooder may pour again.
+    /// The earliest time of the next flood.
     next: Time,
 }
 
@@ -127,7 +128,8 @@ where
 }
 
 impl BftAdversary {
-    /// An equivocator votes for both values of another one that leads.
+    /// Notes the variants of a received proposal, so that an equivocator can support an
+    /// equivocating leader.
     fn hears(&mut self, message: &ModSmartMessage) {
         if let Body::Propose { value, .. } = &message.body
             && role_of(&self.view.producers[self.me.get()].member) == Some(Treason::Equivocator)
@@ -136,7 +138,7 @@ impl BftAdversary {
         }
     }
 
-    /// The two values that equivocators tell in place of this one.
+    /// Records and returns the two variants that equivocators send in place of `value`.
     fn tell_two(&mut self, value: &Value) -> [Value; 2] {
         let two = two_of(value);
         let hashes = [two[0].hash(), two[1].hash()];
@@ -161,7 +163,8 @@ impl BftAdversary {
             Some(Treason::DoubleVoter) => step.redirect(|to, said| self.double(env, to, said)),
             Some(Treason::Withholder) => step.redirect(|to, said| withhold(n, env, to, &said)),
             Some(Treason::Flooder) => self.pour(env, epoch, step),
-            // They lie in packets, or are honest copies: see the table of the folder.
+            // These behaviours act on packets or machines, not on the core: see the table in
+            // `mod.rs`.
             None
             | Some(
                 Treason::FalseHistorian
@@ -219,7 +222,7 @@ impl BftAdversary {
         };
         let value = Value::new(regency, batch.into());
         let hash = value.hash();
-        // Its vote goes with it, so that the others could decide it.
+        // The traitor also votes for the invalid value, to help it reach a quorum.
         [Body::Propose { regency, value }, Body::Write { regency, hash }]
             .into_iter()
             .map(|body| (target, ModSmartMessage { epoch, body }))
@@ -339,8 +342,8 @@ impl BftAdversary {
     }
 }
 
-/// Says each message to some; what is missing comes when it is asked for again, except in every other epoch, where
-/// the first half of the committee never hears what the traitor says as the leader.
+/// Sends a message to a random subset, so that retransmissions fill the gaps. In odd epochs,
+/// however, the first half of the committee never gets the traitor's PROPOSE or SYNC.
 fn withhold(n: usize, env: &mut Env, target: Target, message: &ModSmartMessage) -> Sent {
     let leads = matches!(message.body, Body::Propose { .. } | Body::Sync { .. });
     let steady = leads && message.epoch.0 % 2 == 1;
@@ -352,8 +355,8 @@ fn withhold(n: usize, env: &mut Env, target: Target, message: &ModSmartMessage) 
     all.filter(|to| hears(to, env)).map(|to| (to, message.clone())).collect()
 }
 
-/// Two values as good as the given one: the same trxs at two times, a nanosecond apart. Either of the two gives the
-/// same pair, so that equivocators tell the same halves the same.
+/// Two variants of a value, with the same trxs and timestamps one nanosecond apart. Either variant
+/// yields the same pair, so all equivocators send the same one to each half.
 fn two_of(value: &Value) -> [Value; 2] {
     [0, 1].map(|odd| {
         let batch = match Proposal::decode(value.batch()) {
@@ -365,7 +368,7 @@ fn two_of(value: &Value) -> [Value; 2] {
 }
 
 fn any_hash(env: &mut Env) -> Digest {
-    // Few different ones, so that traitors may meet.
+    // With few hashes, several traitors sometimes choose the same.
     Digest([env.rng.random_range(0..4); 32])
 }
 

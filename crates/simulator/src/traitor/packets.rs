@@ -1,4 +1,4 @@
-//! What a traitor does with packets: those its replica sends, and those it makes on its own.
+//! Attacks on packets: a traitor rewrites those of its replica, and sends others on a timer.
 
 use quorate_consensus::core::Message;
 use quorate_ledger::ids::GroupId;
@@ -10,22 +10,22 @@ use rand_chacha::ChaCha8Rng;
 use super::purse::Purse;
 use super::{Treason, ballots, echoes, flood, history, masks};
 
-/// Time between two moments at which a traitor does something on its own, in ms.
+/// Interval between the ticks at which a traitor acts on its own, in ms.
 pub const BEAT_MS: u64 = 100;
-/// Packets a traitor remembers.
+/// Maximum number of packets that a traitor keeps for replay.
 const MEMORY: usize = 64;
-/// Longest packet worth remembering, in bytes.
+/// Maximum size of a kept packet, in bytes. Together the two limits allow 16 MiB.
 const MEMORABLE: usize = 256 * 1024;
 
 /// A packet, and to whom it goes.
 pub type Addressed = (Address, Packet);
 
-/// Some of the packets that a traitor has heard and sent, old ones among them.
+/// A random sample of the packets that a traitor has received and sent.
 #[derive(Clone, Default)]
 pub struct Memory(Vec<Packet>);
 
 impl Memory {
-    /// Remembers a packet, maybe in place of another one.
+    /// Keeps a packet. If the sample is full, the packet may replace a random one.
     pub fn keep(&mut self, rng: &mut ChaCha8Rng, packet: &Packet) {
         if packet.len() > MEMORABLE {
             return;
@@ -38,24 +38,24 @@ impl Memory {
         }
     }
 
-    /// One of them.
+    /// A random packet of the sample.
     pub fn any(&self, rng: &mut ChaCha8Rng) -> Option<&Packet> {
         (!self.0.is_empty()).then(|| &self.0[rng.random_range(0..self.0.len())])
     }
 
-    /// All of them.
+    /// All packets of the sample.
     pub fn iter(&self) -> impl Iterator<Item = &Packet> {
         self.0.iter()
     }
 }
 
-/// What a traitor has and sees in one group.
+/// The keys and knowledge of a traitor in one group.
 pub struct Vantage<'a> {
     /// Its keys.
     pub purse: &'a Purse,
-    /// What it remembers.
+    /// The packets that it has kept.
     pub memory: &'a Memory,
-    /// Where its own replica is.
+    /// The status of its own replica.
     pub status: &'a GroupStatus,
     /// All groups of its machine.
     pub groups: &'a [GroupId],
@@ -63,7 +63,7 @@ pub struct Vantage<'a> {
     pub now_ns: i64,
 }
 
-/// What a packet of its replica becomes; nothing if it leaves as it is.
+/// The packets that a traitor sends in place of one of its replica; `None` leaves that unchanged.
 #[must_use]
 pub fn rewrite<M: Message>(
     treason: Treason,
@@ -78,7 +78,7 @@ pub fn rewrite<M: Message>(
     }
 }
 
-/// What a traitor sends on its own at a beat.
+/// The packets that a traitor sends on its own at a tick.
 #[must_use]
 pub fn scheme<M: Message>(
     treason: Treason,

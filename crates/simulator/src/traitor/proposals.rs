@@ -1,4 +1,4 @@
-//! Proposals that are two, or none: equivocation and wrong shards in the reliable broadcast.
+//! Byzantine member that equivocates or sends invalid shards in the reliable broadcast.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use rand::Rng;
 
 use super::{Sent, in_slot};
 
-/// The second half of the committee is given the shards of another value.
+/// Sends the shards of another value to the second half of the committee.
 pub(super) fn equivocate(
     committee: Committee,
     target: Target,
@@ -36,9 +36,9 @@ pub(super) fn equivocate(
     vec![(target, message)]
 }
 
-/// A tree over shards that are no codeword: every path fits, but what comes out depends on the
-/// shards taken. The first ones alone give a proposal, whose time, very early or very late, would
-/// count.
+/// Shards with valid Merkle paths that are not a codeword, so that the decoded value depends on
+/// which shards a member uses. The data shards alone decode to a proposal with an extreme
+/// timestamp, which would affect the block's time.
 fn half_a_proposal(committee: Committee, epoch: Epoch) -> Vec<Fragment> {
     const CLEAR: u8 = 0;
     let time_ns = if epoch.0.is_multiple_of(2) { 0 } else { i64::MAX };

@@ -1,5 +1,5 @@
-//! What a traitor can sign with: its member key, and its keys of the views it produces in. They are
-//! taken from a copy of its disk, as a thief would.
+//! A traitor's signing keys: its member key, and its view keys, which the simulator reads from a
+//! copy of its disk.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::View;
 use quorate_replica::wire::{self, Inbound, Packet, VerifyContext};
 
-/// A view's seat: whose it is, and the key that signs for it.
+/// A traitor's position and key in one view.
 #[derive(Clone)]
 pub struct Seat {
     /// The view.
@@ -30,13 +30,12 @@ pub struct Purse {
     pub group: GroupId,
     /// Its member key.
     pub member: MemberKey,
-    /// Its seats, the latest view's last. A view that has ended keeps its seat: a thief erases
-    /// nothing.
+    /// Its view keys, the latest last. Unlike a correct member, it keeps those of ended views.
     pub seats: Vec<Seat>,
 }
 
 impl Purse {
-    /// No seats yet.
+    /// A key set without view keys.
     #[must_use]
     pub const fn new(group: GroupId, member: MemberKey) -> Self {
         Self { group, member, seats: Vec::new() }
@@ -57,13 +56,13 @@ impl Purse {
         }
     }
 
-    /// The latest view's seat.
+    /// The position and key in the latest view.
     #[must_use]
     pub fn seat(&self) -> Option<&Seat> {
         self.seats.last()
     }
 
-    /// What a packet says, if it is a good one of a view the traitor knows.
+    /// Decodes and verifies a packet; `None` if it is invalid or of an unknown view.
     #[must_use]
     pub fn open<M: Message>(&self, packet: &Packet) -> Option<Inbound<M>> {
         let views = self.seats.iter().map(|seat| Arc::clone(&seat.view)).collect();
@@ -71,7 +70,7 @@ impl Purse {
         wire::verify_held(packet, &context).ok()
     }
 
-    /// A frame of these payloads, said to be by `sender`, signed by the traitor.
+    /// Builds a frame that names `sender` and is signed by the traitor.
     #[must_use]
     pub fn frame(&self, seat: &Seat, sender: NodeIndex, payloads: &[(u8, Vec<u8>)]) -> Packet {
         let payloads: Vec<&(u8, Vec<u8>)> = payloads.iter().collect();

@@ -1,4 +1,4 @@
-//! Noise in place of coin shares, decryption shares and joint signatures.
+//! Byzantine member that sends random bytes as coin shares, decryption shares and joint signatures.
 
 use quorate_consensus::core::{Env, Target};
 use quorate_consensus::honeybadger::message::{

@@ -1,9 +1,9 @@
-//! Says each message to some and not to others. (Who says nothing at all needs no code.)
+//! Byzantine member that sends each message to only some members.
 //!
-//! In every other epoch it draws each time, so that what is missing comes when it is asked for
-//! again. In the others it has favourites, for good: of its own proposal two members get their
-//! shards and only the first of them its ECHO and READY, whenever they ask, while everybody hears
-//! its votes. That is as much as one member can do to make a single other one certain.
+//! In even epochs it draws the recipients for each message, so retransmissions fill the gaps. In
+//! odd epochs they are fixed: two members get the shards of its proposal, only the first of them
+//! gets its ECHO and READY, and all get its votes. That is the most that one member can do to make
+//! exactly one other deliver the proposal.
 
 use quorate_consensus::core::{Env, Target};
 use quorate_consensus::honeybadger::message::{
@@ -29,10 +29,10 @@ pub(super) fn withhold(
         .collect()
 }
 
-/// Whether a member with favourites says this to `to`.
+/// Whether the traitor sends this message to `to` in an odd epoch.
 fn says(n: usize, me: NodeIndex, to: Target, message: &HoneyBadgerMessage) -> bool {
     let Target::One(to) = to else { return true };
-    // Favourites take turns: the first is so many places behind the traitor, and the second next.
+    // The two recipients are neighbours in the committee, and rotate with the epoch.
     let others = n as u64 - 1;
     let place = (usize::from(to.0) + n - me.get() - 1) as u64 % n as u64;
     let first = message.epoch.0 / 2 % others;

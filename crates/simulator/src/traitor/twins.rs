@@ -1,19 +1,20 @@
-//! Two machines with the same keys and the same past, each of which is honest by itself: what a
-//! restored backup beside the original is. Who hears which of them decides what they can do.
+//! Byzantine member that runs on two machines with the same keys and data, like a restored backup
+//! next to its original. Each twin follows the protocol, and the routing of packets makes them
+//! diverge.
 
 use std::collections::BTreeSet;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-/// Who hears which twin.
+/// How the network routes packets between the twins and the other nodes.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Company {
-    /// These nodes know the second only, the others the first.
+    /// These nodes reach only the second twin, and the others only the first.
     Parted(BTreeSet<usize>),
-    /// Everybody knows both.
+    /// All nodes reach both twins.
     Shared,
-    /// Each packet finds one of them.
+    /// Each packet to or from a twin is delivered with probability one half.
     Mixed,
 }
 
@@ -36,12 +37,12 @@ impl Twins {
         Self { first, second, company }
     }
 
-    /// Whether a packet between these two machines is not for this twin.
+    /// Whether the routing of the twins drops a packet from `from` to `to`.
     pub fn miss(&self, rng: &mut ChaCha8Rng, from: usize, to: usize) -> bool {
         let twin = |node| node == self.first || node == self.second;
         let (twin, other) = match (twin(from), twin(to)) {
             (false, false) => return false,
-            // They do not know of each other.
+            // The twins never reach each other.
             (true, true) => return true,
             (true, false) => (from, to),
             (false, true) => (to, from),

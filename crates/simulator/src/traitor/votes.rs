@@ -1,4 +1,4 @@
-//! Votes both ways in binary agreement, differently to different members, and forges coins.
+//! Byzantine member that sends conflicting votes in binary agreement, and forges coins.
 
 use quorate_consensus::core::{Env, Target};
 use quorate_consensus::honeybadger::message::{
@@ -8,7 +8,8 @@ use rand::RngExt;
 
 use super::{Sent, each, in_slot, noise};
 
-/// How often a double voter says a vote that isn't its core's.
+/// Number of copies of each false BVAL: a quorum in a committee of four, if a receiver counted
+/// messages.
 const INSISTS: usize = 3;
 /// Bytes of a joint signature.
 const JOINT_BYTES: usize = 48;
@@ -22,8 +23,8 @@ pub(super) fn double(n: usize, env: &mut Env, target: Target, message: HoneyBadg
         let flip = env.rng.random_bool(0.5);
         let lie = match agreement.clone() {
             AgreementMessage::BVal { round, value } => {
-                // Both values to everybody is even allowed; the order isn't the same. To insist helps
-                // where messages are counted instead of members.
+                // The protocol allows BVAL for both values. The copies expose a receiver that
+                // counts messages instead of members.
                 let other = SlotMessage::Agreement(AgreementMessage::BVal { round, value: !value });
                 let other = in_slot(message.epoch, *proposer, other);
                 sent.extend(std::iter::repeat_n((to, other), INSISTS));

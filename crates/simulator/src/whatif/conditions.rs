@@ -1,8 +1,8 @@
-//! Where the nodes are and how far from each other: regions, round-trip times, lines.
+//! The modelled network: regions, round-trip times and bandwidth.
 
 use serde::{Deserialize, Serialize};
 
-/// A line's bandwidth that is as good as none.
+/// A bandwidth so high that it never limits a node, in Mbit/s.
 pub const NO_LIMIT_MBIT: u64 = 100_000;
 
 /// The network between nodes, as a TOML file describes it.
@@ -14,13 +14,12 @@ pub struct Conditions {
     /// Round-trip times in milliseconds, a row for each region: `rtt_ms[a][b]` from a to b. The
     /// diagonal is the time between two nodes of one region.
     pub rtt_ms: Vec<Vec<f64>>,
-    /// What a node's line carries out, in Mbit/s.
+    /// Each node's outgoing bandwidth, in Mbit/s.
     pub bandwidth_mbit: u64,
-    /// A packet takes up to so many percent of its delay longer, evenly drawn.
+    /// Maximum jitter in percent of a packet's delay, uniformly distributed.
     #[serde(default)]
     pub jitter_percent: u64,
-    /// Packets are on this machine's own network, all nodes share its cores and disk, and so do the
-    /// clients.
+    /// Whether all nodes and clients share one machine's cores, disk and loopback network.
     #[serde(default)]
     pub one_machine: bool,
 }
@@ -28,10 +27,10 @@ pub struct Conditions {
 /// Why a file of conditions cannot be used.
 #[derive(Clone, PartialEq, Debug, thiserror::Error)]
 pub enum ConditionsError {
-    /// It is no TOML, or lacks a field, or has one that is not known.
+    /// The file is not valid TOML, lacks a field, or has an unknown one.
     #[error("{0}")]
     Toml(String),
-    /// A field says something impossible.
+    /// A field has an invalid value.
     #[error("{field}: {why}")]
     Field {
         /// The field.
@@ -51,7 +50,7 @@ impl Conditions {
         Self::parse(include_str!("../../../../vectors/wan.toml")).expect("the file is good")
     }
 
-    /// Nodes that are processes on one machine: 0.05 ms there and back.
+    /// Nodes that are processes on one machine, with a round-trip time of 0.05 ms.
     #[must_use]
     pub fn loopback() -> Self {
         Self {

@@ -1,8 +1,7 @@
-//! What things cost on a machine: a table of nanoseconds, measured there and charged here.
+//! The cost table: the measured nanoseconds that the model charges for each operation.
 //!
-//! The simulator has no clock of its own, so it is lent one to measure with
-//! ([`super::operations`]); what needs an operating system (packets, posts, syncs) the caller
-//! measures and fills in.
+//! The simulator reads no clock, so the caller passes one to [`super::operations`]. The caller also
+//! measures the entries that need an operating system: packets, posts and syncs.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,37 +9,37 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CommitteeCosts {
-    /// Producers.
+    /// Number of producers.
     pub nodes: u64,
-    /// Putting `n - f` shares together and verifying the joint signature once.
+    /// Combining `n - f` shares and verifying the joint signature once.
     pub combine: u64,
-    /// Cutting a KiB of a proposal into shards, and the Merkle tree over them.
+    /// Erasure-coding a KiB of a proposal, and building the Merkle tree over the shards.
     pub encode_kib: u64,
-    /// Putting a KiB of a proposal together, and encoding it again to check its root.
+    /// Decoding a KiB of a proposal, and encoding it again to check its root.
     pub decode_kib: u64,
-    /// One protocol message taken by the ordering core.
+    /// Handling one protocol message in the ordering core.
     pub message: u64,
 }
 
-/// What each costly operation costs, in nanoseconds of a core unless said otherwise.
+/// The cost of each expensive operation, in nanoseconds of processor time unless stated otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Costs {
     /// Payload of the trxs the table was measured with, in bytes.
     pub trx_bytes: u64,
-    /// What work takes when all cores are busy, in percent of what it takes on one alone, which is
-    /// what all other entries say: cores may share what they are made of.
+    /// The cost of work while all cores are busy, in percent of its cost on a single busy core,
+    /// which the other entries assume. Cores may share caches and execution units.
     pub crowded_percent: u64,
     /// Waking another thread: a packet goes from the network's thread to one that verifies, and
     /// from there to the group's.
     pub thread_wake: u64,
-    /// What a job costs more, beside [`Costs::thread_wake`], that another thread gives to one that
-    /// sleeps: it comes to a cache that is empty, or somebody else's. Measured on cores that sleep.
+    /// Extra cost of a job on a thread that was asleep and has cold caches, on top of
+    /// [`Costs::thread_wake`]. Measured on idle cores.
     pub thread_alone: u64,
-    /// Waking a thread that waits for the network: what a packet that comes alone costs more at each
-    /// end than one of a burst.
+    /// Waking a network thread: the extra cost of an isolated packet at each end, compared with one
+    /// in a burst.
     pub runtime_wake: u64,
-    /// A turn of a group's thread in which nothing happens.
+    /// An empty turn of a group's thread.
     pub turn: u64,
     /// Ed25519 signature over a committee frame.
     pub frame_sign: u64,
@@ -71,7 +70,7 @@ pub struct Costs {
     pub trx_replay: u64,
     /// Reading a KiB of a gossiped block that is known already.
     pub block_kib: u64,
-    /// Sealing a proposal, without its bytes.
+    /// The fixed cost of sealing a proposal.
     pub seal: u64,
     /// Sealing a KiB.
     pub seal_kib: u64,
@@ -79,17 +78,17 @@ pub struct Costs {
     pub share: u64,
     /// Verifying a joint signature.
     pub joint_verify: u64,
-    /// Opening a proposal whose key is known, without its bytes.
+    /// The fixed cost of opening a proposal whose key is known.
     pub open: u64,
     /// Opening a KiB.
     pub open_kib: u64,
     /// Writing a KiB to a file, without the sync.
     pub write_kib: u64,
-    /// Waiting time of one sync of the disk that nobody else uses; no core is busy meanwhile.
+    /// Latency of a sync on an otherwise idle disk. It uses no processor time.
     pub disk_sync: u64,
-    /// Waiting time of a sync while three others are under way on the same disk.
+    /// Latency of a sync while three others are in progress on the same disk.
     pub disk_sync_busy: u64,
-    /// What a sync costs a core.
+    /// Processor time of a sync.
     pub disk_sync_cpu: u64,
     /// A packet on a stream through the real network stack, both ends together.
     pub packet: u64,
@@ -97,41 +96,40 @@ pub struct Costs {
     pub packet_kib: u64,
     /// A gossiped packet at one receiver through the real network stack, both ends together.
     pub gossip: u64,
-    /// What a gossiped packet that comes alone costs its sender more, beside waking the threads: timers.
+    /// Extra cost of the timers at the sender of an isolated gossip packet.
     pub gossip_wake: u64,
     /// A gossiped KiB at one receiver, both ends together.
     pub gossip_kib: u64,
-    /// Opening a link to another node, both ends together: from the lookup of who is in the group
-    /// until each knows that the other is there.
+    /// Opening a link, from peer discovery until both nodes know each other; both ends together.
     pub link: u64,
-    /// What is left of the time that this takes between two nodes of one machine: no core is busy.
+    /// The idle part of the time to open a link between two nodes on one machine.
     pub link_wait: u64,
     /// What a node without posts uses in a second: heartbeats, pings, timers.
     pub idle: u64,
-    /// A question for the head at the client that asks it, alone, with all that is woken for it.
+    /// An isolated request for the head at the client, including wake-ups.
     pub client_look: u64,
     /// The same at the node that answers it.
     pub api_look: u64,
     /// A post through the HTTP API, without what the group's thread does.
     pub api_post: u64,
-    /// What a post that comes alone costs more there than one of many: threads sleep.
+    /// Extra cost of an isolated post at the API, whose threads were asleep.
     pub api_alone: u64,
     /// A post at the client that makes it, with its share of reading its block.
     pub client_post: u64,
-    /// What a post that is made alone costs more there.
+    /// Extra cost of an isolated post at the client.
     pub client_alone: u64,
     /// Time from the start of a node's process until its API answers, with an empty ledger.
     pub start: u64,
-    /// How much longer that takes for each trx in its ledger.
+    /// Extra start time for each trx in the ledger.
     pub start_trx: u64,
-    /// By size of the committee, ascending.
+    /// The costs that depend on the committee's size, in ascending order of size.
     pub committees: Vec<CommitteeCosts>,
 }
 
 /// Why a table cannot be used.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CostsError {
-    /// It was measured with other trxs.
+    /// It was measured with another payload size.
     #[error("the table was measured with trxs of {found} bytes, not {asked}: measure again")]
     TrxBytes {
         /// Payload in the table.
@@ -160,8 +158,7 @@ impl Costs {
         Ok(())
     }
 
-    /// Costs in a committee of `nodes`: between two sizes of the table on the straight line, above
-    /// the largest on the line through the last two.
+    /// The costs for a committee of `nodes`, linearly interpolated or extrapolated from the table.
     #[must_use]
     pub fn committee(&self, nodes: u64) -> CommitteeCosts {
         let place = self.committees.iter().position(|c| c.nodes >= nodes);
@@ -191,8 +188,8 @@ impl Costs {
         }
     }
 
-    /// What a measured time of work would have been on a core alone, if `busy` of all `cores` were busy
-    /// meanwhile on average.
+    /// Removes the effect of contention from a time that was measured while `busy` of the `cores`
+    /// were busy on average.
     #[must_use]
     pub fn alone(&self, measured: u64, busy: f64, cores: usize) -> u64 {
         let others = (busy - 1.0).max(0.0) / cores.saturating_sub(1).max(1) as f64;
@@ -200,14 +197,13 @@ impl Costs {
         (measured as f64 / (1.0 + more)) as u64
     }
 
-    /// What a number of bytes costs at a price for a KiB.
+    /// The cost of `bytes` at a price per KiB.
     #[must_use]
     pub const fn bytes(price_kib: u64, bytes: u64) -> u64 {
         price_kib * bytes / 1024
     }
 
-    /// A table of round figures of a machine that does not exist, for tests of everything but the
-    /// figures themselves.
+    /// A table of invented figures, for tests that do not depend on real costs.
     #[must_use]
     pub fn invented(trx_bytes: u64) -> Self {
         let committee = |nodes: u64| CommitteeCosts {

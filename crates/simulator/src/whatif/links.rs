@@ -1,8 +1,8 @@
-//! Nodes that start, crash and come back, and links between them: a node that comes back has none, and
-//! opens one to each other node.
+//! Starts, crashes and restarts nodes, and models their links. A restarted node dials every other
+//! node.
 //!
-//! As in the node: what is said on a stream to a member that is away waits for it, up to a bound,
-//! if its place is known; gossip does not wait. A node that has just started knows nobody's place.
+//! As in the real node, a sender queues a bounded amount of stream packets for a disconnected
+//! member whose address it knows, and drops gossip. A restarted node knows no addresses.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -15,34 +15,33 @@ use super::engine::{Engine, Event, Job, Threads, peer};
 use super::open_store;
 use super::packets::Packet;
 
-/// Most bytes that wait on each lane for a node that is away, as in the node. The oldest go first.
+/// Maximum number of bytes queued on each lane for a disconnected node, as in the node. The oldest
+/// packets are dropped first.
 const MAX_QUEUED_AWAY: usize = 512 * 1024;
-/// Packets up to this size use the first lane, as in the node.
+/// Packets of up to this many bytes use the first lane, as in the node.
 const SMALL: usize = 64 * 1024;
-/// What waits for a node that is away is outdated when another packet comes so much later, as in the
-/// node.
+/// A new packet evicts queued ones that are older than this many microseconds, as in the node.
 const OUTDATED_US: u64 = 1_000_000;
 
-/// Round trips until a node that has started knows where the others are: one question to a node that
-/// it has a link to already.
+/// Round trips until a restarted node knows the others' addresses: one request over an existing
+/// link.
 const LOOK_UP_TRIPS: u64 = 1;
 
-/// Round trips from the dial of a node until both ends know that the other is in the group and
-/// where: TCP; noise, whose negotiation travels with its first message and whose end travels with
-/// what follows; the negotiation of the stream for gossip, on which the group is named; the
-/// negotiation and first byte of the stream for packets. What the end that accepts says comes half a
-/// round trip after what it answers, for gossip and for packets.
+/// Round trips from a dial until both ends know each other as members of the group. They cover TCP,
+/// Noise (whose first and last messages travel with their neighbours), the gossip stream that names
+/// the group, and the packet stream up to its first byte. On each stream the acceptor answers half
+/// a round trip later.
 const LINK_TRIPS: u64 = 5;
 
-/// What waits for a node on one lane.
+/// One lane's queue for a disconnected node.
 #[derive(Default)]
 struct Lane {
-    /// With the time when each came.
+    /// The packets, each with the time at which it was queued.
     packets: VecDeque<(u64, Rc<Packet>)>,
     bytes: usize,
 }
 
-/// What waits for a node.
+/// The queues of small and large packets for a disconnected node.
 #[derive(Default)]
 pub(super) struct Held([Lane; 2]);
 
@@ -65,24 +64,24 @@ impl Held {
     }
 }
 
-/// What a node has of another one.
+/// One node's link to another.
 pub(super) struct Link {
-    /// Packets get there.
+    /// Whether the link is connected.
     pub up: bool,
-    /// Its place is known.
+    /// Whether the other node's address is known.
     known: bool,
     held: Held,
 }
 
 impl Link {
-    /// To a node that was there from the beginning.
+    /// A connected link, as all are at the start.
     pub fn up() -> Self {
         Self { up: true, known: true, held: Held::default() }
     }
 }
 
 impl Engine {
-    /// Starts a node. All have links when they are started for the first time.
+    /// Starts a node. At its first start its links are already connected.
     pub fn start(&mut self, at: usize) {
         let seed = self.nodes[at].disk.wear().bytes ^ (at as u64) << 32;
         let now = self.clock();
@@ -122,7 +121,7 @@ impl Engine {
         }
     }
 
-    /// The power of a node goes, and comes back `down_us` later.
+    /// Cuts a node's power, and restarts it `down_us` microseconds later.
     pub fn crash(&mut self, at: usize, down_us: u64) {
         for threads in [Threads::Network, Threads::Api, Threads::Verifiers, Threads::Group] {
             let (processor, pool) = self.place(at, threads);
@@ -145,17 +144,17 @@ impl Engine {
             .map(|(ticket, _)| *ticket)
             .collect();
         for ticket in lost {
-            // Its client hears nothing and asks another node.
+            // The client gets no answer and retries at another node.
             let (_, post) = self.asked.remove(&ticket).expect("just seen");
             self.again(post);
         }
         self.at(self.now + down_us, Event::Restart { node: at });
     }
 
-    /// A node that came back looks up where the others are, and dials them.
+    /// Makes a restarted node look up the others' addresses and dial them.
     pub fn dial(&mut self, node: usize) {
         let life = self.nodes[node].life;
-        // Who answers its question is as far away as the first of the others.
+        // The model sends the lookup to the first of the other nodes.
         let look_up = LOOK_UP_TRIPS * 2 * self.conditions.travel_us(node, usize::from(node == 0));
         let moment = self.now + look_up + self.costs.link_wait / 1_000;
         for other in (0..self.nodes.len()).filter(|other| *other != node) {
@@ -163,7 +162,8 @@ impl Engine {
         }
     }
 
-    /// It is an end's turn, in a round trip of a link that a node dials.
+    /// Handles a handshake message: queues the receiver's work, or connects the link after the last
+    /// round trip.
     pub fn link_arrives(&mut self, node: usize, life: u64, other: usize, trip: u64, accepts: bool) {
         if self.nodes[node].life != life || !self.is_up(other) {
             return;
@@ -175,19 +175,19 @@ impl Engine {
         self.push(at, Threads::Network, Job::Link { node, life, other, trip, accepts });
     }
 
-    /// What that costs it.
+    /// The cost of one handshake step at one end, in ns.
     pub const fn link_price(&self) -> u64 {
         self.costs.link / (2 * LINK_TRIPS)
     }
 
-    /// It has done its part, which travels to the other end.
+    /// Sends the next handshake message to the other end.
     pub fn link_says(&mut self, node: usize, life: u64, other: usize, trip: u64, accepted: bool) {
         let (trip, moment) = (trip + u64::from(accepted), self.conditions.travel_us(node, other));
         let accepts = !accepted;
         self.at(self.now + moment, Event::Link { node, life, other, trip, accepts });
     }
 
-    /// Both know where the other is, and what waited leaves.
+    /// Connects two nodes, and sends the packets that they have queued for each other.
     fn link(&mut self, node: usize, other: usize) {
         for (from, to) in [(node, other), (other, node)] {
             let link = &mut self.nodes[from].links[to];
@@ -201,7 +201,7 @@ impl Engine {
         self.give(other, Input::Connected(peer(node)), 0);
     }
 
-    /// A packet for a node that there is no link to.
+    /// Queues or drops a packet for a disconnected node.
     pub fn hold(&mut self, from: usize, to: usize, packet: Rc<Packet>) {
         let now = self.now;
         let link = &mut self.nodes[from].links[to];
@@ -210,7 +210,7 @@ impl Engine {
         }
     }
 
-    /// A node is gone, with all that it knew.
+    /// Disconnects a crashed node, which loses its queues and addresses.
     pub fn cut(&mut self, at: usize) {
         for other in 0..self.nodes.len() {
             self.nodes[other].links[at].up = false;

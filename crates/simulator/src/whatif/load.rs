@@ -1,4 +1,4 @@
-//! Clients that post, and when they see their posts in a block.
+//! The modelled clients, which post and measure the latency until each post is in a block.
 
 use std::collections::BTreeMap;
 
@@ -14,19 +14,22 @@ use rand_chacha::ChaCha20Rng;
 
 use super::engine::{BEGIN_MS, Engine, Event, Job, Threads};
 
-/// Members that sign posts, as in the load benchmark.
+/// Number of members that sign posts, as in the load benchmark.
 const SIGNERS: usize = 64;
-/// How long a client waits before it posts again where the pool was full, as in the load benchmark.
+/// Delay before a client retries a post that a full pool has refused, in microseconds, as in the
+/// load benchmark.
 const BACK_OFF_US: u64 = 1_000_000;
-/// How often a client on the nodes' own machine looks at the head, as in the load benchmark.
+/// Interval at which a client on the nodes' machine polls the head, in microseconds, as in the load
+/// benchmark.
 pub(super) const WATCH_US: u64 = 10_000;
 
-/// How much is posted.
+/// The offered load.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Demand {
-    /// So many posts are under way at any time: whoever sees its post in a block makes the next.
+    /// A closed loop with this many posts in flight. A client posts again when it sees its post in
+    /// a block.
     UnderWay(usize),
-    /// So many posts a second, evenly, whatever becomes of them.
+    /// An open loop with this many evenly spaced posts per second.
     Rate(u64),
 }
 
@@ -89,7 +92,7 @@ impl Load {
 }
 
 impl Engine {
-    /// Clients begin to post.
+    /// Starts the clients.
     pub fn begin_load(&mut self) {
         match self.load.demand {
             Demand::UnderWay(count) => (0..count).for_each(|_| self.post()),
@@ -100,7 +103,7 @@ impl Engine {
         }
     }
 
-    /// The next post of a steady rate.
+    /// Makes a post of the open loop, and schedules the next.
     pub fn next_post(&mut self) {
         if let Demand::Rate(rate) = self.load.demand {
             self.post();
@@ -108,13 +111,13 @@ impl Engine {
         }
     }
 
-    /// A new post, to the next node in turn that runs.
+    /// Makes and sends a new post.
     fn post(&mut self) {
         let post = Box::new(self.load.make(self.now));
         self.again(post);
     }
 
-    /// A post goes to the next node in turn that runs.
+    /// Sends a post to the next running node, round-robin.
     pub fn again(&mut self, post: Box<Trx>) {
         let count = self.nodes.len();
         let first = self.load.made as usize % count;
@@ -126,7 +129,8 @@ impl Engine {
         self.offer(node, post);
     }
 
-    /// Offers a post to a node. A client on the nodes' own machine takes time for it, too.
+    /// Offers a post to a node. A client that shares the nodes' machine first spends processor time
+    /// on it.
     pub fn offer(&mut self, node: usize, post: Box<Trx>) {
         if self.conditions.one_machine {
             self.push_client(Job::Client { node, post });
@@ -143,10 +147,11 @@ impl Engine {
         self.push(node, Threads::Api, Job::Api { node, life, post });
     }
 
-    /// A node would not take a post: it is offered again later, except in an open loop when the pool was full.
+    /// Schedules a retry of a refused post. An open loop does not retry if the pool was full.
     ///
     /// # Panics
-    /// If it was refused for another reason than a full pool: the posts are good.
+    /// If the reason is neither a full pool nor a node that is not ready, since all posts are
+    /// valid.
     pub fn refused(&mut self, node: usize, post: Box<Trx>, error: &CommandError) {
         let known = self.blocks.len();
         assert!(
@@ -161,7 +166,7 @@ impl Engine {
         self.at(self.now + BACK_OFF_US, Event::Again { node, post });
     }
 
-    /// A block is final at a node: its clients see it. Clients on the nodes' own machine all watch
+    /// Notifies a node's clients of a final block. Clients that share the nodes' machine all watch
     /// the first node.
     pub fn committed(&mut self, at: usize, block: &Block) {
         let one_machine = self.conditions.one_machine;
@@ -177,7 +182,8 @@ impl Engine {
         self.at(moment, Event::Seen { ids });
     }
 
-    /// Clients see their posts in a block.
+    /// Records the latencies of posts that clients have seen in a block. A closed loop replaces
+    /// each with a new post.
     pub fn seen(&mut self, ids: &[TrxId]) {
         for id in ids {
             let Some(posted) = self.load.posted.remove(id) else { continue };

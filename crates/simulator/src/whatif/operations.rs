@@ -1,4 +1,4 @@
-//! Measuring the table of costs: the production code, timed with a clock that the caller lends.
+//! Measures the cost table by timing the production code with the caller's clock.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -37,36 +37,34 @@ use super::load::{Demand, Load};
 use super::{Core, Message, descriptor, stage};
 use crate::disk::FaultyDisk;
 
-/// A clock: nanoseconds since any moment, never going back. Best one of the processor time that the
-/// calling thread has used, so that what other programs do is not measured; it may be coarse, since
-/// a sample lasts long.
+/// A monotonic clock in nanoseconds. The thread's processor time is best, because it excludes other
+/// programs. The clock may be coarse, since samples are long.
 pub type Clock<'a> = &'a mut dyn FnMut() -> u64;
 
-/// Sizes of committees that are measured; costs of others lie on the lines between them.
+/// The committee sizes to measure. The model interpolates the others.
 pub const SIZES: [usize; 3] = [4, 16, 64];
-/// Sizes for which real threshold keys are made: it takes the cube of the size.
+/// The sizes that are measured with real threshold keys, whose generation takes cubic time.
 const KEYED_SIZES: [usize; 2] = [4, 16];
-/// A sample takes at least so long: 25 ticks of a clock that an operating system with 250 ticks a
-/// second moves.
+/// Minimum duration of a sample, in ns: 25 ticks of a 250 Hz clock.
 const SAMPLE_NS: u64 = 100_000_000;
-/// Samples; the least of them counts, since whatever else the machine does only adds.
+/// Number of samples. The minimum counts, since other load on the machine only adds time.
 const SAMPLES: usize = 2;
-/// Blocks that are measured together.
+/// Number of blocks over which the costs of a trx are averaged.
 const ROUNDS: usize = 6;
-/// Text whose bytes are measured.
+/// Size of the input for costs per KiB, in bytes; large enough to dwarf fixed costs.
 const TEXT: usize = 64 * 1024;
-/// Most bytes of trxs in a measured block.
+/// Maximum size of the trxs in a measured block, in bytes; below the block limit of 900 KiB.
 const BLOCK: usize = 800 * 1024;
-/// Most trxs in it.
+/// Maximum number of trxs in a measured block, which keeps the measurement short.
 const BLOCK_TRXS: usize = 1_000;
-/// About what a trx has around its payload.
+/// Approximate size of a trx without its payload, in bytes.
 const ENVELOPE: usize = 400;
 
-/// Measures everything that needs no operating system, committees of `sizes` (ascending). The costs of packets, posts and syncs, and
-/// of waking a thread, are 0.
+/// Measures all entries that need no operating system, for committees of `sizes` (ascending). The
+/// costs of packets, posts, syncs and wake-ups stay 0.
 ///
 /// # Panics
-/// If the production code refuses what is good: its own mistake.
+/// If the production code refuses valid input.
 #[must_use]
 pub fn measure(
     trx_bytes: usize,
@@ -117,7 +115,7 @@ pub fn measure(
     costs
 }
 
-/// Nanoseconds of one call: the least of some samples.
+/// Nanoseconds per call: the minimum over [`SAMPLES`] samples.
 fn time<T>(clock: Clock<'_>, mut call: impl FnMut() -> T) -> u64 {
     let mut calls = 1;
     let mut least = u64::MAX;
@@ -216,7 +214,7 @@ fn real_keys(n: usize) -> Vec<BlsKeys> {
     rounds.iter().map(|round| round.finish(&logs).expect("the logs are good")).collect()
 }
 
-/// Costs of threshold cryptography; returns what it costs to combine, by size.
+/// Measures threshold cryptography. Returns the cost of combining shares for each committee size.
 fn threshold(costs: &mut Costs, clock: Clock<'_>) -> Vec<(usize, u64)> {
     let target = b"target";
     let mut combined = Vec::new();
@@ -249,7 +247,7 @@ fn threshold(costs: &mut Costs, clock: Clock<'_>) -> Vec<(usize, u64)> {
     combined
 }
 
-/// A replica that orders alone.
+/// A replica of a group with a single producer.
 struct Solo {
     env: Env,
     driver: Driver<Core, GroupStore<FaultyDisk>>,
@@ -263,7 +261,7 @@ impl Solo {
         Self::begin(group, &group.owner, true)
     }
 
-    /// Another member, who only follows.
+    /// Opens another member, which only follows.
     fn follow(group: &Group) -> Self {
         Self::begin(group, &MemberKey::generate(&mut rng()), false)
     }
@@ -295,13 +293,13 @@ impl Solo {
         }
     }
 
-    /// The next epoch: proposes, decides and orders all that waits.
+    /// Runs an epoch, which orders all waiting trxs.
     fn epoch(&mut self) {
         self.env.now = self.env.now.after(1_000);
         self.turn(vec![Input::Wake]);
     }
 
-    /// What a turn of a node says to the other of two.
+    /// Takes a turn and returns the packets that it sends.
     fn says(&mut self, inputs: Vec<Input<Message>>) -> Vec<wire::Packet> {
         let mut said = Vec::new();
         for output in self.driver.turn(&mut self.env, inputs).outputs {
@@ -314,7 +312,7 @@ impl Solo {
         said
     }
 
-    /// What the other one said, blocks checked as they are for a node that is behind.
+    /// Verifies the other node's packets, including their blocks, as a node that catches up does.
     fn opens(&self, said: &[wire::Packet]) -> Vec<Input<Message>> {
         let head = self.driver.status().head;
         let open = |packet: &wire::Packet| {
@@ -386,7 +384,7 @@ fn trxs(costs: &mut Costs, trx_bytes: usize, clock: Clock<'_>) {
     (costs.trx_admit, costs.trx_verify, costs.trx_pool) = (each(admit), each(verify), each(pool));
     let text = vec![7u8; TEXT];
     costs.write_kib = time(clock, || text.clone()) * 1024 / TEXT as u64;
-    // The simulated disk's copying is not the real disk's writing, which is charged by the byte.
+    // Subtract the simulated disk's copying, because the model charges writes separately.
     let written = Costs::bytes(costs.write_kib, bytes) / count as u64;
     costs.trx_order = each(order).saturating_sub(written);
     costs.trx_replay = costs.trx_replay.saturating_sub(written);
@@ -396,8 +394,8 @@ fn trxs(costs: &mut Costs, trx_bytes: usize, clock: Clock<'_>) {
     costs.block_kib = read * 1024 / encoded.len() as u64;
 }
 
-/// A node that comes late fetches the ledger of another one: what checking it takes, and what its
-/// group's thread does.
+/// Lets a new node fetch the ledger of `other`. Returns the nanoseconds spent verifying it and
+/// applying it.
 fn replay(group: &Group, other: &mut Solo, clock: Clock<'_>) -> [u64; 2] {
     let mut late = Solo::follow(group);
     let mut said = late.says(vec![Input::Connected(peer(1))]);
@@ -415,7 +413,7 @@ fn replay(group: &Group, other: &mut Solo, clock: Clock<'_>) -> [u64; 2] {
     [check, apply]
 }
 
-/// Costs in a committee of `n`. `decode`: what decoding a message costs.
+/// Measures the costs in a committee of `n`, and stores the cost of decoding a message in `decode`.
 fn committee(
     n: usize,
     combine: &[(usize, u64)],
@@ -427,7 +425,7 @@ fn committee(
     let encode = time(clock, || shards::split(committee, &text));
     let fragments = shards::split(committee, &text);
     let root = fragments[0].root;
-    // The first n - f to arrive are any: here those with most parity among them.
+    // Any n - f shards may arrive first. Measure the worst case, with the most parity shards.
     let given: BTreeMap<NodeIndex, _> = committee
         .members()
         .zip(&fragments)
@@ -453,8 +451,8 @@ fn committee(
     }
 }
 
-/// Some epochs of a committee whose messages arrive at once: what a message costs its receiver's
-/// core, and what decoding it costs.
+/// Runs some epochs with instant delivery. Returns the costs of handling and of decoding a message,
+/// in ns.
 fn messages(n: usize, clock: Clock<'_>) -> (u64, u64) {
     let mut rng = rng();
     let owners: Vec<MemberKey> = (0..n).map(|_| MemberKey::generate(&mut rng)).collect();
@@ -501,7 +499,7 @@ fn messages(n: usize, clock: Clock<'_>) -> (u64, u64) {
 
 type Wave = Vec<(NodeIndex, Target, Message)>;
 
-/// What a member's step says.
+/// Adds the messages of a step to `wave`.
 fn say(from: NodeIndex, step: Step<Message>, wave: &mut Wave) {
     let _ = step.redirect::<Message, _>(|target, message| {
         wave.push((from, target, message));
@@ -509,7 +507,7 @@ fn say(from: NodeIndex, step: Step<Message>, wave: &mut Wave) {
     });
 }
 
-/// Gives all that was said to its receivers; what they say to it, and how many messages it was.
+/// Delivers a wave of messages. Returns the responses and the number of deliveries.
 fn deliver(cores: &mut [Core], env: &mut Env, wave: Wave) -> (Wave, u64) {
     let (mut next, mut count) = (Vec::new(), 0);
     for (sender, target, message) in wave {
@@ -534,7 +532,7 @@ mod tests {
     fn the_table_is_complete() {
         let mut now = 0;
         let mut clock = || {
-            // A machine so slow that nothing needs to be done twice.
+            // Each reading exceeds the length of a sample, so that one call is enough.
             now += 200_000_000;
             now
         };

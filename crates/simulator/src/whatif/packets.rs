@@ -1,4 +1,4 @@
-//! Packets between the nodes: what it takes to send, carry, receive and check them.
+//! Models the cost and delay of sending, transmitting, receiving and verifying packets.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -14,44 +14,45 @@ use super::Message;
 use super::costs::Costs;
 use super::engine::{Engine, Event, Job, Threads, node_of, peer};
 
-/// Payload of one IP packet, and what Ethernet, IP and TCP put around it.
+/// The payload of one TCP segment and its Ethernet, IP and TCP headers, in bytes.
 const SEGMENT: u64 = 1_448;
 const SEGMENT_OVERHEAD: u64 = 66;
-/// What is put around a packet on a stream: its head with the group (21), yamux (12), noise (18).
+/// Overhead of a packet on a stream, in bytes: header with the group (21), yamux (12), Noise (18).
 const STREAM_OVERHEAD: u64 = 51;
-/// What is put around a gossiped one: kind and stamp (5), topic (49), the fields of gossipsub (12),
-/// yamux and noise as on a stream.
+/// Overhead of a gossiped packet, in bytes: kind and stamp (5), topic (49), gossipsub fields (12),
+/// and yamux and Noise as on a stream.
 const GOSSIP_OVERHEAD: u64 = 96;
 
-/// A packet on its way to some receivers. It is checked once for all of them: the check is a pure
-/// function, and all know the same view.
+/// A packet in flight. The engine verifies it once for all receivers, because verification is
+/// deterministic and all know the same view.
 pub(super) struct Packet {
     pub content: wire::Packet,
     /// Gossiped, not on a stream.
     pub gossip: bool,
     checked: RefCell<Option<Checked>>,
-    /// The same for a node that is behind, with its head: blocks that it lacks are checked, too.
+    /// The cached result for a node that catches up from this head, which also verifies the blocks
+    /// that it lacks.
     behind: RefCell<Option<(BlockId, Checked)>>,
 }
 
 #[derive(Clone)]
 struct Checked {
     inbound: Inbound<Message>,
-    /// What checking it costs each receiver, ns.
+    /// The cost of verification at each receiver, in ns.
     verify: u64,
-    /// Threads that can check it together.
+    /// Number of threads that can verify it in parallel.
     parts: usize,
-    /// What it costs each receiver's group thread, ns.
+    /// The cost on each receiver's group thread, in ns.
     turn: u64,
 }
 
 impl Packet {
-    /// One that nobody has checked.
+    /// A packet that is not verified yet.
     pub const fn new(content: wire::Packet, gossip: bool) -> Self {
         Self { content, gossip, checked: RefCell::new(None), behind: RefCell::new(None) }
     }
 
-    /// What a transport is given for it.
+    /// Its size with framing but without TCP/IP headers, in bytes.
     fn handed(&self) -> u64 {
         let around = if self.gossip { GOSSIP_OVERHEAD } else { STREAM_OVERHEAD };
         self.content.len() as u64 + around
@@ -64,7 +65,8 @@ impl Packet {
 }
 
 impl Engine {
-    /// A turn's packet for somebody. `sent`: the turn's packets so far.
+    /// Sends a packet of a turn. `sent` has the turn's earlier packets, so that copies share one
+    /// verification.
     pub fn send(
         &mut self,
         from: usize,
@@ -107,7 +109,7 @@ impl Engine {
         }
     }
 
-    /// A packet for another node; nothing for the node itself.
+    /// Sends a packet to one node, unless that is the sender.
     pub fn send_to(&mut self, from: usize, to: usize, packet: Rc<Packet>) {
         if from == to {
             return;
@@ -130,7 +132,7 @@ impl Engine {
         (each + Costs::bytes(kib, packet.content.len() as u64)) / 2
     }
 
-    /// Puts a packet on the line. What one node sends another arrives in order.
+    /// Transmits a packet over the sender's uplink. Packets between two nodes arrive in order.
     pub fn carry(&mut self, from: usize, to: usize, packet: Rc<Packet>) {
         let bytes = packet.on_the_wire();
         let travel = self.conditions.travel_us(from, to);
@@ -147,7 +149,7 @@ impl Engine {
         self.at(arrives, Event::Arrive { from, to, packet });
     }
 
-    /// Gives a packet to the threads that verify. Blocks that a node lacks they check together.
+    /// Queues a packet for the verifier threads. They verify missing blocks in parallel.
     pub fn verify(&mut self, from: usize, to: usize, packet: &Rc<Packet>) {
         let life = self.nodes[to].life;
         let behind = self.nodes[to].behind;
@@ -160,14 +162,14 @@ impl Engine {
         }
     }
 
-    /// What a part of checking a packet costs a node.
+    /// The cost of one thread's share of verifying a packet, in ns.
     pub fn verify_price(&self, at: usize, packet: &Packet, behind: Option<BlockId>) -> u64 {
         let checked = self.checked(at, packet, behind);
         checked.map_or(0, |checked| checked.verify / checked.parts as u64)
     }
 
-    /// A packet as it is when it is checked. A refused one is none; there are none of these in a
-    /// network without traitors.
+    /// Verifies a packet or returns the cached result. `None` if it is invalid, which does not
+    /// happen without traitors.
     fn checked(&self, at: usize, packet: &Packet, behind: Option<BlockId>) -> Option<Checked> {
         let mut plain = packet.checked.borrow_mut();
         let context = || VerifyContext {
@@ -207,7 +209,7 @@ impl Engine {
                     + hash
                     + count * costs.payload_decode
                     + votes * costs.vote_verify;
-                // Shards are hashed again, against their root.
+                // The core hashes the shards again to check them against their root.
                 (verify, count * self.committee.message + hash)
             }
             Inbound::Trxs { trxs, .. } => {
@@ -241,7 +243,7 @@ impl Engine {
         Checked { inbound, verify, turn, parts }
     }
 
-    /// A packet has been checked: it goes to the group's thread.
+    /// Passes a verified packet to the group's thread.
     pub fn verified(&mut self, from: usize, to: usize, packet: &Packet, behind: Option<BlockId>) {
         let Some(Checked { inbound, turn, .. }) = self.checked(to, packet, behind) else { return };
         if let Some(checked) = &mut self.nodes[to].checked {

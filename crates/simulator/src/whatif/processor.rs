@@ -1,27 +1,26 @@
-//! Cores that threads take turns on: a machine's, or one machine's that all nodes share.
+//! Models how an operating system schedules threads on the cores of one machine.
 //!
-//! A *pool* is a number of threads that work off one queue. A thread that has a job waits for a
-//! core, first come first served, and keeps it while it has jobs. As with an operating system that
-//! is fair, one that has had its core for long enough loses it at once to a thread that wakes, and
-//! after a quantum to one that waits. So what comes for the others meanwhile waits a little, and is
-//! done at once. Cores that share what they are made of are slower while others are busy, too. Times
-//! are in nanoseconds unless said otherwise.
+//! A *pool* is a set of threads with one job queue. A thread with a job waits for a core in FIFO
+//! order, and keeps the core while it has jobs. As under a fair scheduler, a waking thread preempts
+//! one that has run for a minimum time, and a waiting thread preempts it after a quantum. Jobs for
+//! the waiting threads accumulate meanwhile and then run as a batch. Cores slow each other down
+//! when they share hardware. Times are in nanoseconds unless stated otherwise.
 
 use std::collections::VecDeque;
 
-/// How long a thread has its core to itself, whoever wakes. Measured under Linux 6.18 (`perf sched
-/// timehist`): while two threads checked a fetched ledger on two cores, half of the threads that woke
-/// had a core within 7 us, nine of ten within 252 us, on average 110 us.
+/// Minimum time that a thread runs before a waking thread can preempt it. Measured under Linux 6.18
+/// (`perf sched timehist`) while two threads verified a ledger on two cores: waking threads waited
+/// 7 us at the median, 252 us at the 90th percentile, and 110 us on average.
 const PROTECTED_NS: u64 = 100_000;
-/// How long a thread keeps a core that others waited for already: that, and until the next tick of a
-/// clock with 250 in a second, on average.
+/// How long a thread keeps a core while others wait: about the minimum time plus the wait for the
+/// next tick of a 250 Hz timer.
 const QUANTUM_NS: u64 = 3_000_000;
 
 struct Pool<J> {
     queue: VecDeque<J>,
-    /// Threads.
+    /// Number of threads.
     width: usize,
-    /// Threads that have a job.
+    /// Number of threads that have a job.
     active: usize,
     /// Core time used so far.
     used: u64,
@@ -30,9 +29,9 @@ struct Pool<J> {
 /// A job that waits for a core, or has just got one.
 pub(crate) struct Ready<J> {
     pool: usize,
-    /// It.
+    /// The job.
     pub job: J,
-    /// What is left of it, once that is known.
+    /// Its remaining work; `None` until it first runs.
     pub left: Option<u64>,
     /// How long its thread has had its core already.
     stint: u64,
@@ -43,20 +42,21 @@ struct Running<J> {
     id: u64,
     pool: usize,
     job: J,
-    /// What was left of it when this slice began.
+    /// Its remaining work at the start of this slice.
     left: u64,
-    /// What such work takes now, in percent of what it takes on a core alone.
+    /// The duration of work under the current contention, in percent of that on a single busy core.
     percent: u64,
     /// How long its thread had had its core before.
     stint: u64,
-    /// Begin and end in microseconds of the world's clock, and how long it is exactly.
+    /// `from` and `end` are virtual times in microseconds. `length` is the exact duration in
+    /// nanoseconds.
     from: u64,
     end: u64,
     length: u64,
 }
 
 impl<J> Running<J> {
-    /// Core time used of this slice at a time in microseconds.
+    /// The core time that this slice has used until `now`, which is in microseconds.
     fn used(&self, now: u64) -> u64 {
         ((now - self.from) * 1_000).min(self.length)
     }
@@ -66,7 +66,7 @@ impl<J> Running<J> {
 pub(crate) struct Done<J> {
     /// Its pool.
     pub pool: usize,
-    /// It.
+    /// The job.
     pub job: J,
     /// How long its thread has had its core.
     pub stint: u64,
@@ -76,20 +76,20 @@ pub(crate) struct Done<J> {
 pub(crate) struct Processor<J> {
     cores: usize,
     idle: usize,
-    /// What work takes when all cores are busy, in percent of what it takes on one alone.
+    /// The duration of work while all cores are busy, in percent of that on a single busy core.
     crowded: u64,
     pools: Vec<Pool<J>>,
     ready: VecDeque<Ready<J>>,
     running: Vec<Running<J>>,
-    /// Slices begun.
+    /// Number of slices so far, and so the id of the latest.
     slices: u64,
-    /// Core time used that is less than a microsecond of the world's clock.
+    /// The nanoseconds carried over from rounding slices to microseconds.
     rest: u64,
 }
 
 impl<J> Processor<J> {
-    /// `cores` cores, and a pool for each width. `crowded`: what work takes when all cores are busy, in
-    /// percent of what it takes on one alone.
+    /// A processor with one pool for each thread count in `widths`. `crowded` is the duration of
+    /// work while all cores are busy, in percent of that on a single busy core.
     pub fn new(cores: usize, crowded: u64, widths: impl IntoIterator<Item = usize>) -> Self {
         let pool = |width| Pool { queue: VecDeque::new(), width, active: 0, used: 0 };
         Self {
@@ -104,7 +104,7 @@ impl<J> Processor<J> {
         }
     }
 
-    /// Cores.
+    /// Number of cores.
     pub const fn cores(&self) -> usize {
         self.cores
     }
@@ -120,7 +120,7 @@ impl<J> Processor<J> {
         self.admit(now, pool);
     }
 
-    /// Threads that have nothing to do take what is there for their pool.
+    /// Wakes a pool's idle threads for its queued jobs.
     fn admit(&mut self, now: u64, at: usize) {
         let pool = &mut self.pools[at];
         let mut woken = 0;
@@ -134,7 +134,8 @@ impl<J> Processor<J> {
         (0..woken).for_each(|_| self.preempt(now));
     }
 
-    /// A thread has woken: who has had a core for longest, and long enough, loses it.
+    /// Frees a core for a waking thread by preempting the longest-running one, if that has had its
+    /// minimum time.
     fn preempt(&mut self, now: u64) {
         if self.idle > 0 {
             return;
@@ -153,7 +154,7 @@ impl<J> Processor<J> {
         self.ready.push_back(Ready { pool: lost.pool, job: lost.job, left: Some(left), stint: 0 });
     }
 
-    /// The next job that gets a core, if one is idle. [`Processor::run`] follows.
+    /// Assigns an idle core to the next job. The caller must then call [`Processor::run`].
     pub fn take(&mut self) -> Option<Ready<J>> {
         if self.idle == 0 {
             return None;
@@ -163,13 +164,13 @@ impl<J> Processor<J> {
         Some(ready)
     }
 
-    /// A job of which `left` is left runs, from a time in microseconds: until when, and the name of
-    /// this slice for [`Processor::end`].
+    /// Starts a slice of a job with `left` nanoseconds of work. Returns the slice's end in
+    /// microseconds, like `now`, and its id for [`Processor::end`].
     pub fn run(&mut self, now: u64, ready: Ready<J>, left: u64) -> (u64, u64) {
         let Ready { pool, job, stint, .. } = ready;
         let (busy, others) = (self.cores - self.idle, self.cores.saturating_sub(1).max(1));
         let percent = 100 + (self.crowded - 100) * busy.saturating_sub(1) as u64 / others as u64;
-        // Whoever has had more than a quantum has it since nobody waited.
+        // A thread exceeds its quantum only if no other was waiting, so it gets a new one.
         let room = if stint < QUANTUM_NS { QUANTUM_NS - stint } else { QUANTUM_NS };
         let length = (left * percent / 100).min(room);
         self.pools[pool].used += length;
@@ -181,8 +182,8 @@ impl<J> Processor<J> {
         (end, id)
     }
 
-    /// A slice is over: the job, if it is done. Then [`Processor::finish`] or [`Processor::block`]
-    /// follows.
+    /// Ends a slice, and returns its job if that is complete. The caller must then call
+    /// [`Processor::finish`] or [`Processor::block`].
     pub fn end(&mut self, slice: u64) -> Option<Done<J>> {
         let at = self.running.iter().position(|running| running.id == slice)?;
         let Running { pool, job, left, percent, stint, length, .. } = self.running.swap_remove(at);
@@ -211,8 +212,8 @@ impl<J> Processor<J> {
         pool.active == 0 && pool.queue.is_empty()
     }
 
-    /// A thread is done with its job and takes the next: on its core, if its quantum is not over or
-    /// nobody waits.
+    /// Gives a thread its next job. It keeps its core if its quantum is not over or no other thread
+    /// waits.
     pub fn finish(&mut self, now: u64, at: usize, stint: u64) {
         self.idle += 1;
         let keeps = stint < QUANTUM_NS || self.ready.is_empty();
@@ -227,18 +228,18 @@ impl<J> Processor<J> {
         self.admit(now, at);
     }
 
-    /// A thread is done with its job, but waits for something that needs no core.
+    /// Frees the core of a thread that now blocks on I/O.
     pub const fn block(&mut self) {
         self.idle += 1;
     }
 
-    /// What a thread waited for is there: it takes the next job.
+    /// Unblocks a thread, which takes its next job.
     pub fn resume(&mut self, now: u64, pool: usize) {
         self.pools[pool].active -= 1;
         self.admit(now, pool);
     }
 
-    /// Forgets what a pool has not begun.
+    /// Drops the jobs that a pool has not begun.
     pub fn clear(&mut self, at: usize) {
         let before = self.ready.len();
         self.pools[at].queue.clear();
@@ -253,7 +254,7 @@ mod tests {
 
     type Job = (char, u64);
 
-    /// Gives idle cores what waits; adds ends and names of slices.
+    /// Starts waiting jobs on idle cores, and adds the end and id of each slice to `running`.
     fn fill(processor: &mut Processor<Job>, now: u64, running: &mut Vec<(u64, u64)>) {
         while let Some(ready) = processor.take() {
             let left = ready.left.unwrap_or(ready.job.1);
@@ -261,8 +262,8 @@ mod tests {
         }
     }
 
-    /// Works everything off, with what comes later (microseconds, pool, job), in order; each job's end
-    /// in microseconds, in order.
+    /// Runs all jobs, including those in `later` (microseconds, pool, job). Returns their names and
+    /// end times in order of completion.
     fn ends_with(mut processor: Processor<Job>, later: &[(u64, usize, Job)]) -> Vec<Job> {
         let (mut now, mut running, mut done) = (0, Vec::new(), Vec::new());
         let mut later = later.iter().peekable();
@@ -303,7 +304,7 @@ mod tests {
         let mut two = Processor::new(2, 150, [1, 1]);
         two.push(0, 0, ('a', 2_000_000));
         two.push(0, 1, ('b', 2_000_000));
-        // The first begins when the other core sleeps.
+        // The first job starts while the other core is idle.
         assert_eq!(ends(two), [('a', 2_000), ('b', 3_000)]);
         let mut alone = Processor::new(2, 150, [1, 1]);
         alone.push(0, 0, ('a', 2_000_000));

@@ -1,4 +1,4 @@
-//! The checkers are checked: every deliberate bug is hunted, one program for all of them.
+//! Mutation tests: the checkers must catch every deliberate bug.
 
 mod cft;
 mod modsmart;

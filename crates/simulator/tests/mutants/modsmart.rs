@@ -1,6 +1,6 @@
-//! Bugs in the rule that binds a new leader, shown on the reports that make them fatal: one of four members has
-//! decided epoch 5 in regency 0, and a traitor leads regency 1. What the rules of Mod-SMaRt allow at all is explored
-//! by the model in `crates/consensus/tests/modsmart/model.rs`.
+//! Mutants of the rule that binds a new leader, tested with the reports that make them fatal: one
+//! of four members has decided epoch 5 in regency 0, and a traitor leads regency 1. The model in
+//! `crates/consensus/tests/modsmart/model.rs` explores the rules exhaustively.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ fn frees_the_leader(mutant: Mutant, shown: &[Collect], correct: Option<Choice>) 
     assert_eq!(choice(shown), Some(Choice::Free), "another value could be decided");
 }
 
-/// The one that has decided is in the next epoch.
+/// The member that has decided reports from the next epoch.
 #[test]
 fn a_later_report_is_not_an_empty_one() {
     let nothing = |epoch| report(epoch, Report::default());
@@ -43,7 +43,7 @@ fn a_later_report_is_not_an_empty_one() {
     frees_the_leader(Mutant::BftLaterReportIsEmpty, &shown, None);
 }
 
-/// The one that has decided is cut off; another one has accepted the value.
+/// The member that has decided is cut off, and another has accepted the value.
 #[test]
 fn a_vote_in_the_first_regency_is_one() {
     let shown = [Report::default(), accepted(), Report::default()].map(|r| report(Epoch(5), r));

@@ -1,5 +1,5 @@
-//! Every known bug of protocols like signed Raft, made on purpose, is caught: by the scenario
-//! written for it, or, for what is not written in time, by random scenarios with restarts.
+//! Mutation tests of the Raft core. Each known bug of such protocols has a scenario that catches
+//! it. Random scenarios with restarts catch the bugs that store something too late.
 
 use std::panic::catch_unwind;
 use std::path::Path;
@@ -10,7 +10,7 @@ use quorate_simulator::scenario::{self, Options};
 
 use crate::raft_play::{Play, play};
 
-/// What is written to catch each bug; without a name, random scenarios are.
+/// The scenario that catches each mutant; `None` stands for random scenarios.
 const CATCHERS: [(Mutant, Option<&str>); 23] = [
     (Mutant::RaftUnionQuorum, Some("quorum_in_each_configuration")),
     (Mutant::RaftOldViewCounted, Some("old_view_is_not_counted")),
@@ -37,7 +37,7 @@ const CATCHERS: [(Mutant, Option<&str>); 23] = [
     (Mutant::RaftEndUnwritten, None),
 ];
 
-/// Why the scenario does not hold; an assertion of the protocol is a reason, too.
+/// Runs a scenario, and returns its failure or panic.
 fn scenario_fails(name: &str) -> Option<String> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../vectors/raft").join(name);
     let text = std::fs::read_to_string(&path).expect("the scenario is there");
@@ -48,7 +48,7 @@ fn scenario_fails(name: &str) -> Option<String> {
     }
 }
 
-/// Why a random scenario with restarts does not hold.
+/// Runs random scenarios with restarts, and returns the first failure or panic.
 fn random_fails() -> Option<String> {
     let taste = Taste { shuffle: true, sync: true };
     (0..300).find_map(|seed| {

@@ -1,4 +1,4 @@
-//! Deliberate bugs that seeds do not reach, against the tests of the replica that are about them.
+//! Mutants that seeds do not expose, tested with the replica's own scenarios.
 
 use quorate_ledger::mutants::{Mutant, activate};
 use quorate_replica::testing::Net;

@@ -1,4 +1,4 @@
-//! What a node does with its log: it takes, sends, commits and cuts.
+//! The model's log: replication, commit and rollback.
 
 use std::collections::BTreeSet;
 

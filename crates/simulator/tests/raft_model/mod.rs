@@ -1,6 +1,5 @@
-//! A second, plain account of the rules of signed Raft and of the scenario runner, written to be
-//! compared with the first: no shared code but the parser, every rule spelt out, no thought of
-//! speed.
+//! An independent reference model of signed Raft and of the scenario runner, for differential
+//! tests. It shares only the parser with the real code, and prefers clarity to speed.
 
 mod log;
 mod roles;
@@ -68,7 +67,7 @@ struct Node {
     new_follower: bool,
     configs: Vec<(u64, BTreeSet<String>)>,
     peers: BTreeMap<String, Peer>,
-    /// The log the rules see, and how long they believe it to be.
+    /// The log. `last` is the last index according to the node's own state.
     log: Vec<Entry>,
     last: u64,
     batch: u64,
@@ -234,8 +233,8 @@ impl Model {
         }
     }
 
-    /// Carries a command out. Commands that only look or print do nothing here, and a command that
-    /// fails stops where it fails.
+    /// Executes a command. It ignores assertions and printing, and stops a failing command where it
+    /// fails.
     pub fn execute(&mut self, command: &Command) {
         match command {
             Command::PreVoteEnabled(enabled) => self.pre_vote = *enabled,

@@ -1,4 +1,4 @@
-//! What a node is, and how it comes to lead.
+//! The model's roles, timers and elections.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -41,7 +41,8 @@ impl Node {
         self.history.iter().filter(|start| **start <= i).count() as u64
     }
 
-    /// False if the last view began later: an error inside CCF, which drops the message.
+    /// Records that `view` begins at `i`. Returns `false` if the last view began later, in which
+    /// case CCF drops the message.
     pub(super) fn history_update(&mut self, i: u64, view: u64) -> bool {
         if self.history.last().is_some_and(|last| i < *last) {
             return false;
@@ -255,6 +256,4 @@ impl Node {
         self.become_follower();
         self.new_follower = true;
     }
-
-    // Receiving.
 }

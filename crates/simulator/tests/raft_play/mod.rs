@@ -1,4 +1,4 @@
-//! Plays one random scenario.
+//! Runs one random scenario.
 
 use quorate_consensus::raft::{Kind, NodeId};
 use quorate_simulator::scenario::group::INCONSISTENT;
@@ -10,25 +10,25 @@ use rand::seq::IndexedRandom as _;
 use rand::{Rng, RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
-/// What to play.
+/// The parameters of a random scenario.
 #[derive(Clone, Copy, Debug)]
 pub struct Play {
-    /// Decides the commands.
+    /// The seed of the commands.
     pub seed: u64,
-    /// Decides the head starts of timers; 0 for none.
+    /// The seed of the timers' head starts; 0 for none.
     pub jitter: u64,
-    /// Which commands may come.
+    /// The optional commands that may occur.
     pub taste: Taste,
-    /// Whether nodes are stopped and resume.
+    /// Whether nodes restart.
     pub restarts: bool,
-    /// How many commands.
+    /// Number of commands.
     pub commands: usize,
 }
 
 /// Draws and carries out a scenario; `each` is called after every command.
 ///
 /// # Errors
-/// The seed, what does not hold, and the whole scenario.
+/// The violation, with the seed and the whole scenario.
 pub fn play(
     plan: Play,
     mut each: impl FnMut(&Runner, &Command) -> Result<(), String>,
@@ -48,14 +48,14 @@ pub fn play(
             let synced = runner.execute(&command);
             let out_of_time = |reason: &String| reason.starts_with("after ");
             match synced {
-                // Not every group can be brought to one state.
+                // A random group may be unable to converge.
                 Err(reason) if command == Command::LoopUntilSync && out_of_time(&reason) => Ok(()),
                 other => other,
             }
             .and_then(|()| each(&runner, &command))
         };
         let result = result.and_then(|()| invariants.check(runner.group()));
-        // Elections before anything is committed may lead there.
+        // Elections before the first commit may legitimately cause conflicting logs.
         if result.as_ref().is_err_and(|reason| reason.starts_with(INCONSISTENT)) {
             return Ok(());
         }
@@ -64,7 +64,7 @@ pub fn play(
     Ok(())
 }
 
-/// Stops a node; it had stored its commit index, or an earlier one.
+/// Restarts a random node with its current commit index or an earlier one.
 fn restart(runner: &mut Runner, rng: &mut impl Rng, script: &mut String) -> Result<(), String> {
     let ids: Vec<NodeId> = runner.group().ids();
     let Some(id) = ids.choose(rng) else { return Ok(()) };

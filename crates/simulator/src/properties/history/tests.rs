@@ -15,7 +15,7 @@ impl Story {
         Self { group, history, blocks: Vec::new() }
     }
 
-    /// A block with the posts of these commands, seen by nobody yet.
+    /// Orders the posts of these commands in a block that no node has shown yet.
     fn order(&mut self, tickets: &[u64]) -> Result<Block, Violation> {
         let member = self.group.member(1);
         let texts: Vec<Vec<u8>> = tickets.iter().map(|t| t.to_string().into_bytes()).collect();
@@ -144,7 +144,7 @@ fn submissions_out_of_their_time_are_not_linearizable() {
     assert_eq!(story.history.linearizable(), Ok(()), "both were under way");
     story.history.seen(1, &block, 21);
     assert_eq!(story.history.linearizable(), Ok(()));
-    // The second one began after the first one had ended, and went before it all the same.
+    // The second post began after the first had ended, but is ordered before it.
     story.history.submissions.get_mut(&2).expect("made").invoked = 20 + 1;
     story.history.submissions.get_mut(&2).expect("made").seen = Some(30);
     let violation = story.history.linearizable().expect_err("out of its time");
