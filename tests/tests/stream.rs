@@ -140,6 +140,36 @@ fn a_watch_goes_on_where_it_was_when_its_node_comes_back() {
 }
 
 #[test]
+fn commands_that_read_the_stream_default_to_the_main_service() {
+    run(async {
+        let mut cluster = network();
+        cluster.start_peers(1).await.expect("a node starts");
+        // The node lists groups by name, so the oldest is neither first nor last.
+        let mut written = Vec::new();
+        for name in ["main", "another", "younger"] {
+            let group = ServiceGroup::form(cluster.nodes(), name).await.expect("a service");
+            let put = ["kv", "put", "public:names", "own", name, "--group", &group.id];
+            written.extend(lines(&cluster, "p1", &put));
+        }
+        let history = lines(&cluster, "p1", &["kv", "history", "public:names", "own"]);
+        let values: Vec<_> = history.iter().map(|event| &event["data"]["value"]).collect();
+        assert_eq!(values, ["main"]);
+
+        let path = |name: &str| cluster.dir().join(name).to_str().expect("a path").to_owned();
+        let (file, pem) = (path("receipt.json"), path("service.pem"));
+        let id = written[0]["transaction_id"].as_str().expect("an id");
+        let fetch = ["tx", "receipt", id, "--with-writes", "--out", &file, "--service-cert", &pem];
+        let fetched = quorate(&[&fetch[..], &["--api", &cluster.node("p1").info().api]].concat());
+        assert!(fetched.status.success(), "{fetched:?}");
+        let verify = ["verify", "receipt", &file, "--service-cert", &pem];
+        let claim = ["--map", "public:names", "--key", "own", "--value", "main"];
+        let verified = quorate(&[&verify[..], &claim].concat());
+        assert!(verified.status.success(), "{verified:?}");
+        cluster.stop().await.expect("it stops well");
+    });
+}
+
+#[test]
 fn a_receipt_says_what_was_written_and_a_ledger_where_it_begins() {
     run(async {
         let mut cluster = network();

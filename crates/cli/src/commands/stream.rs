@@ -16,6 +16,7 @@ use crate::api::stream::Event;
 use crate::args::{Format, HistoryArgs, ParaStream, Selection, ShowArgs, StreamArgs, WatchArgs};
 use crate::error::{CliError, Result};
 use crate::output::{one_line, print_line, text};
+use crate::service::Service;
 
 /// `quorate stream`.
 ///
@@ -143,7 +144,7 @@ fn heading(block: &Value) -> String {
     format!("block {}  {time}  {}", block["block_id"], text(block, "hash"))
 }
 
-/// The group of `cft` kind that is meant: the only one, if none is named.
+/// The id of the named `cft` group, or else of the node's main service.
 async fn service_group(api: &Api, named: Option<&str>) -> Result<String> {
     let groups: Value = api.get("/api/v1/groups").await?;
     let mut groups = groups["groups"].as_array().into_iter().flatten();
@@ -156,14 +157,28 @@ async fn service_group(api: &Api, named: Option<&str>) -> Result<String> {
         }
         return Ok(name.to_owned());
     }
-    let mut services = groups.filter(is_service);
-    match (services.next(), services.next()) {
-        (Some(group), None) => Ok(text(group, "group_id").to_owned()),
-        (None, _) => Err(CliError::usage("this node is in no group of kind cft")
+    let services: Vec<_> = groups.filter(is_service).map(|group| text(group, "group_id")).collect();
+    match services[..] {
+        [] => Err(CliError::usage("this node is in no group of kind cft")
             .hint("`quorate group create --name NAME --consensus cft` makes one")),
-        _ => Err(CliError::usage("this node is in several groups of kind cft")
-            .hint("name one with --group; `quorate group list` shows them")),
+        [only] => Ok(only.to_owned()),
+        _ => main_service(api, &services).await,
     }
+}
+
+/// Finds the main service among `groups`. The API does not name it, but a node has another node id
+/// in each group.
+async fn main_service(api: &Api, groups: &[&str]) -> Result<String> {
+    let main = Service::new(api.clone(), None).state().await?;
+    for &group in groups {
+        // A group that does not answer is not the main service, which just has.
+        let state = Service::new(api.clone(), Some(group)).state().await;
+        if state.is_ok_and(|state| state["node_id"] == main["node_id"]) {
+            return Ok(group.to_owned());
+        }
+    }
+    Err(CliError::usage("this node is in several groups of kind cft")
+        .hint("name one with --group; `quorate group list` shows them"))
 }
 
 /// The entry of a transaction in the ledger of a `cft` group, in base64.
