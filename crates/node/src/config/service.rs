@@ -60,7 +60,8 @@ pub struct ServiceConfig {
     /// Whether a follower answers a write with a redirect (307) instead of forwarding it to the
     /// leader.
     pub redirect: bool,
-    /// The group at `/node` and `/app`. Default: the only `cft` group there is.
+    /// The group at `/node` and `/app`. Default: the `cft` group of which this node has been a
+    /// member longest.
     pub group: Option<GroupId>,
 }
 
