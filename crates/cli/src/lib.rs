@@ -5,9 +5,9 @@
 //! |---|---|
 //! | [`args`] | the command line |
 //! | [`commands`] | what each command does |
-//! | [`api`] | the HTTP API of a running node: the one place that knows its paths |
-//! | [`cluster`] | nodes as child processes, a group on them, what must be equal on all |
-//! | [`dev`] | `quorate dev`: the main job from start to end |
+//! | [`api`] | the client of a node's HTTP API |
+//! | [`cluster`] | nodes as child processes, groups on them, and checks that they agree |
+//! | [`dev`] | `quorate dev`: an end-to-end demonstration |
 //! | [`service`] | the HTTP API of a signed-Raft group |
 //! | [`quorum`] | the command line of the reference node |
 //! | [`programs`] | how `quorate` and `quorate-lab` find each other |
@@ -39,7 +39,7 @@ use crate::output::Report;
 /// Runs the command line of this process.
 ///
 /// # Panics
-/// If the operating system gives no event queue.
+/// If the Tokio runtime cannot be created.
 #[must_use]
 pub fn main() -> ExitCode {
     main_with(commands::run)
@@ -54,7 +54,7 @@ pub fn main_with(run: impl AsyncFnOnce(Cli) -> Result<Option<Report>>) -> ExitCo
     let (arguments, notes) = match quorum::adapt(std::env::args_os().collect()) {
         Ok(adapted) => adapted,
         Err(error) => {
-            // As for other wrong flags, the text is for people: no format has been read yet.
+            // `--output` has not been parsed yet, so print plain text, as clap does.
             output::print_error(&error, Format::Human);
             return ExitCode::from(error.kind.exit_code());
         }
@@ -71,7 +71,7 @@ pub fn main_with(run: impl AsyncFnOnce(Cli) -> Result<Option<Report>>) -> ExitCo
         .build()
         .expect("an event queue can be made");
     let result = runtime.block_on(run(cli));
-    // Threads that still read standard input or resolve names must not keep the process.
+    // Threads that still read standard input or resolve names must not delay the exit.
     runtime.shutdown_background();
     let code = match result {
         Ok(None) => ExitCode::SUCCESS,

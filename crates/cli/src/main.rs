@@ -3,7 +3,8 @@
 
 use std::process::ExitCode;
 
-/// A turn makes and drops thousands of small buffers: a tenth of its time with the usual allocator.
+/// A turn of a group's driver allocates thousands of small buffers, which takes a tenth of its time
+/// with the system allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

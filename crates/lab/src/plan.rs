@@ -1,4 +1,4 @@
-//! `quorate sim plan`: how a committee would perform that nobody has set up.
+//! `quorate sim plan`: predicts the performance of a committee without deploying it.
 
 mod machine;
 mod picture;
@@ -13,7 +13,7 @@ use quorate_simulator::whatif::costs::Costs;
 use quorate_simulator::whatif::{Demand, Prediction, Scenario, predict};
 use serde_json::json;
 
-/// Predicts every committee asked for under every load asked for.
+/// Makes a prediction for each combination of committee size and load.
 ///
 /// # Errors
 /// If a file or number is wrong, or the costs of this machine cannot be measured.
@@ -97,7 +97,8 @@ fn loads(args: &PlanArgs) -> Vec<Demand> {
     }
 }
 
-/// The table of the file, or a new one, which is kept in the file.
+/// Reads the cost table from `--costs`, or measures and saves it. Also returns a description of its
+/// source.
 async fn costs(args: &PlanArgs) -> Result<(Costs, String)> {
     if let Some(path) = args.costs.as_ref().filter(|path| path.exists()) {
         let wrong = |error: &dyn std::fmt::Display| {
@@ -115,7 +116,8 @@ async fn costs(args: &PlanArgs) -> Result<(Costs, String)> {
     Ok((costs, format!("measured now, kept in {}", path.display())))
 }
 
-/// Blocks before the measurement and in it: a large committee takes long to simulate.
+/// The numbers of warm-up blocks and measured blocks. Large committees get fewer, because they are
+/// slow to simulate.
 fn length(nodes: usize, asked: Option<usize>) -> (usize, usize) {
     let (warm_up, usual) = match nodes {
         0..=8 => (4, 24),
@@ -203,7 +205,7 @@ fn rows(predictions: &[Prediction]) -> quorate_cli::output::Rows {
     table
 }
 
-/// The table of costs for people, in microseconds.
+/// Formats the cost table in microseconds.
 fn price_list(costs: &Costs) -> quorate_cli::output::Rows {
     let mut table = table(["operation", "us"]);
     let value = serde_json::to_value(costs).expect("a table is JSON");

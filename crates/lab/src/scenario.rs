@@ -1,4 +1,4 @@
-//! `quorate scenario`: files that say step by step what a small group of signed Raft does.
+//! `quorate scenario`: runs scripts of events in a small signed-Raft group.
 
 use std::path::Path;
 
@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 /// Runs the files, each in a fresh group, with each of the seeds.
 ///
 /// # Errors
-/// If a file cannot be read, or any scenario does not hold: every failure with seed, file, line,
-/// command and reason.
+/// If a file cannot be read or a scenario fails. The error lists each failure with seed, file,
+/// line, command and reason.
 pub fn run(args: &ScenarioArgs) -> Result<Report> {
     if args.dump {
         return dump(args);
@@ -31,7 +31,7 @@ pub fn run(args: &ScenarioArgs) -> Result<Report> {
         for seed in seeds.iter().copied() {
             match scenario::run(&name, &text, Options { seed, open_end: false }) {
                 Ok(outcome) => {
-                    // What a scenario prints is of interest once.
+                    // Show a scenario's output only for the first seed.
                     let first = seed == seeds[0];
                     let printed = outcome.printed.iter().filter(|_| first);
                     printed.for_each(|line| human.push_str(&format!("{line}\n")));
@@ -65,7 +65,7 @@ pub fn run(args: &ScenarioArgs) -> Result<Report> {
     Err(CliError::failed(message).with(value))
 }
 
-/// The seeds with which each file is run: 0 is without head starts of the timers.
+/// The seeds with which each file runs. Seed 0 gives the timers no head start.
 fn seeds(args: &ScenarioArgs) -> Vec<u64> {
     if args.jitter == 0 {
         return vec![args.seed];
@@ -126,7 +126,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let (good, bad) = (dir.path().join("good"), dir.path().join("bad"));
         std::fs::write(&good, "start_node,0\nemit_signature,2\n").expect("written");
-        // Without a head start the time of both is up in the same moment, with one sooner.
+        // Node 1's election timer expires within this step only if it has a head start.
         let text = "start_node,0\nemit_signature,2\ntrust_node,2,1\nemit_signature,2\n\
                     loop_until_sync\nperiodic_one,1,60\n\
                     assert_detail,1,leadership_state,Follower\n";

@@ -1,5 +1,5 @@
-//! What each command does. A command takes its flags and returns a [`Report`], or an error that
-//! says what to do.
+//! The implementations of the commands. Each takes its flags and returns a [`Report`], or an error
+//! that says what to do.
 
 mod announce;
 mod archive;
@@ -39,10 +39,10 @@ use crate::error::Result;
 use crate::output::Report;
 use crate::{cluster, dev, programs};
 
-/// Runs a command; `None` if it has said everything already.
+/// Runs a command; `None` if it has already printed its output.
 ///
 /// # Errors
-/// Whatever stops the command.
+/// The command's error, whose kind sets the exit code.
 pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
     let global = &cli.global;
     let api = Api::from_args(global);

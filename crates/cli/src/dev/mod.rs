@@ -1,10 +1,10 @@
-//! `quorate dev`: the main job on this machine, with real processes, from start to end.
+//! `quorate dev`: an end-to-end demonstration with real processes on this machine.
 //!
-//! A bootstrap node, producer nodes and a user node; a group, created through the API; every
-//! producer announced; the consensus changed from one producer to all of them; the proof of that
-//! checked offline; posts from the user node while one producer is killed and started again; the
-//! same blocks on all nodes; a block checked offline down to the seed. [`scenario`] has the steps.
-//! With `--protocol cft` it is a signed-Raft group instead: [`service`]; with `--protocol para` a parallel chain: [`parallel`].
+//! It starts a bootstrap node, producers and a user node, creates a group, and changes its
+//! committee from one producer to all. The user node posts while one producer is killed and
+//! restarted. The command then compares the blocks of all nodes, and verifies a block and the proof
+//! of the change offline. [`scenario`] has these steps, [`service`] those of `--protocol cft`, and
+//! [`parallel`] those of `--protocol para`.
 
 mod parallel;
 mod scenario;
@@ -23,11 +23,11 @@ use crate::signals;
 
 pub use steps::{StepReport, Steps};
 
-/// What a kind of run does and shows.
+/// The settings and the output of the demonstration of one protocol.
 struct Play<O> {
     /// Settings of all nodes.
     settings: &'static [(&'static str, &'static str)],
-    /// What the run has shown so far.
+    /// The results so far.
     outcome: O,
     /// Commands to try on a network that stays up.
     next_commands: fn(&O, &Cluster) -> String,
@@ -38,7 +38,7 @@ struct Play<O> {
 /// Runs the command.
 ///
 /// # Errors
-/// The first step that did not hold.
+/// The error of the first step that fails.
 pub async fn run(args: &DevArgs, format: Format) -> Result<Option<Report>> {
     if args.protocol == "cft" {
         return play(args, format, service::play(), service::run).await;
@@ -49,7 +49,7 @@ pub async fn run(args: &DevArgs, format: Format) -> Result<Option<Report>> {
     play(args, format, scenario::play(), scenario::run).await
 }
 
-/// Plays all steps on a network of child processes, and keeps it up if that is wanted.
+/// Runs all steps on a network of child processes. Without `--exit` the network then stays up.
 async fn play<O>(
     args: &DevArgs,
     format: Format,
@@ -88,7 +88,7 @@ async fn play<O>(
     }
 }
 
-/// Stays up until it is told to stop.
+/// Keeps the network up until a signal arrives.
 async fn stay(cluster: &Cluster, steps: &Steps, next_commands: &str) {
     steps.say(&nodes_table(cluster));
     steps.say(next_commands);
@@ -97,7 +97,8 @@ async fn stay(cluster: &Cluster, steps: &Steps, next_commands: &str) {
     steps.say("\nending");
 }
 
-/// How to call this program by its name, unless the shell finds one already. `make demo` installs nothing.
+/// Tells the user how to put this program on `PATH`, unless `quorate` is there already. `make demo`
+/// installs nothing.
 fn by_name(binary: &Path) -> String {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).any(|dir| dir.join("quorate").is_file());
@@ -121,7 +122,7 @@ fn nodes_table(cluster: &Cluster) -> String {
     rows.to_string()
 }
 
-/// What the nodes had to say before a step failed.
+/// Prints the end of each node's log after a step has failed.
 fn show_logs(cluster: &Cluster, steps: &Steps) {
     for node in cluster.nodes() {
         let role = if node.role() == Role::Bootstrap { " (bootstrap)" } else { "" };

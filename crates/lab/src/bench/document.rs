@@ -4,7 +4,7 @@ use std::path::Path;
 
 use quorate_cli::error::{CliError, Result};
 
-/// Writes a section: in place of the one of that name, or at the end.
+/// Replaces the section `name`, or appends it if the file has none.
 pub fn write_section(path: &Path, name: &str, body: &str) -> Result<()> {
     let text = match std::fs::read_to_string(path) {
         Ok(text) => text,

@@ -1,8 +1,8 @@
 //! `quorate bench ledger`: what a long ledger and a large state cost.
 //!
-//! First one producer orders many posts, and a new process opens the ledger. Then four producers have a large state:
-//! how long no block is made while they store it, and how long a new node takes to join with it. All processes share
-//! this machine.
+//! First one producer orders many posts, and a new process opens the ledger. Then four producers
+//! build a large state. The benchmark measures the longest gap between blocks while they store it,
+//! and the time that a new node takes to join with it. All processes share this machine.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -27,24 +27,24 @@ use super::document::write_section;
 use super::load::form;
 use super::process_usage::memory;
 
-/// Posts that wait for their block at any time while the long ledger is written.
+/// Number of posts in flight while the long ledger is written.
 const POSTING: usize = 4000;
 /// Shortest possible time between two blocks, in milliseconds.
 const EPOCH_MS: u64 = 500;
-/// Producers of the group with a large state.
+/// Number of producers in the group with a large state: the fewest that tolerate a fault.
 const PRODUCERS: usize = 4;
-/// Clients that write the large state.
+/// Number of concurrent clients that write the large state.
 const WRITERS: usize = 8;
-/// Entries of one write, each with a value of [`VALUE`] bytes.
+/// Number of entries in one write, each with a value of [`VALUE`] bytes.
 const ENTRIES: u64 = 200;
 const VALUE: usize = 1000;
 /// Pause between two posts to the group with a large state.
 const POST_EVERY: Duration = Duration::from_millis(5);
-/// Pause between two looks at a node.
+/// Polling interval.
 const LOOK: Duration = Duration::from_millis(20);
-/// How often the newest posts are read.
+/// Number of timed reads of the newest posts; odd, so that the median is a sample.
 const READS: usize = 201;
-/// How long a post may be refused before the benchmark ends.
+/// How long the benchmark retries a refused post before it fails.
 const REFUSED: Duration = Duration::from_secs(60);
 /// How long the producers may take to store the state, and a node to join.
 const PATIENCE: Duration = Duration::from_secs(3600);
@@ -57,7 +57,7 @@ struct Figures {
     large: Option<Large>,
 }
 
-/// A ledger with many posts.
+/// The results for a ledger with many posts.
 #[derive(Debug, Serialize)]
 struct Long {
     posts: u64,
@@ -65,29 +65,30 @@ struct Long {
     /// From the start of the process until it has opened the group.
     start_ms: u64,
     memory_mb: u64,
-    /// How long a client waits for the newest 20 posts: median.
+    /// Median latency of reading the newest 20 posts.
     newest_ms: f64,
 }
 
-/// A group with a large state.
+/// The results for a group with a large state.
 #[derive(Debug, Serialize)]
 struct Large {
     state_mb: u64,
     /// How long the first producer took to store the state.
     stored_in_ms: u64,
-    /// Longest time between two blocks meanwhile, and in as long a time before.
+    /// Longest gap between blocks while the state was stored. `usual_pause_ms` is the same for an
+    /// equally long time before.
     pause_ms: u64,
     usual_pause_ms: u64,
     /// From the request to join until the node has the last block that the producers had then.
     join_ms: u64,
-    /// Blocks that it has fetched beside the state.
+    /// Number of blocks that the new node has fetched in addition to the state.
     join_blocks: u64,
 }
 
 /// Runs the benchmark.
 ///
 /// # Errors
-/// If a node does not come up, or refuses what it is given.
+/// If a node does not start or refuses a request.
 pub async fn run(args: &LedgerArgs) -> Result<Report> {
     let binary = quorate_cli::programs::product()?;
     let mut figures = Figures::default();
@@ -253,7 +254,7 @@ async fn large(binary: &Path, args: &LedgerArgs) -> Result<Large> {
         .map(|n| cluster.node(&format!("p{n}")).dir().join("groups").join(&group.id))
         .collect::<Vec<_>>();
     let (name, from, to) = stored(&dirs[0], args.state * 1_000_000).await?;
-    // A node joins with a state that several producers have.
+    // A joining node accepts only a state that several producers offer.
     let all = async {
         while !dirs.iter().all(|dir| dir.join(&name).exists()) {
             sleep(LOOK).await;
@@ -287,7 +288,7 @@ async fn large(binary: &Path, args: &LedgerArgs) -> Result<Large> {
     })
 }
 
-/// Writes entries to maps of the group until there are enough.
+/// Writes entries to the group's maps until the shared counter `next` reaches `writes`.
 async fn write(api: Api, group: String, next: Arc<AtomicU64>, writes: u64) -> Result<(), ApiError> {
     let path = format!("/api/v1/group/{group}/parallel/large/write");
     let text = "x".repeat(VALUE);
@@ -309,8 +310,8 @@ async fn write(api: Api, group: String, next: Arc<AtomicU64>, writes: u64) -> Re
     }
 }
 
-/// Waits until a state with at least so many bytes is stored in a directory. Returns the name of its file, and when the
-/// node began and ended to write it, in nanoseconds since the Unix epoch.
+/// Waits until the node has stored a state of at least `size` bytes in `dir`. Returns the file name
+/// and the start and end of the write, in nanoseconds since the Unix epoch.
 async fn stored(dir: &Path, size: u64) -> Result<(PathBuf, u64, u64)> {
     let deadline = Instant::now() + PATIENCE;
     let mut began: Option<(PathBuf, u64)> = None;
@@ -330,7 +331,7 @@ async fn stored(dir: &Path, size: u64) -> Result<(PathBuf, u64, u64)> {
                         let name = path.file_name().map(PathBuf::from).unwrap_or_default();
                         return Ok((name, *from, now_ns()));
                     }
-                    // This one was begun before all was written.
+                    // The node began this file before the state had its full size.
                     began = None;
                 }
             }
@@ -340,7 +341,7 @@ async fn stored(dir: &Path, size: u64) -> Result<(PathBuf, u64, u64)> {
     Err(CliError::failed("the producers have not stored the state"))
 }
 
-/// Longest time between two blocks in milliseconds, by the times of the blocks.
+/// Longest gap between the timestamps of consecutive blocks, in milliseconds.
 async fn longest_pause(api: &Api, group: &str, within: std::ops::Range<u64>) -> Result<u64> {
     let mut block = head(api, group).await;
     let (mut longest, mut after) = (0, None);

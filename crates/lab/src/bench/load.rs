@@ -1,9 +1,8 @@
-//! `quorate bench load`: posts signed by members, through the HTTP API of four producers that are
-//! processes on this machine, each acknowledged when it is durable, each timed until its block is
-//! certified.
+//! `quorate bench load` sends signed posts to the HTTP APIs of local producer processes. A producer
+//! acknowledges a post when it is durable, and a post's latency ends when its block is certified.
 //!
-//! The generator runs in this process and shares the machine with what it measures, so the figures
-//! are for the whole.
+//! The generator runs in this process and shares the machine with the producers, so the figures
+//! include its cost.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -31,26 +30,27 @@ use super::traffic::Sent;
 
 /// Length of the idle measurement.
 const IDLE: Duration = Duration::from_secs(10);
-/// Load before the measurement begins, so that pools and caches are as they will be.
+/// Duration of the load before the measurement, in which pools and caches reach a steady state.
 pub(super) const WARM_UP: Duration = Duration::from_secs(5);
-/// How often the ledger's head is looked at: the precision of a latency.
+/// Polling interval for the ledger's head, and so the resolution of latencies.
 pub(super) const WATCH_EVERY: Duration = Duration::from_millis(10);
-/// Posts signed ahead, per second of load. More than a machine of today orders.
+/// Number of posts signed in advance for each second of load. It must exceed the group's
+/// throughput.
 const SIGNED_PER_SECOND: u64 = 6000;
-/// How long to wait before posting again where the pool was full: the least that `Retry-After` can say.
+/// Delay before retrying a post that a full pool has refused: the smallest `Retry-After`.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How long the load generator waits before it sends a post to another producer, if one does not answer.
 const BACK_OFF: Duration = Duration::from_millis(50);
 /// How long acknowledged posts may take to get into a block after the load has ended.
 const REST: Duration = Duration::from_secs(120);
-/// How long a producer that was killed stays down, as in the prediction.
+/// How long a killed producer stays down; the same as in `sim plan`.
 const DOWN: Duration = Duration::from_secs(3);
-/// Load after a producer was killed: it is back and has caught up long before.
+/// Duration of the load after the killed producer restarts; much longer than it needs to catch up.
 const AFTER_KILL: Duration = Duration::from_secs(15);
-/// How long it may take to catch up.
+/// Timeout for the restarted producer to catch up.
 const CATCH_UP: Duration = Duration::from_secs(30);
 
-/// What was measured.
+/// The results of a run.
 #[derive(Clone, Debug, Serialize)]
 struct Figures {
     protocol: String,
@@ -74,11 +74,11 @@ struct Figures {
     memory_mb: Vec<f64>,
     idle_cpu_percent: Vec<f64>,
     load_cpu_percent: Vec<f64>,
-    /// Of the process that makes the load.
+    /// Processor use of the load generator, in percent of a core.
     client_cpu_percent: f64,
-    /// What each producer hands its transports for other nodes, Mbit/s.
+    /// Each producer's traffic to other nodes, in Mbit/s.
     sent_mbit: Vec<f64>,
-    /// Of that what members say to each other on streams.
+    /// The part of `sent_mbit` that is messages on streams between members.
     sent_on_streams_mbit: Vec<f64>,
     #[serde(flatten)]
     signatures: SignatureLimit,
@@ -89,7 +89,7 @@ struct Figures {
     command: String,
 }
 
-/// How long posts take while half as many are sent as the group can order.
+/// The results at half the maximum throughput.
 #[derive(Clone, Debug, Serialize)]
 struct Half {
     trx_per_second: f64,
@@ -97,14 +97,14 @@ struct Half {
     latency_p99_ms: f64,
 }
 
-/// What became of a producer that was killed, and of the others.
+/// The results of killing and restarting a producer.
 #[derive(Clone, Debug, Serialize)]
 struct Killed {
-    /// Longest time without a block from then on, as a client sees them at another producer.
+    /// Longest gap between blocks after the kill, as a client of another producer sees it.
     gap_ms: f64,
-    /// From its start until its API answers.
+    /// Time from the restart until the producer's API answers.
     start_ms: f64,
-    /// From then on, until it has the head that the others had then.
+    /// Time from that answer until it reaches the head that the others had at that moment.
     catch_up_ms: f64,
 }
 
@@ -173,7 +173,7 @@ pub async fn run(args: &LoadArgs) -> Result<Report> {
     Ok(Report::new(serde_json::to_value(&figures).expect("figures are JSON"), figures.human()))
 }
 
-/// Producers in one group, all of them its committee.
+/// Starts the producers and forms a group with all of them as its committee.
 pub(super) async fn form(
     cluster: &mut Cluster,
     protocol: &str,
@@ -224,7 +224,7 @@ async fn half(group: &Group, args: &LoadArgs, capacity: f64) -> Result<Half> {
     Ok(Half { trx_per_second, latency_p50_ms, latency_p99_ms })
 }
 
-/// The producer that is to be killed, and the API of one that stays up, if there is another one.
+/// The producer to kill, and the API of another producer if there is one.
 async fn victim(group: &Group) -> Result<(&Member, &Api)> {
     let last = group.members.last().expect("a group has members");
     let victim = group.leader().await?.unwrap_or(last);
@@ -249,7 +249,7 @@ async fn kill(cluster: &mut Cluster, group: &Group, args: &LoadArgs) -> Result<K
         let ready = Instant::now();
         let head = other.consensus(&group.id).await?.curr_block_id;
         let level = async {
-            // Before the group is open nobody answers for it.
+            // The request fails until the node has opened the group.
             while victim.api.consensus(&group.id).await.map_or(0, |now| now.curr_block_id) < head {
                 sleep(WATCH_EVERY).await;
             }
@@ -268,7 +268,7 @@ async fn kill(cluster: &mut Cluster, group: &Group, args: &LoadArgs) -> Result<K
     Ok(Killed { gap_ms: ms(gap), start_ms: ms(ready - started), catch_up_ms: ms(level - ready) })
 }
 
-/// Runs something, and how much of a core each process used meanwhile, in percent.
+/// Awaits `what`. Also returns each process's processor use meanwhile, in percent of a core.
 async fn usage<T>(pids: &[u32], what: impl Future<Output = T>) -> Result<(T, Vec<f64>)> {
     let before: Vec<f64> = pids.iter().map(|pid| cpu_seconds(*pid)).collect::<Result<_>>()?;
     let from = Instant::now();
@@ -281,18 +281,18 @@ async fn usage<T>(pids: &[u32], what: impl Future<Output = T>) -> Result<(T, Vec
     Ok((value, percent))
 }
 
-/// What happened to posts.
+/// The counters and latencies of one load.
 #[derive(Debug, Default)]
 pub(super) struct Run {
     seconds: f64,
-    /// When it was measured, in nanoseconds since the Unix epoch. Blocks count by their own time, because the load
-    /// generator may see them late.
+    /// The measurement window, in nanoseconds since the Unix epoch. Blocks count by their
+    /// timestamps, because the load generator may see them late.
     measured: Range<i64>,
     /// Posts seen in a block, also before the measurement began.
     pub all: u64,
     committed: u64,
     blocks: u64,
-    /// Posts that were acknowledged or refused for good.
+    /// Posts that were acknowledged, or refused and not retried.
     answered: u64,
     refused: u64,
     latencies_us: Vec<u64>,
@@ -301,17 +301,17 @@ pub(super) struct Run {
 }
 
 enum Event {
-    /// A post was sent at that time, and acknowledged since.
+    /// A node has acknowledged the post that was sent at this time.
     Sent(Uuid, Instant),
     /// The pool was full.
     Full,
-    /// A post was acknowledged, or refused for good.
+    /// A post was acknowledged, or refused and not retried.
     Answered,
     /// No further post is sent, and all that were sent have been answered.
     Over,
-    /// A block was seen, with its trxs and its own time.
+    /// The watcher has seen a block: its trxs, when it was seen, and its timestamp.
     Block(Vec<Uuid>, Instant, i64),
-    /// Something that ends the run.
+    /// An error that ends the run.
     Broken(String),
 }
 
@@ -321,7 +321,7 @@ pub(super) struct Rest {
     inbox: mpsc::UnboundedReceiver<Event>,
     sent: HashMap<Uuid, Instant>,
     early: HashMap<Uuid, Instant>,
-    /// They watch the ledger, and wait for answers.
+    /// The tasks that watch the ledger and wait for responses.
     _tasks: JoinSet<()>,
 }
 
@@ -367,7 +367,7 @@ pub(super) async fn load(
     let (events, mut inbox) = mpsc::unbounded_channel();
     let mut tasks = JoinSet::new();
     let permits = Arc::new(Semaphore::new(args.clients));
-    // It may be during this load that a producer is killed.
+    // Watch a producer that stays up, since this load may include the kill.
     let (_, watched) = victim(group).await?;
     let from = watched.consensus(&group.id).await?.curr_block_id;
     tasks.spawn(watch(watched.clone(), group.id.clone(), from, events.clone()));
@@ -430,7 +430,7 @@ struct Sender {
     /// When the load ends.
     until: Instant,
     apis: Arc<[Api]>,
-    /// Whether a post goes to another producer where nobody answers.
+    /// Whether to fail over to another producer if one does not answer.
     elsewhere: bool,
     group: String,
     signed: Vec<Signed>,
@@ -459,7 +459,7 @@ async fn send(sender: Sender) {
             break;
         }
         let apis = Apis { all: Arc::clone(&apis), home: n % apis.len(), elsewhere };
-        // In an open loop, a post that is refused is not sent again, or more would be offered than was asked for.
+        // An open loop does not retry refused posts, because it would exceed the requested rate.
         let again_until = rate.is_none().then_some(until);
         requests.spawn(request(apis, path.clone(), post, again_until, events.clone()));
         while requests.try_join_next().is_some() {}
@@ -468,15 +468,15 @@ async fn send(sender: Sender) {
     let _ = events.send(Event::Over);
 }
 
-/// Where a post goes.
+/// The producers' APIs, and the one that a post tries first.
 struct Apis {
     all: Arc<[Api]>,
     home: usize,
-    /// Whether it goes to the next producer if this one does not take it.
+    /// Whether the post fails over to the next producer.
     elsewhere: bool,
 }
 
-/// Sends one post. If the pool is full, sends it again until this time, if one is given.
+/// Sends one post. While the pool is full, it retries until `again_until`, if that is given.
 async fn request(
     apis: Apis,
     path: Arc<str>,
@@ -562,13 +562,13 @@ fn nanoseconds(time: Duration) -> i64 {
     i64::try_from(time.as_nanos()).unwrap_or(i64::MAX)
 }
 
-/// Since the Unix epoch.
+/// The current time, in nanoseconds since the Unix epoch.
 fn now_ns() -> i64 {
     nanoseconds(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 impl Run {
-    /// A block was made at that time, with so many trxs.
+    /// Counts a block with `trxs` trxs if its timestamp `at` is in the measurement window.
     fn made(&mut self, trxs: usize, at: i64) {
         if self.measured.contains(&at) {
             self.blocks += 1;
@@ -706,7 +706,7 @@ impl Figures {
     }
 }
 
-/// One digit behind the point is more than a figure of a shared machine is worth.
+/// Rounds to one decimal place. Measurements on a shared machine are no more precise.
 fn round(value: f64) -> f64 {
     (value * 10.0).round() / 10.0
 }

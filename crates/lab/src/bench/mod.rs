@@ -1,4 +1,4 @@
-//! `quorate bench`: figures, each with the command that gave it.
+//! `quorate bench`: benchmarks that run real nodes on this machine.
 
 mod document;
 mod kv;
@@ -18,7 +18,7 @@ use quorate_cli::output::Report;
 /// Runs a benchmark.
 ///
 /// # Errors
-/// Whatever stops it.
+/// If a node does not start or a request fails.
 pub async fn run(command: BenchCommand) -> Result<Report> {
     match command {
         BenchCommand::Load(args) => load::run(&args).await,

@@ -1,5 +1,5 @@
-//! Processor time of a post, at the client and at a node that orders alone, and of what goes on
-//! without posts.
+//! Measures the processor time of a post at the client and at a single producer, and their costs
+//! when idle.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -12,47 +12,47 @@ use tokio::time::sleep;
 use super::load::{WARM_UP, WATCH_EVERY, form, load, sign};
 use super::process_usage::{named_threads_ns, threads_ns};
 
-/// How long the node is left alone.
+/// Duration of the idle measurement.
 const IDLE: Duration = Duration::from_secs(3);
-/// How often it is asked for its head then.
+/// Number of requests for the head over which their cost is averaged.
 const LOOKS: u32 = 300;
-/// Posts under way at any time.
+/// Number of posts in flight under full load.
 const CLIENTS: usize = 1200;
-/// How long.
+/// Duration of each load, in seconds.
 const SECONDS: u64 = 3;
-/// Posts a second that come alone: threads sleep between them.
+/// Posts per second of the light load; so few that threads sleep between posts.
 const PACE: u64 = 250;
 
 /// Processor time in nanoseconds.
 pub struct PerPost {
-    /// Of a post at the client, with its share of reading blocks.
+    /// Cost of a post at the client, including its share of reading blocks.
     pub client: u64,
-    /// Of a post at the node.
+    /// Cost of a post at the node.
     pub server: u64,
-    /// How many cores both kept busy for these, on average.
+    /// Average number of cores that client and node kept busy under that load.
     pub busy: f64,
-    /// Of the node in a second without posts.
+    /// Cost of one idle second at the node.
     pub idle: u64,
-    /// Of a question for the head at the client.
+    /// Cost of a request for the head at the client.
     pub client_look: u64,
-    /// Of a question for the head at the node.
+    /// Cost of a request for the head at the node.
     pub server_look: u64,
-    /// What a post that is made alone costs the client more.
+    /// Extra cost of a post at the client under light load.
     pub client_alone: u64,
-    /// What it costs the threads of the node's API more.
+    /// Extra cost of a post on the node's API threads under light load.
     pub api_alone: u64,
     /// Time from the start of the node's process until its API answers, with an empty ledger.
     pub start: u64,
-    /// How much longer for each trx in it.
+    /// Extra start time for each trx in the ledger.
     pub start_trx: u64,
 }
 
-/// Whether a thread of a node belongs to its API: all others have names.
+/// Whether the node's thread of this name serves the API. All other threads have known prefixes.
 fn is_api(name: &str) -> bool {
     !["group-", "verify-", "network", "futures-timer"].iter().any(|other| name.starts_with(other))
 }
 
-/// Measures it.
+/// Starts a node and measures the costs of posts with a payload of `trx_bytes`.
 ///
 /// # Errors
 /// As `bench load`.
@@ -94,7 +94,7 @@ pub async fn per_post(binary: &Path, trx_bytes: usize) -> Result<PerPost> {
         api.consensus(&group.id).await?;
     }
     let asked = since(before)?;
-    // The same time, or nearly: what both do by themselves is not the question's.
+    // Subtract what client and node would have used if they had been idle for that time.
     let share = (WATCH_EVERY * LOOKS).as_secs_f64() / IDLE.as_secs_f64();
     let look = |place: usize| {
         let own = (alone[place] as f64 * share) as u64;
@@ -102,7 +102,7 @@ pub async fn per_post(binary: &Path, trx_bytes: usize) -> Result<PerPost> {
     };
     let (client_look, server_look) = (look(0), look(1));
 
-    // The same load twice: posts that come alone, and as many as there can be.
+    // Run a light load, then a full load.
     let paced = LoadArgs { rate: Some(PACE), ..args.clone() };
     let (mut loads, mut posts) = (Vec::new(), 0);
     for args in [&paced, &args] {
@@ -138,7 +138,7 @@ pub async fn per_post(binary: &Path, trx_bytes: usize) -> Result<PerPost> {
     })
 }
 
-/// Kills the node and starts it again: nanoseconds until its API answers.
+/// Kills and restarts the node. Returns the nanoseconds until its API answers.
 async fn restart(cluster: &mut Cluster) -> Result<u64> {
     let process = cluster.node_mut("p1");
     process.kill();

@@ -1,12 +1,12 @@
-//! Memory and processor time of a process, as Linux tells in `/proc`.
+//! Reads a process's memory and processor time from `/proc`.
 
 use quorate_cli::error::{CliError, Result};
 
-/// Processor time is counted in hundredths of a second (`USER_HZ`, fixed by the kernel's interface
-/// to programs on every architecture we run on).
+/// Clock ticks per second in `/proc` (`USER_HZ`). The kernel ABI fixes it on all supported
+/// architectures.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Resident memory now and at its highest, in bytes.
+/// Current and peak resident memory, in bytes.
 pub fn memory(pid: u32) -> Result<(u64, u64)> {
     let status = read(pid, "status")?;
     let field = |name: &str| {
@@ -21,7 +21,7 @@ pub fn memory(pid: u32) -> Result<(u64, u64)> {
 /// Processor time used so far, in seconds.
 pub fn cpu_seconds(pid: u32) -> Result<f64> {
     let stat = read(pid, "stat")?;
-    // The name of the program stands in parentheses and may hold anything.
+    // The program name is in parentheses and may contain any character.
     let fields = stat.rsplit_once(')').map(|(_, rest)| rest).unwrap_or_default();
     let ticks = |n: usize| fields.split_whitespace().nth(n).and_then(|t| t.parse::<f64>().ok());
     match (ticks(11), ticks(12)) {
@@ -30,13 +30,13 @@ pub fn cpu_seconds(pid: u32) -> Result<f64> {
     }
 }
 
-/// Nanoseconds of processor time that the threads of a process have used that are alive: finer than
-/// what the system tells of the process.
+/// Processor time of a process's live threads, in nanoseconds. It is more precise than
+/// [`cpu_seconds`].
 pub fn threads_ns(pid: u32) -> Result<u64> {
     named_threads_ns(pid, |_| true)
 }
 
-/// The same of those whose names are wanted.
+/// As [`threads_ns`], for the threads whose names `wanted` accepts.
 pub fn named_threads_ns(pid: u32, wanted: impl Fn(&str) -> bool) -> Result<u64> {
     let dir = std::path::PathBuf::from(format!("/proc/{pid}/task"));
     let threads = std::fs::read_dir(&dir).map_err(|e| CliError::file("read", &dir, &e))?;

@@ -1,5 +1,5 @@
-//! How many trxs a second this machine could order if it did nothing but sign and check them: a bound that no
-//! change of the program lifts, and that makes figures of different machines comparable.
+//! Measures how many trxs per second this machine could order if it only signed and verified them.
+//! This upper bound makes the figures of different machines comparable.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use quorate_crypto::hash::sha256;
 use quorate_crypto::member::MemberKey;
 use serde::Serialize;
 
-/// How long it is measured.
+/// Duration of the measurement.
 const LENGTH: Duration = Duration::from_secs(2);
 
 /// The bound, and how near a load came to it.
@@ -17,12 +17,12 @@ pub struct SignatureLimit {
     /// Trxs a second whose signatures all cores together can make and check: each is signed once and checked by
     /// each producer.
     signature_limit_per_second: f64,
-    /// The committed trxs a second divided by that.
+    /// The committed trxs per second as a fraction of that limit.
     share_of_signature_limit: f64,
 }
 
 impl SignatureLimit {
-    /// Measures it on all cores, for so many producers. Takes [`LENGTH`].
+    /// Measures the limit on all cores, for a committee of `producers`. Takes [`LENGTH`].
     pub fn measure(producers: u16) -> Self {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         let per_second = thread::scope(|scope| {
@@ -34,13 +34,13 @@ impl SignatureLimit {
         Self { signature_limit_per_second: per_second.round(), share_of_signature_limit: 0.0 }
     }
 
-    /// With what was reached.
+    /// Sets the share of the limit from the measured throughput.
     pub fn reached(self, trx_per_second: f64) -> Self {
         let share = trx_per_second / self.signature_limit_per_second;
         Self { share_of_signature_limit: (share * 100.0).round() / 100.0, ..self }
     }
 
-    /// As rows of a table.
+    /// The figures as table rows.
     pub fn rows(&self) -> [(&'static str, String); 2] {
         let limit = "signature limit: trxs per second that all cores can sign once and check at each producer";
         [
@@ -53,7 +53,7 @@ impl SignatureLimit {
     }
 }
 
-/// Trxs a second of one core.
+/// Measures the limit of one core, in trxs per second.
 fn one_core(producers: u16) -> f64 {
     let key = MemberKey::generate(&mut rand::rng());
     let (began, mut trxs) = (Instant::now(), 0_u32);

@@ -16,20 +16,20 @@ use uuid::Uuid;
 pub struct Signed {
     /// Id of its trx.
     pub id: Uuid,
-    /// What the API is sent.
+    /// The request body.
     pub body: Value,
 }
 
-/// What posts are made of.
+/// The parameters of generated posts.
 #[derive(Clone, Copy, Debug)]
 pub struct Recipe<'a> {
     /// The group.
     pub group: GroupId,
     /// Its cipher key.
     pub cipher: &'a SymmetricKey,
-    /// Bytes of payload of each.
+    /// Payload size of each post, in bytes.
     pub size: usize,
-    /// Members that sign, in turn.
+    /// Number of members that take turns signing.
     pub members: usize,
 }
 
@@ -62,7 +62,7 @@ fn some(recipe: Recipe<'_>, keys: &[MemberKey], range: std::ops::Range<usize>) -
         .collect()
 }
 
-/// A JSON object of exactly so many bytes (if that is at least 40).
+/// A JSON object of exactly `size` bytes, if `size` is at least 40.
 fn payload(n: usize, size: usize) -> Vec<u8> {
     let start = format!(r#"{{"type":"Note","n":{n},"content":""#);
     let fill = size.saturating_sub(start.len() + 2);
@@ -73,7 +73,7 @@ fn sign(group: GroupId, id: Uuid, key: &MemberKey, data: Vec<u8>) -> Signed {
     let now = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)
         .map_or(0, |d| i64::try_from(d.as_nanos()).unwrap_or(i64::MAX));
-    // 0: never expires, so that posts signed minutes ahead stay good.
+    // The expiry 0 means never, so that posts signed minutes ahead stay valid.
     let trx = trx::build(key, group, TrxType::Post, data, TrxId(id), now, 0);
     let body = json!({
         "trx_id": trx.trx_id,

@@ -1,19 +1,19 @@
-//! What nodes have sent to each other, as their own counters tell.
+//! Reads the traffic between nodes from their metrics.
 
 use quorate_cli::api::Api;
 use quorate_cli::error::{CliError, Result};
 
-/// Bytes that nodes have sent so far, each.
+/// The bytes that each node has sent so far.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sent {
     /// Over all transports.
     all: Vec<u64>,
-    /// Of them what members say to each other on streams, without what the network puts around it.
+    /// Only the messages on streams between members, without transport overhead.
     streams: Vec<u64>,
 }
 
 impl Sent {
-    /// Asks all nodes.
+    /// Reads the counters of all nodes.
     ///
     /// # Errors
     /// If one does not answer, or keeps no such counters.
@@ -44,7 +44,7 @@ impl Sent {
     }
 }
 
-/// The sum of a counter over its labels, where they hold `label`; `None` if it is not there.
+/// Sums the series of the counter `name` whose labels contain `label`; `None` if there are none.
 fn sum(text: &str, name: &str, label: &str) -> Option<u64> {
     let values: Vec<u64> = text
         .lines()

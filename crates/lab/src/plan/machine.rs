@@ -1,5 +1,5 @@
-//! What costs on this machine: what the simulator measures with our clock, and what needs an
-//! operating system: threads, disk, the real network stack, the real API.
+//! Measures the cost table on this machine. The simulator times the pure operations; this module
+//! adds threads, the disk, the real network stack and the real API.
 
 use std::path::Path;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -22,45 +22,46 @@ use tokio::sync::oneshot;
 use crate::bench::per_post;
 use crate::bench::process_usage::{cpu_seconds, threads_ns};
 
-/// How often nearly everything is measured.
+/// Number of measurement passes: the fewest whose median ignores an outlier.
 const PASSES: usize = 3;
-/// Syncs measured.
+/// Number of timed disk syncs.
 const SYNCS: u64 = 60;
-/// Bytes of each.
+/// Bytes written before each sync: one page.
 const SYNC_BYTES: usize = 4096;
-/// Disks of nodes in use at a time in the busy measurement, as in the table.
+/// Number of nodes that use the disk or network at once in the busy measurements, as the cost table
+/// assumes.
 const BUSY: usize = 4;
-/// How often and how long each core works alone and together with the others, and on what.
+/// The measurement of contention between cores: number of samples, nanoseconds per sample, bytes
+/// per hash, and operations between two readings of the clock.
 const CROWDS: usize = 10;
 const CROWD_NS: u64 = 100_000_000;
 const CROWD_TEXT: usize = 32 * 1024;
 const CROWD_ROUNDS: u64 = 64;
-/// Times a thread wakes another.
+/// Number of round trips between two threads; enough for the coarse process clock.
 const WAKES: u64 = 20_000;
-/// Packets that are on their way together: so many that it does not count that threads are woken,
-/// which is a cost of its own.
+/// Packets per burst; enough to amortise thread wake-ups, which the table lists separately.
 const BURST: usize = 32;
-/// Bursts of small and of large packets.
+/// Numbers of bursts of small and of large packets.
 const BURSTS: [usize; 2] = [200, 20];
-/// Their sizes.
+/// Sizes of a small and a large packet, in bytes.
 const SIZES: [usize; 2] = [1_000, 64 * 1024];
-/// Packets sent alone, and the pause before each: all threads sleep then.
+/// Number of isolated packets, and the pause before each that lets all threads go idle.
 const ALONE: (u64, Duration) = (500, Duration::from_millis(2));
-/// A packet that takes longer is lost.
+/// Timeout for a packet or a connection on the loopback network.
 const LOST: Duration = Duration::from_secs(20);
 
-/// Links opened, one after the other.
+/// Number of links whose opening is timed.
 const LINKS: usize = 15;
-/// How often it is looked whether a network has a connection.
+/// Polling interval while waiting for a connection.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
 /// Measures the whole table. Takes about a minute and a half.
 ///
-/// What a virtual machine's cores do in a second depends on what else its host does, so nearly all
-/// is measured three times, and each entry's median counts.
+/// The speed of a virtual machine varies with the load on its host, so most entries are the median
+/// of three passes.
 ///
 /// # Errors
-/// If the disk, the network or a node of our own does not work.
+/// If the disk, the loopback network or the test node fails.
 pub async fn measure(trx_bytes: usize) -> Result<Costs> {
     let bar = spinner("measuring this machine");
     let binary = quorate_cli::programs::product()?;
@@ -76,7 +77,7 @@ pub async fn measure(trx_bytes: usize) -> Result<Costs> {
     let server = costs.alone(post.server, post.busy, cores());
     Ok(Costs {
         client_post: costs.alone(post.client, post.busy, cores()),
-        // What its group's thread does is in the table already.
+        // The table lists the work of the group's thread separately.
         api_post: server.saturating_sub(costs.trx_admit + costs.trx_order),
         idle: post.idle,
         client_look: post.client_look,
@@ -89,7 +90,7 @@ pub async fn measure(trx_bytes: usize) -> Result<Costs> {
     })
 }
 
-/// Measures all but what needs a whole node.
+/// Measures the entries that need no whole node.
 fn pass(trx_bytes: usize, binary: &Path, say: impl Fn(&str)) -> Result<Costs> {
     let mut costs =
         operations::measure(trx_bytes, &operations::SIZES, &mut thread_clock(), |what| say(what));
@@ -132,7 +133,8 @@ fn medians(tables: &[Costs]) -> Result<Costs> {
     serde_json::from_value(of(&tables.iter().collect::<Vec<_>>())).map_err(failed)
 }
 
-/// A clock of the processor time of the calling thread; of time, where the system does not tell.
+/// A clock of the calling thread's processor time, in nanoseconds. It falls back to wall time
+/// without `/proc`.
 fn thread_clock() -> Box<dyn FnMut() -> u64> {
     let used = || -> Option<u64> {
         let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
@@ -154,17 +156,18 @@ fn cpu_ns() -> Result<u64> {
     Ok((cpu_seconds(std::process::id())? * 1e9) as u64)
 }
 
-/// The same, finer, of the threads that are alive.
+/// As [`cpu_ns`], but more precise and only for live threads.
 fn own_threads_ns() -> Result<u64> {
     threads_ns(std::process::id())
 }
 
-/// What the same work takes while all cores do it, in percent of what it takes on one.
+/// The processor time of a workload while all cores run it, in percent of its time on a single busy
+/// core.
 fn crowded() -> Result<u64> {
     let key = MemberKey::generate(&mut rand::rng());
     let text = vec![7; CROWD_TEXT];
     let signature = key.sign(&sha256(&text));
-    // Signatures and hashes: about what most of a node's time goes into.
+    // The workload is signatures and hashes, which dominate a node's time.
     let work = || -> u64 {
         let mut clock = thread_clock();
         let from = clock();
@@ -178,7 +181,7 @@ fn crowded() -> Result<u64> {
         (clock() - from) / rounds
     };
     let cores = cores();
-    // In turn, so that a slow moment of the host slows both.
+    // Alternate the two, so that a slow period of the host affects both.
     let percent = (0..CROWDS).map(|_| {
         let one = work();
         let all = std::thread::scope(|scope| {
@@ -194,7 +197,7 @@ fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Two threads wake each other in turn: processor time of one waking.
+/// Measures the processor time of one wake-up, with two threads that wake each other.
 fn wake() -> Result<u64> {
     let (there, at_there) = channel::<()>();
     let (back, at_back) = channel::<()>();
@@ -218,9 +221,9 @@ fn wake() -> Result<u64> {
     Ok((cpu_ns()? - from) / (2 * WAKES))
 }
 
-/// A packet goes through two threads that sleep, as through those that verify and the group's: what
-/// their work costs each of them more than if it were done again and again. What both do is check a
-/// signature.
+/// Measures the extra processor time that a thread needs after it was idle. An isolated packet
+/// passes through two sleeping threads, like a node's verifier and group threads, and each checks a
+/// signature. The baseline is the same check in a hot loop.
 fn woken_alone() -> u64 {
     let (count, pause) = ALONE;
     let key = MemberKey::generate(&mut rand::rng());
@@ -255,7 +258,7 @@ fn woken_alone() -> u64 {
         });
         for _ in 0..count {
             std::thread::sleep(pause);
-            // The first lives until its channel is closed.
+            // The first thread runs until its channel is closed.
             let _ = to_first.send(());
         }
         drop(to_first);
@@ -267,7 +270,7 @@ fn woken_alone() -> u64 {
 fn disk(costs: &mut Costs, dir: &Path) -> Result<()> {
     let failed = |error: &dyn std::fmt::Display| CliError::failed(format!("the disk: {error}"));
     type Ran = std::result::Result<(Vec<u64>, u64), quorate_storage::disk::DiskError>;
-    // How long each sync takes, and the processor time of all.
+    // Returns the duration of each sync, and the processor time of all.
     let run = |name: String| -> Ran {
         let mut disk = RealDisk::open(dir.join(&name))?;
         disk.write("file", 0, &vec![0; SYNC_BYTES * SYNCS as usize])?;
@@ -297,7 +300,7 @@ fn disk(costs: &mut Costs, dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A network of the node on a thread of its own, as in a process of its own.
+/// A node's network stack on its own thread, which stands in for a separate process.
 struct Peer {
     network: Network,
     key: MemberKey,
@@ -314,7 +317,7 @@ enum Got {
 }
 
 impl Peer {
-    /// A network that knows another one.
+    /// Starts a peer that bootstraps from `first`.
     fn start(first: Option<&Self>) -> Result<Self> {
         let key = MemberKey::generate(&mut rand::rng());
         let settings = Settings {
@@ -355,7 +358,7 @@ impl Peer {
         Ok(Self { network, key, sender, got, runtime, stop: Some(stop), thread: Some(thread) })
     }
 
-    /// One that is in a group.
+    /// Starts a peer and joins the group.
     fn member(group: GroupId, first: Option<&Self>) -> Result<Self> {
         let peer = Self::start(first)?;
         peer.join(group);
@@ -374,13 +377,13 @@ impl Peer {
             Delivery::Connected(_) => drop(sender.send(Got::Connected)),
         };
         let (network, key) = (self.network.clone(), self.key.clone());
-        // A network that has stopped connects nobody, which is noticed.
+        // If the join fails, the caller's wait for a connection times out.
         self.runtime.spawn(async move {
             let _ = network.join(group, key, std::sync::Arc::new(sink)).await;
         });
     }
 
-    /// Waits until it has a connection that is ready for questions.
+    /// Waits until a connected peer has announced its protocols.
     fn introduced(&self) -> Result<()> {
         let deadline = Instant::now() + LOST;
         while self.network.peers().values().all(|peer| peer.protocols.is_empty()) {
@@ -406,7 +409,7 @@ impl Peer {
         Ok(())
     }
 
-    /// Waits for so many packets; whether they came.
+    /// Waits for `count` packets, and returns whether they arrived.
     fn packets(&self, count: usize, patience: Duration) -> bool {
         let mut missing = count;
         while missing > 0 {
@@ -429,7 +432,7 @@ impl Drop for Peer {
     }
 }
 
-/// Packets from one process's network to another's, and gossip among four.
+/// Measures the cost of packets on a stream between two peers, and of gossip among four.
 fn network(costs: &mut Costs) -> Result<()> {
     let group = GroupId(uuid::Uuid::new_v4());
     let first = Peer::member(group, None)?;
@@ -455,13 +458,13 @@ fn network(costs: &mut Costs) -> Result<()> {
     Ok(())
 }
 
-/// A node that has just started finds another one of its group, whom a third one tells of.
+/// Measures how a new node opens a link to a member that it discovers through a third node.
 fn links(costs: &mut Costs) -> Result<()> {
     let group = GroupId(uuid::Uuid::new_v4());
     let teller = Peer::start(None)?;
     let there = Peer::member(group, Some(&teller))?;
     let (mut took, mut used) = (Vec::new(), Vec::new());
-    // The first finds nobody at first, perhaps: the other one may not have said yet that it is there.
+    // Discard the first sample, because the member may not have registered yet.
     for n in 0..=LINKS {
         let here = Peer::start(Some(&teller))?;
         here.introduced()?;
@@ -479,15 +482,15 @@ fn links(costs: &mut Costs) -> Result<()> {
     Ok(())
 }
 
-/// The median: another program's burst of work is not the usual pace.
+/// The median, which ignores outliers that other programs cause.
 fn median(mut figures: Vec<u64>) -> u64 {
     figures.sort_unstable();
     figures.get(figures.len() / 2).copied().unwrap_or(0)
 }
 
-/// What a packet costs at each of the receivers, both ends together, and a KiB of it.
+/// Returns the cost per packet and per KiB for one receiver, including the sender's share.
 fn transfer(costs: &Costs, send: &dyn Fn(Vec<u8>), receivers: &[Peer]) -> Result<(u64, u64)> {
-    // Routes and meshes are found first.
+    // Warm up until routes and gossip meshes exist.
     let deadline = Instant::now() + LOST;
     loop {
         send(content(SIZES[0]));
@@ -499,7 +502,7 @@ fn transfer(costs: &Costs, send: &dyn Fn(Vec<u8>), receivers: &[Peer]) -> Result
         }
     }
     for peer in receivers {
-        // What came late of the search for routes.
+        // Drain late warm-up packets.
         while peer.packets(1, Duration::from_millis(200)) {}
     }
     let mut found = [0; 2];
@@ -512,7 +515,7 @@ fn transfer(costs: &Costs, send: &dyn Fn(Vec<u8>), receivers: &[Peer]) -> Result
             }
         }
         let used = cpu_ns()? - from;
-        // Both ends work at the same time, so on cores that are not alone.
+        // Sender and receivers run at the same time, so correct for contention between cores.
         let busy = used as f64 / began.elapsed().as_nanos() as f64;
         *cost = costs.alone(used, busy, cores()) / (bursts * BURST * receivers.len()) as u64;
     }
@@ -521,11 +524,11 @@ fn transfer(costs: &Costs, send: &dyn Fn(Vec<u8>), receivers: &[Peer]) -> Result
     Ok((found[0].saturating_sub(small), per_kib))
 }
 
-/// What a packet costs that comes alone, all ends together.
+/// The cost of an isolated packet, summed over the sender and all receivers.
 fn alone(send: &dyn Fn(Vec<u8>), receivers: &[Peer]) -> Result<u64> {
     let (count, pause) = ALONE;
     let mut used = [0; 2];
-    // First without packets: what the networks do by themselves.
+    // The first run sends nothing and measures the idle cost.
     for (sends, used) in [false, true].into_iter().zip(&mut used) {
         let from = own_threads_ns()?;
         for _ in 0..count {
@@ -542,7 +545,7 @@ fn alone(send: &dyn Fn(Vec<u8>), receivers: &[Peer]) -> Result<u64> {
     Ok(used[1].saturating_sub(used[0]) / count)
 }
 
-/// Bytes that were not sent before: gossip passes each message on once.
+/// A unique payload, because gossip drops duplicates.
 fn content(size: usize) -> Vec<u8> {
     let mut bytes = vec![7; size];
     bytes[..16].copy_from_slice(uuid::Uuid::new_v4().as_bytes());

@@ -1,4 +1,4 @@
-//! The picture of a plan: four small diagrams over the number of producers.
+//! Draws the predictions as four charts over the number of producers.
 
 use plotters::prelude::*;
 use quorate_simulator::whatif::Prediction;
@@ -13,15 +13,15 @@ const COLOURS: [RGBColor; 6] = [
     RGBColor(23, 190, 207),
 ];
 
-/// A curve: what it shows, and its points.
+/// A labelled series of points.
 struct Curve {
     name: String,
     points: Vec<(f64, f64)>,
-    /// Drawn thinner than its companion.
+    /// Whether it is a secondary curve, which gets a thinner line.
     thin: bool,
 }
 
-/// A figure of a prediction.
+/// Extracts one value from a prediction.
 type Figure = fn(&Prediction) -> Option<f64>;
 
 /// Draws predictions as an SVG document.
@@ -103,7 +103,7 @@ fn curves(
     curves
 }
 
-/// One diagram: producers across, a figure up, both logarithmic.
+/// Draws one chart with the number of producers on the x axis. Both axes are logarithmic.
 fn diagram<'a>(
     area: &DrawingArea<SVGBackend<'a>, plotters::coord::Shift>,
     title: &str,
@@ -149,7 +149,7 @@ fn diagram<'a>(
         .draw()
 }
 
-/// Whole powers of ten around some figures.
+/// An axis range of whole powers of ten that contains the values.
 fn range(figures: impl Iterator<Item = f64>) -> (f64, f64) {
     let (mut low, mut high) = (f64::MAX, f64::MIN);
     for figure in figures.filter(|figure| *figure > 0.0) {

@@ -1,7 +1,7 @@
-//! etcd as Debian packages it: three processes on this machine, spoken to in gRPC.
+//! An etcd cluster of three local processes, and its gRPC client.
 //!
-//! The messages are those of etcd's published interface (`etcdserverpb`), the few fields of them
-//! that are needed here.
+//! The message types follow etcd's published interface (`etcdserverpb`), with only the fields that
+//! the benchmark needs.
 
 use std::fs::File;
 use std::net::{SocketAddr, TcpListener};
@@ -15,13 +15,13 @@ use quorate_cli::wait::{Look, until};
 
 use super::wire::{Channel, Prepared, Wire, WireError, grpc_frame};
 
-/// How long the members may take to agree on a leader, and to do a change.
+/// Timeout for a leader election; many times the usual election timeout.
 const LIMIT: Duration = Duration::from_secs(30);
-/// What gRPC wants in every request.
+/// The headers that gRPC requires in every request.
 const HEADERS: [(&str, &str); 2] = [("content-type", "application/grpc"), ("te", "trailers")];
-/// The key-value service.
+/// The gRPC method that writes a key.
 const PUT: &str = "/etcdserverpb.KV/Put";
-/// Linearizable unless asked for less.
+/// The gRPC method that reads keys. It is linearizable by default.
 const RANGE: &str = "/etcdserverpb.KV/Range";
 
 #[derive(Clone, PartialEq, Message)]
@@ -81,7 +81,7 @@ struct MemberRemoveRequest {
     id: u64,
 }
 
-/// A group of etcd. Its processes end with it, and with this program.
+/// An etcd cluster. Its processes are killed when it is dropped or this program exits.
 pub struct Etcd {
     members: Vec<Member>,
 }
@@ -93,7 +93,7 @@ struct Member {
 }
 
 impl Etcd {
-    /// What is installed: its version.
+    /// The version of the etcd executable.
     ///
     /// # Errors
     /// If it cannot be run.
@@ -132,7 +132,7 @@ impl Etcd {
         Ok(group)
     }
 
-    /// Where its members take requests.
+    /// The members' client addresses.
     pub fn endpoints(&self) -> Vec<SocketAddr> {
         self.members.iter().map(|m| m.client).collect()
     }
@@ -142,10 +142,10 @@ impl Etcd {
         self.members.iter().map(|m| m.child.id()).collect()
     }
 
-    /// Which member leads, when all that run agree.
+    /// Waits until every member knows a leader, and returns the leader's index.
     ///
     /// # Errors
-    /// If they do not in time.
+    /// If that times out.
     pub async fn leader(&mut self) -> Result<usize> {
         let late = until("the members of etcd agreeing on a leader", LIMIT, || async {
             let mut leader = None;
@@ -173,10 +173,11 @@ impl Etcd {
         let _ = child.wait();
     }
 
-    /// Hands the lead to another member and removes the leader, as its handbook says to.
+    /// Transfers leadership to another member and then removes the old leader, as etcd's manual
+    /// recommends.
     ///
     /// # Errors
-    /// If it does not do so.
+    /// If either request fails.
     pub async fn retire(&mut self, leader: usize) -> Result<()> {
         let next = (leader + 1) % self.members.len();
         let (from, to) = (&self.members[leader], &self.members[next]);
@@ -207,7 +208,7 @@ impl Etcd {
         RangeResponse::decode(answer).ok()?.kvs.pop().map(|kv| kv.value)
     }
 
-    /// Ends all members.
+    /// Kills all members.
     pub fn stop(&mut self) {
         for member in 0..self.members.len() {
             self.kill(member);
@@ -233,7 +234,7 @@ fn spawn(
     let log: PathBuf = place.with_extension("log");
     let log = File::create(&log).map_err(|e| CliError::file("write", &log, &e))?;
     let (peer, client) = (format!("http://{}", ports[n]), format!("http://{}", ports[3 + n]));
-    // It ends with us even if we are killed: etcd has no such flag of its own.
+    // `setpriv` makes etcd exit even if this process is killed. etcd has no flag for that.
     Command::new("setpriv")
         .args(["--pdeathsig", "KILL"])
         .arg(program)
@@ -253,7 +254,7 @@ fn spawn(
         .map_err(|e| CliError::file("start", program, &e))
 }
 
-/// Ports that nobody has now.
+/// Loopback ports that are free at the moment.
 fn free_ports(count: usize) -> Result<Vec<SocketAddr>> {
     let failed = |e: std::io::Error| CliError::failed(format!("no free port: {e}"));
     let taken: Vec<TcpListener> = (0..count)

@@ -1,8 +1,8 @@
-//! What clients see when the leader goes: killed, or retired as planned.
+//! Measures how long writes stall when the leader is killed or retires.
 //!
-//! Writes are sent at a fixed pace to the nodes that stay, whatever becomes of them (open loop): a
-//! closed loop would stop by itself with the first writes that hang. The gap is the longest time
-//! after the event in which no write was acknowledged.
+//! The generator sends writes to the followers at a fixed rate (open loop), because a closed loop
+//! would stop at the first writes that hang. The gap is the longest time after the event without an
+//! acknowledged write.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,11 +15,12 @@ use super::System;
 use super::generator::{Ended, Target, open_loop};
 use super::wire::Prepared;
 
-/// A write every so often.
+/// Interval between writes, and so the resolution of the gap.
 const PACE: Duration = Duration::from_millis(2);
-/// Writes before the event: etcd changes its members only when they have been connected for 5 s.
+/// Duration of the load before the event. etcd changes its members only after they have been
+/// connected for 5 s.
 const BEFORE: Duration = Duration::from_secs(7);
-/// Writes after it: longer than an election.
+/// Duration of the load after the event; longer than an election.
 const AFTER: Duration = Duration::from_secs(10);
 
 /// What happens to the leader.
@@ -41,7 +42,7 @@ impl Event {
     }
 }
 
-/// What the clients saw.
+/// The clients' measurements of a failover.
 #[derive(Clone, Debug)]
 pub struct Seen {
     /// The longest time without an acknowledged write from the event on, in milliseconds.
@@ -52,13 +53,13 @@ pub struct Seen {
     pub sent: usize,
     /// Writes that failed.
     pub failed: usize,
-    /// Why the first of them did.
+    /// The error of the first failed write.
     pub failure: Option<String>,
     /// How long the procedure took, in milliseconds.
     pub event_ms: f64,
 }
 
-/// Lets it happen under writes.
+/// Kills or retires the leader under a load of writes.
 ///
 /// # Errors
 /// If the procedure fails, or no write is acknowledged after it.
@@ -70,7 +71,7 @@ pub async fn run(
     let leader = system.leader().await?;
     let mut to = system.endpoints()?;
     to.remove(leader);
-    // The requests name a server in their head, which no server minds.
+    // Servers ignore the host header, so the same requests serve for all of them.
     let target = Target { requests: requests(system, to[0]), wire: system.wire(), to };
     let load = tokio::spawn(open_loop(target, PACE, BEFORE + AFTER));
     sleep(BEFORE).await;
@@ -98,7 +99,7 @@ pub async fn run(
     })
 }
 
-/// The longest time without one of these moments between two others, in milliseconds.
+/// The longest gap in `moments` between `from` and `to`, in milliseconds.
 fn longest(moments: &[Instant], from: Instant, to: Instant) -> f64 {
     let inside = moments.iter().copied().filter(|m| *m > from && *m < to);
     let mut last = from;

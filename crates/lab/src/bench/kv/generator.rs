@@ -1,5 +1,5 @@
-//! The load generator: clients that each send a request, wait for its answer and send the next
-//! (closed loop), or requests at a fixed pace whatever becomes of them (open loop).
+//! The load generator. In a closed loop each client waits for a response before it sends the next
+//! request. An open loop sends requests at a fixed rate.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,23 +11,23 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use super::wire::{Channel, Prepared, Wire, WireError};
 
-/// Load before the measurement begins.
+/// Duration of the load before the measurement begins.
 pub const WARM_UP: Duration = Duration::from_secs(1);
-/// Clients that share a connection, if clients can: HTTP/2 servers often allow 100 streams.
+/// Number of clients on a multiplexed connection. HTTP/2 servers often allow 100 streams.
 const SHARE: usize = 100;
-/// After that long a request of the open loop has failed.
+/// Timeout of a request in the open loop; longer than an election.
 const OPEN_LIMIT: Duration = Duration::from_secs(15);
 /// How long to wait before connecting again to a server that did not answer.
 const RECONNECT: Duration = Duration::from_millis(10);
 
-/// Where and how requests go.
+/// The servers, transport and requests of a load.
 #[derive(Clone, Debug)]
 pub struct Target {
-    /// The servers; clients go to each in turn.
+    /// The servers, to which clients are assigned round-robin.
     pub to: Vec<SocketAddr>,
-    /// How.
+    /// The transport.
     pub wire: Wire,
-    /// The requests; each client begins somewhere else in them and goes round.
+    /// The requests. Each client cycles through them from its own offset.
     pub requests: Arc<[Prepared]>,
 }
 
@@ -48,7 +48,7 @@ impl Measured {
         self.count as f64 / self.seconds
     }
 
-    /// The latency that a share of the requests did not exceed, in milliseconds.
+    /// The latency at the quantile `share` (0 to 1), in milliseconds.
     pub fn quantile_ms(&self, share: f64) -> f64 {
         let last = self.latencies_us.len().saturating_sub(1);
         let place = (last as f64 * share).round() as usize;
@@ -59,7 +59,7 @@ impl Measured {
 /// Loads a server with a number of clients.
 ///
 /// # Errors
-/// If a request fails: a figure with failures in it would mean nothing.
+/// If a request fails, because failures would distort the figures.
 pub async fn closed_loop(target: &Target, clients: usize, length: Duration) -> Result<Measured> {
     let failed = |e: WireError| CliError::failed(format!("the load generator: {e}"));
     let channels = connect(target, clients).await.map_err(failed)?;
@@ -94,7 +94,8 @@ async fn connect(target: &Target, clients: usize) -> Result<Vec<Channel>, WireEr
     Ok(channels)
 }
 
-/// One client: latencies in microseconds of what it asked for in the time that counts.
+/// Runs one client. Returns the latencies of the responses between `from` and `end`, in
+/// microseconds.
 async fn client(
     mut channel: Channel,
     requests: Arc<[Prepared]>,
@@ -118,26 +119,26 @@ async fn client(
     Ok(latencies)
 }
 
-/// A request of the open loop that ended.
+/// A finished request of the open loop.
 #[derive(Clone, Debug)]
 pub struct Ended {
     /// When it was sent.
     pub sent: Instant,
-    /// When its end was known.
+    /// When it succeeded or failed.
     pub ended: Instant,
     /// Why it failed, if it did.
     pub failure: Option<String>,
 }
 
-/// Sends requests at a fixed pace to each server in turn until the time is over, and waits for the
-/// end of each.
+/// Sends a request every `pace`, round-robin to the servers, for `length`. Then waits until all
+/// have finished.
 ///
 /// # Errors
-/// If a task breaks.
+/// If a task panics.
 pub async fn open_loop(target: Target, pace: Duration, length: Duration) -> Result<Vec<Ended>> {
     let started = Instant::now();
     let mut tick = interval(pace);
-    // What a late tick missed is sent at once: nothing is left out because somebody was slow.
+    // Missed ticks fire at once, so that a delay does not lower the offered load.
     tick.set_missed_tick_behavior(MissedTickBehavior::Burst);
     let mut lines: Vec<Line> = target.to.iter().map(|to| Line::new(*to, target.wire)).collect();
     let (mut tasks, mut ended) = (JoinSet::new(), Vec::new());
@@ -175,7 +176,7 @@ fn keep(
     Ok(())
 }
 
-/// Connections to one server that are not in use.
+/// A pool of idle connections to one server.
 struct Line {
     to: SocketAddr,
     wire: Wire,
@@ -192,7 +193,7 @@ impl Line {
         (self.to, self.wire, shared.or_else(|| self.idle.pop()))
     }
 
-    /// After a failure a shared connection is not used again.
+    /// Returns a connection to the pool. `None` reports a failure and empties the pool.
     fn give_back(&mut self, channel: Option<Channel>) {
         match channel {
             None => self.idle.clear(),
@@ -204,8 +205,8 @@ impl Line {
     }
 }
 
-/// One request of the open loop. It fails if the server says so; a server that cannot be connected
-/// to is asked again, since nothing was sent.
+/// Sends one request of the open loop. It retries only failed connection attempts, since those have
+/// sent nothing.
 async fn single(
     line: (SocketAddr, Wire, Option<Channel>),
     requests: Arc<[Prepared]>,

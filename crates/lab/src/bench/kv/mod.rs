@@ -1,7 +1,7 @@
-//! `quorate bench kv`: one load generator, two systems. Three nodes of a signed-Raft group of ours,
-//! then three members of etcd, each as processes of their own on this machine with real syncs, in
-//! turns; the same number of clients, the same values, each write acknowledged only when it is
-//! committed, each read linearizable, all sent to the leader.
+//! `quorate bench kv` compares a signed-Raft group with etcd, using one load generator. Each system
+//! runs as three local processes with real disk syncs, and the two take turns. Both get the same
+//! clients and values. All requests go to the leader, writes wait for the commit, and reads are
+//! linearizable.
 //!
 //! Both are spoken to in their own best protocol, many clients on a connection: etcd in gRPC, ours on
 //! streams (or over HTTP/1.1 or HTTP/2, [`quorate_cli::args::KvWire`]). The generator runs in this process and shares the machine
@@ -39,9 +39,9 @@ use quorate::Quorate;
 use report::{Failover, Figures, Point};
 use wire::{Channel, Prepared, Wire, WireError};
 
-/// Most keys that are read.
+/// Maximum number of distinct keys that the readers request; the default of `--keys`.
 const READ_KEYS: usize = 4096;
-/// Syncs of the raw disk that are timed.
+/// Number of disk syncs whose median the report shows.
 const SYNCS: u32 = 200;
 
 /// Runs the benchmark.
@@ -78,7 +78,7 @@ pub async fn run(args: &KvArgs) -> Result<Report> {
     Ok(Report::new(figures.to_json(), figures.human()))
 }
 
-/// A system that runs.
+/// A running system under test.
 enum System {
     Quorate(Box<Quorate>, Wire),
     Etcd(Etcd),
@@ -272,7 +272,7 @@ impl Bench<'_> {
         CliError::failed(format!("{}: {error}", self.system.name()))
     }
 
-    /// What is read is what was written: a value of the right size.
+    /// Checks that a read returns a value of the size that was written.
     async fn check_read(
         &self,
         system: &System,
@@ -322,7 +322,7 @@ impl Bench<'_> {
     }
 }
 
-/// Writers that fill the store.
+/// Number of concurrent writers that fill the store; enough for writes to share disk syncs.
 const FILLERS: usize = 256;
 
 /// Processor time of some processes so far, in seconds.
@@ -330,8 +330,7 @@ fn cpu(pids: &[u32]) -> Result<f64> {
     pids.iter().map(|pid| cpu_seconds(*pid)).sum()
 }
 
-/// Median time of overwriting a page and syncing it, in microseconds: what no system can be faster
-/// than.
+/// Median time to overwrite and sync a page, in microseconds: a lower bound for a durable write.
 fn raw_sync(dir: &Path) -> Result<f64> {
     let path: PathBuf = dir.join("sync");
     let failed = |e: std::io::Error| CliError::file("write", &path, &e);

@@ -1,4 +1,4 @@
-//! Our own three nodes, with a signed-Raft group on them.
+//! A signed-Raft group of three local quorate nodes.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -13,12 +13,12 @@ use serde_json::json;
 
 use super::wire::{Prepared, Wire};
 
-/// A plain map: what is written is as readable on the disk as etcd's is.
+/// The map is public, so that quorate stores the values unencrypted, as etcd does.
 const MAP: &str = "public:bench";
-/// Longer than any election: a write that waits for a new leader is not given up.
+/// Commit timeout of a write, in milliseconds; long enough to outlast an election.
 const COMMIT_WAIT_MS: u64 = 15_000;
 
-/// A group of ours.
+/// The quorate nodes and their group.
 pub struct Quorate {
     cluster: Cluster,
     group: ServiceGroup,
@@ -47,7 +47,7 @@ impl Quorate {
         Ok(Self { cluster, group })
     }
 
-    /// Where its nodes take requests.
+    /// The nodes' API addresses.
     pub fn endpoints(&self) -> Result<Vec<SocketAddr>> {
         let address = |node: &NodeProcess| {
             let url = node.info().api.as_str();
@@ -62,10 +62,10 @@ impl Quorate {
         self.cluster.nodes().iter().filter_map(NodeProcess::pid).collect()
     }
 
-    /// Which node leads.
+    /// Waits for a leader and returns its index.
     ///
     /// # Errors
-    /// If nobody does in time.
+    /// If no node becomes leader in time.
     pub async fn leader(&self) -> Result<usize> {
         let leader = self.group.leader().await?;
         let place = self.cluster.nodes().iter().position(|n| n.name() == leader.name);
@@ -77,10 +77,10 @@ impl Quorate {
         self.cluster.nodes_mut()[node].kill();
     }
 
-    /// Removes the leader from the group; it hands over by itself.
+    /// Removes the leader from the group, which makes it transfer leadership.
     ///
     /// # Errors
-    /// If it does not do so.
+    /// If the change is refused or not committed in time.
     pub async fn retire(&self, leader: usize) -> Result<()> {
         let name = self.cluster.nodes()[leader].name();
         self.group.change(&[], &[name]).await
@@ -122,10 +122,10 @@ impl Quorate {
         &self.group.id
     }
 
-    /// Ends all nodes in order.
+    /// Stops all nodes gracefully.
     ///
     /// # Errors
-    /// If one does not end well.
+    /// If a node does not exit cleanly.
     pub async fn stop(&mut self) -> Result<()> {
         self.cluster.stop().await
     }

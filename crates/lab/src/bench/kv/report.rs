@@ -1,4 +1,4 @@
-//! The figures of `bench kv`: for programs, for people, for the document.
+//! The results of `bench kv` as JSON, text and Markdown.
 
 use quorate_cli::args::{KvArgs, KvSystem};
 use quorate_cli::output::table;
@@ -14,9 +14,9 @@ pub struct Point {
     pub system: KvSystem,
     /// `write` or `read`.
     pub kind: &'static str,
-    /// Clients.
+    /// Number of clients.
     pub clients: usize,
-    /// What was measured.
+    /// Throughput and latencies.
     pub measured: Measured,
     /// Processor time of the load generator, microseconds per request.
     pub client_us: f64,
@@ -24,18 +24,18 @@ pub struct Point {
     pub server_us: f64,
 }
 
-/// What clients of one system saw of one event.
+/// One failover of one system.
 #[derive(Clone, Debug)]
 pub struct Failover {
     /// The system.
     pub system: KvSystem,
-    /// What happened.
+    /// `kill-leader` or `retire-leader`.
     pub event: &'static str,
-    /// What they saw.
+    /// The clients' measurements.
     pub seen: Seen,
 }
 
-/// All that was measured.
+/// All results of a run.
 #[derive(Clone, Debug)]
 pub struct Figures {
     args: KvArgs,
@@ -44,9 +44,9 @@ pub struct Figures {
     pub etcd_version: Option<String>,
     /// Median time of a sync of the raw disk, in microseconds.
     pub sync_us: f64,
-    /// Steady load.
+    /// The measurements under steady load.
     pub points: Vec<Point>,
-    /// Lost leaders.
+    /// The measurements of failovers.
     pub failovers: Vec<Failover>,
 }
 
@@ -54,7 +54,7 @@ pub struct Figures {
 struct Row {
     kind: &'static str,
     clients: usize,
-    /// For each system that took part.
+    /// One cell for each measured system.
     cells: Vec<(KvSystem, Cell)>,
 }
 
@@ -68,7 +68,7 @@ struct Cell {
 }
 
 impl Figures {
-    /// Nothing yet.
+    /// Empty results for a run with these arguments.
     pub fn new(args: &KvArgs) -> Self {
         let command = std::env::args()
             .skip(1)
@@ -116,7 +116,7 @@ impl Figures {
         })
     }
 
-    /// For programs.
+    /// The results as JSON.
     pub fn to_json(&self) -> Value {
         let rows: Vec<Value> = self.rows().iter().map(Row::to_json).collect();
         let points: Vec<Value> = self.points.iter().map(Point::to_json).collect();
@@ -137,7 +137,7 @@ impl Figures {
         })
     }
 
-    /// For people.
+    /// The results as tables for a terminal.
     pub fn human(&self) -> String {
         let mut load = table(HEADINGS);
         for row in self.rows() {
@@ -156,7 +156,7 @@ impl Figures {
         text
     }
 
-    /// For the document.
+    /// The results as a Markdown section.
     pub fn markdown(&self) -> String {
         let mut text = format!(
             "## Key-value: committed writes and linearizable reads, beside etcd\n\n`{}`\n\n",
@@ -307,7 +307,7 @@ impl Failover {
     }
 }
 
-/// The middle of some figures; `None` of none.
+/// The median; `None` if there are no values.
 pub fn median(mut values: Vec<f64>) -> Option<f64> {
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;

@@ -1,4 +1,5 @@
-//! What snapshots cost: two groups have the same keys, and one of them makes no snapshots. They are loaded in turns.
+//! Measures the throughput that snapshots cost. The load alternates between two groups with the
+//! same keys, one of which takes no snapshots.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use tokio::time::sleep;
 use super::generator::{Measured, Target, closed_loop};
 use super::{Bench, System, cpu};
 
-/// Most processor time that all nodes of an idle group take in a second, in seconds.
+/// A group counts as idle when its nodes together use less than this fraction of a core.
 const IDLE: f64 = 0.2;
 
 /// A group under load.
@@ -22,7 +23,7 @@ struct Group {
     measured: Vec<Measured>,
 }
 
-/// What was measured with a number of clients.
+/// The results for one number of clients.
 #[derive(Debug, Serialize)]
 struct Row {
     clients: usize,
@@ -32,7 +33,8 @@ struct Row {
     lost_percent: f64,
 }
 
-/// Writes to one of the groups in all rounds. A round may have no snapshot, so a median would say little.
+/// The writes to one group, pooled over all rounds. A median would hide snapshots, since not every
+/// round has one.
 #[derive(Debug, Serialize)]
 struct Writes {
     per_second: f64,
@@ -78,7 +80,7 @@ impl Group {
         Ok(Self { system, target, measured: Vec::new() })
     }
 
-    /// Measures writes, and waits until the group has nothing left to do.
+    /// Measures writes, then waits until the group is idle.
     async fn load(&mut self, clients: usize, length: Duration) -> Result<()> {
         self.measured.push(closed_loop(&self.target, clients, length).await?);
         let pids = self.system.pids();

@@ -1,5 +1,5 @@
-//! What the load generator says to a server, and over what: requests that were written down before
-//! the measurement, sent over HTTP/1.1, HTTP/2 or a stream of ours by the least code that does it.
+//! Minimal clients for HTTP/1.1, HTTP/2, gRPC and quorate's websocket stream. They send requests
+//! that were encoded before the measurement.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -20,23 +20,22 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
-/// How long a connection may take to be made, on this machine.
+/// Connect timeout; short because all servers are local.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
-/// Bytes that a server may send before we give it more room (HTTP/2): more than all answers that
-/// can be under way on a connection.
+/// HTTP/2 flow-control window, in bytes: more than all responses in flight on a connection.
 const WINDOW: u32 = 4 * 1024 * 1024;
-/// Largest answer that is taken over HTTP/1.1, head and body.
+/// Maximum size of an HTTP/1.1 response, in bytes. It bounds a client's buffer.
 const MAX_ANSWER: usize = 1024 * 1024;
-/// Headers of an answer that are looked at over HTTP/1.1.
+/// Maximum number of headers in an HTTP/1.1 response; more than a node sends.
 const MAX_HEADERS: usize = 32;
-/// Where streams of the main service are.
+/// Path of the main service's websocket.
 const STREAM: &str = "/app/stream";
-/// Most bytes read from a stream at once: room for them is cleared each time.
+/// Size of the websocket's read buffer, in bytes; small because every read zeroes it first.
 const READ: usize = 16 * 1024;
-/// Most requests in one message of a stream.
+/// Maximum number of requests that the client batches into one websocket message.
 const MOST_ASKS: usize = 1024;
 
-/// How requests travel.
+/// The transport of requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Wire {
     /// HTTP/1.1, a connection per client.
@@ -49,16 +48,16 @@ pub enum Wire {
     Stream,
 }
 
-/// A request that needs nothing but to be sent.
+/// A request, already encoded for each transport.
 #[derive(Clone, Debug)]
 pub struct Prepared {
-    /// Head, as HTTP/2 takes it.
+    /// The head for HTTP/2.
     head: Request<()>,
-    /// Body, as HTTP/2 takes it.
+    /// The body for HTTP/2.
     body: Bytes,
-    /// All of it, as HTTP/1.1 has it on the line.
+    /// The whole request for HTTP/1.1.
     line: Bytes,
-    /// What a line of a stream says behind the id of the request.
+    /// The JSON that follows the request id in a line of the websocket stream.
     said: Bytes,
 }
 
@@ -66,7 +65,7 @@ impl Prepared {
     /// A request to a server at `authority`.
     ///
     /// # Panics
-    /// If path or headers are not what HTTP allows; they are ours.
+    /// If the path or a header is not valid HTTP.
     pub fn new(
         method: &str,
         authority: &str,
@@ -88,7 +87,8 @@ impl Prepared {
         Self { head, body, line: line.into(), said: Bytes::new() }
     }
 
-    /// With what a stream is told: an object in JSON, to which an id is added.
+    /// Sets the request's form for the websocket stream: a JSON object, to which the sender adds an
+    /// id.
     pub fn on_stream(self, said: &serde_json::Value) -> Self {
         let said = said.to_string();
         let rest = said.strip_prefix('{').expect("an object");
@@ -96,7 +96,7 @@ impl Prepared {
     }
 }
 
-/// A message of gRPC as a body: not compressed, length, bytes.
+/// Frames a gRPC message: compression flag 0, length, bytes.
 pub fn grpc_frame(message: &impl prost::Message) -> Bytes {
     let length = u32::try_from(message.encoded_len()).expect("our own messages are small");
     let mut frame = vec![0];
@@ -105,18 +105,18 @@ pub fn grpc_frame(message: &impl prost::Message) -> Bytes {
     frame.into()
 }
 
-/// Why a request has no good answer.
+/// Why a request has failed.
 #[derive(Debug, thiserror::Error)]
 pub enum WireError {
     /// The connection cannot be made, or ended.
     #[error("connection: {0}")]
     Lost(String),
-    /// The server answered that it did not do it.
+    /// The server returned an error.
     #[error("answered {status}: {said}")]
     Refused {
-        /// HTTP status, or that of gRPC.
+        /// The HTTP or gRPC status.
         status: u16,
-        /// The server's words.
+        /// The server's error message.
         said: String,
     },
 }
@@ -139,25 +139,25 @@ impl From<io::Error> for WireError {
     }
 }
 
-/// A connection, or a share of one.
+/// A client's handle to a connection, which other clients may share.
 pub enum Channel {
-    /// A connection of one's own.
+    /// An exclusive HTTP/1.1 connection.
     Http1 {
         /// The connection.
         stream: TcpStream,
-        /// What was read of it.
+        /// The read buffer.
         input: BytesMut,
     },
-    /// A share of a connection.
+    /// A shared HTTP/2 connection.
     Http2 {
         /// Opens streams.
         send: SendRequest<Bytes>,
         /// Whether the result is in the trailers.
         grpc: bool,
     },
-    /// A share of a stream.
+    /// A shared websocket.
     Stream {
-        /// Takes requests.
+        /// The queue of the task that owns the websocket.
         asks: mpsc::UnboundedSender<Ask>,
     },
 }
@@ -181,7 +181,7 @@ impl Channel {
                 let upgrade = client_async_with_config(url, stream, Some(config));
                 let (socket, _) = timeout(CONNECT_LIMIT, upgrade).await.map_err(late)??;
                 let (asks, asked) = mpsc::unbounded_channel();
-                // Ends with the last share. An error shows in the requests.
+                // The task exits when the last handle is dropped. If it fails, the requests fail.
                 tokio::spawn(converse(socket, asked));
                 return Ok(Self::Stream { asks });
             }
@@ -193,12 +193,12 @@ impl Channel {
             .enable_push(false)
             .handshake(stream);
         let (send, connection) = timeout(CONNECT_LIMIT, handshake).await.map_err(late)??;
-        // Ends with the last share of the connection. An error shows in the requests.
+        // The task exits when the last handle is dropped. If it fails, the requests fail.
         tokio::spawn(connection);
         Ok(Self::Http2 { send, grpc: wire == Wire::Grpc })
     }
 
-    /// Another share of the same connection; `None` if it cannot be shared.
+    /// Another handle to the same connection; `None` for HTTP/1.1.
     pub fn share(&self) -> Option<Self> {
         match self {
             Self::Http1 { .. } => None,
@@ -225,14 +225,14 @@ impl Channel {
     }
 }
 
-/// A request for a stream.
+/// A queued request for the websocket, with the channel for its response.
 #[derive(Debug)]
 pub struct Ask {
     said: Bytes,
     answer: oneshot::Sender<Result<Bytes, WireError>>,
 }
 
-/// What is looked at in a line that answers.
+/// The fields that the client reads from a response line.
 #[derive(Deserialize)]
 struct Answered<'a> {
     id: u64,
@@ -253,15 +253,15 @@ impl Answered<'_> {
     }
 }
 
-/// Sends what is asked, all that waits in one message, and hands out what is answered. Whoever still
-/// waits when it ends learns it by that.
+/// Runs a websocket: batches the queued requests into messages and dispatches the responses. When
+/// it returns, all pending requests fail.
 async fn converse(mut socket: WebSocketStream<TcpStream>, mut asked: mpsc::UnboundedReceiver<Ask>) {
     let (mut next, mut open, mut asks) = (0_u64, HashMap::new(), Vec::new());
     loop {
         let sent = tokio::select! {
             count = asked.recv_many(&mut asks, MOST_ASKS) => {
                 if count == 0 {
-                    // Nobody waits: an error does not matter.
+                    // All clients are gone, so an error does not matter.
                     let _ = socket.close(None).await;
                     return;
                 }
@@ -288,13 +288,13 @@ async fn converse(mut socket: WebSocketStream<TcpStream>, mut asked: mpsc::Unbou
 
 type Open = HashMap<u64, oneshot::Sender<Result<Bytes, WireError>>>;
 
-/// Whether every line of a message answers a request.
+/// Dispatches the responses in a message. Returns `false` if a line answers no pending request.
 fn hand_out(message: &Bytes, open: &mut Open) -> bool {
     for line in message.split(|byte| *byte == b'\n') {
         let Ok(answered) = serde_json::from_slice::<Answered<'_>>(line) else { return false };
         let Some(answer) = open.remove(&answered.id) else { return false };
         let result = answered.failure().map_or_else(|| Ok(message.slice_ref(line)), Err);
-        // Who asked may have given up.
+        // The client may have timed out.
         let _ = answer.send(result);
     }
     true
@@ -324,7 +324,7 @@ async fn call_http2(
         if status != 0 {
             return Err(WireError::Refused { status, said });
         }
-        // What precedes the message is known: one message, not compressed.
+        // The body is one uncompressed message after a prefix of 5 bytes.
         return Ok(bytes.slice(bytes.len().min(5)..));
     }
     let status = head.status.as_u16();
@@ -335,7 +335,7 @@ async fn call_http2(
     Ok(bytes)
 }
 
-/// One chunk is the rule.
+/// Concatenates two chunks. The usual body of a single chunk is not copied.
 fn joined(first: Bytes, second: Bytes) -> Bytes {
     if first.is_empty() {
         return second;
@@ -347,7 +347,7 @@ fn joined(first: Bytes, second: Bytes) -> Bytes {
 
 fn grpc_status(headers: &HeaderMap) -> (u16, String) {
     let text = |name| headers.get(name).and_then(|v| v.to_str().ok()).unwrap_or_default();
-    // Two, "unknown", is what gRPC says of an answer without a status.
+    // gRPC treats a missing status as 2, `UNKNOWN`.
     (text("grpc-status").parse().unwrap_or(2), text("grpc-message").to_owned())
 }
 
