@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_cli::api::{Api, ApiError, Change};
 use quorate_cli::cluster::{Cluster, Group, Role, ServiceGroup, note, same_blocks};
 use quorate_cli::wait::{Look, until};
-use quorate_lab::bench::signed::{Recipe, Signed, posts};
+use quorate_lab::bench::signed::{PostTemplate, Signed, posts};
 use quorate_ledger::seed::Seed;
 use quorate_tests::{network, run};
 use serde_json::{Value, json};
@@ -32,7 +32,7 @@ async fn one_node() -> (Cluster, Group) {
 fn signed(group: &Group, count: usize) -> Vec<Signed> {
     let seed = Seed::parse_verified(&group.seed).expect("the seed of the group");
     let cipher = &seed.group.cipher_key;
-    posts(Recipe { group: seed.group.id, cipher, size: 128, members: 8 }, count)
+    posts(PostTemplate { group: seed.group.id, cipher, size: 128, members: 8 }, count)
 }
 
 /// Sends bytes as they are.

@@ -117,14 +117,14 @@ fn every_command_has_help_and_completions_are_written() {
 }
 
 /// A group that was changed once, with a post in it.
-struct World {
+struct Fixture {
     cluster: Cluster,
     group: Group,
     trx: String,
     block: u64,
 }
 
-async fn world() -> World {
+async fn world() -> Fixture {
     let mut cluster = network();
     cluster.start(1, 1).await.expect("the network starts");
     let mut group = Group::create(cluster.node("p1"), "commands").await.expect("a group");
@@ -142,7 +142,7 @@ async fn world() -> World {
     let trx = user.post_content(&group.id, &note("hello")).await.expect("a post");
     group.packaged(user, std::slice::from_ref(&trx), LIMIT).await.expect("the post is ordered");
     let block = group.level().await.expect("both are at the same height");
-    World { cluster, group, trx, block }
+    Fixture { cluster, group, trx, block }
 }
 
 /// Changes each of some bytes of a base64 field of a file, and expects every check to fail.

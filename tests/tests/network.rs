@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_cli::api::Change;
-use quorate_cli::cluster::{Group, Member, Posted, Poster, Role, ServiceGroup, note};
+use quorate_cli::cluster::{Group, GroupNode, PostResults, Poster, Role, ServiceGroup, note};
 use quorate_cli::wait::{look, until};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -134,7 +134,7 @@ async fn form(lab: &Lab, producers: &[&str]) -> Group {
 }
 
 /// Posts through a member's node and waits until every node has the post in a block; names the member.
-async fn ordered_everywhere(group: Group, member: Member) -> String {
+async fn ordered_everywhere(group: Group, member: GroupNode) -> String {
     let post = note(&format!("{} is back", member.name));
     let what = format!("{} taking a post", member.name);
     let trx = until(&what, LIMIT, || async {
@@ -255,7 +255,7 @@ fn all_nodes_start_again_without_the_node_through_which_they_met() {
 
 /// Posts through these members' nodes for a while, at `rate` a second through each, and returns the results.
 /// Several posts are under way at a time, so that the rate does not depend on how long one takes.
-async fn load(group: &Group, through: &[Member], rate: u32, length: Duration) -> Posted {
+async fn load(group: &Group, through: &[GroupNode], rate: u32, length: Duration) -> PostResults {
     const LANES: u32 = 8;
     let begin = Instant::now();
     let every = Duration::from_secs(1) * LANES / rate;
@@ -263,7 +263,7 @@ async fn load(group: &Group, through: &[Member], rate: u32, length: Duration) ->
     let posters: Vec<Poster> = lanes.map(|api| Poster::start(api, &group.id, every)).collect();
     sleep(length).await;
     let mut ends: JoinSet<_> = posters.into_iter().map(Poster::finish).collect();
-    let mut all = Posted::default();
+    let mut all = PostResults::default();
     while let Some(ended) = ends.join_next().await {
         let posted = ended.expect("no panic").expect("posting does not end early");
         all.trxs.extend(posted.trxs);
@@ -349,7 +349,7 @@ async fn all_there(group: &Group, posted: &[String]) {
     eprintln!("{count} posts were acknowledged; after {took:.1?} each is in one block");
 }
 
-async fn trxs_of(member: &Member, group: &str, block: u64) -> Vec<String> {
+async fn trxs_of(member: &GroupNode, group: &str, block: u64) -> Vec<String> {
     let block = member.api.block(group, block).await.expect("an answer");
     let block = block.expect("a node has the blocks up to its head");
     let trxs = block["Trxs"].as_array().into_iter().flatten();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_cli::cluster::{Cluster, Group, Member, note};
+use quorate_cli::cluster::{Cluster, Group, GroupNode, note};
 use quorate_tests::{json_of, network, quorate_with, run};
 use serde_json::{Value, json};
 
@@ -30,7 +30,7 @@ impl Private {
         let field = |name: &str| created[name].as_str().expect(name).to_owned();
         let (id, seed) = (field("group_id"), field("seed"));
         let key = api.group(&id).await.expect("the group").user_pubkey;
-        let owner = Member { name: "p1".to_owned(), api, key };
+        let owner = GroupNode { name: "p1".to_owned(), api, key };
         Self { cluster, group: Group { id, seed, members: vec![owner] }, posts: Vec::new() }
     }
 

@@ -336,7 +336,7 @@ fn a_lost_quorum_is_recovered_from_one_directory() {
         assert_eq!(after.unsigned(), 0);
         // The old service handed over to the new one: the seed proves both.
         let anchor = seed::anchor(&group.seed).expect("the seed holds");
-        assert!(matches!(after.recoveries[..], [signed::Recovery { handed_over: true, .. }]));
+        assert!(matches!(after.recoveries[..], [signed::IdentityChange { handed_over: true, .. }]));
         after.belongs_to(&anchor).expect("from the owner to the new service");
         let mut forged = signed::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
         forged.recoveries[0].handed_over = false;

@@ -10,7 +10,7 @@ use quorate_node::telemetry;
 use serde::Serialize;
 use serde_json::Value;
 
-pub use self::rows::{Rows, table};
+pub use self::rows::{TextTable, table};
 use crate::args::Format;
 use crate::error::CliError;
 

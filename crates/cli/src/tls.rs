@@ -50,7 +50,7 @@ impl Settings {
             .with_safe_default_protocol_versions()
             .expect("the provider supports TLS 1.3")
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Verifier {
+            .with_custom_certificate_verifier(Arc::new(CertificateVerifier {
                 trusted,
                 roots,
                 any_host,
@@ -80,14 +80,14 @@ fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>> {
 /// be marked as an authority, and it may name no host. `openssl req -x509` makes such certificates. The holder of
 /// their key could issue a certificate for any host, so the exceptions admit no further server.
 #[derive(Debug)]
-struct Verifier {
+struct CertificateVerifier {
     trusted: Vec<CertificateDer<'static>>,
     roots: RootCertStore,
     any_host: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for Verifier {
+impl ServerCertVerifier for CertificateVerifier {
     fn verify_server_cert(
         &self,
         shown: &CertificateDer<'_>,

@@ -158,7 +158,7 @@ fn headline(args: &PlanArgs, cores: usize) -> String {
     )
 }
 
-fn rows(predictions: &[Prediction]) -> quorate_cli::output::Rows {
+fn rows(predictions: &[Prediction]) -> quorate_cli::output::TextTable {
     let mut table = table([
         "nodes",
         "f",
@@ -206,7 +206,7 @@ fn rows(predictions: &[Prediction]) -> quorate_cli::output::Rows {
 }
 
 /// Formats the cost table in microseconds.
-fn price_list(costs: &Costs) -> quorate_cli::output::Rows {
+fn price_list(costs: &Costs) -> quorate_cli::output::TextTable {
     let mut table = table(["operation", "us"]);
     let value = serde_json::to_value(costs).expect("a table is JSON");
     let us = |ns: u64| format!("{:.2}", ns as f64 / 1e3);

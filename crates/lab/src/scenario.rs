@@ -5,7 +5,7 @@ use std::path::Path;
 use quorate_cli::args::ScenarioArgs;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::Report;
-use quorate_simulator::scenario::{self, Failure, Options, Outcome};
+use quorate_simulator::scenario::{self, Failure, Options, ScenarioResult};
 use serde_json::{Value, json};
 
 /// Runs the files, each in a fresh group, with each of the seeds.
@@ -89,7 +89,7 @@ fn dump(args: &ScenarioArgs) -> Result<Report> {
     }
 }
 
-fn run_file(path: &Path, options: Options) -> Result<Result<Outcome, Failure>> {
+fn run_file(path: &Path, options: Options) -> Result<Result<ScenarioResult, Failure>> {
     let text =
         quorate_node::config::text::read(path).map_err(|e| CliError::file("read", path, &e))?;
     Ok(scenario::run(&path.display().to_string(), &text, options))

@@ -31,7 +31,7 @@ thread_local! {
     /// restart, reveals nothing new.
     static SHARED: RefCell<BTreeSet<(CoinName, NodeIndex)>> = const { RefCell::new(BTreeSet::new()) };
     /// The value of each binding statement that a correct member has sent.
-    static WORDS: RefCell<BTreeMap<(MemberPublicKey, Word), u64>> =
+    static WORDS: RefCell<BTreeMap<(MemberPublicKey, StatementKey), u64>> =
         const { RefCell::new(BTreeMap::new()) };
     /// The members that may contradict themselves, because they have lost notes undetectably.
     static EXCUSED: RefCell<BTreeSet<MemberPublicKey>> = const { RefCell::new(BTreeSet::new()) };
@@ -58,7 +58,7 @@ pub fn excuse(member: MemberPublicKey) {
 
 /// Identifies a statement for which a member may send only one value: group, view, epoch, proposer,
 /// kind and round.
-type Word = (GroupId, ViewNumber, Epoch, NodeIndex, &'static str, u64);
+type StatementKey = (GroupId, ViewNumber, Epoch, NodeIndex, &'static str, u64);
 
 /// The proposer, kind, round and value of a message that binds its sender; `None` for other
 /// messages.
@@ -131,20 +131,20 @@ fn report(property: &'static str, detail: String) {
 type CoinName = (GroupId, ViewNumber, Epoch, NodeIndex, u64);
 
 /// Each member's decision, and the first round in which its TERM counts as its CONF.
-type Terms = BTreeMap<NodeIndex, (bool, u64)>;
+type TermMessages = BTreeMap<NodeIndex, (bool, u64)>;
 
 /// The CONF and TERM messages that one member has received and sent.
-pub(crate) struct Conduct {
+pub(crate) struct ShareChecker {
     group: GroupId,
     view: ViewNumber,
     committee: Committee,
     me: NodeIndex,
     /// The senders of CONF by epoch, proposer and round, for rounds with a secret coin.
     confirmed: BTreeMap<(Epoch, NodeIndex, u64), BTreeSet<NodeIndex>>,
-    terms: BTreeMap<(Epoch, NodeIndex), Terms>,
+    terms: BTreeMap<(Epoch, NodeIndex), TermMessages>,
 }
 
-impl Conduct {
+impl ShareChecker {
     pub(crate) fn new(view: &View, me: NodeIndex) -> Self {
         let committee = Committee::new(view.producers.len());
         let (confirmed, terms) = (BTreeMap::new(), BTreeMap::new());

@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 
 /// An unsynced change to a file.
 #[derive(Clone, Debug)]
-enum Pending {
+enum UnsyncedChange {
     Write { offset: u64, bytes: Vec<u8> },
     Truncate(u64),
 }
@@ -23,7 +23,7 @@ enum Pending {
 struct File {
     visible: Vec<u8>,
     durable: Vec<u8>,
-    pending: Vec<Pending>,
+    pending: Vec<UnsyncedChange>,
 }
 
 #[derive(Clone, Debug)]
@@ -56,7 +56,7 @@ pub struct Wear {
 }
 
 #[derive(Debug)]
-struct State {
+struct DiskState {
     files: BTreeMap<u64, File>,
     names: BTreeMap<String, u64>,
     durable_names: BTreeMap<String, u64>,
@@ -77,7 +77,7 @@ struct State {
 /// crashes.
 #[derive(Clone, Debug)]
 pub struct FaultyDisk {
-    disk: Arc<Mutex<State>>,
+    disk: Arc<Mutex<DiskState>>,
     /// Path of the directory with a trailing `/`; empty for the root.
     root: String,
 }
@@ -129,7 +129,7 @@ fn touches(op: &NameOp, dir: &str) -> bool {
     }
 }
 
-impl State {
+impl DiskState {
     fn file(&self, path: &str) -> Result<&File> {
         let id = self.names.get(path).ok_or_else(|| DiskError::NotFound { path: path.into() })?;
         Ok(&self.files[id])
@@ -191,14 +191,14 @@ impl State {
         let end = offset + bytes.len() as u64;
         if end > file.visible.len() as u64 {
             cut(&mut file.visible, end);
-            file.pending.push(Pending::Truncate(end));
+            file.pending.push(UnsyncedChange::Truncate(end));
         }
         let Some((hit, id, len)) = self.pick(|_| true) else { return Ok(()) };
         let at = self.rng.random_range(0..len);
         let bytes = bytes[..bytes.len().min(len - at)].to_vec();
         let file = self.files.get_mut(&id).expect("names point at files");
         splice(&mut file.visible, at as u64, &bytes);
-        file.pending.push(Pending::Write { offset: at as u64, bytes });
+        file.pending.push(UnsyncedChange::Write { offset: at as u64, bytes });
         self.strays.push((path.to_owned(), hit));
         self.count("misdirected_write");
         Ok(())
@@ -224,7 +224,7 @@ impl FaultyDisk {
     /// An empty disk whose random faults are determined by `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        let state = State {
+        let state = DiskState {
             files: BTreeMap::new(),
             names: BTreeMap::new(),
             durable_names: BTreeMap::new(),
@@ -247,7 +247,7 @@ impl FaultyDisk {
         Self { disk: Arc::clone(&self.disk), root: format!("{}{name}/", self.root) }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, DiskState> {
         self.disk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -336,15 +336,15 @@ impl FaultyDisk {
             for pending in std::mem::take(&mut file.pending) {
                 match (pending, state.rng.random_range(0..4u8)) {
                     (_, 0 | 1) => lost += 1,
-                    (Pending::Write { offset, bytes }, 2) if !bytes.is_empty() => {
+                    (UnsyncedChange::Write { offset, bytes }, 2) if !bytes.is_empty() => {
                         let keep = state.rng.random_range(0..bytes.len());
                         splice(&mut file.durable, offset, &bytes[..keep]);
                         torn += 1;
                     }
-                    (Pending::Write { offset, bytes }, _) => {
+                    (UnsyncedChange::Write { offset, bytes }, _) => {
                         splice(&mut file.durable, offset, &bytes);
                     }
-                    (Pending::Truncate(len), _) => cut(&mut file.durable, len),
+                    (UnsyncedChange::Truncate(len), _) => cut(&mut file.durable, len),
                 }
             }
             file.visible.clone_from(&file.durable);
@@ -394,7 +394,7 @@ impl FaultyDisk {
     #[must_use]
     pub fn copy(&self) -> Self {
         let state = self.state();
-        let copy = State {
+        let copy = DiskState {
             files: state.files.clone(),
             names: state.names.clone(),
             durable_names: state.durable_names.clone(),
@@ -461,10 +461,10 @@ impl Disk for FaultyDisk {
         splice(&mut file.visible, offset, bytes);
         // As in a page cache, a write replaces an unsynced write to the same range.
         file.pending.retain(|pending| {
-            !matches!(pending, Pending::Write { offset: o, bytes: b }
+            !matches!(pending, UnsyncedChange::Write { offset: o, bytes: b }
                 if *o == offset && b.len() == bytes.len())
         });
-        file.pending.push(Pending::Write { offset, bytes: bytes.to_vec() });
+        file.pending.push(UnsyncedChange::Write { offset, bytes: bytes.to_vec() });
         Ok(())
     }
 
@@ -487,7 +487,7 @@ impl Disk for FaultyDisk {
         state.used = state.used + len - old;
         let file = state.file_mut(path)?;
         cut(&mut file.visible, len);
-        file.pending.push(Pending::Truncate(len));
+        file.pending.push(UnsyncedChange::Truncate(len));
         Ok(())
     }
 
@@ -499,8 +499,10 @@ impl Disk for FaultyDisk {
         let file = state.file_mut(path)?;
         for pending in std::mem::take(&mut file.pending) {
             match pending {
-                Pending::Write { offset, bytes } => splice(&mut file.durable, offset, &bytes),
-                Pending::Truncate(len) => cut(&mut file.durable, len),
+                UnsyncedChange::Write { offset, bytes } => {
+                    splice(&mut file.durable, offset, &bytes)
+                }
+                UnsyncedChange::Truncate(len) => cut(&mut file.durable, len),
             }
         }
         Ok(())

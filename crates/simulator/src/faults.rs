@@ -346,11 +346,11 @@ fn struck(rng: &mut ChaCha8Rng, rate: f64) -> bool {
 }
 
 /// A kind of fault: its name in reports, and what it does.
-pub type Kind = (&'static str, &'static str);
+pub type FaultDescription = (&'static str, &'static str);
 
 /// All kinds of faults of network, machines and disks. Those of traitors are in
 /// [`crate::traitor`].
-pub const KINDS: [Kind; 30] = [
+pub const KINDS: [FaultDescription; 30] = [
     ("drop", "a packet is lost"),
     ("delay", "a packet takes longer than it does in a quiet network"),
     ("reorder", "a packet is held back while later ones pass it"),

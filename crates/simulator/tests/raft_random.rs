@@ -2,10 +2,10 @@
 //! the state with the reference model.
 
 use quorate_simulator::scenario::dump::dump;
-use quorate_simulator::scenario::random::Taste;
+use quorate_simulator::scenario::random::CommandMix;
 
 use crate::raft_model::Model;
-use crate::raft_play::{Play, play};
+use crate::raft_play::{RandomScenario, play};
 
 /// The seeds to run. `QUORATE_RAFT_SEEDS` overrides their number.
 fn seeds(usual: u64) -> std::ops::Range<u64> {
@@ -15,10 +15,10 @@ fn seeds(usual: u64) -> std::ops::Range<u64> {
 
 #[test]
 fn random_scenarios_end_as_the_model_says() {
-    let taste = Taste { shuffle: false, sync: true };
+    let taste = CommandMix { shuffle: false, sync: true };
     for seed in seeds(250) {
         let (mut model, mut commands) = (Model::new(), 0);
-        let plan = Play { seed, jitter: 0, taste, restarts: false, commands: 250 };
+        let plan = RandomScenario { seed, jitter: 0, taste, restarts: false, commands: 250 };
         let result = play(plan, |runner, command| {
             model.execute(command);
             commands += 1;
@@ -37,18 +37,18 @@ fn random_scenarios_end_as_the_model_says() {
 
 #[test]
 fn invariants_hold_with_jitter_and_shuffled_messages() {
-    let taste = Taste { shuffle: true, sync: true };
+    let taste = CommandMix { shuffle: true, sync: true };
     for seed in seeds(200) {
-        let plan = Play { seed, jitter: seed + 1, taste, restarts: false, commands: 300 };
+        let plan = RandomScenario { seed, jitter: seed + 1, taste, restarts: false, commands: 300 };
         play(plan, |_, _| Ok(())).unwrap_or_else(|failure| panic!("{failure}"));
     }
 }
 
 #[test]
 fn invariants_hold_when_nodes_are_stopped_and_resume() {
-    let taste = Taste { shuffle: true, sync: true };
+    let taste = CommandMix { shuffle: true, sync: true };
     for seed in seeds(200) {
-        let plan = Play { seed, jitter: seed, taste, restarts: true, commands: 300 };
+        let plan = RandomScenario { seed, jitter: seed, taste, restarts: true, commands: 300 };
         play(plan, |_, _| Ok(())).unwrap_or_else(|failure| panic!("{failure}"));
     }
 }

@@ -21,7 +21,7 @@ const WEBSOCKET: [(&str, &str); 4] = [
 
 /// Where a caller is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Source {
+enum CallerOrigin {
     Program,
     Application,
     AddressBar,
@@ -32,7 +32,7 @@ enum Source {
     Proxy,
 }
 
-impl Source {
+impl CallerOrigin {
     const fn header(self) -> (&'static str, &'static str) {
         match self {
             Self::Program => ("user-agent", "curl"),
@@ -59,7 +59,7 @@ enum Scope {
 }
 
 struct Caller {
-    source: Source,
+    source: CallerOrigin,
     token: Option<String>,
     /// Role and scope, if the token is valid.
     rights: Option<(&'static str, Scope)>,
@@ -109,15 +109,15 @@ fn promised(route: &Route, caller: &Caller, require_token: bool) -> Option<u16> 
     let class = route.class.as_str();
     let local_only = matches!(class, "backup" | "stop" | "sign");
     let trusted = match caller.source {
-        Source::Program => true,
-        Source::Application | Source::AddressBar => !local_only,
+        CallerOrigin::Program => true,
+        CallerOrigin::Application | CallerOrigin::AddressBar => !local_only,
         _ => false,
     };
     if class == "open" || (trusted && !require_token && class != "refresh") {
         return None;
     }
     let Some((role, scope)) = caller.rights else {
-        return Some(if local_only && caller.source != Source::Program { 403 } else { 401 });
+        return Some(if local_only && caller.source != CallerOrigin::Program { 403 } else { 401 });
     };
     let in_scope = match (class, scope) {
         ("refresh" | "overview", _) | (_, Scope::Member) => true,
@@ -126,7 +126,7 @@ fn promised(route: &Route, caller: &Caller, require_token: bool) -> Option<u16> 
         (_, Scope::Poa) => !route.of_service,
         (_, Scope::Cft) => route.of_service,
     };
-    let too_far = local_only && caller.source == Source::Proxy && role != "backup";
+    let too_far = local_only && caller.source == CallerOrigin::Proxy && role != "backup";
     (too_far || !(role == "chain" || (route.roles.contains(role) && in_scope))).then_some(403)
 }
 
@@ -173,7 +173,9 @@ fn signed_token(key: &str, exp: i64) -> String {
 }
 
 fn callers(cluster: &Cluster, poa: &Group, cft: &str) -> Vec<Caller> {
-    use Source::{AddressBar, Application, OtherPort, Picture, Program, Proxy, Rebound, Script};
+    use CallerOrigin::{
+        AddressBar, Application, OtherPort, Picture, Program, Proxy, Rebound, Script,
+    };
     let sources = [Program, Application, AddressBar, Script, Picture, OtherPort, Rebound, Proxy];
     let mut all = Vec::from(sources.map(|source| Caller { source, token: None, rights: None }));
     let mut add = |source, token, rights| all.push(Caller { source, token: Some(token), rights });
@@ -233,8 +235,9 @@ fn every_route_admits_the_callers_that_the_document_names() {
                 restart(&mut cluster).await;
             }
             let client = client();
-            let local =
-                |caller: &&Caller| matches!(caller.source, Source::Program | Source::Application);
+            let local = |caller: &&Caller| {
+                matches!(caller.source, CallerOrigin::Program | CallerOrigin::Application)
+            };
             for caller in callers.iter().filter(|caller| !require_token || local(caller)) {
                 for route in &routes {
                     let promised = promised(route, caller, require_token);
@@ -243,7 +246,7 @@ fn every_route_admits_the_callers_that_the_document_names() {
                     }
                     let group = if route.of_service { &cft } else { &poa.id };
                     let answer = ask(&client, api.url(), route, group, caller).await;
-                    let remote = caller.rights.filter(|_| caller.source == Source::Proxy);
+                    let remote = caller.rights.filter(|_| caller.source == CallerOrigin::Proxy);
                     let blind = caller.rights.is_none_or(|(_, scope)| scope == Scope::Other);
                     let fault = if Some(answer.0).filter(|status| matches!(status, 401 | 403))
                         != promised
@@ -255,7 +258,7 @@ fn every_route_admits_the_callers_that_the_document_names() {
                     {
                         "differs from the answer for an unknown group"
                     } else if blind
-                        && caller.source == Source::Proxy
+                        && caller.source == CallerOrigin::Proxy
                         && answer.1.contains(&group[..8])
                     {
                         "names the group"

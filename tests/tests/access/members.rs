@@ -4,7 +4,7 @@ use std::io::Write as _;
 
 use quorate_cli::cluster::ServiceGroup;
 use quorate_cli::wait::look;
-use quorate_lab::bench::signed::{Recipe, posts};
+use quorate_lab::bench::signed::{PostTemplate, posts};
 
 use super::*;
 
@@ -27,7 +27,7 @@ async fn ordered(group: &Group, trx: &Value) {
 fn light_client(group: &Group) -> (String, Vec<Value>) {
     let descriptor = Seed::parse(&group.seed).expect("a seed").group;
     let recipe =
-        Recipe { group: descriptor.id, cipher: &descriptor.cipher_key, size: 64, members: 1 };
+        PostTemplate { group: descriptor.id, cipher: &descriptor.cipher_key, size: 64, members: 1 };
     let posts: Vec<Value> = posts(recipe, 3).into_iter().map(|post| post.body).collect();
     (posts[0]["sender_pubkey"].as_str().expect("a key").to_owned(), posts)
 }

@@ -111,7 +111,7 @@ impl Store {
 
 /// A TCP proxy in front of a store.
 #[derive(Default)]
-struct Line {
+struct TcpProxy {
     /// Bytes a second, for each connection and direction. 0: any.
     speed: AtomicU64,
     /// Whether the next large transfer falls silent for ever, on a connection that stays open.
@@ -122,7 +122,7 @@ struct Line {
     checksums: AtomicU64,
 }
 
-impl Line {
+impl TcpProxy {
     /// Returns the line, and the URL of the store through it.
     fn to(store: &Store) -> (Arc<Self>, String) {
         let (line, (listener, port), target) = (Arc::new(Self::default()), listener(), store.port);
@@ -247,7 +247,7 @@ async fn fill(group: &Group, posts: usize) {
 fn a_locked_bucket_from_which_nothing_is_deleted_restores_a_service() {
     run(async {
         let store = Store::start("http").await;
-        let (line, url) = Line::to(&store);
+        let (line, url) = TcpProxy::to(&store);
         let mut node = Node::start(&url, &KEYS).await;
         let made = node.run(&["group", "create", "--name", "service", "--consensus", "cft"]);
         for key in 0..6 {
@@ -315,7 +315,7 @@ fn a_refused_state_holds_up_nothing_else_and_is_sent_later() {
 fn slow_transfers_take_their_time_and_a_silent_one_is_repeated() {
     run(async {
         let store = Store::start("http").await;
-        let ((slow, slow_url), (silent, silent_url)) = (Line::to(&store), Line::to(&store));
+        let ((slow, slow_url), (silent, silent_url)) = (TcpProxy::to(&store), TcpProxy::to(&store));
         let node = Node::start(&slow_url, &KEYS).await;
         let group = node.group().await;
         fill(&group, 7).await;
@@ -391,7 +391,7 @@ fn credentials_of_containers_and_private_certificates_work() {
 fn a_store_that_refuses_checksums_gets_its_files_without() {
     run(async {
         let store = Store::start("http").await;
-        let (line, url) = Line::to(&store);
+        let (line, url) = TcpProxy::to(&store);
         line.refuses_checksums.store(true, SeqCst);
         let node = Node::start(&url, &KEYS).await;
         fill(&node.group().await, 1).await;

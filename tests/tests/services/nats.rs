@@ -8,7 +8,7 @@ use quorate_tests::run;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::source::{Paused, Source, becomes, fails, succeeds};
+use super::source::{Paused, SourceNode, becomes, fails, succeeds};
 use super::{Process, certify, free_port, says, start};
 
 const JETSTREAM: &str = "jetstream { store_dir: data }";
@@ -86,7 +86,7 @@ impl Server {
 #[ignore = "needs nats-server: make test-services"]
 fn a_position_outlasts_messages_their_ids_and_a_silent_server() {
     run(async {
-        let (mut server, source) = (Server::start(JETSTREAM).await, Source::start("bft").await);
+        let (mut server, source) = (Server::start(JETSTREAM).await, SourceNode::start("bft").await);
         let sink = server.sink("");
         source.post("a b").await;
         // What a release without records has left.
@@ -147,7 +147,7 @@ fn a_position_outlasts_messages_their_ids_and_a_silent_server() {
 #[ignore = "needs nats-server: make test-services"]
 fn consumers_hear_of_another_history() {
     run(async {
-        let (server, mut source) = (Server::start(JETSTREAM).await, Source::start("bft").await);
+        let (server, mut source) = (Server::start(JETSTREAM).await, SourceNode::start("bft").await);
         source.post("old").await;
         source.back_up().await;
         source.post("lost1 lost2").await;
@@ -175,7 +175,7 @@ fn a_copy_goes_on_when_the_leader_of_a_cluster_dies() {
                 Server::start(&format!("{JETSTREAM}\nserver_name: \"{number}\"\n{cluster}")).await,
             );
         }
-        let source = Source::start("bft").await;
+        let source = SourceNode::start("bft").await;
         let copy = |servers: &[Server]| {
             let urls: Vec<_> =
                 servers.iter().map(|server| format!("nats://{}", server.address)).collect();
@@ -204,7 +204,7 @@ fn a_copy_goes_on_when_the_leader_of_a_cluster_dies() {
 #[ignore = "needs nats-server: make test-services"]
 fn accounts_and_certificates_work_or_the_error_says_what_helps() {
     run(async {
-        let (mut server, source) = (Server::start("").await, Source::start("bft").await);
+        let (mut server, source) = (Server::start("").await, SourceNode::start("bft").await);
         source.post("a").await;
         fails(&source.copy(&server.sink("")), "--jetstream");
 

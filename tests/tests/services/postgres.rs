@@ -6,7 +6,7 @@ use std::process::Command;
 use quorate_tests::run;
 use tempfile::TempDir;
 
-use super::source::{Paused, Source, becomes, fails, succeeds};
+use super::source::{Paused, SourceNode, becomes, fails, succeeds};
 use super::{Database, Process, as_postgres, certify, free_port, says, start};
 
 /// A server that also listens on a port.
@@ -102,7 +102,7 @@ impl Server {
 #[ignore = "needs PostgreSQL: make test-services"]
 fn a_copy_outlasts_a_server_that_is_read_only_silent_and_replaced() {
     run(async {
-        let (primary, source) = (Server::start().await, Source::start("bft").await);
+        let (primary, source) = (Server::start().await, SourceNode::start("bft").await);
         source.post("a").await;
         let alone = primary.sink("postgres", "postgres");
         succeeds(&source.copy(&alone), "copied 1 events");
@@ -135,7 +135,7 @@ fn a_copy_outlasts_a_server_that_is_read_only_silent_and_replaced() {
 #[ignore = "needs PostgreSQL: make test-services"]
 fn a_copy_goes_back_to_the_last_block_that_a_restored_node_has() {
     run(async {
-        let (server, mut source) = (Server::start().await, Source::start("bft").await);
+        let (server, mut source) = (Server::start().await, SourceNode::start("bft").await);
         let sink = server.sink("postgres", "postgres");
         let seed = &source.group.as_ref().expect("a group").seed;
         let checked = format!("{sink} --schema checked --seed {seed}");
@@ -162,8 +162,8 @@ fn a_copy_goes_back_to_the_last_block_that_a_restored_node_has() {
         );
         fails(&source.copy(&late), "no earlier block");
 
-        let mut maps = Source::start("cft").await;
-        let write = |maps: &Source, lines: &[&str]| {
+        let mut maps = SourceNode::start("cft").await;
+        let write = |maps: &SourceNode, lines: &[&str]| {
             lines.iter().for_each(|line| succeeds(&maps.command(&format!("kv {line}")), ""));
             succeeds(&maps.copy(&format!("{sink} --map m")), "");
             server.ask("select encode(key || value, 'escape') from quorate.state where map = 'm' order by key")
@@ -186,7 +186,7 @@ fn a_copy_goes_back_to_the_last_block_that_a_restored_node_has() {
 #[ignore = "needs PostgreSQL and pgbouncer: make test-services"]
 fn accounts_poolers_and_earlier_tables_work_or_the_error_says_what_helps() {
     run(async {
-        let (server, source) = (Server::start().await, Source::start("bft").await);
+        let (server, source) = (Server::start().await, SourceNode::start("bft").await);
         server.execute("create role app login password 'p@ss'; create role writer login");
         let rules = "host all app 127.0.0.1/32 scram-sha-256\nhost all all 127.0.0.1/32 trust\n";
         std::fs::write(server.dir.path().join("data/pg_hba.conf"), rules).expect("written");
@@ -250,7 +250,7 @@ fn accounts_poolers_and_earlier_tables_work_or_the_error_says_what_helps() {
 #[ignore = "needs PostgreSQL: make test-services"]
 fn every_post_can_be_queried_in_databases_of_every_encoding() {
     run(async {
-        let (server, source) = (Server::start().await, Source::start("bft").await);
+        let (server, source) = (Server::start().await, SourceNode::start("bft").await);
         let posts = [
             r#"{"n":"a\u0000"}"#,
             r#"{"n":"b\ud83d"}"#,
@@ -291,7 +291,7 @@ fn every_post_can_be_queried_in_databases_of_every_encoding() {
 #[ignore = "needs PostgreSQL: make test-services"]
 fn certificates_of_openssl_work_or_the_error_says_what_helps() {
     run(async {
-        let (server, source) = (Server::start().await, Source::start("bft").await);
+        let (server, source) = (Server::start().await, SourceNode::start("bft").await);
         let place = server.dir.path();
         let file = |name: &str| place.join(name).display().to_string();
         certify(place);

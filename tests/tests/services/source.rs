@@ -12,7 +12,7 @@ use tempfile::NamedTempFile;
 use super::{LIMIT, Process};
 
 /// One node with one group.
-pub struct Source {
+pub struct SourceNode {
     cluster: Cluster,
     /// `None` for a `cft` group.
     pub group: Option<Group>,
@@ -20,7 +20,7 @@ pub struct Source {
     pub api: String,
 }
 
-impl Source {
+impl SourceNode {
     pub async fn start(protocol: &str) -> Self {
         let mut cluster = network();
         cluster.start_peers(1).await.expect("a node starts");

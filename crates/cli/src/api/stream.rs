@@ -15,7 +15,7 @@ const MAX_EVENT: usize = 256 * 1024 * 1024;
 
 /// An event of a stream.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Event {
+pub struct StreamEvent {
     /// The offset from which a client resumes after this event, if the event has one.
     pub offset: Option<String>,
     /// The hash of the offset's block, if the request has asked for hashes and the node has the block.
@@ -26,7 +26,7 @@ pub struct Event {
     pub data: String,
 }
 
-impl Event {
+impl StreamEvent {
     /// Parses the data; `None` if they are not an object. The field `content` is returned
     /// separately as text, because a [`Value`] may be unable to represent it.
     #[must_use]
@@ -85,7 +85,7 @@ impl Events {
     ///
     /// # Errors
     /// [`ApiError::Unreachable`] if the connection is lost.
-    pub async fn next(&mut self) -> Result<Option<Event>, ApiError> {
+    pub async fn next(&mut self) -> Result<Option<StreamEvent>, ApiError> {
         let mut looked: usize = 0;
         loop {
             let from = looked.saturating_sub(1);
@@ -113,9 +113,9 @@ impl Events {
 }
 
 /// Parses an event without its terminating blank line; `None` for a comment.
-fn parse(text: &[u8]) -> Option<Event> {
+fn parse(text: &[u8]) -> Option<StreamEvent> {
     let text = String::from_utf8_lossy(text);
-    let mut event = Event::default();
+    let mut event = StreamEvent::default();
     for line in text.lines() {
         if let Some(id) = line.strip_prefix("id: ") {
             event.offset = Some(id.to_owned());

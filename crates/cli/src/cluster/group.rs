@@ -23,7 +23,7 @@ impl From<crate::wait::Late> for CliError {
 
 /// A node in the group.
 #[derive(Clone, Debug)]
-pub struct Member {
+pub struct GroupNode {
     /// The node's name.
     pub name: String,
     /// Its API.
@@ -40,12 +40,12 @@ pub struct Group {
     /// Seed URL.
     pub seed: String,
     /// Its nodes.
-    pub members: Vec<Member>,
+    pub members: Vec<GroupNode>,
 }
 
 /// The result of a consensus change.
 #[derive(Clone, Debug)]
-pub struct Formed {
+pub struct CompletedChange {
     /// Id of the CONSENSUS trx.
     pub trx_id: String,
     /// The configuration it made.
@@ -81,7 +81,7 @@ impl Group {
     ///
     /// # Errors
     /// If the owner's node does not answer.
-    pub async fn leader(&self) -> Result<Option<&Member>> {
+    pub async fn leader(&self) -> Result<Option<&GroupNode>> {
         let status = self.owner().api.own(&self.id, "status").await?;
         let leader = text(&status, "leader");
         Ok(self.members.iter().find(|member| member.key == leader))
@@ -104,7 +104,7 @@ impl Group {
         })
         .await?;
         let key = api.group(&self.id).await?.user_pubkey;
-        self.members.push(Member { name: node.name().to_owned(), api, key });
+        self.members.push(GroupNode { name: node.name().to_owned(), api, key });
         Ok(())
     }
 
@@ -113,7 +113,7 @@ impl Group {
     /// # Panics
     /// Never: a group has its owner's node from the start.
     #[must_use]
-    pub fn owner(&self) -> &Member {
+    pub fn owner(&self) -> &GroupNode {
         self.members.first().expect("a group has its owner's node")
     }
 
@@ -122,7 +122,7 @@ impl Group {
     /// # Panics
     /// If it is not in the group.
     #[must_use]
-    pub fn member(&self, name: &str) -> &Member {
+    pub fn member(&self, name: &str) -> &GroupNode {
         self.members.iter().find(|m| m.name == name).expect("the node is in the group")
     }
 
@@ -157,7 +157,7 @@ impl Group {
     ///
     /// # Errors
     /// If the owner's node refuses, or the change is not made in time.
-    pub async fn change(&self, change: &Change) -> Result<Formed> {
+    pub async fn change(&self, change: &Change) -> Result<CompletedChange> {
         let started = self.owner().api.change_consensus(&self.id, change).await?;
         let trx_id = text(&started, "trx_id").to_owned();
         let ticks = change.agreement_count * MAX_ATTEMPT_TICKS;
@@ -190,11 +190,11 @@ impl Group {
             .await?;
         }
         let consensus = self.owner().api.consensus(&self.id).await?;
-        Ok(Formed { trx_id, consensus })
+        Ok(CompletedChange { trx_id, consensus })
     }
 
     /// All proofs that a node knows, by nonce.
-    async fn proofs(&self, member: &Member) -> Result<Vec<Value>> {
+    async fn proofs(&self, member: &GroupNode) -> Result<Vec<Value>> {
         let history = member.api.proof(&self.id, "history").await?;
         Ok(history["proofs"].as_array().cloned().unwrap_or_default())
     }

@@ -14,10 +14,10 @@ use rand::RngExt as _;
 
 use crate::error::{CliError, Result};
 
-pub use group::{Formed, Group, Member, same_blocks};
-pub use poster::{Posted, Poster, note};
+pub use group::{CompletedChange, Group, GroupNode, same_blocks};
+pub use poster::{PostResults, Poster, note};
 pub use process::{Listen, NodeProcess, NodeSpec, ProcessError, Ready, Role};
-pub use service::{Joined, ServiceGroup};
+pub use service::{ServiceGroup, ServiceNode};
 pub use workdir::{Workdir, janitor};
 
 impl From<ProcessError> for CliError {

@@ -12,7 +12,7 @@ use crate::error::{CliError, Result};
 
 /// The outcomes of the posts so far.
 #[derive(Clone, Debug, Default)]
-pub struct Posted {
+pub struct PostResults {
     /// Ids of those that a node acknowledged: they must never be lost.
     pub trxs: Vec<String>,
     /// How many were not acknowledged.
@@ -24,7 +24,7 @@ pub struct Posted {
 /// Posts to nodes, one after the other, until it is told to stop.
 #[derive(Debug)]
 pub struct Poster {
-    state: watch::Receiver<Posted>,
+    state: watch::Receiver<PostResults>,
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
 }
@@ -37,7 +37,7 @@ impl Poster {
     #[must_use]
     pub fn start(apis: Vec<Api>, group: &str, every: Duration) -> Self {
         assert!(!apis.is_empty(), "posts go to nodes");
-        let (sender, state) = watch::channel(Posted::default());
+        let (sender, state) = watch::channel(PostResults::default());
         let (stop, mut stopped) = watch::channel(false);
         let group = group.to_owned();
         let task = tokio::spawn(async move {
@@ -70,7 +70,7 @@ impl Poster {
 
     /// The outcomes of the posts so far.
     #[must_use]
-    pub fn posted(&self) -> Posted {
+    pub fn posted(&self) -> PostResults {
         self.state.borrow().clone()
     }
 
@@ -78,7 +78,7 @@ impl Poster {
     ///
     /// # Errors
     /// If the posting task has panicked.
-    pub async fn finish(self) -> Result<Posted> {
+    pub async fn finish(self) -> Result<PostResults> {
         // Wait for the post in flight, because the node may have acknowledged it.
         let _ = self.stop.send(true);
         self.task.await.map_err(|e| CliError::failed(format!("posting ended early: {e}")))?;

@@ -15,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// A node in the service.
 #[derive(Clone, Debug)]
-pub struct Joined {
+pub struct ServiceNode {
     /// The name of its process.
     pub name: String,
     /// Its id in the service.
@@ -32,7 +32,7 @@ pub struct ServiceGroup {
     /// Seed URL.
     pub seed: String,
     /// The nodes.
-    pub nodes: Vec<Joined>,
+    pub nodes: Vec<ServiceNode>,
 }
 
 impl ServiceGroup {
@@ -104,7 +104,7 @@ impl ServiceGroup {
         })
         .await?;
         let node_id = text(&state, "node_id").to_owned();
-        self.nodes.push(Joined { name: node.name().to_owned(), node_id, service });
+        self.nodes.push(ServiceNode { name: node.name().to_owned(), node_id, service });
         Ok(())
     }
 
@@ -113,7 +113,7 @@ impl ServiceGroup {
     /// # Panics
     /// If it is not in the service.
     #[must_use]
-    pub fn node(&self, name: &str) -> &Joined {
+    pub fn node(&self, name: &str) -> &ServiceNode {
         self.nodes.iter().find(|n| n.name == name).expect("the node joined")
     }
 
@@ -146,7 +146,7 @@ impl ServiceGroup {
     ///
     /// # Errors
     /// If there is none in time.
-    pub async fn leader(&self) -> Result<&Joined> {
+    pub async fn leader(&self) -> Result<&ServiceNode> {
         let found = until("a leader", LIMIT, || async {
             for (n, node) in self.nodes.iter().enumerate() {
                 let Ok(members) = node.service.members().await else { continue };

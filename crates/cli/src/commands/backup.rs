@@ -96,9 +96,9 @@ fn lacks(backup: &str, groups: &[String]) -> CliError {
 }
 
 /// Writes to standard output, and to the thread that checks whether the backup is complete.
-struct Checked(io::PipeWriter);
+struct TeeWriter(io::PipeWriter);
 
-impl Write for Checked {
+impl Write for TeeWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         io::stdout().write_all(bytes)?;
         // If the check has ended early, its result says why.
@@ -121,8 +121,8 @@ pub async fn pipe(api: &Api, args: &BackupArgs) -> Result<()> {
     let (reader, writer) = io::pipe().map_err(unwritten)?;
     let check = std::thread::spawn(move || file::is_whole(BufReader::new(reader)));
     let left_out = match &args.data_dir {
-        Some(dir) => of_stopped(args, dir, Checked(writer))?,
-        None => of_running(api, args, Checked(writer)).await?,
+        Some(dir) => of_stopped(args, dir, TeeWriter(writer))?,
+        None => of_running(api, args, TeeWriter(writer)).await?,
     };
     io::stdout().flush().map_err(unwritten)?;
     check.join().expect("the check does not panic").map_err(|error| {

@@ -119,7 +119,7 @@ fn groups(data_dir: &Path) -> Result<Vec<(String, PathBuf)>> {
 }
 
 /// The problems found in one group, and the repairs made.
-struct Examined {
+struct GroupDiagnosis {
     name: String,
     files: usize,
     entries: u64,
@@ -130,7 +130,7 @@ struct Examined {
     left: usize,
 }
 
-impl Examined {
+impl GroupDiagnosis {
     fn to_json(&self) -> Value {
         let problem = |p: &Problem| json!({ "file": p.file, "offset": p.offset, "id": p.id, "what": p.what, "hint": p.hint });
         json!({
@@ -144,7 +144,7 @@ impl Examined {
     }
 }
 
-fn examine(name: &str, dir: &Path, read_only: &[PathBuf], mend: bool) -> Result<Examined> {
+fn examine(name: &str, dir: &Path, read_only: &[PathBuf], mend: bool) -> Result<GroupDiagnosis> {
     let failed = |e: quorate_storage::disk::DiskError| {
         CliError::failed(format!("group {name}: {e}")).hint("look at the disk and its permissions")
     };
@@ -158,7 +158,7 @@ fn examine(name: &str, dir: &Path, read_only: &[PathBuf], mend: bool) -> Result<
         Ok(report)
     };
     let report = check(&disk).map_err(failed)?;
-    let mut group = Examined {
+    let mut group = GroupDiagnosis {
         name: name.to_owned(),
         files: report.files,
         entries: report.entries,

@@ -11,7 +11,7 @@ use quorate_node::node::{address_of, lock};
 use serde_json::{Value, json};
 
 use super::member::confirm;
-use super::signed::{Ledger, read_ledger};
+use super::signed::{LedgerSummary, read_ledger};
 use crate::args::{Format, RecoverArgs};
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note};
@@ -118,7 +118,7 @@ fn recover(config: NodeConfig, group: &str, dir: PathBuf) -> Result<Recovered> {
     })
 }
 
-fn plan(group: &str, dir: &Path, ledger: &Ledger) -> Value {
+fn plan(group: &str, dir: &Path, ledger: &LedgerSummary) -> Value {
     json!({
         "group_id": group,
         "directory": dir,
@@ -131,7 +131,7 @@ fn plan(group: &str, dir: &Path, ledger: &Ledger) -> Value {
     })
 }
 
-fn plan_text(group: &str, ledger: &Ledger) -> String {
+fn plan_text(group: &str, ledger: &LedgerSummary) -> String {
     let dropped = match ledger.unsigned() {
         0 => "nothing: the last entry is signed".to_owned(),
         n => format!("{n} entries behind it, up to {}: signed by nobody", ledger.last),

@@ -146,7 +146,7 @@ fn receipt_report(proven: &Proven, form: &str, node: Option<&str>) -> Report {
 
 /// The summary of a validated ledger.
 #[derive(Debug)]
-pub struct Ledger {
+pub struct LedgerSummary {
     /// Its chunk files, in order.
     pub files: Vec<PathBuf>,
     /// The snapshot after which the ledger begins; 0.0 if it begins with the first entry.
@@ -168,12 +168,12 @@ pub struct Ledger {
     /// Certificate of the service at the start, PEM.
     first_certificate: String,
     /// The recoveries, in order. Each gave the service a new certificate.
-    pub recoveries: Vec<Recovery>,
+    pub recoveries: Vec<IdentityChange>,
 }
 
 /// A change of the service's identity.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Recovery {
+pub struct IdentityChange {
     /// The transaction that changed the certificate.
     pub at: TxId,
     /// Whether the previous service key signed the new certificate.
@@ -210,7 +210,7 @@ pub fn ledger(dirs: &[PathBuf], certificate: Option<&Path>, seed: Option<&Seed>)
     Ok(Report::new(value, human))
 }
 
-impl Ledger {
+impl LedgerSummary {
     /// Number of entries after the last signature.
     pub const fn unsigned(&self) -> u64 {
         self.last.seqno - self.signed.seqno
@@ -304,7 +304,7 @@ impl Ledger {
 ///
 /// # Errors
 /// If a file cannot be read or the ledger is invalid.
-pub fn read_ledger<P: AsRef<Path>>(dirs: &[P]) -> Result<Ledger> {
+pub fn read_ledger<P: AsRef<Path>>(dirs: &[P]) -> Result<LedgerSummary> {
     let mut names = Vec::new();
     for dir in dirs {
         let inner = dir.as_ref().join(LEDGER);
@@ -372,7 +372,7 @@ pub fn read_ledger<P: AsRef<Path>>(dirs: &[P]) -> Result<Ledger> {
         files.push(path);
     }
     let service = validator.service();
-    Ok(Ledger {
+    Ok(LedgerSummary {
         files,
         after,
         last: validator.last(),
@@ -440,7 +440,7 @@ fn service_of(transaction: &Transaction) -> Option<ServiceInfo> {
 
 /// The changes of the service's identity in a validated chunk. `certificate` is the service
 /// certificate before the chunk.
-fn recoveries_in(chunk: &[u8], mut certificate: Option<String>) -> Vec<Recovery> {
+fn recoveries_in(chunk: &[u8], mut certificate: Option<String>) -> Vec<IdentityChange> {
     let mut found = Vec::new();
     let entries = files::entries(chunk).map(|(entries, _)| entries).unwrap_or_default();
     for transaction in entries.iter().filter_map(|entry| Transaction::decode_public(entry).ok()) {
@@ -450,7 +450,7 @@ fn recoveries_in(chunk: &[u8], mut certificate: Option<String>) -> Vec<Recovery>
             let key = transaction.id.seqno.to_be_bytes();
             let signature = transaction.writes.get(SERVICE_HANDOVERS, &key).flatten();
             let handed_over = signature.is_some_and(|s| hands_over(&before, &service.cert, s));
-            found.push(Recovery { at: transaction.id, handed_over });
+            found.push(IdentityChange { at: transaction.id, handed_over });
         }
     }
     found

@@ -21,10 +21,10 @@ use quorate_node::stream::events::Offset;
 use serde_json::json;
 
 use self::position::{Position, offset_of, selection_flags};
-use self::trouble::{Trouble, lasting, passing};
+use self::trouble::{SinkError, lasting, passing};
 use super::stream::follower::{Follower, is_behind, is_other_history, may_pass};
 use crate::api::Api;
-use crate::api::stream::Event;
+use crate::api::stream::StreamEvent;
 use crate::args::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note};
@@ -41,22 +41,22 @@ const PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(5
 const REMINDER: Duration = Duration::from_secs(60);
 
 /// A system that stores events. After an error the command drops the value and connects again.
-trait Target: Sized {
+trait SinkTarget: Sized {
     /// The advice for a copy that cannot go on.
     const ANOTHER_COPY: &str;
 
     /// The stored position; `None` if the copy has not begun.
-    async fn position(&mut self) -> Result<Option<Position>, Trouble>;
+    async fn position(&mut self) -> Result<Option<Position>, SinkError>;
 
     /// Checks that the target still has what this process has stored. A failover may lose events, and in a quiet
     /// group no write would notice.
-    async fn check(&mut self) -> Result<(), Trouble>;
+    async fn check(&mut self) -> Result<(), SinkError>;
 
     /// Stores the events that follow `before`, and the position after them. If the last event has
     /// no offset, the batch takes effect only with a later batch that ends with one. A `heartbeat`
     /// only moves the position. A `rewind` is alone in its batch, and withdraws all events after
     /// its offset.
-    async fn store(&mut self, before: &Position, events: &[Event]) -> Result<(), Trouble>;
+    async fn store(&mut self, before: &Position, events: &[StreamEvent]) -> Result<(), SinkError>;
 }
 
 /// Runs the command.
@@ -94,14 +94,17 @@ struct Copier<'a> {
 
 impl Copier<'_> {
     /// Copies events and retries after transient errors. It returns `Ok` only with `--once`.
-    async fn run<T: Target>(&mut self, open: impl AsyncFn() -> Result<T, Trouble>) -> Result<()> {
+    async fn run<T: SinkTarget>(
+        &mut self,
+        open: impl AsyncFn() -> Result<T, SinkError>,
+    ) -> Result<()> {
         let (mut pause, mut stuck_since) = (PAUSES[0], Instant::now());
         let mut said: Option<(String, Instant)> = None;
         loop {
             let error = match self.attempt(&open).await {
                 Ok(()) => return Ok(()),
-                Err(Trouble::Lasting(error)) => return Err(error),
-                Err(Trouble::Passing(error)) => error,
+                Err(SinkError::Lasting(error)) => return Err(error),
+                Err(SinkError::Passing(error)) => error,
             };
             if std::mem::take(&mut self.has_stored) {
                 (pause, stuck_since, said) = (PAUSES[0], Instant::now(), None);
@@ -125,10 +128,10 @@ impl Copier<'_> {
         }
     }
 
-    async fn attempt<T: Target>(
+    async fn attempt<T: SinkTarget>(
         &mut self,
-        open: &impl AsyncFn() -> Result<T, Trouble>,
-    ) -> Result<(), Trouble> {
+        open: &impl AsyncFn() -> Result<T, SinkError>,
+    ) -> Result<(), SinkError> {
         let (api, args) = (self.api, self.args);
         if self.from == "latest" {
             // Resolve `latest` before connecting, so that the copy misses no event while the target
@@ -161,12 +164,12 @@ impl Copier<'_> {
     }
 
     /// Stores the node's events in batches. `resumes` says whether the target has `position`.
-    async fn follow<T: Target>(
+    async fn follow<T: SinkTarget>(
         &mut self,
         mut target: T,
         mut position: Position,
         resumes: bool,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), SinkError> {
         let args = self.args;
         let from = if resumes { position.offset.to_string() } else { self.from.clone() };
         let (note, mut is_first) = (format!("copying from {from} on"), true);
@@ -213,20 +216,20 @@ impl Copier<'_> {
 
 /// Classifies an error of the node as transient or permanent. `resumes` says whether the requested
 /// offset came from the target.
-fn of_node(args: &SinkArgs, error: CliError, resumes: bool) -> Trouble {
+fn of_node(args: &SinkArgs, error: CliError, resumes: bool) -> SinkError {
     let is_behind = resumes && is_behind(&error);
     if !args.selection.once && (is_behind || may_pass(&error) || is_other_history(&error)) {
         passing(error.message)
     } else if is_behind {
-        Trouble::Lasting(error.hint(
+        SinkError::Lasting(error.hint(
             "the copy is ahead of this node; it goes on when the node has caught up or, after a restore, has made new blocks",
         ))
     } else {
-        Trouble::Lasting(error)
+        SinkError::Lasting(error)
     }
 }
 
-fn lacks_events<T: Target>() -> Trouble {
+fn lacks_events<T: SinkTarget>() -> SinkError {
     lasting(
         "this node does not know all that has happened since the last event that was copied",
         format!("name a node that knows it with --api URL, or {}", T::ANOTHER_COPY),
@@ -234,7 +237,7 @@ fn lacks_events<T: Target>() -> Trouble {
 }
 
 /// The events to store in one step, and whether they are the last ones.
-async fn next_batch(follower: &mut Follower<'_>) -> Result<(Vec<Event>, bool)> {
+async fn next_batch(follower: &mut Follower<'_>) -> Result<(Vec<StreamEvent>, bool)> {
     let (mut events, mut bytes) = (Vec::new(), 0);
     while events.len() < MOST_EVENTS && bytes < MOST_BYTES {
         let event = if events.is_empty() {

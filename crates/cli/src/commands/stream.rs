@@ -12,7 +12,7 @@ use time::format_description::well_known::Rfc3339;
 use self::follower::Follower;
 use super::trx::UNREADABLE;
 use crate::api::Api;
-use crate::api::stream::Event;
+use crate::api::stream::StreamEvent;
 use crate::args::{Format, HistoryArgs, ParaStream, Selection, ShowArgs, StreamArgs, WatchArgs};
 use crate::error::{CliError, Result};
 use crate::output::{one_line, print_line, text};
@@ -39,7 +39,7 @@ pub async fn chain(api: &Api, args: ParaStream, format: Format) -> Result<()> {
 }
 
 /// Calls `tell` with every event except heartbeats.
-async fn each(mut follower: Follower<'_>, mut tell: impl FnMut(&Event)) -> Result<()> {
+async fn each(mut follower: Follower<'_>, mut tell: impl FnMut(&StreamEvent)) -> Result<()> {
     while let Some(event) = follower.next_reconnecting().await? {
         if event.kind != "heartbeat" {
             tell(&event);
@@ -78,7 +78,7 @@ pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()
     let selection =
         Selection { once: true, without_state: true, ..writes_to(&args.map, Some(&args.key)) };
     let follower = Follower::new(api, &group, "genesis".to_owned(), &selection).await?;
-    let of_key = |event: &Event| {
+    let of_key = |event: &StreamEvent| {
         let data: Value = serde_json::from_str(&event.data).unwrap_or_default();
         if event.kind != "write" || data["key"] == args.key.as_str() {
             print(event, format, Some(&args.map));
@@ -207,7 +207,7 @@ pub async fn entry(api: &Api, group: Option<&str>, id: &str) -> Result<Value> {
 }
 
 /// Prints an event on one line. If the selection has a single `map`, the line omits its name.
-fn print(event: &Event, format: Format, map: Option<&str>) {
+fn print(event: &StreamEvent, format: Format, map: Option<&str>) {
     if format == Format::Json {
         return print_line(&one_line(&event.to_json()));
     }
@@ -217,7 +217,7 @@ fn print(event: &Event, format: Format, map: Option<&str>) {
 }
 
 /// Formats an event for the terminal; `None` if it is not shown.
-fn human(event: &Event, map: Option<&str>) -> Option<String> {
+fn human(event: &StreamEvent, map: Option<&str>) -> Option<String> {
     let (data, content) = event.fields().unwrap_or_default();
     let bytes = |name: &str| match &data[name] {
         Value::String(text) => visible(text),

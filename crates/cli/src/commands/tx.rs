@@ -83,9 +83,9 @@ async fn receipt(
     let what = format!("the receipt of transaction {id}");
     let found = until(&what, RECEIPT_LIMIT, || async {
         let answer = if cose {
-            service.receipt_cose(id).await.map(|r| r.map(Found::Cose))
+            service.receipt_cose(id).await.map(|r| r.map(FetchedReceipt::Cose))
         } else {
-            service.receipt(id).await.map(|r| r.map(Found::Json))
+            service.receipt(id).await.map(|r| r.map(FetchedReceipt::Json))
         };
         match answer {
             Ok(Some(found)) => Look::Done(Ok(found)),
@@ -101,13 +101,13 @@ async fn receipt(
         other => other.into(),
     });
     match found? {
-        Found::Json(mut receipt) => {
+        FetchedReceipt::Json(mut receipt) => {
             if let Some(entry) = entry {
                 receipt[ENTRY] = entry.await?;
             }
             write_json(out, &receipt)?;
         }
-        Found::Cose(bytes) => {
+        FetchedReceipt::Cose(bytes) => {
             std::fs::write(out, bytes).map_err(|e| CliError::file("write", out, &e))?;
         }
     }
@@ -125,7 +125,7 @@ async fn receipt(
     Ok(Report::new(value, human))
 }
 
-enum Found {
+enum FetchedReceipt {
     Json(Value),
     Cose(Vec<u8>),
 }

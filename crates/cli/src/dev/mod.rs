@@ -24,7 +24,7 @@ use crate::signals;
 pub use steps::{StepReport, Steps};
 
 /// The settings and the output of the demonstration of one protocol.
-struct Play<O> {
+struct Demo<O> {
     /// Settings of all nodes.
     settings: &'static [(&'static str, &'static str)],
     /// The results so far.
@@ -53,7 +53,7 @@ pub async fn run(args: &DevArgs, format: Format) -> Result<Option<Report>> {
 async fn play<O>(
     args: &DevArgs,
     format: Format,
-    mut play: Play<O>,
+    mut play: Demo<O>,
     run: impl AsyncFnOnce(&DevArgs, &mut Cluster, &mut Steps, &mut O) -> Result<()>,
 ) -> Result<Option<Report>> {
     let binary = crate::programs::current()?;

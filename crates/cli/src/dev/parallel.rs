@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::scenario::{announce, change, join};
-use super::{Play, Steps, nodes_table};
+use super::{Demo, Steps, nodes_table};
 use crate::args::DevArgs;
 use crate::cluster::{Cluster, Group, Role};
 use crate::commands::{para, seed, verify};
@@ -27,7 +27,7 @@ const FAULT: [&str; 2] = ["env", "QUORATE_PARALLEL_WRONG_RESULTS=true"];
 
 /// The results of a run.
 #[derive(Debug, Default)]
-pub struct Outcome {
+pub struct ChainResults {
     final_height: u64,
     faulty_member_told: bool,
     proof_verified: bool,
@@ -35,8 +35,8 @@ pub struct Outcome {
 }
 
 /// The demonstration of a parallel chain.
-pub(super) fn play() -> Play<Outcome> {
-    let object = |outcome: &Outcome, steps: &Steps| {
+pub(super) fn play() -> Demo<ChainResults> {
+    let object = |outcome: &ChainResults, steps: &Steps| {
         json!({
             "steps": steps.done(),
             "final_height": outcome.final_height,
@@ -44,7 +44,7 @@ pub(super) fn play() -> Play<Outcome> {
             "proof_verified": outcome.proof_verified,
         })
     };
-    Play { settings: &[], outcome: Outcome::default(), next_commands, object }
+    Demo { settings: &[], outcome: ChainResults::default(), next_commands, object }
 }
 
 /// Runs every step.
@@ -55,7 +55,7 @@ pub async fn run(
     args: &DevArgs,
     cluster: &mut Cluster,
     steps: &mut Steps,
-    outcome: &mut Outcome,
+    outcome: &mut ChainResults,
 ) -> Result<()> {
     steps.run("start", start(cluster)).await?;
     steps.say(&nodes_table(cluster));
@@ -208,7 +208,7 @@ async fn prove(group: &Group, height: u64) -> Result<((), String)> {
 }
 
 /// Commands to try on the network.
-fn next_commands(outcome: &Outcome, cluster: &Cluster) -> String {
+fn next_commands(outcome: &ChainResults, cluster: &Cluster) -> String {
     let Some(group) = &outcome.group else { return String::new() };
     let (id, api) = (&group.id, &cluster.node("p1").info().api);
     let faulty = &cluster.node(MEMBERS[3]).info().api;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{Play, Steps, nodes_table};
+use super::{Demo, Steps, nodes_table};
 use crate::api::Change;
 use crate::args::DevArgs;
 use crate::cluster::{Cluster, Group, Poster, note, same_blocks};
@@ -24,7 +24,7 @@ const POSTS_WHILE_DOWN: usize = 10;
 
 /// The results of a run.
 #[derive(Debug, Default)]
-pub struct Outcome {
+pub struct GroupResults {
     /// From the start of the program to the first certified block, in milliseconds.
     pub first_commit_ms: Option<u64>,
     /// Blocks of the group.
@@ -36,7 +36,7 @@ pub struct Outcome {
     group: Option<Group>,
 }
 
-impl Outcome {
+impl GroupResults {
     /// Commands to try on the network.
     fn next_commands(&self, cluster: &Cluster) -> String {
         let Some(group) = &self.group else { return String::new() };
@@ -62,8 +62,8 @@ impl Outcome {
 }
 
 /// The demonstration of a `poa` or `bft` group.
-pub(super) fn play() -> Play<Outcome> {
-    let object = |outcome: &Outcome, steps: &Steps| {
+pub(super) fn play() -> Demo<GroupResults> {
+    let object = |outcome: &GroupResults, steps: &Steps| {
         json!({
             "steps": steps.done(),
             "first_commit_ms": outcome.first_commit_ms,
@@ -72,8 +72,8 @@ pub(super) fn play() -> Play<Outcome> {
             "proof_verified": outcome.proof_verified,
         })
     };
-    let outcome = Outcome::default();
-    Play { settings: &[], outcome, next_commands: Outcome::next_commands, object }
+    let outcome = GroupResults::default();
+    Demo { settings: &[], outcome, next_commands: GroupResults::next_commands, object }
 }
 
 /// Runs every step.
@@ -84,7 +84,7 @@ pub async fn run(
     args: &DevArgs,
     cluster: &mut Cluster,
     steps: &mut Steps,
-    outcome: &mut Outcome,
+    outcome: &mut GroupResults,
 ) -> Result<()> {
     let producers = usize::from(args.nodes);
     steps.run("start", start(cluster, producers)).await?;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{Play, Steps, nodes_table};
+use super::{Demo, Steps, nodes_table};
 use crate::args::{DevArgs, WrittenArgs};
 use crate::cluster::{Cluster, ServiceGroup};
 use crate::commands::{seed, signed};
@@ -31,7 +31,7 @@ const SETTINGS: [(&str, &str); 2] =
 
 /// The results of a run.
 #[derive(Debug, Default)]
-pub struct Outcome {
+pub struct ServiceResults {
     first_commit_ms: Option<u64>,
     failover_ms: Option<u64>,
     receipts_verified: bool,
@@ -42,8 +42,8 @@ pub struct Outcome {
 }
 
 /// The demonstration of a `cft` group.
-pub(super) fn play() -> Play<Outcome> {
-    let object = |outcome: &Outcome, steps: &Steps| {
+pub(super) fn play() -> Demo<ServiceResults> {
+    let object = |outcome: &ServiceResults, steps: &Steps| {
         json!({
             "steps": steps.done(),
             "first_commit_ms": outcome.first_commit_ms,
@@ -53,7 +53,7 @@ pub(super) fn play() -> Play<Outcome> {
             "last_transaction": outcome.last_transaction,
         })
     };
-    Play { settings: &SETTINGS, outcome: Outcome::default(), next_commands, object }
+    Demo { settings: &SETTINGS, outcome: ServiceResults::default(), next_commands, object }
 }
 
 /// Runs every step.
@@ -64,7 +64,7 @@ pub async fn run(
     args: &DevArgs,
     cluster: &mut Cluster,
     steps: &mut Steps,
-    outcome: &mut Outcome,
+    outcome: &mut ServiceResults,
 ) -> Result<()> {
     steps.run("start", start(cluster, usize::from(args.nodes))).await?;
     steps.say(&nodes_table(cluster));
@@ -131,7 +131,11 @@ fn value(n: usize) -> Vec<u8> {
 }
 
 /// Writes [`WRITES`] new keys, and waits for the commit of each.
-async fn write(group: &ServiceGroup, at: &str, outcome: &mut Outcome) -> Result<((), String)> {
+async fn write(
+    group: &ServiceGroup,
+    at: &str,
+    outcome: &mut ServiceResults,
+) -> Result<((), String)> {
     let service = &group.node(at).service;
     for _ in 0..WRITES {
         let n = outcome.written;
@@ -180,7 +184,7 @@ async fn receipts(cluster: &Cluster, group: &ServiceGroup, id: &str) -> Result<(
 async fn kill(
     cluster: &mut Cluster,
     group: &ServiceGroup,
-    outcome: &mut Outcome,
+    outcome: &mut ServiceResults,
 ) -> Result<(String, String)> {
     let killed = group.leader().await?.name.clone();
     let others: Vec<String> =
@@ -272,7 +276,7 @@ async fn ledgers(cluster: &Cluster, group: &ServiceGroup) -> Result<((), String)
 }
 
 /// Commands to try on the network.
-fn next_commands(outcome: &Outcome, cluster: &Cluster) -> String {
+fn next_commands(outcome: &ServiceResults, cluster: &Cluster) -> String {
     let Some(group) = &outcome.group else { return String::new() };
     let api = &cluster.node("p1").info().api;
     format!(

@@ -20,7 +20,7 @@ fn is_long(id: &&str) -> bool {
 
 /// A table that is being filled.
 #[derive(Clone, Debug)]
-pub struct Rows {
+pub struct TextTable {
     headings: Vec<String>,
     /// Headings of the columns that hold ids.
     ids: Vec<&'static str>,
@@ -31,12 +31,12 @@ pub struct Rows {
 
 /// A table with these headings.
 #[must_use]
-pub fn table<const N: usize>(headings: [&str; N]) -> Rows {
+pub fn table<const N: usize>(headings: [&str; N]) -> TextTable {
     let headings = headings.map(str::to_owned).to_vec();
-    Rows { headings, ids: Vec::new(), times: Vec::new(), rows: Vec::new() }
+    TextTable { headings, ids: Vec::new(), times: Vec::new(), rows: Vec::new() }
 }
 
-impl Rows {
+impl TextTable {
     /// Says which columns hold ids, by their headings.
     #[must_use]
     pub fn with_ids(mut self, headings: &[&'static str]) -> Self {
@@ -127,7 +127,7 @@ fn beginning(ids: &BTreeSet<&str>) -> usize {
     length
 }
 
-impl fmt::Display for Rows {
+impl fmt::Display for TextTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // comfy-table knows the width only if standard output is a terminal.
         f.write_str(&self.fitted(Table::new().width()))

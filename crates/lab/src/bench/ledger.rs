@@ -52,14 +52,14 @@ const PATIENCE: Duration = Duration::from_secs(3600);
 #[derive(Debug, Default, Serialize)]
 struct Figures {
     #[serde(skip_serializing_if = "Option::is_none")]
-    long: Option<Long>,
+    long: Option<LongLedger>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    large: Option<Large>,
+    large: Option<LargeState>,
 }
 
 /// The results for a ledger with many posts.
 #[derive(Debug, Serialize)]
-struct Long {
+struct LongLedger {
     posts: u64,
     blocks: u64,
     /// From the start of the process until it has opened the group.
@@ -71,7 +71,7 @@ struct Long {
 
 /// The results for a group with a large state.
 #[derive(Debug, Serialize)]
-struct Large {
+struct LargeState {
     state_mb: u64,
     /// How long the first producer took to store the state.
     stored_in_ms: u64,
@@ -115,7 +115,7 @@ impl Figures {
     fn rows(&self) -> Vec<(String, String)> {
         let mut rows = Vec::new();
         let mut row = |what: String, much: String| rows.push((what, much));
-        if let Some(Long { posts, blocks, start_ms, memory_mb, newest_ms }) = &self.long {
+        if let Some(LongLedger { posts, blocks, start_ms, memory_mb, newest_ms }) = &self.long {
             row(
                 format!("start of a node with {posts} posts in {blocks} blocks"),
                 format!("{start_ms} ms"),
@@ -124,8 +124,14 @@ impl Figures {
             row("the newest 20 posts, median".into(), format!("{newest_ms:.1} ms"));
         }
         if let Some(large) = &self.large {
-            let Large { state_mb, stored_in_ms, pause_ms, usual_pause_ms, join_ms, join_blocks } =
-                large;
+            let LargeState {
+                state_mb,
+                stored_in_ms,
+                pause_ms,
+                usual_pause_ms,
+                join_ms,
+                join_blocks,
+            } = large;
             row(format!("to store a state of {state_mb} MB"), format!("{stored_in_ms} ms"));
             row("longest time between two blocks meanwhile".into(), format!("{pause_ms} ms"));
             row("longest time between two blocks before".into(), format!("{usual_pause_ms} ms"));
@@ -139,7 +145,7 @@ impl Figures {
 }
 
 /// Orders the posts in this process, without HTTP. Then another process opens the ledger.
-async fn long(binary: &Path, args: &LedgerArgs) -> Result<Long> {
+async fn long(binary: &Path, args: &LedgerArgs) -> Result<LongLedger> {
     let mut cluster = Cluster::new(binary, None)?;
     let group = form(&mut cluster, "poa", 1, EPOCH_MS).await?;
     cluster.node_mut("p1").stop().await?;
@@ -200,7 +206,7 @@ async fn long(binary: &Path, args: &LedgerArgs) -> Result<Long> {
     times.sort_unstable();
     let newest_ms = times[READS / 2].as_secs_f64() * 1e3;
     cluster.stop().await?;
-    Ok(Long { posts: args.posts, blocks, start_ms, memory_mb, newest_ms })
+    Ok(LongLedger { posts: args.posts, blocks, start_ms, memory_mb, newest_ms })
 }
 
 async fn post(group: Arc<OpenGroup>, next: Arc<AtomicU64>, posts: u64) -> Result<(), AskError> {
@@ -221,7 +227,7 @@ async fn post(group: Arc<OpenGroup>, next: Arc<AtomicU64>, posts: u64) -> Result
     }
 }
 
-async fn large(binary: &Path, args: &LedgerArgs) -> Result<Large> {
+async fn large(binary: &Path, args: &LedgerArgs) -> Result<LargeState> {
     let mut cluster = Cluster::new(binary, None)?;
     let group = form(&mut cluster, "bft", PRODUCERS, EPOCH_MS).await?;
     let owner = group.owner().api.clone();
@@ -278,7 +284,7 @@ async fn large(binary: &Path, args: &LedgerArgs) -> Result<Large> {
     bar.finish_and_clear();
     poster.finish().await?;
     cluster.stop().await?;
-    Ok(Large {
+    Ok(LargeState {
         state_mb: args.state,
         stored_in_ms: (to - from) / 1_000_000,
         pause_ms: pause,

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_cli::api::{Api, ApiError, Change};
 use quorate_cli::args::LoadArgs;
-use quorate_cli::cluster::{Cluster, Group, Member, Role};
+use quorate_cli::cluster::{Cluster, Group, GroupNode, Role};
 use quorate_cli::commands::seed;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, progress, spinner, table};
@@ -25,8 +25,8 @@ use uuid::Uuid;
 use super::document::write_section;
 use super::process_usage::{cpu_seconds, memory};
 use super::signature_limit::SignatureLimit;
-use super::signed::{Recipe, Signed, posts};
-use super::traffic::Sent;
+use super::signed::{PostTemplate, Signed, posts};
+use super::traffic::SentBytes;
 
 /// Length of the idle measurement.
 const IDLE: Duration = Duration::from_secs(10);
@@ -83,7 +83,7 @@ struct Figures {
     #[serde(flatten)]
     signatures: SignatureLimit,
     #[serde(skip_serializing_if = "Option::is_none")]
-    half: Option<Half>,
+    half: Option<HalfLoad>,
     #[serde(skip_serializing_if = "Option::is_none")]
     killed: Option<Killed>,
     command: String,
@@ -91,7 +91,7 @@ struct Figures {
 
 /// The results at half the maximum throughput.
 #[derive(Clone, Debug, Serialize)]
-struct Half {
+struct HalfLoad {
     trx_per_second: f64,
     latency_p50_ms: f64,
     latency_p99_ms: f64,
@@ -135,10 +135,10 @@ pub async fn run(args: &LoadArgs) -> Result<Report> {
     let length = Duration::from_secs(args.seconds);
     let apis: Vec<Api> = group.members.iter().map(|member| member.api.clone()).collect();
     let all: Vec<u32> = pids.iter().copied().chain([std::process::id()]).collect();
-    let (sent, from) = (Sent::so_far(&apis).await?, Instant::now());
+    let (sent, from) = (SentBytes::so_far(&apis).await?, Instant::now());
     let (run, mut busy) = usage(&all, load(&group, signed, args, length)).await?;
     let took = from.elapsed().as_secs_f64();
-    let (mbit, on_streams) = Sent::so_far(&apis).await?.mbit_since(&sent, took);
+    let (mbit, on_streams) = SentBytes::so_far(&apis).await?.mbit_since(&sent, took);
     let (mut run, rest) = run?;
     let (took, missing) = rest.wait(&mut run).await?;
     let mut figures = run.figures(args);
@@ -204,7 +204,7 @@ pub(super) fn sign(group: &Group, args: &LoadArgs) -> Result<Vec<Signed>> {
     let per_second = args.rate.map_or(SIGNED_PER_SECOND, |rate| rate + rate / 10);
     let count = usize::try_from(seconds * per_second)
         .map_err(|_| CliError::usage("so many posts do not fit this machine"))?;
-    let recipe = Recipe {
+    let recipe = PostTemplate {
         group: anchor.group.id,
         cipher: &anchor.group.cipher_key,
         size: args.size,
@@ -214,18 +214,18 @@ pub(super) fn sign(group: &Group, args: &LoadArgs) -> Result<Vec<Signed>> {
 }
 
 /// Loads the group with half of what it has committed per second.
-async fn half(group: &Group, args: &LoadArgs, capacity: f64) -> Result<Half> {
+async fn half(group: &Group, args: &LoadArgs, capacity: f64) -> Result<HalfLoad> {
     let rate = Some((capacity / 2.0).max(1.0) as u64);
     let args = LoadArgs { rate, ..args.clone() };
     let signed = sign(group, &args)?;
     let (mut run, rest) = load(group, signed, &args, Duration::from_secs(args.seconds)).await?;
     rest.wait(&mut run).await?;
     let Figures { trx_per_second, latency_p50_ms, latency_p99_ms, .. } = run.figures(&args);
-    Ok(Half { trx_per_second, latency_p50_ms, latency_p99_ms })
+    Ok(HalfLoad { trx_per_second, latency_p50_ms, latency_p99_ms })
 }
 
 /// The producer to kill, and the API of another producer if there is one.
-async fn victim(group: &Group) -> Result<(&Member, &Api)> {
+async fn victim(group: &Group) -> Result<(&GroupNode, &Api)> {
     let last = group.members.last().expect("a group has members");
     let victim = group.leader().await?.unwrap_or(last);
     let mut others = group.members.iter().filter(|member| member.name != victim.name);
@@ -300,7 +300,7 @@ pub(super) struct Run {
     seen: Vec<Instant>,
 }
 
-enum Event {
+enum LoadEvent {
     /// A node has acknowledged the post that was sent at this time.
     Sent(Uuid, Instant),
     /// The pool was full.
@@ -316,16 +316,16 @@ enum Event {
 }
 
 /// Posts that were acknowledged, but not seen in a block, when the load ended.
-pub(super) struct Rest {
+pub(super) struct OutstandingPosts {
     end: Instant,
-    inbox: mpsc::UnboundedReceiver<Event>,
+    inbox: mpsc::UnboundedReceiver<LoadEvent>,
     sent: HashMap<Uuid, Instant>,
     early: HashMap<Uuid, Instant>,
     /// The tasks that watch the ledger and wait for responses.
     _tasks: JoinSet<()>,
 }
 
-impl Rest {
+impl OutstandingPosts {
     /// Waits until all are in a block, at most for [`REST`]. Returns how long after the load the last one was
     /// seen there, and how many were not.
     async fn wait(mut self, run: &mut Run) -> Result<(Duration, usize)> {
@@ -335,11 +335,11 @@ impl Rest {
             let event = tokio::time::timeout_at(self.end + REST, self.inbox.recv()).await;
             let Ok(Some(event)) = event else { break };
             match event {
-                Event::Sent(id, at) => match self.early.remove(&id) {
+                LoadEvent::Sent(id, at) => match self.early.remove(&id) {
                     Some(seen) => last = last.max(seen),
                     None => drop(self.sent.insert(id, at)),
                 },
-                Event::Block(ids, seen, made) => {
+                LoadEvent::Block(ids, seen, made) => {
                     run.made(ids.len(), made);
                     for id in ids {
                         match self.sent.remove(&id) {
@@ -348,9 +348,9 @@ impl Rest {
                         }
                     }
                 }
-                Event::Full | Event::Answered => {}
-                Event::Over => over = true,
-                Event::Broken(why) => return Err(CliError::failed(why)),
+                LoadEvent::Full | LoadEvent::Answered => {}
+                LoadEvent::Over => over = true,
+                LoadEvent::Broken(why) => return Err(CliError::failed(why)),
             }
         }
         bar.finish_and_clear();
@@ -363,7 +363,7 @@ pub(super) async fn load(
     signed: Vec<Signed>,
     args: &LoadArgs,
     length: Duration,
-) -> Result<(Run, Rest)> {
+) -> Result<(Run, OutstandingPosts)> {
     let (events, mut inbox) = mpsc::unbounded_channel();
     let mut tasks = JoinSet::new();
     let permits = Arc::new(Semaphore::new(args.clients));
@@ -374,7 +374,7 @@ pub(super) async fn load(
     let started = Instant::now();
     let measure_from = started + WARM_UP;
     let end = measure_from + length;
-    tasks.spawn(send(Sender {
+    tasks.spawn(send(PostSender {
         until: end,
         apis: group.members.iter().map(|m| m.api.clone()).collect(),
         elsewhere: args.kill,
@@ -392,17 +392,17 @@ pub(super) async fn load(
     let mut early: HashMap<Uuid, Instant> = HashMap::new();
     while let Ok(Some(event)) = tokio::time::timeout_at(end, inbox.recv()).await {
         match event {
-            Event::Sent(id, at) => match early.remove(&id) {
+            LoadEvent::Sent(id, at) => match early.remove(&id) {
                 Some(seen) => run.count(at, seen, measure_from, &permits, args),
                 None => drop(sent.insert(id, at)),
             },
-            Event::Answered => {
+            LoadEvent::Answered => {
                 run.answered += u64::from(Instant::now() >= measure_from);
                 if args.rate.is_some() {
                     permits.add_permits(1);
                 }
             }
-            Event::Block(ids, seen, made) => {
+            LoadEvent::Block(ids, seen, made) => {
                 run.made(ids.len(), made);
                 run.seen.push(seen);
                 for id in ids {
@@ -413,20 +413,20 @@ pub(super) async fn load(
                 }
                 bar.set_position(Instant::now().duration_since(measure_from).as_secs());
             }
-            Event::Full => run.refused += 1,
-            Event::Over => {
+            LoadEvent::Full => run.refused += 1,
+            LoadEvent::Over => {
                 return Err(CliError::failed("the posts that were signed ahead did not last")
                     .hint("give a --rate, or fewer --seconds"));
             }
-            Event::Broken(why) => return Err(CliError::failed(why)),
+            LoadEvent::Broken(why) => return Err(CliError::failed(why)),
         }
     }
     bar.finish_and_clear();
     run.seconds = length.as_secs_f64();
-    Ok((run, Rest { end, inbox, sent, early, _tasks: tasks }))
+    Ok((run, OutstandingPosts { end, inbox, sent, early, _tasks: tasks }))
 }
 
-struct Sender {
+struct PostSender {
     /// When the load ends.
     until: Instant,
     apis: Arc<[Api]>,
@@ -436,13 +436,13 @@ struct Sender {
     signed: Vec<Signed>,
     rate: Option<u64>,
     permits: Arc<Semaphore>,
-    events: mpsc::UnboundedSender<Event>,
+    events: mpsc::UnboundedSender<LoadEvent>,
 }
 
 /// Sends posts until the load ends, to each producer in turn, as permits (closed loop) or time (open loop)
 /// allow.
-async fn send(sender: Sender) {
-    let Sender { until, apis, elsewhere, group, signed, rate, permits, events } = sender;
+async fn send(sender: PostSender) {
+    let PostSender { until, apis, elsewhere, group, signed, rate, permits, events } = sender;
     let path: Arc<str> = format!("/api/v1/node/{group}/trx").into();
     let started = Instant::now();
     let mut requests = JoinSet::new();
@@ -465,7 +465,7 @@ async fn send(sender: Sender) {
         while requests.try_join_next().is_some() {}
     }
     while requests.join_next().await.is_some() {}
-    let _ = events.send(Event::Over);
+    let _ = events.send(LoadEvent::Over);
 }
 
 /// The producers' APIs, and the one that a post tries first.
@@ -482,7 +482,7 @@ async fn request(
     path: Arc<str>,
     post: Signed,
     again_until: Option<Instant>,
-    events: mpsc::UnboundedSender<Event>,
+    events: mpsc::UnboundedSender<LoadEvent>,
 ) {
     let at = Instant::now();
     let mut place = apis.home;
@@ -490,10 +490,10 @@ async fn request(
         match apis.all[place].post::<IgnoredAny>(&path, &post.body).await {
             Ok(_) => break,
             Err(ApiError::Refused { status: 429, .. }) => {
-                let _ = events.send(Event::Full);
+                let _ = events.send(LoadEvent::Full);
                 let next = Instant::now() + RETRY_AFTER;
                 if again_until.is_none_or(|until| until <= next) {
-                    let _ = events.send(Event::Answered);
+                    let _ = events.send(LoadEvent::Answered);
                     return;
                 }
                 sleep_until(next).await;
@@ -503,13 +503,13 @@ async fn request(
                 sleep(BACK_OFF).await;
             }
             Err(error) => {
-                let _ = events.send(Event::Broken(error.to_string()));
+                let _ = events.send(LoadEvent::Broken(error.to_string()));
                 return;
             }
         }
     }
-    let _ = events.send(Event::Answered);
-    let _ = events.send(Event::Sent(post.id, at));
+    let _ = events.send(LoadEvent::Answered);
+    let _ = events.send(LoadEvent::Sent(post.id, at));
 }
 
 #[derive(Deserialize)]
@@ -527,7 +527,7 @@ struct SeenTrx {
 }
 
 /// Follows the certified head of a node.
-async fn watch(api: Api, group: String, from: u64, events: mpsc::UnboundedSender<Event>) {
+async fn watch(api: Api, group: String, from: u64, events: mpsc::UnboundedSender<LoadEvent>) {
     let mut head = from;
     let mut tick = interval(WATCH_EVERY);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -536,7 +536,7 @@ async fn watch(api: Api, group: String, from: u64, events: mpsc::UnboundedSender
         let now = match api.consensus(&group).await {
             Ok(now) => now.curr_block_id,
             Err(error) => {
-                let _ = events.send(Event::Broken(error.to_string()));
+                let _ = events.send(LoadEvent::Broken(error.to_string()));
                 return;
             }
         };
@@ -547,9 +547,9 @@ async fn watch(api: Api, group: String, from: u64, events: mpsc::UnboundedSender
             let event = match api.get::<SeenBlock>(&path).await {
                 Ok(block) => {
                     let made = block.time_stamp.parse().unwrap_or_default();
-                    Event::Block(block.trxs.iter().map(|t| t.trx_id).collect(), seen, made)
+                    LoadEvent::Block(block.trxs.iter().map(|t| t.trx_id).collect(), seen, made)
                 }
-                Err(error) => Event::Broken(error.to_string()),
+                Err(error) => LoadEvent::Broken(error.to_string()),
             };
             if events.send(event).is_err() {
                 return;

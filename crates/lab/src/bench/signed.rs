@@ -22,7 +22,7 @@ pub struct Signed {
 
 /// The parameters of generated posts.
 #[derive(Clone, Copy, Debug)]
-pub struct Recipe<'a> {
+pub struct PostTemplate<'a> {
     /// The group.
     pub group: GroupId,
     /// Its cipher key.
@@ -35,7 +35,7 @@ pub struct Recipe<'a> {
 
 /// Makes posts on two threads.
 #[must_use]
-pub fn posts(recipe: Recipe<'_>, count: usize) -> Vec<Signed> {
+pub fn posts(recipe: PostTemplate<'_>, count: usize) -> Vec<Signed> {
     let keys: Vec<MemberKey> =
         (0..recipe.members.max(1)).map(|_| MemberKey::generate(&mut rand::rng())).collect();
     let half = count / 2;
@@ -49,7 +49,11 @@ pub fn posts(recipe: Recipe<'_>, count: usize) -> Vec<Signed> {
     })
 }
 
-fn some(recipe: Recipe<'_>, keys: &[MemberKey], range: std::ops::Range<usize>) -> Vec<Signed> {
+fn some(
+    recipe: PostTemplate<'_>,
+    keys: &[MemberKey],
+    range: std::ops::Range<usize>,
+) -> Vec<Signed> {
     let mut rng = rand::rng();
     range
         .map(|n| {

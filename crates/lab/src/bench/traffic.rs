@@ -5,14 +5,14 @@ use quorate_cli::error::{CliError, Result};
 
 /// The bytes that each node has sent so far.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sent {
+pub struct SentBytes {
     /// Over all transports.
     all: Vec<u64>,
     /// Only the messages on streams between members, without transport overhead.
     streams: Vec<u64>,
 }
 
-impl Sent {
+impl SentBytes {
     /// Reads the counters of all nodes.
     ///
     /// # Errors
@@ -59,7 +59,7 @@ fn sum(text: &str, name: &str, label: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Sent, sum};
+    use super::{SentBytes, sum};
 
     const TEXT: &str = "# TYPE sent_total counter\nsent_total{a=\"tcp\",b=\"out\"} 5\n\
                         sent_total{a=\"udp\",b=\"out\"} 2\nsent_total{a=\"tcp\",b=\"in\"} 9\n\
@@ -74,8 +74,8 @@ mod tests {
 
     #[test]
     fn a_rate_is_what_was_sent_meanwhile() {
-        let before = Sent { all: vec![1_000_000], streams: vec![0] };
-        let now = Sent { all: vec![2_000_000], streams: vec![250_000] };
+        let before = SentBytes { all: vec![1_000_000], streams: vec![0] };
+        let now = SentBytes { all: vec![2_000_000], streams: vec![250_000] };
         assert_eq!(now.mbit_since(&before, 4.0), (vec![2.0], vec![0.5]));
     }
 }

@@ -304,14 +304,14 @@ fn disk(costs: &mut Costs, dir: &Path) -> Result<()> {
 struct Peer {
     network: Network,
     key: MemberKey,
-    sender: Sender<Got>,
-    got: Receiver<Got>,
+    sender: Sender<PeerEvent>,
+    got: Receiver<PeerEvent>,
     runtime: tokio::runtime::Handle,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-enum Got {
+enum PeerEvent {
     Packet,
     Connected,
 }
@@ -372,9 +372,9 @@ impl Peer {
             Delivery::Packet(incoming) => {
                 let (_, source) = quorate_node::p2p::Incoming::into_parts(incoming);
                 judge.judge(source, Verdict::Good);
-                let _ = sender.send(Got::Packet);
+                let _ = sender.send(PeerEvent::Packet);
             }
-            Delivery::Connected(_) => drop(sender.send(Got::Connected)),
+            Delivery::Connected(_) => drop(sender.send(PeerEvent::Connected)),
         };
         let (network, key) = (self.network.clone(), self.key.clone());
         // If the join fails, the caller's wait for a connection times out.
@@ -401,8 +401,8 @@ impl Peer {
         while count < peers {
             let left = deadline.saturating_duration_since(Instant::now());
             match self.got.recv_timeout(left) {
-                Ok(Got::Connected) => count += 1,
-                Ok(Got::Packet) => {}
+                Ok(PeerEvent::Connected) => count += 1,
+                Ok(PeerEvent::Packet) => {}
                 Err(_) => return Err(CliError::failed("networks of our own did not connect")),
             }
         }
@@ -414,8 +414,8 @@ impl Peer {
         let mut missing = count;
         while missing > 0 {
             match self.got.recv_timeout(patience) {
-                Ok(Got::Packet) => missing -= 1,
-                Ok(Got::Connected) => {}
+                Ok(PeerEvent::Packet) => missing -= 1,
+                Ok(PeerEvent::Connected) => {}
                 Err(_) => return false,
             }
         }

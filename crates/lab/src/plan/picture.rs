@@ -34,13 +34,13 @@ pub fn draw(predictions: &[Prediction], headline: &str) -> String {
     svg
 }
 
-type Failed<'a> = DrawingAreaErrorKind<<SVGBackend<'a> as DrawingBackend>::ErrorType>;
+type DrawError<'a> = DrawingAreaErrorKind<<SVGBackend<'a> as DrawingBackend>::ErrorType>;
 
 fn try_draw<'a>(
     svg: &'a mut String,
     predictions: &[Prediction],
     headline: &str,
-) -> Result<(), Failed<'a>> {
+) -> Result<(), DrawError<'a>> {
     let root = SVGBackend::with_string(svg, SIZE).into_drawing_area();
     root.fill(&WHITE)?;
     let root = root.titled(headline, ("sans-serif", 18))?;
@@ -109,7 +109,7 @@ fn diagram<'a>(
     title: &str,
     unit: &str,
     curves: &[Curve],
-) -> Result<(), Failed<'a>> {
+) -> Result<(), DrawError<'a>> {
     let points = || curves.iter().flat_map(|curve| &curve.points);
     let (low, high) = range(points().map(|point| point.1));
     let (few, many) = points()

@@ -231,7 +231,7 @@ impl Transaction {
 
     fn fill(&self, bytes: &mut [u8], flags: Flags, public: u64, secret: &LedgerSecret) {
         let size = (bytes.len() - HEADER) as u64;
-        let mut out = Out { bytes, at: 0 };
+        let mut out = EntryWriter { bytes, at: 0 };
         out.put(&[VERSION, flags.0]);
         out.put(&size.to_le_bytes()[..6]);
         out.put(&[0; TAG]);
@@ -271,7 +271,7 @@ impl Transaction {
         let tag = array(&entry[HEADER..]);
         let private =
             secret.open(head.id, public, private, &tag).map_err(|_| EntryError::Sealed)?;
-        read_maps(&mut Input(&private), &mut transaction.writes, false)?;
+        read_maps(&mut EntryReader(&private), &mut transaction.writes, false)?;
         Ok(transaction)
     }
 
@@ -297,7 +297,7 @@ impl Transaction {
         if private.is_empty() && entry[HEADER..HEADER + TAG] != [0; TAG] {
             return Err(EntryError::Invalid("tag"));
         }
-        let mut input = Input(public);
+        let mut input = EntryReader(public);
         let kind = input.array::<1>()?[0];
         if !matches!(kind, KIND_PLAIN | KIND_EVIDENCE | KIND_FULL) {
             return Err(EntryError::Invalid("type"));
@@ -329,12 +329,12 @@ fn map_length(name: &str, rows: &Rows) -> u64 {
 }
 
 /// A write cursor over the buffer of an entry.
-struct Out<'a> {
+struct EntryWriter<'a> {
     bytes: &'a mut [u8],
     at: usize,
 }
 
-impl Out<'_> {
+impl EntryWriter<'_> {
     fn put(&mut self, bytes: &[u8]) {
         self.bytes[self.at..self.at + bytes.len()].copy_from_slice(bytes);
         self.at += bytes.len();
@@ -372,9 +372,9 @@ impl Out<'_> {
 }
 
 /// A read cursor: the bytes of an entry that are not yet parsed.
-pub(super) struct Input<'a>(pub(super) &'a [u8]);
+pub(super) struct EntryReader<'a>(pub(super) &'a [u8]);
 
-impl<'a> Input<'a> {
+impl<'a> EntryReader<'a> {
     pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N], EntryError> {
         let (array, rest) = self.0.split_first_chunk().ok_or(EntryError::Truncated)?;
         self.0 = rest;
@@ -404,7 +404,11 @@ impl<'a> Input<'a> {
 
 /// Reads the maps of the public or the private part. Their names must be sorted and belong in that
 /// part.
-fn read_maps(input: &mut Input<'_>, set: &mut WriteSet, public: bool) -> Result<(), EntryError> {
+fn read_maps(
+    input: &mut EntryReader<'_>,
+    set: &mut WriteSet,
+    public: bool,
+) -> Result<(), EntryError> {
     let mut last: Option<&str> = None;
     while !input.0.is_empty() {
         let name = input.string()?;

@@ -23,10 +23,10 @@ const VALID_SECONDS: i64 = 20 * 366 * 24 * 3600;
 /// The key of a node, and the identity of the service it is part of.
 pub struct NodeNotary {
     key: EcKey,
-    service: Option<Service>,
+    service: Option<ServiceIdentity>,
 }
 
-struct Service {
+struct ServiceIdentity {
     key: EcKey,
     certificate: String,
     node_certificate: String,
@@ -48,7 +48,7 @@ impl NodeNotary {
         let validity = validity(at_ms);
         let certificate = x509::issue_service(&service, validity).map_err(identity)?.pem();
         let node = x509::issue_node(&service, key.public(), host, validity).map_err(identity)?;
-        let service = Service { key: service, certificate, node_certificate: node.pem() };
+        let service = ServiceIdentity { key: service, certificate, node_certificate: node.pem() };
         Ok(Self { key, service: Some(service) })
     }
 
@@ -188,7 +188,7 @@ impl Notary for NodeNotary {
         if !is_endorsed(&self.node(), &secrets.node_certificate, &secrets.service_certificate) {
             return Err(identity("the node's certificate is another's, or not by the service"));
         }
-        self.service = Some(Service {
+        self.service = Some(ServiceIdentity {
             key,
             certificate: secrets.service_certificate.clone(),
             node_certificate: secrets.node_certificate.clone(),

@@ -17,7 +17,7 @@ use super::entry::{EntryError, Head, Transaction, leaf_of};
 use super::maps::NodeId;
 use super::secret::LedgerSecret;
 use super::signature::{Signature, SignatureError, tree_of};
-use super::tree::{MAX_PATH, Step, Tree, TreeError, fold};
+use super::tree::{MAX_PATH, PathStep, Tree, TreeError, fold};
 use super::txid::TxId;
 
 /// Maximum size of a JSON receipt, in bytes. It bounds the parsing of untrusted input.
@@ -319,7 +319,7 @@ impl Receipt {
         }
         match (&self.leaf_components, &self.leaf, self.is_signature_transaction) {
             (Some(components), None, false) => {
-                let path: Vec<Step> = self.proof.iter().map(|step| step.step()).collect();
+                let path: Vec<PathStep> = self.proof.iter().map(|step| step.step()).collect();
                 let claims = components.claims_digest.0;
                 let evidence = &components.commit_evidence;
                 let id = id_of(evidence).ok_or(ReceiptError::Form("commit evidence"))?;
@@ -338,10 +338,10 @@ impl Receipt {
 }
 
 impl ProofStep {
-    const fn step(&self) -> Step {
+    const fn step(&self) -> PathStep {
         match self {
-            Self::Left(digest) => Step { left: true, digest: digest.0 },
-            Self::Right(digest) => Step { left: false, digest: digest.0 },
+            Self::Left(digest) => PathStep { left: true, digest: digest.0 },
+            Self::Right(digest) => PathStep { left: false, digest: digest.0 },
         }
     }
 }

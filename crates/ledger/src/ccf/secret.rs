@@ -50,13 +50,13 @@ impl LedgerSecret {
         sha256(self.evidence_text(id).as_bytes())
     }
 
-    fn evidence_text(&self, id: TxId) -> Text {
+    fn evidence_text(&self, id: TxId) -> EvidenceText {
         let mut message = [0; 18];
         message[..2].copy_from_slice(b"ce");
         message[2..10].copy_from_slice(&id.view.to_be_bytes());
         message[10..].copy_from_slice(&id.seqno.to_be_bytes());
         let nonce = self.evidence.tag(&message);
-        let mut text = Text::default();
+        let mut text = EvidenceText::default();
         write!(text, "ce:{id}:").expect("two numbers have room");
         for byte in nonce {
             for digit in [byte >> 4, byte & 15] {
@@ -129,18 +129,18 @@ fn snapshot_nonce(id: TxId) -> [u8; NONCE] {
 const LONGEST: usize = 3 + 20 + 1 + 20 + 1 + 64;
 
 /// A string on the stack, which saves an allocation for every transaction.
-struct Text {
+struct EvidenceText {
     bytes: [u8; LONGEST],
     length: usize,
 }
 
-impl Default for Text {
+impl Default for EvidenceText {
     fn default() -> Self {
         Self { bytes: [0; LONGEST], length: 0 }
     }
 }
 
-impl Text {
+impl EvidenceText {
     fn as_bytes(&self) -> &[u8] {
         &self.bytes[..self.length]
     }
@@ -151,7 +151,7 @@ impl Text {
     }
 }
 
-impl fmt::Write for Text {
+impl fmt::Write for EvidenceText {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         text.bytes().for_each(|byte| self.push(byte));
         Ok(())

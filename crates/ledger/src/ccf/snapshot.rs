@@ -13,7 +13,7 @@
 use quorate_crypto::cipher::TAG;
 use quorate_crypto::hash::{Digest, sha256};
 
-use super::entry::{EntryError, HEAD, HEADER, Head, Input, PUBLIC, VERSION, array};
+use super::entry::{EntryError, EntryReader, HEAD, HEADER, Head, PUBLIC, VERSION, array};
 use super::maps::{SINGLE, SNAPSHOT_EVIDENCE, SnapshotEvidence, TREE, row};
 use super::receipt::{Proven, Receipt, ReceiptError};
 use super::secret::LedgerSecret;
@@ -163,7 +163,7 @@ impl Snapshot {
         if head.flags != super::Flags::NONE || (private.is_empty() && tag != [0; TAG]) {
             return Err(EntryError::Invalid("flags or tag").into());
         }
-        let mut input = Input(public);
+        let mut input = EntryReader(public);
         if input.array()? != [KIND] {
             return Err(EntryError::Invalid("type").into());
         }
@@ -177,7 +177,7 @@ impl Snapshot {
         if let Some(secret) = secret.filter(|_| !private.is_empty()) {
             let clear = secret.open_snapshot(head.id, public, private, &tag);
             let clear = clear.map_err(|_| EntryError::Sealed)?;
-            read_maps(&mut Input(&clear), &mut state, head.id.seqno, false)?;
+            read_maps(&mut EntryReader(&clear), &mut state, head.id.seqno, false)?;
         }
         Ok(Self { id: head.id, leaf, views, state })
     }
@@ -265,7 +265,7 @@ fn read_views(bytes: &[u8]) -> Result<Vec<u64>, EntryError> {
 }
 
 fn read_maps(
-    input: &mut Input<'_>,
+    input: &mut EntryReader<'_>,
     state: &mut State,
     seqno: u64,
     public: bool,
@@ -279,12 +279,12 @@ fn read_maps(
             return Err(EntryError::Invalid("map").into());
         }
         last = Some(name);
-        let mut rows = Input(input.string()?);
+        let mut rows = EntryReader(input.string()?);
         let mut entries = Entries::new();
         while !rows.0.is_empty() {
             let key = padded(&mut rows)?;
             let value = padded(&mut rows)?;
-            let mut value = Input(value);
+            let mut value = EntryReader(value);
             if value.number()? != seqno || entries.get_max().is_some_and(|(k, _)| **k >= *key) {
                 return Err(EntryError::Invalid("row").into());
             }
@@ -299,7 +299,7 @@ fn read_maps(
     Ok(())
 }
 
-fn padded<'a>(input: &mut Input<'a>) -> Result<&'a [u8], EntryError> {
+fn padded<'a>(input: &mut EntryReader<'a>) -> Result<&'a [u8], EntryError> {
     let string = input.string()?;
     let padding = padding(string.len());
     let (zeros, rest) = input.0.split_at_checked(padding).ok_or(EntryError::Truncated)?;

@@ -21,7 +21,7 @@ const MAX_LEVELS: usize = 63;
 
 /// A sibling on the path from a leaf to the root.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Step {
+pub struct PathStep {
     /// Whether the sibling is on the left.
     pub left: bool,
     /// The sibling.
@@ -36,7 +36,7 @@ pub fn parent(left: &Digest, right: &Digest) -> Digest {
 
 /// The root that a path leads to.
 #[must_use]
-pub fn fold(leaf: Digest, path: &[Step]) -> Digest {
+pub fn fold(leaf: Digest, path: &[PathStep]) -> Digest {
     path.iter().fold(leaf, |below, step| match step.left {
         true => parent(&step.digest, &below),
         false => parent(&below, &step.digest),
@@ -199,7 +199,7 @@ impl Tree {
     /// # Errors
     /// [`TreeError::Outside`] if the leaf is flushed or not among the first `size`, or the tree is
     /// smaller than `size`.
-    pub fn path(&self, seqno: u64, size: u64) -> Result<Vec<Step>, TreeError> {
+    pub fn path(&self, seqno: u64, size: u64) -> Result<Vec<PathStep>, TreeError> {
         if seqno < self.flushed || seqno >= size || size > self.size() {
             return Err(self.outside());
         }
@@ -208,15 +208,15 @@ impl Tree {
             let index = seqno >> height;
             if index & 1 == 1 {
                 let digest = *level.get(index - 1).expect("siblings of kept leaves are kept");
-                path.push(Step { left: true, digest });
+                path.push(PathStep { left: true, digest });
             } else if index + 1 < size >> height {
                 let digest = *level.get(index + 1).expect("later nodes are kept");
-                path.push(Step { left: false, digest });
+                path.push(PathStep { left: false, digest });
             } else if index + 1 == size.div_ceil(1 << height) {
                 // The last node of its level has no sibling.
             } else if let Some(digest) = self.above(size, height) {
                 // The right sibling is an incomplete subtree, so its root is not stored.
-                path.push(Step { left: false, digest });
+                path.push(PathStep { left: false, digest });
             }
         }
         Ok(path)

@@ -65,7 +65,7 @@ impl<N: Notary + ?Sized> Verifier for &N {
 
 /// What is wrong with a ledger.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Wrong {
+pub enum LedgerFault {
     /// The entry is malformed.
     #[error("{0}")]
     Entry(#[from] EntryError),
@@ -133,7 +133,7 @@ pub struct ValidateError {
     /// The seqno that the entry should have.
     pub seqno: u64,
     /// What is wrong.
-    pub wrong: Wrong,
+    pub wrong: LedgerFault,
 }
 
 /// An entry that was accepted.
@@ -147,7 +147,7 @@ pub struct Accepted {
     pub signature: bool,
 }
 
-struct Node {
+struct KnownNode {
     info: NodeInfo,
     certificate: Option<String>,
 }
@@ -161,7 +161,7 @@ pub struct Validator<V> {
     signed: TxId,
     signatures: u64,
     service: Option<ServiceInfo>,
-    nodes: BTreeMap<NodeId, Node>,
+    nodes: BTreeMap<NodeId, KnownNode>,
 }
 
 impl<V> std::fmt::Debug for Validator<V> {
@@ -190,12 +190,12 @@ impl<V: Verifier> Validator<V> {
     /// Starts after a snapshot that the caller has verified.
     ///
     /// # Errors
-    /// [`Wrong`] if the snapshot's tree or built-in rows are invalid.
+    /// [`LedgerFault`] if the snapshot's tree or built-in rows are invalid.
     pub fn after(
         snapshot: &Snapshot,
         verifier: V,
         secret: Option<LedgerSecret>,
-    ) -> Result<Self, Wrong> {
+    ) -> Result<Self, LedgerFault> {
         let mut validator = Self::new(verifier, secret);
         validator.tree = snapshot.tree()?;
         validator.last = snapshot.id;
@@ -204,7 +204,7 @@ impl<V: Verifier> Validator<V> {
         for (node, info) in maps::nodes(&snapshot.state)? {
             let row = snapshot.state.get(ENDORSED_CERTIFICATES, &maps::node_key(&node));
             let certificate = row.map(|row| text(row)).transpose()?;
-            validator.nodes.insert(node, Node { info, certificate });
+            validator.nodes.insert(node, KnownNode { info, certificate });
         }
         Ok(validator)
     }
@@ -255,7 +255,7 @@ impl<V: Verifier> Validator<V> {
     /// [`ValidateError`] names the first check that fails.
     pub fn add_chunk(&mut self, name: &ChunkName, bytes: &[u8]) -> Result<(), ValidateError> {
         let fail = |seqno, wrong| ValidateError { seqno, wrong };
-        let file = |why| Wrong::File { name: name.to_string(), why };
+        let file = |why| LedgerFault::File { name: name.to_string(), why };
         let first = self.tree.size();
         if name.first != first {
             return Err(fail(first, file("it does not begin where the one before ends")));
@@ -284,7 +284,7 @@ impl<V: Verifier> Validator<V> {
         Ok(())
     }
 
-    fn check(&mut self, entry: &[u8]) -> Result<Accepted, Wrong> {
+    fn check(&mut self, entry: &[u8]) -> Result<Accepted, LedgerFault> {
         let head = Head::read(entry)?;
         let transaction = match &self.secret {
             Some(secret) => Transaction::decode(entry, secret)?,
@@ -295,7 +295,7 @@ impl<V: Verifier> Validator<V> {
         if let Some(secret) = &self.secret
             && transaction.evidence != secret.evidence_digest(id)
         {
-            return Err(Wrong::Evidence);
+            return Err(LedgerFault::Evidence);
         }
         let recovered = self.check_service(&transaction)?;
         self.check_nodes(&transaction, recovered)?;
@@ -315,35 +315,37 @@ impl<V: Verifier> Validator<V> {
     /// Checks that seqnos are consecutive and views never decrease. A new view must follow a
     /// signature, because a new leader drops unsigned entries. Entries before the first signature
     /// are exempt from that rule.
-    fn check_order(&self, id: TxId) -> Result<(), Wrong> {
+    fn check_order(&self, id: TxId) -> Result<(), LedgerFault> {
         if id.seqno != self.tree.size() || id.view < self.last.view {
-            return Err(Wrong::Order { last: self.last, found: id });
+            return Err(LedgerFault::Order { last: self.last, found: id });
         }
         let unsigned = self.signed != self.last && self.signed.seqno != 0;
         if id.view > self.last.view && unsigned {
-            return Err(Wrong::UnsignedSuffix { last: self.last, view: id.view });
+            return Err(LedgerFault::UnsignedSuffix { last: self.last, view: id.view });
         }
         Ok(())
     }
 
     /// Checks a write to the service's row. Returns whether the service has a new certificate, as
     /// after a recovery.
-    fn check_service(&mut self, transaction: &Transaction) -> Result<bool, Wrong> {
+    fn check_service(&mut self, transaction: &Transaction) -> Result<bool, LedgerFault> {
         let row = match transaction.writes.get(SERVICE_INFO, &SINGLE) {
             None => return Ok(false),
-            Some(None) => return Err(Wrong::Change("the service is removed".to_owned())),
+            Some(None) => return Err(LedgerFault::Change("the service is removed".to_owned())),
             Some(Some(row)) => row,
         };
         let next: ServiceInfo = read_row(SERVICE_INFO, row)?;
         if let Some(now) = &self.service {
             if !now.status.may_become(next.status) {
                 let (now, next) = (now.status, next.status);
-                return Err(Wrong::Change(format!("the service becomes {next:?} from {now:?}")));
+                return Err(LedgerFault::Change(format!(
+                    "the service becomes {next:?} from {now:?}"
+                )));
             }
             let reopened = next.status == maps::ServiceStatus::Opening
                 || next.status == maps::ServiceStatus::Recovering;
             if now.cert != next.cert && !reopened {
-                return Err(Wrong::Change("the service certificate changes".to_owned()));
+                return Err(LedgerFault::Change("the service certificate changes".to_owned()));
             }
         }
         let recovered = self.service.as_ref().is_some_and(|now| now.cert != next.cert);
@@ -353,10 +355,14 @@ impl<V: Verifier> Validator<V> {
 
     /// Checks the writes to node rows. A recovery may retire a node and mark its retirement as
     /// committed in one step.
-    fn check_nodes(&mut self, transaction: &Transaction, recovered: bool) -> Result<(), Wrong> {
+    fn check_nodes(
+        &mut self,
+        transaction: &Transaction,
+        recovered: bool,
+    ) -> Result<(), LedgerFault> {
         for (node, row) in nodes_written(&transaction.writes)? {
             let now = self.nodes.get(&node).map(|known| &known.info);
-            let change = |what: &str| Wrong::Change(format!("node {node} {what}"));
+            let change = |what: &str| LedgerFault::Change(format!("node {node} {what}"));
             let Some(next) = row else {
                 match now {
                     Some(now) if now.status == NodeStatus::Pending || now.retired_committed => {
@@ -378,33 +384,37 @@ impl<V: Verifier> Validator<V> {
             match self.nodes.get_mut(&node) {
                 Some(known) => known.info = next,
                 None => {
-                    self.nodes.insert(node, Node { info: next, certificate: None });
+                    self.nodes.insert(node, KnownNode { info: next, certificate: None });
                 }
             }
         }
         Ok(())
     }
 
-    fn check_certificates(&mut self, transaction: &Transaction) -> Result<(), Wrong> {
+    fn check_certificates(&mut self, transaction: &Transaction) -> Result<(), LedgerFault> {
         for (key, row) in transaction.writes.rows(ENDORSED_CERTIFICATES) {
             let node = node_of_key(key).ok_or_else(|| malformed("the key is no node id"))?;
             let certificate = row.map(|row| text(row)).transpose()?;
             if let Some(certificate) = &certificate {
                 let service = self.service.as_ref().map_or("", |service| &service.cert);
                 if !self.verifier.endorsed(&node, certificate, service) {
-                    return Err(Wrong::Certificate(node));
+                    return Err(LedgerFault::Certificate(node));
                 }
             }
             match self.nodes.get_mut(&node) {
                 Some(known) => known.certificate = certificate,
                 None if certificate.is_none() => {}
-                None => return Err(Wrong::Change(format!("node {node} is endorsed, but unknown"))),
+                None => {
+                    return Err(LedgerFault::Change(format!(
+                        "node {node} is endorsed, but unknown"
+                    )));
+                }
             }
         }
         Ok(())
     }
 
-    fn check_claims(&self, transaction: &Transaction) -> Result<(), Wrong> {
+    fn check_claims(&self, transaction: &Transaction) -> Result<(), LedgerFault> {
         let Some(row) = transaction.writes.get(SNAPSHOT_EVIDENCE, &SINGLE).flatten() else {
             return Ok(());
         };
@@ -412,13 +422,13 @@ impl<V: Verifier> Validator<V> {
         if evidence.hash == transaction.claims && evidence.version < transaction.id.seqno {
             Ok(())
         } else {
-            Err(Wrong::Claims)
+            Err(LedgerFault::Claims)
         }
     }
 
-    fn check_signature(&self, transaction: &Transaction) -> Result<bool, Wrong> {
+    fn check_signature(&self, transaction: &Transaction) -> Result<bool, LedgerFault> {
         let Some(signature) = Signature::read(transaction)? else { return Ok(false) };
-        let signer = Wrong::Signer(signature.node);
+        let signer = LedgerFault::Signer(signature.node);
         let service = self.service.as_ref().ok_or_else(|| signer.clone())?;
         let node = self.nodes.get(&signature.node).ok_or_else(|| signer.clone())?;
         let certificate = node.certificate.as_ref().ok_or_else(|| signer.clone())?;
@@ -428,7 +438,7 @@ impl<V: Verifier> Validator<V> {
         if let Some(own) = &signature.certificate
             && !self.verifier.endorsed(&signature.node, own, &service.cert)
         {
-            return Err(Wrong::Certificate(signature.node));
+            return Err(LedgerFault::Certificate(signature.node));
         }
         if self.tree.root() != signature.root {
             return Err(SignatureError::Root(signature.id).into());
@@ -441,7 +451,7 @@ impl<V: Verifier> Validator<V> {
         let same = tree.first() == self.signed.seqno
             && tree.size() == transaction.id.seqno
             && tree.root() == signature.root;
-        if same { Ok(true) } else { Err(Wrong::Tree) }
+        if same { Ok(true) } else { Err(LedgerFault::Tree) }
     }
 }
 

@@ -14,9 +14,9 @@ use quorate_ledger::ccf::{LedgerSecret, TxId};
 use quorate_ledger::state::State;
 
 use super::kv::Kv;
-use super::made::{All, Made, Members};
-use super::shadow::Shadow;
-use super::watched::Fact;
+use super::made::{DecodedEntry, EntryRegistry, Members};
+use super::shadow::MemberModel;
+use super::watched::DurableWrite;
 use crate::properties::Violation;
 
 /// What a restarted member has found on its disk.
@@ -38,25 +38,25 @@ pub struct Found {
 #[derive(Debug)]
 pub struct Checker {
     secret: LedgerSecret,
-    made: All,
-    members: Vec<Shadow>,
+    made: EntryRegistry,
+    members: Vec<MemberModel>,
     by_id: BTreeMap<NodeId, usize>,
     leaders: BTreeMap<View, usize>,
     votes: BTreeMap<(usize, View), NodeId>,
     /// The longest log that any member knows to be committed.
-    committed: Vec<Rc<Made>>,
+    committed: Vec<Rc<DecodedEntry>>,
     /// Each commit index that the group has reached, with the view of the signature there.
     commits: Vec<(Seqno, View)>,
     kv: Kv,
     digest: Digest,
 }
 
-type Checked = Result<(), Violation>;
+type CheckResult = Result<(), Violation>;
 
 /// Stands for the leader of a view before a recovery. It equals no machine's index.
 const FORMER: usize = usize::MAX;
 
-fn broken(property: &'static str, who: usize, text: impl AsRef<str>) -> Checked {
+fn broken(property: &'static str, who: usize, text: impl AsRef<str>) -> CheckResult {
     Err(Violation::new(property, format!("n{who}: {}", text.as_ref())))
 }
 
@@ -66,7 +66,7 @@ impl Checker {
     pub fn new(secret: LedgerSecret) -> Self {
         Self {
             secret,
-            made: All::default(),
+            made: EntryRegistry::default(),
             members: Vec::new(),
             by_id: BTreeMap::new(),
             leaders: BTreeMap::new(),
@@ -81,12 +81,12 @@ impl Checker {
     /// Registers the node of the next machine.
     pub fn join(&mut self, id: NodeId) {
         self.by_id.insert(id, self.members.len());
-        self.members.push(Shadow::new(id));
+        self.members.push(MemberModel::new(id));
     }
 
     /// The model of the member on machine `who`.
     #[must_use]
-    pub fn member(&self, who: usize) -> &Shadow {
+    pub fn member(&self, who: usize) -> &MemberModel {
         &self.members[who]
     }
 
@@ -108,13 +108,13 @@ impl Checker {
 
     /// The longest committed log.
     #[must_use]
-    pub fn committed(&self) -> &[Rc<Made>] {
+    pub fn committed(&self) -> &[Rc<DecodedEntry>] {
         &self.committed
     }
 
     /// The committed entry at `seqno`.
     #[must_use]
-    pub fn committed_at(&self, seqno: Seqno) -> Option<&Rc<Made>> {
+    pub fn committed_at(&self, seqno: Seqno) -> Option<&Rc<DecodedEntry>> {
         self.committed.get(usize::try_from(seqno.checked_sub(1)?).ok()?)
     }
 
@@ -215,8 +215,8 @@ impl Checker {
         self.commits.retain(|(seqno, _)| *seqno <= cut);
         self.votes.clear();
         self.leaders.values_mut().for_each(|leader| *leader = FORMER);
-        let kept: Vec<Rc<Made>> = self.committed.clone();
-        let is_left = |made: &Made| {
+        let kept: Vec<Rc<DecodedEntry>> = self.committed.clone();
+        let is_left = |made: &DecodedEntry| {
             kept.get(made.seqno as usize - 1).is_some_and(|kept| kept.view == made.view)
                 || first.entry(made.seqno).is_some_and(|own| own.view == made.view)
         };
@@ -250,10 +250,10 @@ impl Checker {
     ///
     /// # Errors
     /// The violated property.
-    pub fn durable(&mut self, who: usize, facts: Vec<Fact>) -> Checked {
+    pub fn durable(&mut self, who: usize, facts: Vec<DurableWrite>) -> CheckResult {
         self.members[who].peak = self.members[who].last();
         facts.into_iter().try_for_each(|fact| match fact {
-            Fact::Record(LogRecord::Vote { view, voted_for }) => {
+            DurableWrite::Record(LogRecord::Vote { view, voted_for }) => {
                 let member = &mut self.members[who];
                 if view < member.view {
                     let text = format!("goes back from view {} to {view}", member.view);
@@ -262,7 +262,7 @@ impl Checker {
                 (member.view, member.voted_for) = (view, voted_for);
                 voted_for.map_or(Ok(()), |candidate| self.votes(who, view, candidate))
             }
-            Fact::Record(LogRecord::Append(entry)) => {
+            DurableWrite::Record(LogRecord::Append(entry)) => {
                 self.appends(who, (entry.view, entry.seqno), &entry.bytes)?;
                 let kind = self.members[who].last_kind();
                 if kind.as_ref() != Some(&entry.kind) {
@@ -271,21 +271,21 @@ impl Checker {
                 }
                 Ok(())
             }
-            Fact::Record(LogRecord::Truncate { after }) => {
+            DurableWrite::Record(LogRecord::Truncate { after }) => {
                 let cut = self.members[who].truncate(after);
                 cut.or_else(|text| broken("commit_safety", who, text))
             }
-            Fact::Record(LogRecord::Commit(seqno)) => {
+            DurableWrite::Record(LogRecord::Commit(seqno)) => {
                 let kept = &mut self.members[who].kept;
                 *kept = seqno.max(*kept);
                 Ok(())
             }
-            Fact::Installed(seqno) => self.installs(who, seqno),
+            DurableWrite::Installed(seqno) => self.installs(who, seqno),
         })
     }
 
     /// Registers the entries that a leader sends, which it may do before its own disk has them.
-    fn sends(&mut self, who: usize, append: &AppendEntries) -> Checked {
+    fn sends(&mut self, who: usize, append: &AppendEntries) -> CheckResult {
         let mut after = append.prev_term;
         for entry in &append.entries {
             let met = self.made.meet(&entry.bytes, (entry.view, entry.seqno), after, &self.secret);
@@ -301,7 +301,7 @@ impl Checker {
         Ok(())
     }
 
-    fn appends(&mut self, who: usize, id: (View, Seqno), bytes: &Arc<[u8]>) -> Checked {
+    fn appends(&mut self, who: usize, id: (View, Seqno), bytes: &Arc<[u8]>) -> CheckResult {
         let after = self.members[who].last_view();
         let (made, is_new) = match self.made.meet(bytes, id, after, &self.secret) {
             Ok(found) => found,
@@ -317,7 +317,7 @@ impl Checker {
         appended.or_else(|text| broken("monotonic_log", who, text))
     }
 
-    fn installs(&mut self, who: usize, seqno: Seqno) -> Checked {
+    fn installs(&mut self, who: usize, seqno: Seqno) -> CheckResult {
         let Some(made) = self.committed_at(seqno) else {
             let text = format!("begins after {seqno}, which nobody has committed");
             return broken("commit_safety", who, text);
@@ -338,7 +338,7 @@ impl Checker {
         Ok(())
     }
 
-    fn votes(&mut self, who: usize, view: View, candidate: NodeId) -> Checked {
+    fn votes(&mut self, who: usize, view: View, candidate: NodeId) -> CheckResult {
         let before = *self.votes.entry((who, view)).or_insert(candidate);
         if before == candidate {
             return Ok(());
@@ -346,7 +346,7 @@ impl Checker {
         broken("one_vote", who, format!("votes for {before} and {candidate} in view {view}"))
     }
 
-    fn leads(&mut self, who: usize, view: View) -> Checked {
+    fn leads(&mut self, who: usize, view: View) -> CheckResult {
         let before = *self.leaders.entry(view).or_insert(who);
         if before == FORMER {
             let text = format!("leads view {view}, which was led before the group was recovered");
@@ -362,7 +362,7 @@ impl Checker {
     ///
     /// # Errors
     /// The violated property.
-    pub fn stands(&mut self, who: usize, raft: &Raft, now: u64) -> Checked {
+    pub fn stands(&mut self, who: usize, raft: &Raft, now: u64) -> CheckResult {
         let member = &self.members[who];
         let found = (raft.last_idx(), raft.view());
         if found != (member.last(), member.view) {
@@ -397,7 +397,7 @@ impl Checker {
     }
 
     /// Checks and records a member's commit index.
-    fn commits(&mut self, who: usize, commit: Seqno, now: u64) -> Checked {
+    fn commits(&mut self, who: usize, commit: Seqno, now: u64) -> CheckResult {
         let before = self.members[who].commit;
         if commit == before {
             return Ok(());
@@ -442,7 +442,7 @@ impl Checker {
 
     /// Checks that a quorum of each active configuration has stored the newly committed entries. It
     /// advances by signatures, because each may end a configuration.
-    fn is_held_by_quorums(&self, who: usize, known: Seqno, commit: Seqno) -> Checked {
+    fn is_held_by_quorums(&self, who: usize, known: Seqno, commit: Seqno) -> CheckResult {
         let mut reached = known;
         while reached < commit {
             let next = self.committed[reached as usize..commit as usize].iter().rev();
@@ -463,7 +463,7 @@ impl Checker {
 
     /// Describes a configuration in which no quorum has stored `made`, given the earlier commit
     /// index `known`; `None` if all have a quorum.
-    fn lacks_quorum(&self, who: usize, known: Seqno, made: &Made) -> Option<String> {
+    fn lacks_quorum(&self, who: usize, known: Seqno, made: &DecodedEntry) -> Option<String> {
         let configurations = self.members[who].configurations_from(known);
         configurations.iter().filter(|(at, _)| *at <= made.seqno).find_map(|(at, members)| {
             let nodes = members.keys().filter_map(|id| self.machine(id));
@@ -479,7 +479,7 @@ impl Checker {
     }
 
     /// Checks that a member's configurations and retirement phase follow from its log.
-    fn believes(&self, who: usize, raft: &Raft) -> Checked {
+    fn believes(&self, who: usize, raft: &Raft) -> CheckResult {
         let member = &self.members[who];
         // A member that resumes with a snapshot does not know which earlier entry began the configuration.
         let began = |configuration: Configuration| {
@@ -506,7 +506,7 @@ impl Checker {
     }
 
     /// Checks that a new leader has all entries committed in earlier views.
-    fn is_complete(&self, who: usize, view: View) -> Checked {
+    fn is_complete(&self, who: usize, view: View) -> CheckResult {
         let before = self.commits.iter().rev().find(|(_, of)| *of < view);
         let Some(made) = before.and_then(|(seqno, _)| self.committed_at(*seqno)) else {
             return Ok(());
@@ -520,7 +520,7 @@ impl Checker {
 
     /// Checks that a leader's match indices do not exceed what the followers in its view have
     /// stored, unless their disks are lost.
-    fn matches(&self, who: usize, raft: &Raft) -> Checked {
+    fn matches(&self, who: usize, raft: &Raft) -> CheckResult {
         for (id, peer) in raft.peers() {
             let Some(member) = self.machine(id).map(|node| &self.members[node]) else { continue };
             let known = !member.uncertain && !member.gone;
@@ -537,7 +537,7 @@ impl Checker {
     ///
     /// # Errors
     /// If they differ.
-    pub fn has_state(&self, who: usize, state: Option<&State>) -> Checked {
+    pub fn has_state(&self, who: usize, state: Option<&State>) -> CheckResult {
         let commit = self.members[who].commit;
         if commit != self.committed.len() as Seqno || state == Some(self.kv.state()) {
             return Ok(());
@@ -556,7 +556,7 @@ impl Checker {
     ///
     /// # Errors
     /// The violated property.
-    pub fn says(&mut self, who: usize, to: Option<NodeId>, message: &RaftMessage) -> Checked {
+    pub fn says(&mut self, who: usize, to: Option<NodeId>, message: &RaftMessage) -> CheckResult {
         let member = &self.members[who];
         match message {
             RaftMessage::AppendEntries(append) => {
@@ -586,7 +586,7 @@ impl Checker {
     ///
     /// # Errors
     /// If durable data are missing or changed.
-    pub fn reopened(&mut self, who: usize, found: &Found) -> Checked {
+    pub fn reopened(&mut self, who: usize, found: &Found) -> CheckResult {
         let member = &self.members[who];
         let (promised, uncertain) = (member.promised, member.uncertain);
         let kept = found.base + found.entries.len() as Seqno;
@@ -616,9 +616,9 @@ impl Checker {
 
     /// Rebuilds a member's model from the log that it has found, and compares that with its log
     /// before the restart.
-    fn rebuild(&mut self, who: usize, found: &Found) -> Checked {
+    fn rebuild(&mut self, who: usize, found: &Found) -> CheckResult {
         let old = self.members[who].clone();
-        let mut fresh = Shadow::new(old.id);
+        let mut fresh = MemberModel::new(old.id);
         (fresh.view, fresh.voted_for) = (found.view, found.voted_for);
         (fresh.promised, fresh.kept, fresh.renews) = (old.promised, found.commit, true);
         self.members[who] = fresh;
@@ -634,7 +634,7 @@ impl Checker {
                 let text = format!("finds another entry {seqno} than it had");
                 return broken("durability", who, text);
             }
-            let made = match Made::read(bytes, 0, &self.secret) {
+            let made = match DecodedEntry::read(bytes, 0, &self.secret) {
                 Ok(made) => made,
                 Err(text) => return broken("durability", who, format!("entry {seqno}: {text}")),
             };

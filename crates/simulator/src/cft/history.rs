@@ -47,7 +47,7 @@ pub enum Wish {
 
 /// The outcome of an operation, as its client knows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Fate {
+enum OperationResult {
     /// The client has no final answer.
     Open,
     /// The node has answered with this transaction and these results.
@@ -69,7 +69,7 @@ struct Operation {
     attempts: u64,
     /// The attempts whose outcome the client does not know.
     unknown: BTreeSet<u64>,
-    fate: Fate,
+    fate: OperationResult,
     /// The transaction ids that answers have named.
     told: BTreeSet<TxId>,
 }
@@ -105,7 +105,7 @@ pub struct History {
     /// waiting.
     former: usize,
     /// The time of the last recovery, and the value of every key at that time.
-    recovered: (u64, BTreeMap<Place, Value>),
+    recovered: (u64, BTreeMap<MapKey, Value>),
 }
 
 fn wrong(property: &'static str, text: String) -> Result<(), Violation> {
@@ -113,7 +113,7 @@ fn wrong(property: &'static str, text: String) -> Result<(), Violation> {
 }
 
 /// A map name and a key.
-type Place = (String, Vec<u8>);
+type MapKey = (String, Vec<u8>);
 /// An operation on one key.
 type KeyCall = Call<RegisterCall<Value>>;
 
@@ -144,7 +144,7 @@ impl History {
         }
         self.floor = checker.kv().writes_up_to(checker.committed().len() as Seqno);
         let state = checker.kv().state();
-        let of = |map: &str| -> Vec<(Place, Value)> {
+        let of = |map: &str| -> Vec<(MapKey, Value)> {
             let values = state.iter(map);
             values.map(|(key, value)| ((map.to_owned(), key.to_vec()), value.clone())).collect()
         };
@@ -161,7 +161,7 @@ impl History {
             session,
             attempts: 0,
             unknown: BTreeSet::new(),
-            fate: Fate::Open,
+            fate: OperationResult::Open,
             told: BTreeSet::new(),
         });
         self.operations.len() - 1
@@ -172,8 +172,8 @@ impl History {
         let operation = &mut self.operations[number];
         operation.attempts += 1;
         // A comparison that failed before may succeed now.
-        if operation.fate == Fate::Compared {
-            operation.fate = Fate::Open;
+        if operation.fate == OperationResult::Compared {
+            operation.fate = OperationResult::Open;
             operation.returned = None;
         }
         let attempt = operation.attempts;
@@ -249,7 +249,7 @@ impl History {
         match error.code {
             Code::SessionConsistencyLost => Next::Lost,
             Code::PreconditionFailed if operation.unknown.is_empty() => {
-                operation.fate = Fate::Compared;
+                operation.fate = OperationResult::Compared;
                 operation.returned = Some(now);
                 Next::Over(None)
             }
@@ -274,7 +274,7 @@ impl History {
         if status == TxStatus::Invalid {
             return Ok(Next::Lost);
         }
-        if let Fate::Done(before, _) = &operation.fate
+        if let OperationResult::Done(before, _) = &operation.fate
             && *before != tx
             && checker.committed_at(before.seqno).is_some_and(|made| made.view == before.view)
         {
@@ -285,7 +285,8 @@ impl History {
             let text = format!("operation {number} is transaction {before} and {tx}");
             return Err(Violation::new("exactly_once", text));
         }
-        operation.fate = Fate::Done(tx, if repeated { Vec::new() } else { results.to_vec() });
+        operation.fate =
+            OperationResult::Done(tx, if repeated { Vec::new() } else { results.to_vec() });
         self.unsettled.push(number);
         if status == TxStatus::Committed {
             self.operations[number].returned = Some(now);
@@ -337,7 +338,7 @@ impl History {
             }
         };
         operation.unknown.clear();
-        operation.fate = Fate::Done(tx, results.to_vec());
+        operation.fate = OperationResult::Done(tx, results.to_vec());
         operation.returned = Some(now);
         let is_committed = checker.is_committed(tx) || tx.seqno == 0;
         if consistency != Consistency::Local && !is_committed {
@@ -387,7 +388,7 @@ impl History {
     pub fn settle(&mut self, checker: &Checker) -> Result<(), Violation> {
         let committed = checker.committed().len() as Seqno;
         for number in std::mem::take(&mut self.unsettled) {
-            let Fate::Done(tx, _) = &self.operations[number].fate else { continue };
+            let OperationResult::Done(tx, _) = &self.operations[number].fate else { continue };
             if tx.seqno > committed {
                 self.unsettled.push(number);
             } else {
@@ -400,7 +401,7 @@ impl History {
     /// Checks the answer to an operation whose seqno the committed log has reached.
     fn judge(&self, number: usize, checker: &Checker) -> Result<(), Violation> {
         let operation = &self.operations[number];
-        let Fate::Done(tx, results) = &operation.fate else { return Ok(()) };
+        let OperationResult::Done(tx, results) = &operation.fate else { return Ok(()) };
         let made = checker.committed_at(tx.seqno);
         if tx.seqno > 0 && made.is_none_or(|made| made.view != tx.view) {
             // The transaction was rolled back, so no node may have reported it as committed.
@@ -560,7 +561,7 @@ impl History {
 
     /// Searches for a linearization of the operations on each key that has a short history.
     fn search(&self) -> Result<(), Violation> {
-        let mut calls: BTreeMap<Place, Vec<((), KeyCall)>> = BTreeMap::new();
+        let mut calls: BTreeMap<MapKey, Vec<((), KeyCall)>> = BTreeMap::new();
         let (since, values) = &self.recovered;
         for operation in &self.operations[self.former..] {
             for (place, done) in operation.calls() {
@@ -586,7 +587,7 @@ impl History {
 
 impl Operation {
     /// The operation's calls on single keys that take part in the linearizability search.
-    fn calls(&self) -> Vec<(Place, RegisterCall<Value>)> {
+    fn calls(&self) -> Vec<(MapKey, RegisterCall<Value>)> {
         let at = |map: &Arc<str>, key: &Vec<u8>| (map.to_string(), key.clone());
         match &self.wish {
             Wish::Write { ops, wait, .. } => {
@@ -595,7 +596,7 @@ impl Operation {
                 // Without waiting for the commit, a comparison can fail on a value that is later
                 // rolled back.
                 let waits = *wait != Wait::Response;
-                let compared = waits && self.fate == Fate::Compared && ops.len() == 1;
+                let compared = waits && self.fate == OperationResult::Compared && ops.len() == 1;
                 ops.iter()
                     .filter(|_| possible || compared)
                     .filter_map(|op| match op {
@@ -620,7 +621,7 @@ impl Operation {
                     .collect()
             }
             Wish::Read { ops, consistency: Consistency::Linearizable } => {
-                let Fate::Done(_, results) = &self.fate else { return Vec::new() };
+                let OperationResult::Done(_, results) = &self.fate else { return Vec::new() };
                 let pairs = ops.iter().zip(results);
                 pairs
                     .filter_map(|(op, result)| match (op, result) {

@@ -12,7 +12,7 @@ use quorate_ledger::state::WriteSet;
 
 /// A decoded entry.
 #[derive(Clone, Debug)]
-pub struct Made {
+pub struct DecodedEntry {
     /// The view encoded in the entry.
     pub view: View,
     /// The seqno encoded in the entry.
@@ -33,7 +33,7 @@ pub struct Made {
     pub writes: WriteSet,
 }
 
-impl Made {
+impl DecodedEntry {
     /// Reads an entry that follows one of view `after`.
     ///
     /// # Errors
@@ -78,15 +78,15 @@ pub type Members = BTreeMap<NodeId, ()>;
 /// All entries ever created, by view and seqno. That key is unique, because a view has one leader,
 /// which assigns each seqno once.
 #[derive(Debug, Default)]
-pub struct All {
-    entries: BTreeMap<(View, Seqno), Rc<Made>>,
+pub struct EntryRegistry {
+    entries: BTreeMap<(View, Seqno), Rc<DecodedEntry>>,
     /// The ids of entries that a recovery has dropped. No leader may use them again.
     lost: BTreeSet<(View, Seqno)>,
 }
 
-impl All {
+impl EntryRegistry {
     /// Keeps the entries that survive a recovery, and marks the others as lost.
-    pub fn keep(&mut self, is_left: impl Fn(&Made) -> bool) {
+    pub fn keep(&mut self, is_left: impl Fn(&DecodedEntry) -> bool) {
         self.entries.retain(|id, made| {
             let left = is_left(made);
             if !left {
@@ -136,7 +136,7 @@ impl All {
         id: (View, Seqno),
         after: View,
         secret: &LedgerSecret,
-    ) -> Result<(Rc<Made>, bool), String> {
+    ) -> Result<(Rc<DecodedEntry>, bool), String> {
         if let Some(known) = self.entries.get(&id) {
             let same = Arc::ptr_eq(&known.bytes, bytes) || known.bytes == *bytes;
             if !same {
@@ -152,7 +152,7 @@ impl All {
         if self.lost.contains(&id) {
             return Err(format!("entry {}.{} was lost, and is made again", id.0, id.1));
         }
-        let made = Made::read(bytes, after, secret)?;
+        let made = DecodedEntry::read(bytes, after, secret)?;
         if (made.view, made.seqno) != id {
             let (view, seqno) = id;
             return Err(format!("entry {view}.{seqno} says it is {}.{}", made.view, made.seqno));

@@ -7,11 +7,11 @@ use std::rc::Rc;
 use quorate_consensus::raft::{Configuration, Kind, NodeId, Phase, Seqno, View};
 use quorate_ledger::ccf::maps::NodeStatus;
 
-use super::made::{Made, Members};
+use super::made::{DecodedEntry, Members};
 
 /// What a member has made durable.
 #[derive(Clone, Debug)]
-pub struct Shadow {
+pub struct MemberModel {
     /// The member's node id.
     pub id: NodeId,
     /// Whether its disk is lost. The model keeps its last state, and the member never sends again.
@@ -34,7 +34,7 @@ pub struct Shadow {
     /// Its log begins after this entry.
     base: Seqno,
     base_view: View,
-    entries: Vec<Rc<Made>>,
+    entries: Vec<Rc<DecodedEntry>>,
     /// All configurations in its log, and the one in force at the base.
     configurations: Vec<(Seqno, Members)>,
     signatures: Vec<Seqno>,
@@ -47,7 +47,7 @@ pub struct Shadow {
     renewed: Option<Seqno>,
 }
 
-impl Shadow {
+impl MemberModel {
     /// A member with an empty disk.
     #[must_use]
     pub const fn new(id: NodeId) -> Self {
@@ -92,14 +92,14 @@ impl Shadow {
 
     /// The entry at `seqno`, if its log has it.
     #[must_use]
-    pub fn entry(&self, seqno: Seqno) -> Option<&Rc<Made>> {
+    pub fn entry(&self, seqno: Seqno) -> Option<&Rc<DecodedEntry>> {
         let at = seqno.checked_sub(self.base + 1)?;
         self.entries.get(usize::try_from(at).ok()?)
     }
 
     /// Whether its log has this entry, or its snapshot covers the entry's seqno.
     #[must_use]
-    pub fn holds(&self, made: &Made) -> bool {
+    pub fn holds(&self, made: &DecodedEntry) -> bool {
         made.seqno <= self.base || self.entry(made.seqno).is_some_and(|own| own.view == made.view)
     }
 
@@ -154,7 +154,7 @@ impl Shadow {
     ///
     /// # Errors
     /// If its seqno or view cannot follow the last entry.
-    pub fn append(&mut self, made: Rc<Made>) -> Result<(), String> {
+    pub fn append(&mut self, made: Rc<DecodedEntry>) -> Result<(), String> {
         let (last, view) = (self.last(), self.last_view());
         if made.seqno != last + 1 {
             return Err(format!("entry {}.{} comes after {last}", made.view, made.seqno));

@@ -23,7 +23,7 @@ use rand_chacha::ChaCha20Rng;
 
 use super::checker::{Checker, Found};
 use super::history::{History, MARKS, Next, Wish};
-use super::watched::Fact;
+use super::watched::DurableWrite;
 use crate::properties::Violation;
 
 const MAP: &str = "public:table";
@@ -47,9 +47,9 @@ fn table(key: &str, value: &str) -> WriteSet {
     writes
 }
 
-fn append(view: u64, seqno: u64, writes: WriteSet) -> Fact {
+fn append(view: u64, seqno: u64, writes: WriteSet) -> DurableWrite {
     let bytes = bytes(view, seqno, writes);
-    Fact::Record(LogRecord::Append(Entry { view, seqno, kind: Kind::Raw, bytes }))
+    DurableWrite::Record(LogRecord::Append(Entry { view, seqno, kind: Kind::Raw, bytes }))
 }
 
 fn property(result: Result<(), Violation>) -> &'static str {
@@ -57,26 +57,26 @@ fn property(result: Result<(), Violation>) -> &'static str {
 }
 
 #[derive(Default)]
-struct Sink(Vec<Fact>);
+struct Sink(Vec<DurableWrite>);
 
 impl Durable<LogRecord> for Sink {
     type Error = Infallible;
 
     fn append(&mut self, records: &[LogRecord]) -> Result<(), Infallible> {
-        self.0.extend(records.iter().cloned().map(Fact::Record));
+        self.0.extend(records.iter().cloned().map(DurableWrite::Record));
         Ok(())
     }
 }
 
 /// A group of one node, with its checker.
-struct One {
+struct SingleNode {
     raft: Raft,
     env: Env,
     sink: Sink,
     checker: Checker,
 }
 
-impl One {
+impl SingleNode {
     fn new() -> Self {
         let env = Env { now: Time(1), rng: ChaCha20Rng::seed_from_u64(1) };
         let mut checker = Checker::new(secret());
@@ -145,7 +145,7 @@ impl One {
 
 #[test]
 fn an_honest_node_is_believed() {
-    let mut one = One::new();
+    let mut one = SingleNode::new();
     one.commit(table("a", "1"));
     assert_eq!(one.checker.committed().len(), 4);
     assert_eq!(one.checker.newest().keys().copied().collect::<Vec<_>>(), [id(1)]);
@@ -159,7 +159,7 @@ fn an_honest_node_is_believed() {
 
 #[test]
 fn what_was_not_written_is_not_believed() {
-    let mut one = One::new();
+    let mut one = SingleNode::new();
     let event = one.next(table("a", "1"), Kind::Raw);
     one.unseen(event);
     assert_eq!(property(one.checker.stands(0, &one.raft, 5)), "durable_before_said");
@@ -176,11 +176,11 @@ fn what_was_not_written_is_not_believed() {
 
 #[test]
 fn a_second_vote_and_a_second_leader_are_seen() {
-    let mut checker = One::new().checker;
-    let vote = |who| Fact::Record(LogRecord::Vote { view: 3, voted_for: Some(id(who)) });
+    let mut checker = SingleNode::new().checker;
+    let vote = |who| DurableWrite::Record(LogRecord::Vote { view: 3, voted_for: Some(id(who)) });
     assert_eq!(checker.durable(1, vec![vote(1)]), Ok(()));
     assert_eq!(property(checker.durable(1, vec![vote(2)])), "one_vote");
-    let back = Fact::Record(LogRecord::Vote { view: 2, voted_for: None });
+    let back = DurableWrite::Record(LogRecord::Vote { view: 2, voted_for: None });
     assert_eq!(property(checker.durable(1, vec![back])), "monotonic_view");
     let append = quorate_consensus::raft::message::AppendEntries {
         idx: 1,
@@ -199,24 +199,24 @@ fn a_second_vote_and_a_second_leader_are_seen() {
 
 #[test]
 fn another_log_is_seen() {
-    let mut checker = One::new().checker;
+    let mut checker = SingleNode::new().checker;
     assert_eq!(property(checker.durable(1, vec![append(2, 1, table("a", "2"))])), "log_matching");
-    let mut checker = One::new().checker;
+    let mut checker = SingleNode::new().checker;
     let own = checker.committed().to_vec();
     let kinds = [Kind::Configuration(BTreeSet::from([id(1)])), Kind::Signature];
     for (made, kind) in own.iter().zip(kinds) {
         let (view, seqno, bytes) = (made.view, made.seqno, made.bytes.clone());
-        let fact = Fact::Record(LogRecord::Append(Entry { view, seqno, kind, bytes }));
+        let fact = DurableWrite::Record(LogRecord::Append(Entry { view, seqno, kind, bytes }));
         assert_eq!(checker.durable(1, vec![fact]), Ok(()));
     }
     let more = checker.durable(1, vec![append(2, 3, table("a", "2"))]);
     assert_eq!(property(more), "election_safety");
-    let mut checker = One::new().checker;
+    let mut checker = SingleNode::new().checker;
     let unsigned = [append(3, 1, table("a", "2")), append(4, 2, table("a", "3"))];
     assert_eq!(property(checker.durable(1, unsigned.into())), "monotonic_log");
-    let cut = Fact::Record(LogRecord::Truncate { after: 1 });
+    let cut = DurableWrite::Record(LogRecord::Truncate { after: 1 });
     assert_eq!(property(checker.durable(0, vec![cut])), "commit_safety");
-    let event = Fact::Record(LogRecord::Append(Entry {
+    let event = DurableWrite::Record(LogRecord::Append(Entry {
         view: 2,
         seqno: 3,
         kind: Kind::Configuration(BTreeSet::from([id(2)])),
@@ -227,7 +227,7 @@ fn another_log_is_seen() {
 
 #[test]
 fn a_disk_that_has_less_than_it_was_given_is_seen() {
-    let mut one = One::new();
+    let mut one = SingleNode::new();
     one.commit(table("a", "1"));
     let entries: Vec<_> = one.checker.committed().iter().map(|made| made.bytes.clone()).collect();
     let found = |view, entries: &[Arc<[u8]>]| Found {
@@ -271,7 +271,7 @@ fn seen(result: Result<Next, Violation>) -> &'static str {
 
 #[test]
 fn answers_that_are_true_are_believed() {
-    let (mut one, mut history) = (One::new(), History::default());
+    let (mut one, mut history) = (SingleNode::new(), History::default());
     let write = history.begin(put("a", "1"), None, 10);
     let (command, attempt) = history.attempt(write);
     let tx = one.carry_out(&command);
@@ -289,7 +289,7 @@ fn answers_that_are_true_are_believed() {
 
 #[test]
 fn a_stale_or_wrong_read_is_seen() {
-    let (mut one, mut history) = (One::new(), History::default());
+    let (mut one, mut history) = (SingleNode::new(), History::default());
     let write = history.begin(put("a", "1"), None, 10);
     let (command, attempt) = history.attempt(write);
     let tx = one.carry_out(&command);
@@ -311,7 +311,7 @@ fn a_stale_or_wrong_read_is_seen() {
 
 #[test]
 fn a_write_that_is_lost_or_done_twice_is_seen() {
-    let (mut one, mut history) = (One::new(), History::default());
+    let (mut one, mut history) = (SingleNode::new(), History::default());
     let write = history.begin(put("a", "1"), None, 10);
     let (command, attempt) = history.attempt(write);
     let lost = TxId::new(2, 3);
@@ -331,7 +331,7 @@ fn a_write_that_is_lost_or_done_twice_is_seen() {
 
 #[test]
 fn a_refused_write_that_is_done_is_seen() {
-    let (mut one, mut history) = (One::new(), History::default());
+    let (mut one, mut history) = (SingleNode::new(), History::default());
     let write = history.begin(put("a", "1"), None, 10);
     let (command, attempt) = history.attempt(write);
     let refusal = Err(Error::new(Code::PrimaryNotFound, "an election"));
@@ -344,7 +344,7 @@ fn a_refused_write_that_is_done_is_seen() {
 
 #[test]
 fn an_answer_that_names_another_transaction_is_seen() {
-    let (mut one, mut history) = (One::new(), History::default());
+    let (mut one, mut history) = (SingleNode::new(), History::default());
     let tx = one.commit(table("b", "1"));
     let write = history.begin(put("a", "1"), None, 10);
     let (_, attempt) = history.attempt(write);
@@ -355,7 +355,7 @@ fn an_answer_that_names_another_transaction_is_seen() {
 
 #[test]
 fn a_session_that_goes_on_without_what_it_saw_is_seen() {
-    let (mut one, mut history) = (One::new(), History::default());
+    let (mut one, mut history) = (SingleNode::new(), History::default());
     one.commit(table("a", "1"));
     let read = history.begin(get("a", Consistency::Committed), Some(TxId::new(1, 3)), 30);
     let (_, attempt) = history.attempt(read);
@@ -382,13 +382,13 @@ fn a_write_has_a_mark_of_its_own() {
 }
 
 /// A group that has committed entries 1 to 4, and recovers from a disk with only the first two.
-fn lost() -> (One, TxId, TxId) {
-    let mut one = One::new();
+fn lost() -> (SingleNode, TxId, TxId) {
+    let mut one = SingleNode::new();
     let first = one.checker.committed().to_vec();
     let kinds = [Kind::Configuration(BTreeSet::from([id(1)])), Kind::Signature];
     for (made, kind) in first.iter().zip(kinds) {
         let (view, seqno, bytes) = (made.view, made.seqno, made.bytes.clone());
-        let fact = Fact::Record(LogRecord::Append(Entry { view, seqno, kind, bytes }));
+        let fact = DurableWrite::Record(LogRecord::Append(Entry { view, seqno, kind, bytes }));
         assert_eq!(one.checker.durable(1, vec![fact]), Ok(()));
     }
     let (kept, lost) = (TxId::new(2, 2), one.commit(table("k", "v")));
@@ -433,7 +433,7 @@ fn transactions_that_were_cut_are_invalid_for_ever() {
     let (one, kept, lost) = lost();
     let mut history = History::default();
     // A client has seen both transactions as committed.
-    let mut before = One::new();
+    let mut before = SingleNode::new();
     assert_eq!(before.commit(table("k", "v")), lost);
     for tx in [kept, lost] {
         assert_eq!(property(history.says(tx, TxStatus::Committed, &before.checker)), "nothing");

@@ -12,7 +12,7 @@ use quorate_storage::error::{OpenError, StoreError};
 
 /// A write that has become durable.
 #[derive(Clone, Debug)]
-pub enum Fact {
+pub enum DurableWrite {
     /// A record.
     Record(LogRecord),
     /// The log begins after the snapshot of this entry.
@@ -20,18 +20,18 @@ pub enum Fact {
 }
 
 /// The production log with an observer.
-pub type Watched<D> = MemberLog<D, Facts>;
+pub type Watched<D> = MemberLog<D, DurableWrites>;
 
 /// Collects the durable writes of a log.
 #[derive(Debug, Default)]
-pub struct Facts {
-    new: RefCell<Vec<Fact>>,
+pub struct DurableWrites {
+    new: RefCell<Vec<DurableWrite>>,
     writes: u64,
 }
 
-impl Facts {
+impl DurableWrites {
     /// Returns the writes that have become durable since the last call.
-    pub fn take(&self) -> Vec<Fact> {
+    pub fn take(&self) -> Vec<DurableWrite> {
         self.new.take()
     }
 
@@ -42,10 +42,10 @@ impl Facts {
     }
 }
 
-impl Watch for Facts {
+impl Watch for DurableWrites {
     fn end(&mut self, records: &[LogRecord]) {
         self.writes += u64::from(!records.is_empty());
-        self.new.get_mut().extend(records.iter().cloned().map(Fact::Record));
+        self.new.get_mut().extend(records.iter().cloned().map(DurableWrite::Record));
     }
 
     fn stored(&mut self) {
@@ -54,7 +54,7 @@ impl Watch for Facts {
 
     fn installed(&mut self, seqno: Seqno) {
         self.writes += 1;
-        self.new.get_mut().push(Fact::Installed(seqno));
+        self.new.get_mut().push(DurableWrite::Installed(seqno));
     }
 }
 
@@ -66,7 +66,8 @@ pub fn open<D: Disk>(
     disk: D,
     options: Options,
 ) -> Result<(Watched<D>, durable::Recovered), OpenError> {
-    let (log, found) = MemberLog::open(disk, Vec::new(), usize::MAX, options, Facts::default())?;
+    let (log, found) =
+        MemberLog::open(disk, Vec::new(), usize::MAX, options, DurableWrites::default())?;
     let recovered = log.recovered(&found)?;
     Ok((log, recovered))
 }

@@ -10,7 +10,7 @@ use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::TrxType;
 
 use super::Violation;
-use super::linearizability::{self, Call, Log, LogCall};
+use super::linearizability::{self, Call, LogCall, LogModel};
 
 /// Number of posts that one linearizability search covers; small because the search can take
 /// exponential time.
@@ -309,7 +309,7 @@ impl History {
                 Some(Call { operation, ..*call })
             };
             let part: Vec<_> = calls.iter().filter_map(within).collect();
-            linearizability::check::<Log>(&part).map_err(|error| {
+            linearizability::check::<LogModel>(&part).map_err(|error| {
                 let text = format!("posts from {begin} on, moments in us: {error}");
                 Violation::new("linearizable", text)
             })?;

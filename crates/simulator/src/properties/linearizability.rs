@@ -2,7 +2,7 @@
 //! search with Lowe's memoisation.
 //!
 //! A model is a [`Specification`]: a state, and the effect of each operation. An operation includes
-//! its answer. [`Log`] models the ledger and [`Register`] one key of a map. [`check_map`] checks a
+//! its answer. [`LogModel`] models the ledger and [`Register`] one key of a map. [`check_map`] checks a
 //! map key by key, since a map is linearizable if and only if each key is (Herlihy and Wing:
 //! locality).
 
@@ -92,9 +92,9 @@ pub enum LogCall {
 
 /// The length of an append-only log. Other checkers verify its contents.
 #[derive(Clone, Copy, Debug)]
-pub struct Log;
+pub struct LogModel;
 
-impl Specification for Log {
+impl Specification for LogModel {
     type State = usize;
     type Operation = LogCall;
 
@@ -110,7 +110,7 @@ impl Specification for Log {
     }
 }
 
-impl Model for Log {
+impl Model for LogModel {
     fn is_void(operation: &LogCall) -> bool {
         matches!(operation, LogCall::Read(_))
     }
@@ -198,18 +198,18 @@ mod tests {
 
     #[test]
     fn nothing_is_linearizable() {
-        assert_eq!(check::<Log>(&[]), Ok(()));
-        assert_eq!(check::<Log>(&[unanswered(1, LogCall::Read(7))]), Ok(()));
+        assert_eq!(check::<LogModel>(&[]), Ok(()));
+        assert_eq!(check::<LogModel>(&[unanswered(1, LogCall::Read(7))]), Ok(()));
     }
 
     #[test]
     fn appends_at_once_may_take_any_order_and_others_may_not() {
         let at_once = [call(1, 9, LogCall::Append(1)), call(2, 8, LogCall::Append(0))];
-        assert_eq!(check::<Log>(&at_once), Ok(()));
+        assert_eq!(check::<LogModel>(&at_once), Ok(()));
         let touching = [call(1, 4, LogCall::Append(1)), call(4, 8, LogCall::Append(0))];
-        assert_eq!(check::<Log>(&touching), Ok(()), "one ends as the other begins");
+        assert_eq!(check::<LogModel>(&touching), Ok(()), "one ends as the other begins");
         let apart = [call(1, 3, LogCall::Append(1)), call(4, 8, LogCall::Append(0))];
-        let error = check::<Log>(&apart).expect_err("the later one went before");
+        let error = check::<LogModel>(&apart).expect_err("the later one went before");
         assert!(error.to_string().contains("4 .. 8: Append(0)"), "{error}");
     }
 
@@ -217,19 +217,20 @@ mod tests {
     fn a_read_after_an_append_must_show_it() {
         let append = call(1, 3, LogCall::Append(0));
         let reads = |at: u64, length| [append.clone(), call(at, at + 1, LogCall::Read(length))];
-        assert_eq!(check::<Log>(&reads(4, 1)), Ok(()));
-        assert_eq!(check::<Log>(&reads(2, 0)), Ok(()), "at once with it");
-        check::<Log>(&reads(4, 0)).expect_err("a stale read");
-        check::<Log>(&reads(4, 2)).expect_err("nobody appended a second");
+        assert_eq!(check::<LogModel>(&reads(4, 1)), Ok(()));
+        assert_eq!(check::<LogModel>(&reads(2, 0)), Ok(()), "at once with it");
+        check::<LogModel>(&reads(4, 0)).expect_err("a stale read");
+        check::<LogModel>(&reads(4, 2)).expect_err("nobody appended a second");
     }
 
     #[test]
     fn an_append_without_an_answer_may_have_happened_or_not() {
         let lost = unanswered(1, LogCall::Append(0));
         let read = |length| call(5, 6, LogCall::Read(length));
-        assert_eq!(check::<Log>(&[lost.clone(), read(0)]), Ok(()));
-        assert_eq!(check::<Log>(&[lost.clone(), read(1)]), Ok(()));
-        check::<Log>(&[lost, read(1), call(7, 8, LogCall::Read(0))]).expect_err("it went away");
+        assert_eq!(check::<LogModel>(&[lost.clone(), read(0)]), Ok(()));
+        assert_eq!(check::<LogModel>(&[lost.clone(), read(1)]), Ok(()));
+        check::<LogModel>(&[lost, read(1), call(7, 8, LogCall::Read(0))])
+            .expect_err("it went away");
     }
 
     #[test]

@@ -56,7 +56,7 @@ pub struct Failure {
 
 /// The result of a scenario that has passed.
 #[derive(Debug)]
-pub struct Outcome {
+pub struct ScenarioResult {
     /// The group at the end.
     pub group: Group,
     /// Number of commands executed.
@@ -69,7 +69,7 @@ pub struct Outcome {
 ///
 /// # Errors
 /// The first command that is wrong, fails, or leaves a property violated.
-pub fn run(file: &str, text: &str, options: Options) -> Result<Outcome, Failure> {
+pub fn run(file: &str, text: &str, options: Options) -> Result<ScenarioResult, Failure> {
     let mut runner = Runner::new(options.seed);
     let mut commands = 0;
     let mut last = 1;
@@ -90,7 +90,7 @@ pub fn run(file: &str, text: &str, options: Options) -> Result<Outcome, Failure>
         closing.map_err(|reason| failure(last, "loop_until_sync (at the end)", reason))?;
     }
     let (group, printed) = runner.finish();
-    Ok(Outcome { group, commands, printed })
+    Ok(ScenarioResult { group, commands, printed })
 }
 
 #[cfg(test)]

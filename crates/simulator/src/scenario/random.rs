@@ -11,7 +11,7 @@ const MAX_NODES: usize = 8;
 
 /// The optional commands that the generator may use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Taste {
+pub struct CommandMix {
     /// Whether to shuffle outboxes, which another implementation cannot reproduce.
     pub shuffle: bool,
     /// Whether to use `loop_until_sync` occasionally.
@@ -20,7 +20,7 @@ pub struct Taste {
 
 /// The next line of a scenario whose group is now `group`.
 #[must_use]
-pub fn next(group: &Group, rng: &mut impl Rng, taste: Taste) -> String {
+pub fn next(group: &Group, rng: &mut impl Rng, taste: CommandMix) -> String {
     let ids = group.ids();
     let (Some(a), Some(b)) = (ids.choose(rng), ids.choose(rng)) else {
         return "start_node,0".into();

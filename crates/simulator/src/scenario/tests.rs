@@ -2,7 +2,7 @@ use serde_json::json;
 
 use super::*;
 
-fn try_run(text: &str) -> Result<Outcome, Failure> {
+fn try_run(text: &str) -> Result<ScenarioResult, Failure> {
     run("file", text, Options { seed: 0, open_end: true })
 }
 

@@ -12,9 +12,9 @@ use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 
 use super::packets::{Addressed, Vantage};
-use super::purse::{Purse, Seat};
+use super::purse::{Purse, ViewCredentials};
 
-fn vote(purse: &Purse, seat: &Seat, id: BlockId, hash: Digest) -> BlockVote {
+fn vote(purse: &Purse, seat: &ViewCredentials, id: BlockId, hash: Digest) -> BlockVote {
     BlockVote {
         view: seat.view.number,
         id,

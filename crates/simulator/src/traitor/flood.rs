@@ -21,7 +21,7 @@ use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 
 use super::packets::{Addressed, Vantage};
-use super::purse::Seat;
+use super::purse::ViewCredentials;
 use super::{in_slot, noise};
 
 /// How long the trxs of a flood are valid, in nanoseconds. Longer ones would only fill the pools and the time
@@ -182,7 +182,7 @@ fn junk_trxs(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Packet {
 }
 
 /// A message for a consensus change that was never requested.
-fn change(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &Seat) -> Packet {
+fn change(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &ViewCredentials) -> Packet {
     let request = Digest(noise(rng, 32).try_into().expect("32 bytes"));
     let message = match rng.random_range(0..3) {
         0 => ChangeMessage::Ask { request },

@@ -21,7 +21,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::noise;
 use super::packets::{Addressed, Vantage};
-use super::purse::{Purse, Seat};
+use super::purse::{Purse, ViewCredentials};
 
 /// Falsifies an outgoing packet that describes the ledger.
 pub(super) fn rewrite<M: Message>(
@@ -256,7 +256,7 @@ fn false_block(
 }
 
 /// A certificate that names a quorum of signers but has only the traitor's signature.
-fn own_certificate(purse: &Purse, seat: &Seat, block: &Block) -> Certificate {
+fn own_certificate(purse: &Purse, seat: &ViewCredentials, block: &Block) -> Certificate {
     let vote = BlockVote::sign(&block.header, seat.me, &seat.key, &purse.member);
     let n = seat.view.producers.len();
     let signers = (0..n - (n - 1) / 3).map(|i| quorate_crypto::threshold::NodeIndex(i as u16));

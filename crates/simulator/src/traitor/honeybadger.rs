@@ -15,7 +15,7 @@ use quorate_ledger::view::View;
 use super::core::{Adversary, Traitor};
 use super::flood::Flood;
 use super::{Treason, proposals, shares, silence, votes};
-use crate::conduct::{self, Conduct};
+use crate::conduct::{self, ShareChecker};
 
 /// HoneyBadgerBFT as a member of the simulated network runs it.
 pub type PoaTraitor<G> = Traitor<HoneyBadger<G>, PoaAdversary>;
@@ -24,7 +24,7 @@ pub type PoaTraitor<G> = Traitor<HoneyBadger<G>, PoaAdversary>;
 pub struct PoaAdversary {
     me: NodeIndex,
     committee: Committee,
-    conduct: Conduct,
+    conduct: ShareChecker,
     flood: Flood,
 }
 
@@ -33,9 +33,9 @@ impl PoaAdversary {
     fn watch(&mut self, epoch: Epoch, step: Step<HoneyBadgerMessage>) -> Step<HoneyBadgerMessage> {
         let mut said = Vec::new();
         let step = step.redirect(|target, message| {
-            if let Some(coin) = Conduct::coin(&message) {
+            if let Some(coin) = ShareChecker::coin(&message) {
                 self.conduct.shows(&coin);
-            } else if target == Target::All && Conduct::concerns(&message) {
+            } else if target == Target::All && ShareChecker::concerns(&message) {
                 said.push(message.clone());
             }
             [(target, message)]
@@ -51,7 +51,7 @@ where
 {
     fn new(view: &Arc<View>, me: NodeIndex, _: &ViewKey) -> Self {
         let committee = Committee::new(view.producers.len());
-        Self { me, committee, conduct: Conduct::new(view, me), flood: Flood::default() }
+        Self { me, committee, conduct: ShareChecker::new(view, me), flood: Flood::default() }
     }
 
     fn overheard(group: GroupId, view: &View, from: NodeIndex, message: &HoneyBadgerMessage) {

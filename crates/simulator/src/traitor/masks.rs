@@ -17,7 +17,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::noise;
 use super::packets::{Addressed, Vantage};
-use super::purse::Seat;
+use super::purse::ViewCredentials;
 
 pub(super) fn scheme<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
     let Some(seat) = from.purse.seat() else { return Vec::new() };
@@ -42,7 +42,11 @@ fn heard<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<(u8, Vec<u
 }
 
 /// A vote in the victim's name, and a status with an epoch far ahead.
-fn lies<M: Message>(from: &Vantage<'_>, seat: &Seat, victim: NodeIndex) -> Vec<(u8, Vec<u8>)> {
+fn lies<M: Message>(
+    from: &Vantage<'_>,
+    seat: &ViewCredentials,
+    victim: NodeIndex,
+) -> Vec<(u8, Vec<u8>)> {
     let (id, hash) = (from.status.head.next(), Digest([1; 32]));
     let vote = BlockVote {
         view: seat.view.number,
@@ -68,7 +72,7 @@ fn lies<M: Message>(from: &Vantage<'_>, seat: &Seat, victim: NodeIndex) -> Vec<(
 }
 
 /// A member frame that names another key as its sender.
-fn another_members(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &Seat) -> Packet {
+fn another_members(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &ViewCredentials) -> Packet {
     let producers = &seat.view.producers;
     let mut any = || producers[rng.random_range(0..producers.len())].member;
     let (victim, to) = (any(), any());
@@ -86,7 +90,7 @@ fn another_members(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &Seat) -> Pac
 }
 
 /// A trx whose sender is not its signer.
-fn another_senders_trx(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &Seat) -> Packet {
+fn another_senders_trx(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &ViewCredentials) -> Packet {
     let mut bytes = [0; 16];
     rng.fill_bytes(&mut bytes);
     let id = TrxId(uuid::Builder::from_random_bytes(bytes).into_uuid());

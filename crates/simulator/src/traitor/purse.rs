@@ -14,7 +14,7 @@ use quorate_replica::wire::{self, Inbound, Packet, VerifyContext};
 
 /// A traitor's position and key in one view.
 #[derive(Clone)]
-pub struct Seat {
+pub struct ViewCredentials {
     /// The view.
     pub view: Arc<View>,
     /// The traitor's position in it.
@@ -31,7 +31,7 @@ pub struct Purse {
     /// Its member key.
     pub member: MemberKey,
     /// Its view keys, the latest last. Unlike a correct member, it keeps those of ended views.
-    pub seats: Vec<Seat>,
+    pub seats: Vec<ViewCredentials>,
 }
 
 impl Purse {
@@ -51,14 +51,14 @@ impl Purse {
                 (known, seed, view.index_of(&self.member.public()))
             {
                 let key = ViewKey::from_seed(seed);
-                self.seats.push(Seat { view: Arc::clone(view), me, key });
+                self.seats.push(ViewCredentials { view: Arc::clone(view), me, key });
             }
         }
     }
 
     /// The position and key in the latest view.
     #[must_use]
-    pub fn seat(&self) -> Option<&Seat> {
+    pub fn seat(&self) -> Option<&ViewCredentials> {
         self.seats.last()
     }
 
@@ -72,7 +72,12 @@ impl Purse {
 
     /// Builds a frame that names `sender` and is signed by the traitor.
     #[must_use]
-    pub fn frame(&self, seat: &Seat, sender: NodeIndex, payloads: &[(u8, Vec<u8>)]) -> Packet {
+    pub fn frame(
+        &self,
+        seat: &ViewCredentials,
+        sender: NodeIndex,
+        payloads: &[(u8, Vec<u8>)],
+    ) -> Packet {
         let payloads: Vec<&(u8, Vec<u8>)> = payloads.iter().collect();
         wire::encode_committee(&self.group, seat.view.number, sender, &seat.key, &payloads)
     }

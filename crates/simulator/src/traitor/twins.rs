@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 
 /// How the network routes packets between the twins and the other nodes.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Company {
+enum TwinRouting {
     /// These nodes reach only the second twin, and the others only the first.
     Parted(BTreeSet<usize>),
     /// All nodes reach both twins.
@@ -23,16 +23,16 @@ enum Company {
 pub struct Twins {
     first: usize,
     second: usize,
-    company: Company,
+    company: TwinRouting,
 }
 
 impl Twins {
     /// The machine `first` and its copy `second`, in a world of `nodes` others.
     pub fn new(rng: &mut ChaCha8Rng, first: usize, second: usize, nodes: usize) -> Self {
         let company = match rng.random_range(0..4) {
-            0 => Company::Shared,
-            1 => Company::Mixed,
-            _ => Company::Parted((0..nodes).filter(|_| rng.random_bool(0.5)).collect()),
+            0 => TwinRouting::Shared,
+            1 => TwinRouting::Mixed,
+            _ => TwinRouting::Parted((0..nodes).filter(|_| rng.random_bool(0.5)).collect()),
         };
         Self { first, second, company }
     }
@@ -48,9 +48,9 @@ impl Twins {
             (false, true) => (to, from),
         };
         match &self.company {
-            Company::Parted(side) => side.contains(&other) != (twin == self.second),
-            Company::Shared => false,
-            Company::Mixed => rng.random_bool(0.5),
+            TwinRouting::Parted(side) => side.contains(&other) != (twin == self.second),
+            TwinRouting::Shared => false,
+            TwinRouting::Mixed => rng.random_bool(0.5),
         }
     }
 }

@@ -33,7 +33,7 @@ pub enum Demand {
     Rate(u64),
 }
 
-struct Posted {
+struct PendingPost {
     at: u64,
     home: usize,
 }
@@ -47,7 +47,7 @@ pub(super) struct Load {
     payload: usize,
     rng: ChaCha20Rng,
     made: u64,
-    posted: BTreeMap<TrxId, Posted>,
+    posted: BTreeMap<TrxId, PendingPost>,
     /// Latencies since they were last taken, microseconds.
     pub latencies: Vec<u64>,
     /// Posts refused because a pool was full.
@@ -125,7 +125,7 @@ impl Engine {
         let Some(node) = up else { return };
         let id = post.id().expect("it was made here");
         let (at, home) = (self.now, node);
-        self.load.posted.entry(id).or_insert(Posted { at, home }).home = home;
+        self.load.posted.entry(id).or_insert(PendingPost { at, home }).home = home;
         self.offer(node, post);
     }
 

@@ -140,17 +140,17 @@ fn rng() -> ChaCha20Rng {
     ChaCha20Rng::seed_from_u64(7)
 }
 
-struct Group {
+struct GroupKeys {
     owner: MemberKey,
     encrypt: EncryptKey,
     descriptor: GroupDescriptor,
 }
 
-fn group(rng: &mut ChaCha20Rng) -> Group {
+fn group(rng: &mut ChaCha20Rng) -> GroupKeys {
     let owner = MemberKey::generate(rng);
     let encrypt = EncryptKey::generate(rng);
     let descriptor = descriptor(&owner, rng);
-    Group { owner, encrypt, descriptor }
+    GroupKeys { owner, encrypt, descriptor }
 }
 
 fn signatures(costs: &mut Costs, clock: Clock<'_>) {
@@ -248,7 +248,7 @@ fn threshold(costs: &mut Costs, clock: Clock<'_>) -> Vec<(usize, u64)> {
 }
 
 /// A replica of a group with a single producer.
-struct Solo {
+struct SingleReplica {
     env: Env,
     driver: Driver<Core, GroupStore<FaultyDisk>>,
     context: VerifyContext,
@@ -256,17 +256,17 @@ struct Solo {
     ordered: usize,
 }
 
-impl Solo {
-    fn open(group: &Group) -> Self {
+impl SingleReplica {
+    fn open(group: &GroupKeys) -> Self {
         Self::begin(group, &group.owner, true)
     }
 
     /// Opens another member, which only follows.
-    fn follow(group: &Group) -> Self {
+    fn follow(group: &GroupKeys) -> Self {
         Self::begin(group, &MemberKey::generate(&mut rng()), false)
     }
 
-    fn begin(group: &Group, member: &MemberKey, create: bool) -> Self {
+    fn begin(group: &GroupKeys, member: &MemberKey, create: bool) -> Self {
         let config = GroupConfig {
             descriptor: group.descriptor.clone(),
             member: member.clone(),
@@ -346,7 +346,7 @@ fn trxs(costs: &mut Costs, trx_bytes: usize, clock: Clock<'_>) {
     let cipher = group.descriptor.cipher_key.clone();
     let mut load = Load::new(Demand::Rate(1), id, cipher, trx_bytes, 1);
     let count = (BLOCK / (trx_bytes + ENVELOPE)).clamp(1, BLOCK_TRXS);
-    let mut solo = Solo::open(&group);
+    let mut solo = SingleReplica::open(&group);
     solo.epoch();
     costs.turn = time(clock, || solo.turn(vec![Input::Wake]));
     let (mut admit, mut order, mut pool, mut verify) = (0, 0, 0, 0);
@@ -396,8 +396,8 @@ fn trxs(costs: &mut Costs, trx_bytes: usize, clock: Clock<'_>) {
 
 /// Lets a new node fetch the ledger of `other`. Returns the nanoseconds spent verifying it and
 /// applying it.
-fn replay(group: &Group, other: &mut Solo, clock: Clock<'_>) -> [u64; 2] {
-    let mut late = Solo::follow(group);
+fn replay(group: &GroupKeys, other: &mut SingleReplica, clock: Clock<'_>) -> [u64; 2] {
+    let mut late = SingleReplica::follow(group);
     let mut said = late.says(vec![Input::Connected(peer(1))]);
     let (mut check, mut apply) = (0, 0);
     while late.driver.status().head < other.driver.status().head {

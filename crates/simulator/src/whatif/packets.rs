@@ -29,14 +29,14 @@ pub(super) struct Packet {
     pub content: wire::Packet,
     /// Gossiped, not on a stream.
     pub gossip: bool,
-    checked: RefCell<Option<Checked>>,
+    checked: RefCell<Option<VerifiedPacket>>,
     /// The cached result for a node that catches up from this head, which also verifies the blocks
     /// that it lacks.
-    behind: RefCell<Option<(BlockId, Checked)>>,
+    behind: RefCell<Option<(BlockId, VerifiedPacket)>>,
 }
 
 #[derive(Clone)]
-struct Checked {
+struct VerifiedPacket {
     inbound: Inbound<Message>,
     /// The cost of verification at each receiver, in ns.
     verify: u64,
@@ -170,7 +170,12 @@ impl Engine {
 
     /// Verifies a packet or returns the cached result. `None` if it is invalid, which does not
     /// happen without traitors.
-    fn checked(&self, at: usize, packet: &Packet, behind: Option<BlockId>) -> Option<Checked> {
+    fn checked(
+        &self,
+        at: usize,
+        packet: &Packet,
+        behind: Option<BlockId>,
+    ) -> Option<VerifiedPacket> {
         let mut plain = packet.checked.borrow_mut();
         let context = || VerifyContext {
             group: self.descriptor.id,
@@ -196,7 +201,7 @@ impl Engine {
         Some(known.insert((head, checked)).1.clone())
     }
 
-    fn priced(&self, inbound: Inbound<Message>, bytes: u64) -> Checked {
+    fn priced(&self, inbound: Inbound<Message>, bytes: u64) -> VerifiedPacket {
         let costs = &self.costs;
         let hash = Costs::bytes(costs.hash_kib, bytes);
         let mut parts = 1;
@@ -240,12 +245,14 @@ impl Engine {
             _ => (costs.payload_decode, costs.payload_decode),
         };
         let verify = verify + costs.thread_wake * parts as u64;
-        Checked { inbound, verify, turn, parts }
+        VerifiedPacket { inbound, verify, turn, parts }
     }
 
     /// Passes a verified packet to the group's thread.
     pub fn verified(&mut self, from: usize, to: usize, packet: &Packet, behind: Option<BlockId>) {
-        let Some(Checked { inbound, turn, .. }) = self.checked(to, packet, behind) else { return };
+        let Some(VerifiedPacket { inbound, turn, .. }) = self.checked(to, packet, behind) else {
+            return;
+        };
         if let Some(checked) = &mut self.nodes[to].checked {
             match &inbound {
                 Inbound::Trxs { trxs, .. } => {

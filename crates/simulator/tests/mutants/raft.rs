@@ -5,7 +5,7 @@ use std::panic::catch_unwind;
 use std::path::Path;
 
 use quorate_ledger::mutants::{Mutant, activate};
-use quorate_simulator::scenario::random::Taste;
+use quorate_simulator::scenario::random::CommandMix;
 use quorate_simulator::scenario::{self, Options};
 
 use crate::raft_play::{Play, play};
@@ -50,7 +50,7 @@ fn scenario_fails(name: &str) -> Option<String> {
 
 /// Runs random scenarios with restarts, and returns the first failure or panic.
 fn random_fails() -> Option<String> {
-    let taste = Taste { shuffle: true, sync: true };
+    let taste = CommandMix { shuffle: true, sync: true };
     (0..300).find_map(|seed| {
         let plan = Play { seed, jitter: seed, taste, restarts: true, commands: 300 };
         match catch_unwind(|| play(plan, |_, _| Ok(()))) {

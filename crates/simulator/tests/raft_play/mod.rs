@@ -4,7 +4,7 @@ use quorate_consensus::raft::{Kind, NodeId};
 use quorate_simulator::scenario::group::INCONSISTENT;
 use quorate_simulator::scenario::invariants::Invariants;
 use quorate_simulator::scenario::parse::Command;
-use quorate_simulator::scenario::random::{self, Taste};
+use quorate_simulator::scenario::random::{self, CommandMix};
 use quorate_simulator::scenario::runner::Runner;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng, RngExt as _, SeedableRng as _};
@@ -12,13 +12,13 @@ use rand_chacha::ChaCha8Rng;
 
 /// The parameters of a random scenario.
 #[derive(Clone, Copy, Debug)]
-pub struct Play {
+pub struct RandomScenario {
     /// The seed of the commands.
     pub seed: u64,
     /// The seed of the timers' head starts; 0 for none.
     pub jitter: u64,
     /// The optional commands that may occur.
-    pub taste: Taste,
+    pub taste: CommandMix,
     /// Whether nodes restart.
     pub restarts: bool,
     /// Number of commands.
@@ -30,7 +30,7 @@ pub struct Play {
 /// # Errors
 /// The violation, with the seed and the whole scenario.
 pub fn play(
-    plan: Play,
+    plan: RandomScenario,
     mut each: impl FnMut(&Runner, &Command) -> Result<(), String>,
 ) -> Result<(), String> {
     let mut rng = ChaCha8Rng::seed_from_u64(plan.seed);

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::position::{Mark, Position, offset_of};
 use crate::api::Api;
-use crate::api::stream::Event;
+use crate::api::stream::StreamEvent;
 use crate::args::{Selection, SinkArgs};
 use crate::commands::stream::follower::{Follower, is_behind};
 use crate::error::{CliError, Result};
@@ -18,7 +18,7 @@ fn blocks() -> Selection {
 }
 
 /// The heartbeat that opens a stream; `None` from nodes of releases that send none.
-async fn opening(api: &Api, group: &str, from: String) -> Result<Option<Event>> {
+async fn opening(api: &Api, group: &str, from: String) -> Result<Option<StreamEvent>> {
     let first = Follower::new(api, group, from, &blocks()).await?.next().await?;
     Ok(first.filter(|event| event.kind == "heartbeat"))
 }
@@ -38,7 +38,7 @@ pub async fn rewind(
     args: &SinkArgs,
     position: &Position,
     another_copy: &str,
-) -> Result<Option<Event>> {
+) -> Result<Option<StreamEvent>> {
     let (mut replaced, mut common) = (None, None);
     for mark in position.marks.iter().rev() {
         // A copy can go back to block 0 only if the node still has block 1.
@@ -70,7 +70,7 @@ pub async fn rewind(
         verify_replacement(api, args, replaced).await?;
     }
     print_note(&format!("{found}; going back from {} to block {}", position.offset, common.block));
-    Ok(Some(Event {
+    Ok(Some(StreamEvent {
         offset: Some(common.block.to_string()),
         hash: common.hash.clone(),
         kind: "rewind".to_owned(),

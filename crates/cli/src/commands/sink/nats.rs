@@ -1,7 +1,7 @@
 //! Publishes events in a stream of NATS JetStream.
 //!
 //! Messages expire and servers forget their ids, but a stream keeps its last sequence number.
-//! Before the command publishes messages, it writes a [`Record`] of the numbers that they will get
+//! Before the command publishes messages, it writes a [`PositionRecord`] of the numbers that they will get
 //! into a second stream. The record and the last number determine the position, wherever the
 //! command was interrupted. Each message names the expected last number, and the server refuses it
 //! on a mismatch. So no event is lost or duplicated.
@@ -14,12 +14,12 @@ use async_nats::jetstream::message::{PublishMessage, StreamMessage};
 use async_nats::jetstream::stream;
 use quorate_node::stream::events::Offset;
 
-use self::record::{Cursor, Record};
+use self::record::{Cursor, PositionRecord};
 use self::session::Session;
-use super::Target;
+use super::SinkTarget;
 use super::position::Position;
-use super::trouble::{Trouble, lasting};
-use crate::api::stream::Event;
+use super::trouble::{SinkError, lasting};
+use crate::api::stream::StreamEvent;
 use crate::args::NatsArgs;
 use crate::output::print_note;
 
@@ -54,7 +54,7 @@ pub struct Stream {
 
 impl Stream {
     /// Connects, and makes the stream if there is none.
-    pub async fn open(args: &NatsArgs) -> Result<Self, Trouble> {
+    pub async fn open(args: &NatsArgs) -> Result<Self, SinkError> {
         let session = Session::open(args).await?;
         let group = &args.sink.group;
         let usual = format!("quorate.{group}");
@@ -93,7 +93,7 @@ impl Stream {
     }
 
     /// Opens the stream of records, and returns its last message.
-    async fn open_records(&mut self) -> Result<Option<StreamMessage>, Trouble> {
+    async fn open_records(&mut self) -> Result<Option<StreamMessage>, SinkError> {
         let stream::Config { name, num_replicas, .. } = &self.stream.cached_info().config;
         let subject = format!("quorate.position.{name}");
         let config = stream::Config {
@@ -116,8 +116,8 @@ impl Stream {
     }
 
     /// Goes on without records if the account cannot keep them, because its rights cover one stream only.
-    fn do_without_records(&mut self, trouble: Trouble) -> Result<(), Trouble> {
-        let Trouble::Lasting(error) = trouble else { return Err(trouble) };
+    fn do_without_records(&mut self, trouble: SinkError) -> Result<(), SinkError> {
+        let SinkError::Lasting(error) = trouble else { return Err(trouble) };
         print_note(&format!(
             "{error}; so the position lasts only as long as the stream's last message: {}",
             error.hint.as_deref().unwrap_or_default()
@@ -127,7 +127,7 @@ impl Stream {
     }
 
     /// Writes a record. `None` voids the last one.
-    async fn write_record(&mut self, record: Option<Record>) -> Result<(), Trouble> {
+    async fn write_record(&mut self, record: Option<PositionRecord>) -> Result<(), SinkError> {
         let Some((subject, last)) = &mut self.records else { return Ok(()) };
         let json = record.map(|record| serde_json::json!(record).to_string()).unwrap_or_default();
         let bytes = json.len();
@@ -138,7 +138,7 @@ impl Stream {
     }
 
     /// The last record that belongs to this stream.
-    async fn read_record(&mut self) -> Result<Option<Record>, Trouble> {
+    async fn read_record(&mut self) -> Result<Option<PositionRecord>, SinkError> {
         let last = self.open_records().await;
         let last = last.or_else(|trouble| self.do_without_records(trouble).map(|()| None))?;
         let Some(last) = last.filter(|last| !last.payload.is_empty()) else { return Ok(None) };
@@ -147,14 +147,17 @@ impl Stream {
             return self.write_record(None).await.map(|()| None);
         }
         let hint = format!("update this program, or {}", Self::ANOTHER_COPY);
-        let record = Record::read(&last.payload);
+        let record = PositionRecord::read(&last.payload);
         record
             .map(Some)
             .ok_or_else(|| lasting("this release cannot read the position of the copy", hint))
     }
 
     /// The cursor after the stream's last message, with the older marks of `record`.
-    async fn cursor_in_stream(&self, record: Option<&Record>) -> Result<Option<Cursor>, Trouble> {
+    async fn cursor_in_stream(
+        &self,
+        record: Option<&PositionRecord>,
+    ) -> Result<Option<Cursor>, SinkError> {
         let Some(last) = self.session.last_message(&self.stream).await? else { return Ok(None) };
         let header = |name: &str| last.headers.get(name).map(|value| value.as_str().to_owned());
         let mut cursor =
@@ -167,7 +170,11 @@ impl Stream {
     }
 
     /// Announces events in a record, publishes them, and moves the cursor past them.
-    async fn publish(&mut self, cursor: &mut Cursor, events: &[Event]) -> Result<(), Trouble> {
+    async fn publish(
+        &mut self,
+        cursor: &mut Cursor,
+        events: &[StreamEvent],
+    ) -> Result<(), SinkError> {
         let before = cursor.clone();
         let (mut steps, mut messages, mut bytes) = (Vec::new(), Vec::new(), 0);
         for event in events {
@@ -191,7 +198,7 @@ impl Stream {
             steps.push((cursor.id(), event.hash.clone()));
             messages.push((format!("{}.{}", self.subject, event.kind), message));
         }
-        self.write_record(Some(Record::new(self.sequence, &before, steps))).await?;
+        self.write_record(Some(PositionRecord::new(self.sequence, &before, steps))).await?;
         self.session.append(self.sequence, messages, bytes).await?;
         self.sequence += events.len() as u64;
         self.rewinds = cursor.rewinds;
@@ -199,10 +206,10 @@ impl Stream {
     }
 }
 
-impl Target for Stream {
+impl SinkTarget for Stream {
     const ANOTHER_COPY: &str = "begin another copy with --stream NAME";
 
-    async fn position(&mut self) -> Result<Option<Position>, Trouble> {
+    async fn position(&mut self) -> Result<Option<Position>, SinkError> {
         let record = self.read_record().await?;
         let in_stream = self.cursor_in_stream(record.as_ref()).await?;
         // No record covers the last message if a release without records has published it, or if the server has
@@ -223,11 +230,11 @@ impl Target for Stream {
         }
     }
 
-    async fn check(&mut self) -> Result<(), Trouble> {
+    async fn check(&mut self) -> Result<(), SinkError> {
         self.session.check(&self.stream, self.sequence).await
     }
 
-    async fn store(&mut self, before: &Position, events: &[Event]) -> Result<(), Trouble> {
+    async fn store(&mut self, before: &Position, events: &[StreamEvent]) -> Result<(), SinkError> {
         if events
             .iter()
             .any(|event| matches!(event.kind.as_str(), "missing" | "state" | "state_end"))
@@ -238,11 +245,12 @@ impl Target for Stream {
             ));
         }
         let mut cursor = Cursor { position: before.clone(), rewinds: self.rewinds };
-        let is_heartbeat = |event: &Event| event.kind == "heartbeat";
+        let is_heartbeat = |event: &StreamEvent| event.kind == "heartbeat";
         for run in events.chunk_by(|a, b| !is_heartbeat(a) && !is_heartbeat(b)) {
             if is_heartbeat(&run[0]) {
                 cursor.position.take(&run[0]);
-                self.write_record(Some(Record::new(self.sequence, &cursor, Vec::new()))).await?;
+                self.write_record(Some(PositionRecord::new(self.sequence, &cursor, Vec::new())))
+                    .await?;
             } else {
                 for events in run.chunks(MOST_MESSAGES) {
                     self.publish(&mut cursor, events).await?;

@@ -3,7 +3,7 @@
 use quorate_node::stream::events::{Kind, Offset};
 use serde::{Deserialize, Serialize};
 
-use crate::api::stream::Event;
+use crate::api::stream::StreamEvent;
 use crate::args::Selection;
 
 /// How many of the latest marks a position keeps without gaps. Older ones are thinned out.
@@ -39,13 +39,13 @@ impl Position {
     }
 
     /// Whether the position already has the block of an event, and its hash.
-    pub fn is_in_block_of(&self, event: &Event) -> bool {
+    pub fn is_in_block_of(&self, event: &StreamEvent) -> bool {
         offset_of(event).is_some_and(|offset| offset.block == self.offset.block)
             && (event.hash.is_none() || self.hash().is_some())
     }
 
     /// Moves to the offset of an event, if it has one.
-    pub fn take(&mut self, event: &Event) {
+    pub fn take(&mut self, event: &StreamEvent) {
         if event.kind == "state_end" {
             self.known = event.number("last");
         }
@@ -75,7 +75,7 @@ impl Position {
 }
 
 /// The offset of an event, if it has one.
-pub fn offset_of(event: &Event) -> Option<Offset> {
+pub fn offset_of(event: &StreamEvent) -> Option<Offset> {
     event.offset.as_deref()?.parse().ok()
 }
 

@@ -15,13 +15,13 @@ use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
-use self::rows::Rows;
+use self::rows::BatchRows;
 use self::session::{Parameter, Session};
 use self::text::Charset;
-use super::Target;
+use super::SinkTarget;
 use super::position::Position;
-use super::trouble::{Trouble, lasting, passing, transfer_time};
-use crate::api::stream::Event;
+use super::trouble::{SinkError, lasting, passing, transfer_time};
+use crate::api::stream::StreamEvent;
 use crate::args::PostgresArgs;
 use crate::output::print_note;
 
@@ -74,7 +74,7 @@ pub struct Tables {
 /// Creates the schema and tables if they are missing. It checks first, because `if not exists`
 /// needs the CREATE privilege even if the object exists. Returns whether `copies` has the columns
 /// of [`ADD_HASHES`].
-async fn migrate(session: &Session) -> Result<bool, Trouble> {
+async fn migrate(session: &Session) -> Result<bool, SinkError> {
     let schema: &[Parameter<'_>] = &[(&session.schema, Type::TEXT)];
     session.begin().await?;
     // The lock serialises concurrent migrations. Its key is arbitrary.
@@ -111,7 +111,7 @@ fn position_in(row: &Row) -> Option<Position> {
 
 impl Tables {
     /// Connects, and makes the tables if there are none.
-    pub async fn open(args: &PostgresArgs) -> Result<Self, Trouble> {
+    pub async fn open(args: &PostgresArgs) -> Result<Self, SinkError> {
         let session = Session::open(args).await?;
         let has_hashes = migrate(&session).await?;
         let is_utf8 = session.finds("select 1 where getdatabaseencoding() = 'UTF8'", &[]).await?;
@@ -129,7 +129,7 @@ impl Tables {
 
     /// Begins a transaction, locks this copy and reads its position. The lock waits for a commit
     /// that a lost connection may still have in flight.
-    async fn lock(&self) -> Result<Option<Position>, Trouble> {
+    async fn lock(&self) -> Result<Option<Position>, SinkError> {
         let session = &self.session;
         session.begin().await?;
         let sql = "select 1 from pg_advisory_xact_lock(hashtext($1), hashtext($2::uuid::text))";
@@ -150,7 +150,7 @@ impl Tables {
     }
 
     /// Begins a transaction, if the position is still the one that this process knows.
-    async fn begin(&self) -> Result<(), Trouble> {
+    async fn begin(&self) -> Result<(), SinkError> {
         let found = self.lock().await?.map(|position| position.offset);
         if found > self.stored {
             let message = format!(
@@ -166,7 +166,7 @@ impl Tables {
         Ok(())
     }
 
-    async fn write(&mut self, events: &[Event]) -> Result<(), Trouble> {
+    async fn write(&mut self, events: &[StreamEvent]) -> Result<(), SinkError> {
         if !self.has_cleared && events.iter().any(|event| event.kind == "state") {
             self.session.extra_time = SCAN_TIME;
             let sql = "delete from SCHEMA.state where group_id = $1::uuid";
@@ -174,7 +174,7 @@ impl Tables {
             self.has_cleared = true;
         }
         self.session.extra_time = transfer_time(events.iter().map(|event| event.data.len()).sum());
-        let mut rows = Rows::of(events, &mut self.charset)?;
+        let mut rows = BatchRows::of(events, &mut self.charset)?;
         if !self.charset.unknown.is_empty() {
             for c in std::mem::take(&mut self.charset.unknown) {
                 // The character is not ASCII, so it cannot end the literal.
@@ -184,13 +184,13 @@ impl Tables {
                     .await?;
                 self.charset.answers.insert(c, has);
             }
-            rows = Rows::of(events, &mut self.charset)?;
+            rows = BatchRows::of(events, &mut self.charset)?;
         }
         rows.write(&self.session, &self.group).await
     }
 
     /// Deletes the rows of all blocks after a position, and gives their keys the values that they had there.
-    async fn rewind(&mut self, to: &Position) -> Result<(), Trouble> {
+    async fn rewind(&mut self, to: &Position) -> Result<(), SinkError> {
         self.session.extra_time = SCAN_TIME;
         let (session, block) = (&self.session, i64::try_from(to.offset.block).unwrap_or(i64::MAX));
         let after: &[Parameter<'_>] = &[(&self.group, Type::TEXT), (&block, Type::INT8)];
@@ -218,7 +218,7 @@ impl Tables {
         Ok(())
     }
 
-    async fn commit(&mut self, position: &Position) -> Result<(), Trouble> {
+    async fn commit(&mut self, position: &Position) -> Result<(), SinkError> {
         let (offset, known) =
             (position.offset.to_string(), i64::try_from(position.known).unwrap_or(i64::MAX));
         let marks = serde_json::json!(position.marks).to_string();
@@ -244,17 +244,17 @@ impl Tables {
     }
 }
 
-impl Target for Tables {
+impl SinkTarget for Tables {
     const ANOTHER_COPY: &str = ANOTHER_COPY;
 
-    async fn position(&mut self) -> Result<Option<Position>, Trouble> {
+    async fn position(&mut self) -> Result<Option<Position>, SinkError> {
         let position = self.lock().await?;
         self.session.run("commit").await?;
         self.stored = position.as_ref().map(|position| position.offset);
         Ok(position)
     }
 
-    async fn check(&mut self) -> Result<(), Trouble> {
+    async fn check(&mut self) -> Result<(), SinkError> {
         if !self.is_open {
             self.begin().await?;
             self.session.run("commit").await?;
@@ -262,7 +262,7 @@ impl Target for Tables {
         Ok(())
     }
 
-    async fn store(&mut self, before: &Position, events: &[Event]) -> Result<(), Trouble> {
+    async fn store(&mut self, before: &Position, events: &[StreamEvent]) -> Result<(), SinkError> {
         let mut after = before.clone();
         events.iter().for_each(|event| after.take(event));
         if !self.is_open {

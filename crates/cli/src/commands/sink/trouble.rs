@@ -9,7 +9,7 @@ const SLOWEST_LINE: usize = 16_000;
 
 /// Why an attempt to copy has failed.
 #[derive(Debug)]
-pub enum Trouble {
+pub enum SinkError {
     /// Another attempt may succeed.
     Passing(CliError),
     /// An operator must change something.
@@ -17,15 +17,15 @@ pub enum Trouble {
 }
 
 /// An error after which the command tries again. Users see its hint when `--once` gives up.
-pub fn passing(message: impl Into<String>) -> Trouble {
+pub fn passing(message: impl Into<String>) -> SinkError {
     let hint =
         "check that the server in the URL runs and takes writes; --timeout SECONDS waits longer";
-    Trouble::Passing(CliError::failed(message).hint(hint))
+    SinkError::Passing(CliError::failed(message).hint(hint))
 }
 
 /// An error that ends the command.
-pub fn lasting(message: impl Into<String>, hint: impl Into<String>) -> Trouble {
-    Trouble::Lasting(CliError::failed(message).hint(hint))
+pub fn lasting(message: impl Into<String>, hint: impl Into<String>) -> SinkError {
+    SinkError::Lasting(CliError::failed(message).hint(hint))
 }
 
 /// The extra timeout for a request that transfers `bytes`.
@@ -38,7 +38,7 @@ pub async fn within<T>(
     server: &str,
     limit: Duration,
     answer: impl Future<Output = T>,
-) -> Result<T, Trouble> {
+) -> Result<T, SinkError> {
     let late = |_| passing(format!("{server}: no answer within {} s (--timeout)", limit.as_secs()));
     tokio::time::timeout(limit, answer).await.map_err(late)
 }
@@ -47,13 +47,13 @@ pub async fn within<T>(
 /// transient ones: a read-only standby must not hide that the primary refuses the password.
 pub async fn first_of<S, T>(
     servers: &[S],
-    connect: impl AsyncFn(&S) -> Result<T, Trouble>,
-) -> Result<T, Trouble> {
+    connect: impl AsyncFn(&S) -> Result<T, SinkError>,
+) -> Result<T, SinkError> {
     let mut worst = None;
     for server in servers {
         match connect(server).await {
             Ok(connection) => return Ok(connection),
-            Err(_) if matches!(worst, Some(Trouble::Lasting(_))) => {}
+            Err(_) if matches!(worst, Some(SinkError::Lasting(_))) => {}
             Err(trouble) => worst = Some(trouble),
         }
     }

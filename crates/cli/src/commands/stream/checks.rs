@@ -17,13 +17,13 @@ use quorate_node::stream::events::{self, Filter, Kind, Offset, Opener};
 use serde_json::{Value, json};
 
 use crate::api::Api;
-use crate::api::stream::Event;
+use crate::api::stream::StreamEvent;
 use crate::args::Selection;
 use crate::error::{CliError, Result};
 use crate::output::text;
 
 /// Verifies blocks and derives their events locally.
-pub(super) struct Checks {
+pub(super) struct BlockVerifier {
     seed: Seed,
     /// Decrypts posts. `None` in private groups, where only members' keys decrypt them.
     opener: Option<Opener>,
@@ -33,7 +33,7 @@ pub(super) struct Checks {
     last: Option<(u64, quorate_crypto::hash::Digest)>,
 }
 
-impl Checks {
+impl BlockVerifier {
     pub(super) async fn new(api: &Api, args: &Selection, seed: Seed) -> Result<Self> {
         let public = seed.group.encryption == Encryption::Public;
         let filter = args.filter();
@@ -59,9 +59,9 @@ impl Checks {
     pub(super) async fn check(
         &mut self,
         api: &Api,
-        event: &Event,
+        event: &StreamEvent,
         after: Offset,
-    ) -> Result<Vec<Event>> {
+    ) -> Result<Vec<StreamEvent>> {
         let data: Value = serde_json::from_str(&event.data)
             .map_err(|error| CliError::failed(format!("a block is no JSON: {error}")))?;
         let block: Block = decode(&data, "block")?;
@@ -95,9 +95,9 @@ impl Checks {
         self.last = Some((id.0, hash));
         let opener = self.opener.as_ref();
         let found = events::of_block(&block, Some(&written.writes), opener, &self.filter, after);
-        let mut events: Vec<Event> = found
+        let mut events: Vec<StreamEvent> = found
             .into_iter()
-            .map(|event| Event {
+            .map(|event| StreamEvent {
                 offset: Some(event.offset.to_string()),
                 hash: Some(hash.to_string()),
                 kind: event.kind.name().to_owned(),
@@ -107,7 +107,7 @@ impl Checks {
         if self.filter.wants(Kind::Block) {
             let data = json!({ "block_id": id, "hash": hash, "verified": true }).to_string();
             let (offset, hash) = (Some(Offset::after(id.0).to_string()), Some(hash.to_string()));
-            events.push(Event { offset, hash, kind: "block".to_owned(), data });
+            events.push(StreamEvent { offset, hash, kind: "block".to_owned(), data });
         }
         Ok(events)
     }

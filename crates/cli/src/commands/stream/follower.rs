@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use quorate_node::stream::events::Offset;
 
-use super::checks::Checks;
+use super::checks::BlockVerifier;
 use crate::api::Api;
-use crate::api::stream::{Event, Events};
+use crate::api::stream::{Events, StreamEvent};
 use crate::args::Selection;
 use crate::commands::seed::anchor;
 use crate::error::{CliError, Kind, Result};
@@ -23,7 +23,7 @@ pub struct Follower<'a> {
     /// The path of the group or parallel chain.
     ledger: String,
     query: Vec<(&'static str, String)>,
-    checks: Option<Checks>,
+    checks: Option<BlockVerifier>,
     /// The offset from which to resume.
     from: String,
     /// The hash of the block of `from`. A node with another block there refuses the request.
@@ -39,8 +39,8 @@ pub struct Follower<'a> {
     once: bool,
     events: Option<Events>,
     /// An event that has not been checked yet.
-    arrived: Option<Event>,
-    ready: VecDeque<Event>,
+    arrived: Option<StreamEvent>,
+    ready: VecDeque<StreamEvent>,
 }
 
 impl<'a> Follower<'a> {
@@ -55,7 +55,7 @@ impl<'a> Follower<'a> {
         selection: &Selection,
     ) -> Result<Self> {
         let checks = match &selection.seed {
-            Some(url) => Some(Checks::new(api, selection, anchor(url)?).await?),
+            Some(url) => Some(BlockVerifier::new(api, selection, anchor(url)?).await?),
             None => None,
         };
         let kinds = if checks.is_some() { "block".to_owned() } else { selection.kinds.join(",") };
@@ -106,7 +106,7 @@ impl<'a> Follower<'a> {
     ///
     /// # Errors
     /// If the node refuses permanently, or verification fails.
-    pub async fn next_reconnecting(&mut self) -> Result<Option<Event>> {
+    pub async fn next_reconnecting(&mut self) -> Result<Option<StreamEvent>> {
         let mut said = String::new();
         loop {
             match self.next().await {
@@ -132,7 +132,7 @@ impl<'a> Follower<'a> {
     ///
     /// # Errors
     /// If the connection is lost, the node reports an error, or verification fails.
-    pub async fn next(&mut self) -> Result<Option<Event>> {
+    pub async fn next(&mut self) -> Result<Option<StreamEvent>> {
         loop {
             if let Some(event) = self.ready.pop_front() {
                 self.reach(&event);
@@ -160,7 +160,7 @@ impl<'a> Follower<'a> {
     }
 
     /// Notes that the caller has everything up to an event.
-    fn reach(&mut self, event: &Event) {
+    fn reach(&mut self, event: &StreamEvent) {
         if let Some(offset) = &event.offset {
             self.from.clone_from(offset);
             self.hash.clone_from(&event.hash);

@@ -13,7 +13,7 @@ use prost::Message;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::wait::{Look, until};
 
-use super::wire::{Channel, Prepared, Wire, WireError, grpc_frame};
+use super::wire::{Channel, Prepared, Transport, WireError, grpc_frame};
 
 /// Timeout for a leader election; many times the usual election timeout.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -83,10 +83,10 @@ struct MemberRemoveRequest {
 
 /// An etcd cluster. Its processes are killed when it is dropped or this program exits.
 pub struct Etcd {
-    members: Vec<Member>,
+    members: Vec<EtcdMember>,
 }
 
-struct Member {
+struct EtcdMember {
     client: SocketAddr,
     child: Child,
     id: u64,
@@ -118,7 +118,7 @@ impl Etcd {
         for n in 0..3 {
             let place = dir.join(format!("m{n}"));
             let child = spawn(program, &place, n, &ports, &peers.join(","), election_timeout)?;
-            group.members.push(Member { client: ports[3 + n], child, id: 0 });
+            group.members.push(EtcdMember { client: ports[3 + n], child, id: 0 });
         }
         group.leader().await?;
         for member in &mut group.members {
@@ -272,5 +272,5 @@ async fn status(at: SocketAddr) -> Result<StatusResponse, WireError> {
 
 async fn call(at: SocketAddr, path: &str, body: bytes::Bytes) -> Result<bytes::Bytes, WireError> {
     let request = Prepared::new("POST", &at.to_string(), path, &HEADERS, body);
-    Channel::connect(at, Wire::Grpc).await?.call(&request).await
+    Channel::connect(at, Transport::Grpc).await?.call(&request).await
 }

@@ -12,7 +12,7 @@ use quorate_cli::error::{CliError, Result};
 use tokio::time::{Instant, sleep};
 
 use super::System;
-use super::generator::{Ended, Target, open_loop};
+use super::generator::{Ended, LoadTarget, open_loop};
 use super::wire::Prepared;
 
 /// Interval between writes, and so the resolution of the gap.
@@ -25,14 +25,14 @@ const AFTER: Duration = Duration::from_secs(10);
 
 /// What happens to the leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Event {
+pub enum LeaderLoss {
     /// `kill -9`.
     Kill,
     /// It leaves the group by the system's own procedure.
     Retire,
 }
 
-impl Event {
+impl LeaderLoss {
     /// Its name.
     pub const fn name(self) -> &'static str {
         match self {
@@ -44,7 +44,7 @@ impl Event {
 
 /// The clients' measurements of a failover.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct FailoverResult {
     /// The longest time without an acknowledged write from the event on, in milliseconds.
     pub gap_ms: f64,
     /// The same before the event, for comparison.
@@ -65,20 +65,20 @@ pub struct Seen {
 /// If the procedure fails, or no write is acknowledged after it.
 pub async fn run(
     system: &mut System,
-    event: Event,
+    event: LeaderLoss,
     requests: impl Fn(&System, SocketAddr) -> Arc<[Prepared]>,
-) -> Result<Seen> {
+) -> Result<FailoverResult> {
     let leader = system.leader().await?;
     let mut to = system.endpoints()?;
     to.remove(leader);
     // Servers ignore the host header, so the same requests serve for all of them.
-    let target = Target { requests: requests(system, to[0]), wire: system.wire(), to };
+    let target = LoadTarget { requests: requests(system, to[0]), wire: system.wire(), to };
     let load = tokio::spawn(open_loop(target, PACE, BEFORE + AFTER));
     sleep(BEFORE).await;
     let at = Instant::now();
     match event {
-        Event::Kill => system.kill(leader),
-        Event::Retire => system.retire(leader).await?,
+        LeaderLoss::Kill => system.kill(leader),
+        LeaderLoss::Retire => system.retire(leader).await?,
     }
     let event_ms = at.elapsed().as_secs_f64() * 1000.0;
     let ended = load.await.map_err(|e| CliError::failed(e.to_string()))??;
@@ -89,7 +89,7 @@ pub async fn run(
         return Err(CliError::failed(format!("no write was acknowledged after {}", event.name())));
     }
     let first = ended.iter().map(|e| e.sent).min().unwrap_or(at);
-    Ok(Seen {
+    Ok(FailoverResult {
         gap_ms: longest(&acknowledged, at, end),
         usual_gap_ms: longest(&acknowledged, first + Duration::from_millis(500), at),
         sent: ended.len(),

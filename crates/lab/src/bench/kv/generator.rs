@@ -9,7 +9,7 @@ use quorate_cli::error::{CliError, Result};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
-use super::wire::{Channel, Prepared, Wire, WireError};
+use super::wire::{Channel, Prepared, Transport, WireError};
 
 /// Duration of the load before the measurement begins.
 pub const WARM_UP: Duration = Duration::from_secs(1);
@@ -22,11 +22,11 @@ const RECONNECT: Duration = Duration::from_millis(10);
 
 /// The servers, transport and requests of a load.
 #[derive(Clone, Debug)]
-pub struct Target {
+pub struct LoadTarget {
     /// The servers, to which clients are assigned round-robin.
     pub to: Vec<SocketAddr>,
     /// The transport.
-    pub wire: Wire,
+    pub wire: Transport,
     /// The requests. Each client cycles through them from its own offset.
     pub requests: Arc<[Prepared]>,
 }
@@ -60,7 +60,11 @@ impl Measured {
 ///
 /// # Errors
 /// If a request fails, because failures would distort the figures.
-pub async fn closed_loop(target: &Target, clients: usize, length: Duration) -> Result<Measured> {
+pub async fn closed_loop(
+    target: &LoadTarget,
+    clients: usize,
+    length: Duration,
+) -> Result<Measured> {
     let failed = |e: WireError| CliError::failed(format!("the load generator: {e}"));
     let channels = connect(target, clients).await.map_err(failed)?;
     let from = Instant::now() + WARM_UP;
@@ -80,7 +84,7 @@ pub async fn closed_loop(target: &Target, clients: usize, length: Duration) -> R
     Ok(measured)
 }
 
-async fn connect(target: &Target, clients: usize) -> Result<Vec<Channel>, WireError> {
+async fn connect(target: &LoadTarget, clients: usize) -> Result<Vec<Channel>, WireError> {
     let connections = clients.div_ceil(SHARE).max(target.to.len().min(clients));
     let mut channels: Vec<Channel> = Vec::with_capacity(clients);
     for n in 0..clients {
@@ -135,12 +139,13 @@ pub struct Ended {
 ///
 /// # Errors
 /// If a task panics.
-pub async fn open_loop(target: Target, pace: Duration, length: Duration) -> Result<Vec<Ended>> {
+pub async fn open_loop(target: LoadTarget, pace: Duration, length: Duration) -> Result<Vec<Ended>> {
     let started = Instant::now();
     let mut tick = interval(pace);
     // Missed ticks fire at once, so that a delay does not lower the offered load.
     tick.set_missed_tick_behavior(MissedTickBehavior::Burst);
-    let mut lines: Vec<Line> = target.to.iter().map(|to| Line::new(*to, target.wire)).collect();
+    let mut lines: Vec<ConnectionPool> =
+        target.to.iter().map(|to| ConnectionPool::new(*to, target.wire)).collect();
     let (mut tasks, mut ended) = (JoinSet::new(), Vec::new());
     let mut n = 0;
     while started.elapsed() < length {
@@ -165,7 +170,7 @@ type Single = (SocketAddr, Option<Channel>, Ended);
 
 fn keep(
     done: std::result::Result<Single, tokio::task::JoinError>,
-    lines: &mut [Line],
+    lines: &mut [ConnectionPool],
     ended: &mut Vec<Ended>,
 ) -> Result<()> {
     let (to, channel, how) = done.map_err(|e| CliError::failed(e.to_string()))?;
@@ -177,18 +182,18 @@ fn keep(
 }
 
 /// A pool of idle connections to one server.
-struct Line {
+struct ConnectionPool {
     to: SocketAddr,
-    wire: Wire,
+    wire: Transport,
     idle: Vec<Channel>,
 }
 
-impl Line {
-    fn new(to: SocketAddr, wire: Wire) -> Self {
+impl ConnectionPool {
+    fn new(to: SocketAddr, wire: Transport) -> Self {
         Self { to, wire, idle: Vec::new() }
     }
 
-    fn take(&mut self) -> (SocketAddr, Wire, Option<Channel>) {
+    fn take(&mut self) -> (SocketAddr, Transport, Option<Channel>) {
         let shared = self.idle.last().and_then(Channel::share);
         (self.to, self.wire, shared.or_else(|| self.idle.pop()))
     }
@@ -197,7 +202,7 @@ impl Line {
     fn give_back(&mut self, channel: Option<Channel>) {
         match channel {
             None => self.idle.clear(),
-            Some(channel) if self.wire == Wire::Http1 || self.idle.is_empty() => {
+            Some(channel) if self.wire == Transport::Http1 || self.idle.is_empty() => {
                 self.idle.push(channel);
             }
             Some(_) => {}
@@ -208,7 +213,7 @@ impl Line {
 /// Sends one request of the open loop. It retries only failed connection attempts, since those have
 /// sent nothing.
 async fn single(
-    line: (SocketAddr, Wire, Option<Channel>),
+    line: (SocketAddr, Transport, Option<Channel>),
     requests: Arc<[Prepared]>,
     place: usize,
 ) -> Single {

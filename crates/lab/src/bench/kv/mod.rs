@@ -34,10 +34,10 @@ use super::document::write_section;
 use super::process_usage::cpu_seconds;
 
 use etcd::Etcd;
-use generator::{Target, closed_loop};
+use generator::{LoadTarget, closed_loop};
 use quorate::Quorate;
 use report::{Failover, Figures, Point};
-use wire::{Channel, Prepared, Wire, WireError};
+use wire::{Channel, Prepared, Transport, WireError};
 
 /// Maximum number of distinct keys that the readers request; the default of `--keys`.
 const READ_KEYS: usize = 4096;
@@ -80,7 +80,7 @@ pub async fn run(args: &KvArgs) -> Result<Report> {
 
 /// A running system under test.
 enum System {
-    Quorate(Box<Quorate>, Wire),
+    Quorate(Box<Quorate>, Transport),
     Etcd(Etcd),
 }
 
@@ -89,9 +89,9 @@ impl System {
         std::fs::create_dir_all(dir).map_err(|e| CliError::file("make", dir, &e))?;
         let election = Duration::from_millis(bench.args.election_timeout);
         let wire = match bench.args.wire {
-            KvWire::Http1 => Wire::Http1,
-            KvWire::Http2 => Wire::Http2,
-            KvWire::Stream => Wire::Stream,
+            KvWire::Http1 => Transport::Http1,
+            KvWire::Http2 => Transport::Http2,
+            KvWire::Stream => Transport::Stream,
         };
         Ok(match bench.system {
             KvSystem::Quorate => {
@@ -124,10 +124,10 @@ impl System {
         }
     }
 
-    const fn wire(&self) -> Wire {
+    const fn wire(&self) -> Transport {
         match self {
             Self::Quorate(_, wire) => *wire,
-            Self::Etcd(_) => Wire::Grpc,
+            Self::Etcd(_) => Transport::Grpc,
         }
     }
 
@@ -195,7 +195,7 @@ impl Bench<'_> {
         let (writes, reads) = self.requests(&system, at);
         // Every key has its value before it is read.
         self.fill(&system, at, &writes).await?;
-        let target = |requests: &Arc<[Prepared]>| Target {
+        let target = |requests: &Arc<[Prepared]>| LoadTarget {
             to: vec![at],
             wire: system.wire(),
             requests: requests.clone(),
@@ -212,8 +212,8 @@ impl Bench<'_> {
 
     async fn events(&self, dir: &Path, figures: &mut Figures) -> Result<()> {
         for (wanted, event) in [
-            (self.args.kill_leader, failover::Event::Kill),
-            (self.args.retire_leader, failover::Event::Retire),
+            (self.args.kill_leader, failover::LeaderLoss::Kill),
+            (self.args.retire_leader, failover::LeaderLoss::Retire),
         ] {
             if !wanted {
                 continue;
@@ -295,7 +295,7 @@ impl Bench<'_> {
     async fn point(
         &self,
         kind: &'static str,
-        target: &Target,
+        target: &LoadTarget,
         clients: usize,
         system: &System,
         figures: &mut Figures,

@@ -11,7 +11,7 @@ use quorate_cli::error::{CliError, Result};
 use quorate_cli::service::{Consistency, escape};
 use serde_json::json;
 
-use super::wire::{Prepared, Wire};
+use super::wire::{Prepared, Transport};
 
 /// The map is public, so that quorate stores the values unencrypted, as etcd does.
 const MAP: &str = "public:bench";
@@ -109,8 +109,8 @@ impl Quorate {
     }
 
     /// The value in the answer to a read.
-    pub fn value(answer: &[u8], wire: Wire) -> Option<Vec<u8>> {
-        if wire != Wire::Stream {
+    pub fn value(answer: &[u8], wire: Transport) -> Option<Vec<u8>> {
+        if wire != Transport::Stream {
             return Some(answer.to_owned());
         }
         let answer: serde_json::Value = serde_json::from_slice(answer).ok()?;

@@ -4,7 +4,7 @@ use quorate_cli::args::{KvArgs, KvSystem};
 use quorate_cli::output::table;
 use serde_json::{Value, json};
 
-use super::failover::Seen;
+use super::failover::FailoverResult;
 use super::generator::Measured;
 
 /// One measurement of one system in one round.
@@ -32,7 +32,7 @@ pub struct Failover {
     /// `kill-leader` or `retire-leader`.
     pub event: &'static str,
     /// The clients' measurements.
-    pub seen: Seen,
+    pub seen: FailoverResult,
 }
 
 /// All results of a run.

@@ -10,16 +10,16 @@ use quorate_cli::output::{Report, table};
 use serde::Serialize;
 use tokio::time::sleep;
 
-use super::generator::{Measured, Target, closed_loop};
+use super::generator::{LoadTarget, Measured, closed_loop};
 use super::{Bench, System, cpu};
 
 /// A group counts as idle when its nodes together use less than this fraction of a core.
 const IDLE: f64 = 0.2;
 
 /// A group under load.
-struct Group {
+struct LoadedGroup {
     system: System,
-    target: Target,
+    target: LoadTarget,
     measured: Vec<Measured>,
 }
 
@@ -49,8 +49,9 @@ struct Writes {
 pub async fn run(bench: Bench<'_>, dir: &Path) -> Result<Report> {
     let mut args = bench.args.clone();
     args.settings.push(("service.snapshots.tx_count".to_owned(), "0".to_owned()));
-    let mut with = Group::start(&bench, &dir.join("with")).await?;
-    let mut without = Group::start(&Bench { args: &args, ..bench }, &dir.join("without")).await?;
+    let mut with = LoadedGroup::start(&bench, &dir.join("with")).await?;
+    let mut without =
+        LoadedGroup::start(&Bench { args: &args, ..bench }, &dir.join("without")).await?;
     let mut rows = Vec::new();
     for &clients in &args.clients {
         for _ in 0..args.rounds {
@@ -68,7 +69,7 @@ pub async fn run(bench: Bench<'_>, dir: &Path) -> Result<Report> {
     Ok(Report::new(serde_json::json!({ "keys": args.keys, "rows": rows }), human(&args, &rows)))
 }
 
-impl Group {
+impl LoadedGroup {
     /// Starts a group and writes all keys.
     async fn start(bench: &Bench<'_>, dir: &Path) -> Result<Self> {
         let mut system = System::start(bench, dir).await?;
@@ -76,7 +77,7 @@ impl Group {
         let at = system.endpoints()?[leader];
         let (requests, _) = bench.requests(&system, at);
         bench.fill(&system, at, &requests).await?;
-        let target = Target { to: vec![at], wire: system.wire(), requests };
+        let target = LoadTarget { to: vec![at], wire: system.wire(), requests };
         Ok(Self { system, target, measured: Vec::new() })
     }
 

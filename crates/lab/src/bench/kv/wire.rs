@@ -37,7 +37,7 @@ const MOST_ASKS: usize = 1024;
 
 /// The transport of requests.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Wire {
+pub enum Transport {
     /// HTTP/1.1, a connection per client.
     Http1,
     /// HTTP/2 without TLS and without negotiation, many clients on a connection.
@@ -158,7 +158,7 @@ pub enum Channel {
     /// A shared websocket.
     Stream {
         /// The queue of the task that owns the websocket.
-        asks: mpsc::UnboundedSender<Ask>,
+        asks: mpsc::UnboundedSender<StreamRequest>,
     },
 }
 
@@ -167,15 +167,15 @@ impl Channel {
     ///
     /// # Errors
     /// [`WireError::Lost`].
-    pub async fn connect(to: SocketAddr, wire: Wire) -> Result<Self, WireError> {
+    pub async fn connect(to: SocketAddr, wire: Transport) -> Result<Self, WireError> {
         let late = |_| WireError::Lost(format!("{to} does not take the connection"));
         let stream = timeout(CONNECT_LIMIT, TcpStream::connect(to)).await.map_err(late)??;
         stream.set_nodelay(true)?;
         match wire {
-            Wire::Http1 => {
+            Transport::Http1 => {
                 return Ok(Self::Http1 { stream, input: BytesMut::with_capacity(16 * 1024) });
             }
-            Wire::Stream => {
+            Transport::Stream => {
                 let config = WebSocketConfig::default().read_buffer_size(READ);
                 let url = format!("ws://{to}{STREAM}");
                 let upgrade = client_async_with_config(url, stream, Some(config));
@@ -185,7 +185,7 @@ impl Channel {
                 tokio::spawn(converse(socket, asked));
                 return Ok(Self::Stream { asks });
             }
-            Wire::Http2 | Wire::Grpc => {}
+            Transport::Http2 | Transport::Grpc => {}
         }
         let handshake = h2::client::Builder::new()
             .initial_window_size(WINDOW)
@@ -195,7 +195,7 @@ impl Channel {
         let (send, connection) = timeout(CONNECT_LIMIT, handshake).await.map_err(late)??;
         // The task exits when the last handle is dropped. If it fails, the requests fail.
         tokio::spawn(connection);
-        Ok(Self::Http2 { send, grpc: wire == Wire::Grpc })
+        Ok(Self::Http2 { send, grpc: wire == Transport::Grpc })
     }
 
     /// Another handle to the same connection; `None` for HTTP/1.1.
@@ -218,7 +218,8 @@ impl Channel {
             Self::Stream { asks } => {
                 let (answer, wait) = oneshot::channel();
                 let lost = || WireError::Lost("the stream ended".to_owned());
-                asks.send(Ask { said: request.said.clone(), answer }).map_err(|_| lost())?;
+                asks.send(StreamRequest { said: request.said.clone(), answer })
+                    .map_err(|_| lost())?;
                 wait.await.map_err(|_| lost())?
             }
         }
@@ -227,7 +228,7 @@ impl Channel {
 
 /// A queued request for the websocket, with the channel for its response.
 #[derive(Debug)]
-pub struct Ask {
+pub struct StreamRequest {
     said: Bytes,
     answer: oneshot::Sender<Result<Bytes, WireError>>,
 }
@@ -255,7 +256,10 @@ impl Answered<'_> {
 
 /// Runs a websocket: batches the queued requests into messages and dispatches the responses. When
 /// it returns, all pending requests fail.
-async fn converse(mut socket: WebSocketStream<TcpStream>, mut asked: mpsc::UnboundedReceiver<Ask>) {
+async fn converse(
+    mut socket: WebSocketStream<TcpStream>,
+    mut asked: mpsc::UnboundedReceiver<StreamRequest>,
+) {
     let (mut next, mut open, mut asks) = (0_u64, HashMap::new(), Vec::new());
     loop {
         let sent = tokio::select! {
@@ -266,7 +270,7 @@ async fn converse(mut socket: WebSocketStream<TcpStream>, mut asked: mpsc::Unbou
                     return;
                 }
                 let mut text = String::with_capacity(asks.iter().map(|a| a.said.len() + 32).sum());
-                for Ask { said, answer } in asks.drain(..) {
+                for StreamRequest { said, answer } in asks.drain(..) {
                     next += 1;
                     open.insert(next, answer);
                     let said = std::str::from_utf8(&said).expect("JSON is UTF-8");
@@ -286,10 +290,10 @@ async fn converse(mut socket: WebSocketStream<TcpStream>, mut asked: mpsc::Unbou
     }
 }
 
-type Open = HashMap<u64, oneshot::Sender<Result<Bytes, WireError>>>;
+type PendingRequests = HashMap<u64, oneshot::Sender<Result<Bytes, WireError>>>;
 
 /// Dispatches the responses in a message. Returns `false` if a line answers no pending request.
-fn hand_out(message: &Bytes, open: &mut Open) -> bool {
+fn hand_out(message: &Bytes, open: &mut PendingRequests) -> bool {
     for line in message.split(|byte| *byte == b'\n') {
         let Ok(answered) = serde_json::from_slice::<Answered<'_>>(line) else { return false };
         let Some(answer) = open.remove(&answered.id) else { return false };

@@ -18,7 +18,7 @@ fn check(service: &Service) -> Result<Validator<EcVerifier>, ValidateError> {
 }
 
 /// Expects validation to fail at the last entry, and returns the reason.
-fn wrong(service: &Service) -> Wrong {
+fn wrong(service: &Service) -> LedgerFault {
     let error = check(service).unwrap_err();
     assert_eq!(error.seqno, service.tree.size() - 1, "{error}");
     error.wrong
@@ -91,16 +91,16 @@ fn seqnos_and_views_are_checked() {
     let mut gap = Validator::new(EcVerifier, None);
     gap.add(&service.entries[0]).unwrap();
     let error = gap.add(&service.entries[2]).unwrap_err();
-    assert!(matches!(error.wrong, Wrong::Order { .. }), "{error}");
+    assert!(matches!(error.wrong, LedgerFault::Order { .. }), "{error}");
     // A new view begins after an unsigned entry.
     service.view += 1;
     service.append(puts(&[("public:m", "k", "w")]));
-    let suffix = Wrong::UnsignedSuffix { last: TxId::new(2, 4), view: 3 };
+    let suffix = LedgerFault::UnsignedSuffix { last: TxId::new(2, 4), view: 3 };
     assert_eq!(wrong(&service), suffix);
     let mut service = Service::found(1, AT);
     service.view -= 1;
     service.append(puts(&[("public:m", "k", "w")]));
-    assert!(matches!(wrong(&service), Wrong::Order { .. }));
+    assert!(matches!(wrong(&service), LedgerFault::Order { .. }));
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn evidence_and_claims_are_checked() {
     let other = Service::found(2, AT);
     let mut validator = Validator::new(EcVerifier, Some(other.secret));
     let error = validator.add(&service.entries[0]).unwrap_err();
-    assert_eq!(error.wrong, Wrong::Evidence);
+    assert_eq!(error.wrong, LedgerFault::Evidence);
     let (writes, claims) = super::super::snapshot::evidence(b"a snapshot", 2).unwrap();
     let before = (service.tree.clone(), service.entries.len());
     service.append_with(writes.clone(), claims, Flags::NONE);
@@ -117,7 +117,7 @@ fn evidence_and_claims_are_checked() {
     service.tree = before.0;
     service.entries.truncate(before.1);
     service.append(writes);
-    assert_eq!(wrong(&service), Wrong::Claims);
+    assert_eq!(wrong(&service), LedgerFault::Claims);
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn only_nodes_that_may_sign() {
     let mut pending = Service::found(1, AT);
     pending.leader = pending.join();
     pending.sign(Flags::NONE);
-    assert_eq!(wrong(&pending), Wrong::Signer(pending.id(1)));
+    assert_eq!(wrong(&pending), LedgerFault::Signer(pending.id(1)));
 
     let mut removed = Service::found(1, AT);
     let node = removed.join();
@@ -135,14 +135,14 @@ fn only_nodes_that_may_sign() {
     removed.retire_for_good(0);
     removed.remove(0);
     removed.sign(Flags::NONE);
-    assert_eq!(wrong(&removed), Wrong::Signer(removed.id(0)));
+    assert_eq!(wrong(&removed), LedgerFault::Signer(removed.id(0)));
 
     let mut foreign = Service::found(1, AT);
     let stranger = Service::found(2, AT).nodes.remove(0);
     foreign.nodes.push(stranger);
     foreign.leader = 1;
     foreign.sign(Flags::NONE);
-    assert_eq!(wrong(&foreign), Wrong::Signer(foreign.id(1)));
+    assert_eq!(wrong(&foreign), LedgerFault::Signer(foreign.id(1)));
 }
 
 #[test]
@@ -153,13 +153,13 @@ fn the_signed_root_and_tree_are_those_of_the_ledger() {
     service.tree.retract(4).unwrap();
     service.tree.append(Digest([1; 32]));
     service.sign(Flags::NONE);
-    assert!(matches!(wrong(&service), Wrong::Signature(SignatureError::Root(_))));
+    assert!(matches!(wrong(&service), LedgerFault::Signature(SignatureError::Root(_))));
     service.entries.pop();
     service.tree = tree;
     // The tree does not begin at the previous signature, as receipts require.
     service.signatures = vec![2];
     service.sign(Flags::NONE);
-    assert_eq!(wrong(&service), Wrong::Tree);
+    assert_eq!(wrong(&service), LedgerFault::Tree);
 }
 
 #[test]
@@ -185,22 +185,22 @@ fn nodes_and_service_change_only_as_they_may() {
         }
         assert_eq!(check(&service).is_ok(), allowed, "{steps:?}");
         if !allowed {
-            assert!(matches!(wrong(&service), Wrong::Change(_)));
+            assert!(matches!(wrong(&service), LedgerFault::Change(_)));
         }
     }
     let mut early = Service::found(1, AT);
     early.remove(0);
-    assert!(matches!(wrong(&early), Wrong::Change(_)), "it has not retired");
+    assert!(matches!(wrong(&early), LedgerFault::Change(_)), "it has not retired");
     let mut closed = Service::found(1, AT);
     let mut set = WriteSet::new();
     closed.put_service(&mut set, ServiceStatus::WaitingForRecoveryShares);
     closed.append(set);
-    assert!(matches!(wrong(&closed), Wrong::Change(_)));
+    assert!(matches!(wrong(&closed), LedgerFault::Change(_)));
     let mut gone = Service::found(1, AT);
     let mut set = WriteSet::new();
     set.delete(SERVICE_INFO, SINGLE).unwrap();
     gone.append(set);
-    assert!(matches!(wrong(&gone), Wrong::Change(_)));
+    assert!(matches!(wrong(&gone), LedgerFault::Change(_)));
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn certificates_are_checked() {
         let key = maps::node_key(&service.id(0));
         set.put(ENDORSED_CERTIFICATES, key, certificate.as_bytes()).unwrap();
         service.append(set);
-        assert_eq!(wrong(&service), Wrong::Certificate(service.id(0)));
+        assert_eq!(wrong(&service), LedgerFault::Certificate(service.id(0)));
     }
 }
 

@@ -2,13 +2,13 @@ use super::*;
 use crate::properties::testing::TestGroup;
 
 /// A history with its group; posts are numbered by their commands.
-struct Story {
+struct Fixture {
     group: TestGroup,
     history: History,
     blocks: Vec<Block>,
 }
 
-impl Story {
+impl Fixture {
     fn new() -> Self {
         let group = TestGroup::new();
         let history = History::new(group.view().parent.1);
@@ -43,7 +43,7 @@ impl Story {
 
 #[test]
 fn what_is_submitted_after_a_block_was_seen_is_ordered_after_it() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.history.submit(1, 0, 10);
     story.history.submit(2, 1, 10);
     let first = story.order(&[1]).expect("fine");
@@ -61,7 +61,7 @@ fn what_is_submitted_after_a_block_was_seen_is_ordered_after_it() {
 
 #[test]
 fn nothing_is_acknowledged_twice() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.history.submit(1, 0, 10);
     story.history.submit(2, 0, 11);
     story.order(&[1, 2]).expect("fine");
@@ -71,7 +71,7 @@ fn nothing_is_acknowledged_twice() {
     assert_eq!(again.property, "exactly_once");
     let again = story.history.acknowledge(1, second).expect_err("one command, two trxs");
     assert_eq!(again.property, "exactly_once");
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.history.submit(1, 0, 10);
     story.history.submit(2, 0, 11);
     story.order(&[1]).expect("fine");
@@ -81,7 +81,7 @@ fn nothing_is_acknowledged_twice() {
 
 #[test]
 fn reads_show_a_prefix_and_nothing_else() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     for block in 1..=3 {
         story.history.submit(block, 0, block);
         story.order(&[block]).expect("fine");
@@ -121,7 +121,7 @@ fn reads_show_a_prefix_and_nothing_else() {
 
 #[test]
 fn a_node_never_goes_back_unless_its_disk_was_damaged() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     let first = story.order(&[1]).expect("fine");
     let second = story.order(&[2]).expect("fine");
     story.history.seen(0, &first, 5);
@@ -136,7 +136,7 @@ fn a_node_never_goes_back_unless_its_disk_was_damaged() {
 
 #[test]
 fn submissions_out_of_their_time_are_not_linearizable() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.history.submit(1, 0, 10);
     story.history.submit(2, 1, 11);
     let block = story.order(&[2, 1]).expect("fine");
@@ -154,7 +154,7 @@ fn submissions_out_of_their_time_are_not_linearizable() {
 
 #[test]
 fn posts_of_strangers_fill_their_places() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     story.order(&[]).expect("fine");
     let member = story.group.member(2);
     let strange = story.group.block(&[(&member, b"strange")]);
@@ -168,7 +168,7 @@ fn posts_of_strangers_fill_their_places() {
 
 #[test]
 fn long_logs_are_searched_in_parts() {
-    let mut story = Story::new();
+    let mut story = Fixture::new();
     for ticket in 0..3 * WINDOW as u64 {
         story.history.submit(ticket, 0, ticket * 10);
         let block = story.order(&[ticket]).expect("fine");

@@ -8,7 +8,7 @@ use crate::commands::sink::position::{Mark, Position};
 const VERSION: u32 = 1;
 
 /// The id of a message, and the hash of its event's block.
-pub type Step = (String, Option<String>);
+pub type PlannedMessage = (String, Option<String>);
 
 /// The position of a copy at the end of its stream.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -30,7 +30,7 @@ impl Cursor {
     }
 
     /// The cursor after a message; `None` if its id does not have the form of [`Cursor::id`].
-    pub fn after(mut self, (id, hash): &Step) -> Option<Self> {
+    pub fn after(mut self, (id, hash): &PlannedMessage) -> Option<Self> {
         let (offset, rewinds) = id.split_once('/').unwrap_or((id, "0"));
         self.position.move_to(offset.parse().ok()?, hash.as_deref());
         self.rewinds = rewinds.parse().ok()?;
@@ -40,19 +40,19 @@ impl Cursor {
 
 /// A cursor, and the messages that the command is about to publish after it.
 #[derive(Serialize, Deserialize)]
-pub struct Record {
+pub struct PositionRecord {
     version: u32,
     /// The last sequence number of the stream at the cursor.
     pub sequence: u64,
     id: String,
     hashes: Vec<Mark>,
     selection: Option<String>,
-    next: Vec<Step>,
+    next: Vec<PlannedMessage>,
 }
 
-impl Record {
+impl PositionRecord {
     /// The record of a stream that ends with `sequence`.
-    pub fn new(sequence: u64, cursor: &Cursor, next: Vec<Step>) -> Self {
+    pub fn new(sequence: u64, cursor: &Cursor, next: Vec<PlannedMessage>) -> Self {
         let Position { marks, selection, .. } = cursor.position.clone();
         Self { version: VERSION, sequence, id: cursor.id(), hashes: marks, selection, next }
     }
@@ -83,7 +83,7 @@ mod tests {
     fn a_record_gives_the_position_wherever_publishing_has_stopped() {
         let text = r#"{"version":1,"sequence":7,"id":"3:1","hashes":[{"block":3,"hash":"c"}],
             "selection":"--type post","next":[["4:1","d"],["3/1","c"],["4:1/1","e"]]}"#;
-        let record = Record::read(text.as_bytes()).expect("a record");
+        let record = PositionRecord::read(text.as_bytes()).expect("a record");
         for (sequence, id, hash) in
             [(7, "3:1", "c"), (8, "4:1", "d"), (9, "3/1", "c"), (10, "4:1/1", "e")]
         {
@@ -92,7 +92,8 @@ mod tests {
         }
         assert_eq!((record.cursor_at(6), record.cursor_at(11)), (None, None));
         assert!(
-            Record::read(text.replace(r#""version":1"#, r#""version":2"#).as_bytes()).is_none()
+            PositionRecord::read(text.replace(r#""version":1"#, r#""version":2"#).as_bytes())
+                .is_none()
         );
     }
 }

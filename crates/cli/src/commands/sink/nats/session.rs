@@ -16,7 +16,9 @@ use tokio::sync::watch;
 
 use crate::api::innermost;
 use crate::args::NatsArgs;
-use crate::commands::sink::trouble::{Trouble, first_of, lasting, passing, transfer_time, within};
+use crate::commands::sink::trouble::{
+    SinkError, first_of, lasting, passing, transfer_time, within,
+};
 use crate::tls;
 
 const SERVER: &str = "NATS";
@@ -40,7 +42,7 @@ pub struct Session {
 }
 
 /// Parses a comma-separated list of URLs, whose passwords may contain commas.
-fn servers(urls: &str) -> Result<Vec<ServerAddr>, Trouble> {
+fn servers(urls: &str) -> Result<Vec<ServerAddr>, SinkError> {
     let (mut parts, mut start) = (Vec::new(), 0);
     for (at, _) in urls.match_indices(',') {
         let account_goes_on = urls[at..].split("://").next().is_some_and(|rest| rest.contains('@'));
@@ -66,7 +68,7 @@ async fn options(
     args: &NatsArgs,
     server: &ServerAddr,
     all: &[ServerAddr],
-) -> Result<ConnectOptions, Trouble> {
+) -> Result<ConnectOptions, SinkError> {
     let mut options = ConnectOptions::new().name("quorate sink").max_reconnects(RECONNECTS);
     // The library ignores accounts in URLs.
     if let Some(account) = [server].into_iter().chain(all).find(|server| server.has_user_pass()) {
@@ -94,13 +96,13 @@ async fn options(
         key: args.key.clone(),
     };
     let encrypts = tls != tls::Settings::default() || all.iter().any(ServerAddr::tls_required);
-    let options = options.tls_client_config(tls.config().map_err(Trouble::Lasting)?);
+    let options = options.tls_client_config(tls.config().map_err(SinkError::Lasting)?);
     Ok(if encrypts { options.require_tls(true) } else { options.tls_optional() })
 }
 
 impl Session {
     /// Connects to the first server of the URL that answers.
-    pub async fn open(args: &NatsArgs) -> Result<Self, Trouble> {
+    pub async fn open(args: &NatsArgs) -> Result<Self, SinkError> {
         let (servers, limit) = (servers(&args.url)?, Duration::from_secs(args.sink.timeout));
         let (deny, denied) = watch::channel(String::new());
         let connect = async |server: &ServerAddr| {
@@ -130,7 +132,7 @@ impl Session {
         &self,
         bytes: usize,
         request: impl Future<Output = T>,
-    ) -> Result<T, Trouble> {
+    ) -> Result<T, SinkError> {
         let mut denied = self.denied.clone();
         denied.mark_unchanged();
         tokio::select! {
@@ -143,7 +145,7 @@ impl Session {
     }
 
     /// The stream with the name in `config`, and whether this call has made it.
-    pub async fn stream(&self, config: Config) -> Result<(Stream, bool), Trouble> {
+    pub async fn stream(&self, config: Config) -> Result<(Stream, bool), SinkError> {
         let error = match self.answer(0, self.context.get_stream(&config.name)).await? {
             // Without a leader any replica answers, also one that lags.
             Ok(stream)
@@ -175,14 +177,14 @@ impl Session {
     }
 
     /// Checks that a stream still ends with the sequence number `last`.
-    pub async fn check(&self, stream: &Stream, last: u64) -> Result<(), Trouble> {
+    pub async fn check(&self, stream: &Stream, last: u64) -> Result<(), SinkError> {
         let info = self.answer(0, stream.get_info()).await?;
         let info = info.map_err(|error| passing(format!("{SERVER}: {error}")))?;
         if info.state.last_sequence == last { Ok(()) } else { Err(passing(OTHER_WRITER)) }
     }
 
     /// The message that was the last when the stream was opened; `None` if the stream does not have it.
-    pub async fn last_message(&self, stream: &Stream) -> Result<Option<StreamMessage>, Trouble> {
+    pub async fn last_message(&self, stream: &Stream) -> Result<Option<StreamMessage>, SinkError> {
         let state = &stream.cached_info().state;
         if state.messages == 0 {
             return Ok(None);
@@ -206,7 +208,7 @@ impl Session {
         last: u64,
         messages: Vec<(String, PublishMessage)>,
         bytes: usize,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), SinkError> {
         self.answer(bytes, async {
             let mut sent = Vec::with_capacity(messages.len());
             for (before, (subject, message)) in (last..).zip(messages) {
@@ -229,7 +231,7 @@ impl Session {
     }
 }
 
-fn not_connected(error: &ConnectError) -> Trouble {
+fn not_connected(error: &ConnectError) -> SinkError {
     let why = format!("{SERVER}: {}", innermost(error));
     if let Some(advice) = tls::advice(&why, "--ca FILE") {
         return lasting(why, advice);
@@ -243,7 +245,7 @@ fn not_connected(error: &ConnectError) -> Trouble {
     }
 }
 
-fn not_published(error: PublishError) -> Trouble {
+fn not_published(error: PublishError) -> SinkError {
     let why = format!("{SERVER}: {error}");
     match error.source().and_then(|source| source.downcast_ref()) {
         Some(refusal) => sort(refusal),
@@ -254,7 +256,7 @@ fn not_published(error: PublishError) -> Trouble {
     }
 }
 
-fn sort(refusal: &jetstream::Error) -> Trouble {
+fn sort(refusal: &jetstream::Error) -> SinkError {
     let why = format!("{SERVER}: {refusal}");
     let hint = match refusal.error_code() {
         ErrorCode::STREAM_WRONG_LAST_SEQUENCE

@@ -9,14 +9,14 @@ use tokio_postgres::types::Type;
 
 use super::session::Session;
 use super::text::Charset;
-use crate::api::stream::Event;
+use crate::api::stream::StreamEvent;
 use crate::commands::sink::position::offset_of;
-use crate::commands::sink::trouble::{Trouble, lasting};
+use crate::commands::sink::trouble::{SinkError, lasting};
 use crate::output::text;
 
 /// What a batch adds to the tables.
 #[derive(Default)]
-pub struct Rows {
+pub struct BatchRows {
     posts: Posts,
     writes: Writes,
     blocks: (Vec<i64>, Vec<String>),
@@ -44,9 +44,9 @@ struct Writes {
     value: Vec<Option<Vec<u8>>>,
 }
 
-impl Rows {
+impl BatchRows {
     /// Converts events to rows for a database with this character set.
-    pub fn of(events: &[Event], charset: &mut Charset) -> Result<Self, Trouble> {
+    pub fn of(events: &[StreamEvent], charset: &mut Charset) -> Result<Self, SinkError> {
         let mut rows = Self::default();
         for event in events {
             rows.add(event, charset).ok_or_else(|| {
@@ -59,7 +59,7 @@ impl Rows {
         Ok(rows)
     }
 
-    fn add(&mut self, event: &Event, charset: &mut Charset) -> Option<()> {
+    fn add(&mut self, event: &StreamEvent, charset: &mut Charset) -> Option<()> {
         let (data, posted) = event.fields()?;
         let offset = offset_of(event).unwrap_or_default();
         let (block, number) = (offset.block.try_into().ok()?, offset.event.try_into().ok());
@@ -101,7 +101,7 @@ impl Rows {
     }
 
     /// Writes the rows of a group in the open transaction.
-    pub async fn write(self, session: &Session, group: &str) -> Result<(), Trouble> {
+    pub async fn write(self, session: &Session, group: &str) -> Result<(), SinkError> {
         let Self { posts, writes, blocks, state } = self;
         if !posts.block.is_empty() {
             let sql = "insert into SCHEMA.posts select $1::uuid, block, event, trx::uuid, sender, \

@@ -14,7 +14,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use super::{ANOTHER_COPY, url};
 use crate::api::innermost;
 use crate::args::PostgresArgs;
-use crate::commands::sink::trouble::{Trouble, first_of, lasting, passing, within};
+use crate::commands::sink::trouble::{SinkError, first_of, lasting, passing, within};
 use crate::tls;
 
 const SERVER: &str = "PostgreSQL";
@@ -45,9 +45,9 @@ impl Drop for Session {
 
 impl Session {
     /// Connects to the first host of the URL that takes writes.
-    pub async fn open(args: &PostgresArgs) -> Result<Self, Trouble> {
+    pub async fn open(args: &PostgresArgs) -> Result<Self, SinkError> {
         let (hosts, tls) = url::read(&args.url, args.ca.as_deref())?;
-        let tls = MakeRustlsConnect::new(tls.config().map_err(Trouble::Lasting)?);
+        let tls = MakeRustlsConnect::new(tls.config().map_err(SinkError::Lasting)?);
         let schema = format!("\"{}\"", args.schema.replace('"', "\"\""));
         let limit = Duration::from_secs(args.sink.timeout);
         let connect = async |host: &Config| {
@@ -64,7 +64,7 @@ impl Session {
     async fn answer<T>(
         &self,
         request: impl Future<Output = Result<T, Error>>,
-    ) -> Result<T, Trouble> {
+    ) -> Result<T, SinkError> {
         within(SERVER, self.limit + self.extra_time, request)
             .await?
             .map_err(|error| sort(&error, &self.schema))
@@ -72,7 +72,7 @@ impl Session {
 
     /// Begins a transaction. The server aborts it if the command dies, so that its locks do not
     /// block the next attempt. The idle timeout exceeds the command's timeout for a silent node.
-    pub async fn begin(&self) -> Result<(), Trouble> {
+    pub async fn begin(&self) -> Result<(), SinkError> {
         let seconds = self.limit.as_secs();
         self.run(&format!(
             "begin isolation level read committed; set local lock_timeout = '{seconds}s'; \
@@ -83,7 +83,7 @@ impl Session {
     }
 
     /// Runs statements without parameters.
-    pub async fn run(&self, sql: &str) -> Result<(), Trouble> {
+    pub async fn run(&self, sql: &str) -> Result<(), SinkError> {
         self.answer(self.client.batch_execute(&sql.replace("SCHEMA", &self.schema))).await
     }
 
@@ -92,18 +92,18 @@ impl Session {
         &self,
         sql: &str,
         parameters: &[Parameter<'_>],
-    ) -> Result<Vec<Row>, Trouble> {
+    ) -> Result<Vec<Row>, SinkError> {
         self.answer(self.client.query_typed(&sql.replace("SCHEMA", &self.schema), parameters)).await
     }
 
     /// Whether a query finds a row.
-    pub async fn finds(&self, sql: &str, parameters: &[Parameter<'_>]) -> Result<bool, Trouble> {
+    pub async fn finds(&self, sql: &str, parameters: &[Parameter<'_>]) -> Result<bool, SinkError> {
         Ok(!self.query(sql, parameters).await?.is_empty())
     }
 
     /// Runs a statement in the open transaction. Returns `false` if the server answers with `refusal`; the
     /// transaction goes on then.
-    pub async fn accepts(&self, sql: &str, refusal: &SqlState) -> Result<bool, Trouble> {
+    pub async fn accepts(&self, sql: &str, refusal: &SqlState) -> Result<bool, SinkError> {
         self.run("savepoint trial").await?;
         let sql = sql.replace("SCHEMA", &self.schema) + "; release trial";
         self.answer(async {
@@ -120,7 +120,7 @@ impl Session {
     }
 }
 
-fn sort(error: &Error, schema: &str) -> Trouble {
+fn sort(error: &Error, schema: &str) -> SinkError {
     if let Some(refusal) = error.as_db_error() {
         return sort_refusal(refusal, schema);
     }
@@ -146,7 +146,7 @@ fn sort(error: &Error, schema: &str) -> Trouble {
     lasting(why, hint)
 }
 
-fn sort_refusal(refusal: &DbError, schema: &str) -> Trouble {
+fn sort_refusal(refusal: &DbError, schema: &str) -> SinkError {
     let (code, message) = (refusal.code().code(), refusal.message());
     let why = format!("{SERVER}: {message} (SQLSTATE {code})");
     let is = |classes: &[&str]| classes.iter().any(|class| code.starts_with(class));

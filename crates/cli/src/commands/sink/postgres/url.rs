@@ -7,7 +7,7 @@ use tokio_postgres::Config;
 use tokio_postgres::config::{Host, SslMode, TargetSessionAttrs};
 
 use crate::api::innermost;
-use crate::commands::sink::trouble::{Trouble, lasting};
+use crate::commands::sink::trouble::{SinkError, lasting};
 use crate::tls;
 
 /// Parameters that configure other clients or their pools, and mean nothing to this one.
@@ -22,7 +22,7 @@ const IGNORED: [&str; 8] = [
     "supa",
 ];
 
-fn invalid(why: &str) -> Trouble {
+fn invalid(why: &str) -> SinkError {
     lasting(
         format!("the URL of the database: {why}"),
         "write it as postgres://USER:PASSWORD@HOST/DATABASE, without parameters of other clients",
@@ -30,7 +30,7 @@ fn invalid(why: &str) -> Trouble {
 }
 
 /// One configuration for each host of a URL, in order, and the settings of TLS. `ca` replaces `sslrootcert`.
-pub fn read(url: &str, ca: Option<&Path>) -> Result<(Vec<Config>, tls::Settings), Trouble> {
+pub fn read(url: &str, ca: Option<&Path>) -> Result<(Vec<Config>, tls::Settings), SinkError> {
     let url = url.trim();
     let (front, parameters, separator) = match url.split_once("://") {
         Some((scheme @ ("postgres" | "postgresql"), rest)) => {
