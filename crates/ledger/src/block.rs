@@ -56,12 +56,12 @@ pub struct BlockHeader {
     /// previous block's. In JSON a decimal string: it does not fit a JavaScript number.
     #[serde(with = "crate::json::decimal_i64")]
     pub timestamp: i64,
-    /// What formats 2 and 3 add; absent in format 1.
+    /// What later formats add; absent in format 1.
     #[serde(flatten)]
     pub roots: Option<Roots>,
 }
 
-/// What the headers of formats 2 and 3 cover beside that of format 1.
+/// What the headers of later formats cover beside that of format 1.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Roots {
     /// Merkle root over the results of the trxs, in the order of the trxs.
@@ -72,6 +72,9 @@ pub struct Roots {
     /// Absent in format 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_view: Option<Digest>,
+    /// The format, from format 4 on. The fields above tell the earlier formats apart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<Format>,
 }
 
 impl Roots {
@@ -84,6 +87,7 @@ impl Roots {
             result_root: result_tree(results).root(),
             checkpoint_root: Digest::default(),
             next_view: (format >= Format::WITH_NEXT_VIEW).then(announced),
+            format: (format >= Format::WITH_REFUSALS).then_some(format),
         })
     }
 }
@@ -95,7 +99,8 @@ impl BlockHeader {
         match self.roots {
             None => Format::FIRST,
             Some(Roots { next_view: None, .. }) => Format::WITH_RESULTS,
-            Some(Roots { next_view: Some(_), .. }) => Format::WITH_NEXT_VIEW,
+            Some(Roots { format: None, .. }) => Format::WITH_NEXT_VIEW,
+            Some(Roots { format: Some(format), .. }) => format,
         }
     }
 
@@ -105,7 +110,8 @@ impl BlockHeader {
         let domain = match self.roots {
             None => "quorate.block.v1",
             Some(Roots { next_view: None, .. }) => "quorate.block.v2",
-            Some(Roots { next_view: Some(_), .. }) => "quorate.block.v3",
+            Some(Roots { format: None, .. }) => "quorate.block.v3",
+            Some(Roots { format: Some(_), .. }) => "quorate.block.v4",
         };
         let hasher = Hasher::new(domain)
             .field(self.group.0.as_bytes())
@@ -189,13 +195,14 @@ fn read_roots(reader: &mut Reader<'_>) -> Result<Option<Roots>, CodecError> {
     let format = Format(reader.u8()?);
     match format {
         Format::FIRST => Ok(None),
-        Format::WITH_RESULTS | Format::WITH_NEXT_VIEW => Ok(Some(Roots {
+        Format::WITH_RESULTS | Format::WITH_NEXT_VIEW | Format::WITH_REFUSALS => Ok(Some(Roots {
             result_root: Digest::read(reader)?,
             checkpoint_root: Digest::read(reader)?,
             next_view: match format {
                 Format::WITH_RESULTS => None,
                 _ => Some(Digest::read(reader)?),
             },
+            format: (format >= Format::WITH_REFUSALS).then_some(format),
         })),
         _ => Err(CodecError::Invalid("block format")),
     }

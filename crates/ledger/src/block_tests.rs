@@ -17,8 +17,8 @@ fn newer_sample(format: Format) -> (World, Block, Certificate) {
 }
 
 /// One of each format.
-fn samples() -> [(World, Block, Certificate); 3] {
-    [sample(), newer_sample(Format::WITH_RESULTS), newer_sample(Format::WITH_NEXT_VIEW)]
+fn samples() -> [(World, Block, Certificate); 4] {
+    [sample(), newer_sample(Format(2)), newer_sample(Format(3)), newer_sample(Format(4))]
 }
 
 fn sample_in(mut world: World) -> (World, Block, Certificate) {
@@ -47,7 +47,7 @@ fn blocks_and_headers_have_one_encoding() {
 
 #[test]
 fn blocks_hold_their_results_from_format_2_on() {
-    for format in [Format::WITH_RESULTS, Format::WITH_NEXT_VIEW] {
+    for format in [Format::WITH_RESULTS, Format::WITH_NEXT_VIEW, Format::WITH_REFUSALS] {
         holds_its_results(format);
     }
 }
@@ -91,7 +91,7 @@ fn fixed_header() -> BlockHeader {
 fn headers_of_all_formats_have_fixed_bytes_and_hashes() {
     let first = fixed_header();
     let (result_root, checkpoint_root) = (Digest([0xaa; 32]), Digest::default());
-    let roots = Roots { result_root, checkpoint_root, next_view: None };
+    let roots = Roots { result_root, checkpoint_root, next_view: None, format: None };
     let second = BlockHeader { roots: Some(roots), ..first.clone() };
     let roots = Roots { next_view: Some(Digest([0xbb; 32])), ..roots };
     let third = BlockHeader { roots: Some(roots), ..first.clone() };
@@ -138,11 +138,12 @@ proptest! {
         digests: [[u8; 32]; 6],
         trx_count: u32,
         timestamp: i64,
-        format in 1..=3,
+        format in 1..=4_u8,
     ) {
         let [id, epoch, view, last_checkpoint, last_view_change, _] = numbers;
         let [previous, trx_root, write_set, result_root, checkpoint_root, next] = digests.map(Digest);
-        let next_view = (format == 3).then_some(next);
+        let next_view = (format >= 3).then_some(next);
+        let later = (format >= 4).then_some(Format(format));
         let header = BlockHeader {
             id: BlockId(id),
             epoch: Epoch(epoch),
@@ -154,7 +155,7 @@ proptest! {
             last_checkpoint: BlockId(last_checkpoint),
             last_view_change: BlockId(last_view_change),
             timestamp,
-            roots: (format > 1).then_some(Roots { result_root, checkpoint_root, next_view }),
+            roots: (format > 1).then_some(Roots { result_root, checkpoint_root, next_view, format: later }),
             ..fixed_header()
         };
         let read = BlockHeader::from_bytes(&header.to_bytes()).unwrap();
@@ -208,7 +209,7 @@ fn third_parties_can_recompute_the_hash_from_json() {
         assert_eq!(json["header"]["timestamp"], block.header.timestamp.to_string());
         let root = block.header.roots.map(|roots| roots.result_root.to_string());
         assert_eq!(json["header"].get("result_root"), root.map(serde_json::Value::from).as_ref());
-        assert_eq!(json["header"].get("next_view").is_some(), block.header.format().0 == 3);
+        assert_eq!(json["header"].get("next_view").is_some(), block.header.format().0 >= 3);
         let read: BlockInfo = serde_json::from_value(json).unwrap();
         assert_eq!(read.header.hash(), read.hash);
         assert_eq!(read, info);

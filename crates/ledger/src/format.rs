@@ -34,8 +34,11 @@ impl Format {
     /// Adds the digest of the view that the block makes ([`crate::block::Roots::next_view`]). The first format in
     /// which Mod-SMaRt orders, so that who knows it knows that protocol, too.
     pub const WITH_NEXT_VIEW: Self = Self(3);
+    /// Blocks also hold the trxs that the state refuses, each with the reason
+    /// ([`TrxResult::Refused`](crate::result::TrxResult::Refused)). The header has the fields of format 3.
+    pub const WITH_REFUSALS: Self = Self(4);
     /// The newest one that this release reads and writes.
-    pub const NEWEST: Self = Self::WITH_NEXT_VIEW;
+    pub const NEWEST: Self = Self::WITH_REFUSALS;
 
     /// The id of a response by a participant that knows this format and all before it. `random` makes it unique.
     #[must_use]

@@ -1,11 +1,14 @@
 //! What became of a trx that is in a block.
 //!
-//! A trx that breaks a rule is in no block. One that is in a block can still have changed nothing, because the
+//! A malformed, expired or forbidden trx is in no block. One that is in a block can still have changed nothing, because the
 //! state was not what it asked for. From format 2 on the header covers the results by a Merkle root of their
 //! own, so that the result of one trx can be proved like the trx itself ([`crate::receipt`]).
 
+mod reason;
+
 use serde::{Deserialize, Serialize};
 
+pub use self::reason::Reason;
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::merkle::{MerkleTree, leaf_hash};
 
@@ -22,6 +25,25 @@ pub enum TrxResult {
         /// Place of this write (of this outcome, in a COMMIT) in the trx, from 0.
         write: u16,
     },
+    /// The state does not allow this COMMITTEE or PARALLEL trx. Nothing of it has taken effect, and nothing ever
+    /// will, because its id is used up. From format 4 on.
+    Refused {
+        /// The rule that refuses it.
+        reason: Reason,
+    },
+}
+
+/// A sentence for people, whose subject is the trx.
+impl std::fmt::Display for TrxResult {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Done => f.write_str("it has taken effect"),
+            Self::ConditionFailed { write } => {
+                write!(f, "it has changed nothing: the condition of its write {write} did not hold")
+            }
+            Self::Refused { reason } => write!(f, "it was refused: {reason}"),
+        }
+    }
 }
 
 impl TrxResult {
@@ -44,6 +66,10 @@ impl Canonical for TrxResult {
                 writer.u8(1);
                 writer.u16(*write);
             }
+            Self::Refused { reason } => {
+                writer.u8(2);
+                writer.u8(*reason as u8);
+            }
         }
     }
 
@@ -51,6 +77,9 @@ impl Canonical for TrxResult {
         match reader.u8()? {
             0 => Ok(Self::Done),
             1 => Ok(Self::ConditionFailed { write: reader.u16()? }),
+            2 => Reason::from_number(reader.u8()?)
+                .map(|reason| Self::Refused { reason })
+                .ok_or(CodecError::Invalid("reason of a refusal")),
             _ => Err(CodecError::Invalid("result of a trx")),
         }
     }
@@ -70,15 +99,25 @@ mod tests {
     #[test]
     fn results_have_fixed_bytes_and_a_json_form() {
         let failed = TrxResult::ConditionFailed { write: 0x0102 };
+        let refused = TrxResult::Refused { reason: Reason::InsufficientBalance };
         for (result, leaf, json) in [
             (TrxResult::Done, vec![0], r#"{"status":"done"}"#),
             (failed, vec![1, 1, 2], r#"{"status":"condition_failed","write":258}"#),
+            (refused, vec![2, 21], r#"{"status":"refused","reason":"insufficient_balance"}"#),
         ] {
             check_codec(&result);
             assert_eq!(result.leaf(), leaf);
             assert_eq!(serde_json::to_string(&result).unwrap(), json);
             assert_eq!(serde_json::from_str::<TrxResult>(json).unwrap(), result);
         }
-        assert_eq!(TrxResult::from_bytes(&[1, 2]), Err(CodecError::Invalid("result of a trx")));
+        assert_eq!(TrxResult::from_bytes(&[1, 3]), Err(CodecError::Invalid("result of a trx")));
+    }
+
+    #[test]
+    fn the_verifier_of_the_dashboard_knows_the_same_reasons() {
+        let theirs: Vec<(Reason, String)> =
+            serde_json::from_str(include_str!("../../../web/src/verify/reasons.json")).unwrap();
+        let ours = (0..=u8::MAX).filter_map(Reason::from_number);
+        assert_eq!(theirs, ours.map(|reason| (reason, reason.to_string())).collect::<Vec<_>>());
     }
 }

@@ -431,6 +431,20 @@ pub struct StateView<'a> {
     writes: WriteSet,
 }
 
+impl Maps for StateView<'_> {
+    fn get(&self, map: &str, key: &[u8]) -> Option<&Value> {
+        Self::get(self, map, key)
+    }
+
+    fn range<'a>(
+        &'a self,
+        map: &str,
+        from: &[u8],
+    ) -> Box<dyn Iterator<Item = (&'a [u8], &'a Value)> + 'a> {
+        Box::new(self.iter_from(map, from))
+    }
+}
+
 impl<'a> StateView<'a> {
     /// A view of `base` without writes.
     #[must_use]
@@ -460,7 +474,7 @@ impl<'a> StateView<'a> {
         &'b self,
         map: &str,
         from: &[u8],
-    ) -> impl Iterator<Item = (&'b [u8], &'b Value)> {
+    ) -> impl Iterator<Item = (&'b [u8], &'b Value)> + use<'a, 'b> {
         let rows = self.writes.maps.get(map).map(|rows| rows.iter_from(from));
         let mut written = rows.into_iter().flatten().peekable();
         let mut base = self.base.range(map, from).peekable();

@@ -76,8 +76,8 @@ fn a_change_raises_the_format_when_all_participants_know_the_newer_one() {
     world.contract = Contract { protocol: Some(Protocol::Poa), format: Some(Format::FIRST) };
     assert_eq!(changed(&mut world, false, &members(20..24)), 1, "the owner wants no newer one");
     world.contract = Contract::default();
-    assert_eq!(changed(&mut world, false, &members(20..24)), 3);
-    assert_eq!(changed(&mut world, false, &members(30..31)), 3);
+    assert_eq!(changed(&mut world, false, &members(20..24)), 4);
+    assert_eq!(changed(&mut world, false, &members(30..31)), 4);
     // Each link is checked by the rules of its own view.
     assert_eq!(world.chain.verify::<BlsGeneration>().as_ref(), Ok(&world.views));
     check_codec(&world.chain);
@@ -94,13 +94,13 @@ fn a_change_raises_the_format_when_all_participants_know_the_newer_one() {
 #[test]
 fn the_format_never_goes_back() {
     let mut world = sample();
-    assert_eq!(world.view().format, Format::WITH_NEXT_VIEW);
+    assert_eq!(world.view().format, Format::NEWEST);
     let owner = world.owner.clone();
     let next = [member(30)];
     world.known = vec![Format::WITH_RESULTS];
     let req = world.request(&next, 3);
     let (bundle, _) = world.answers(&req, &next);
-    let error = ChangeError::Format { member: next[0].public(), format: Format::WITH_NEXT_VIEW };
+    let error = ChangeError::Format { member: next[0].public(), format: Format::NEWEST };
     let expected = ChainError::Change { view: ViewNumber(3), error };
     assert_eq!(link_error(&mut world, &owner, TrxType::Consensus, bundle), expected);
 }

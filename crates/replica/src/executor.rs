@@ -12,6 +12,7 @@
 //! | EXE-6 | A block takes consensus results first, then the trxs with the oldest TimeStamps, up to 900 KiB, 8192 trxs and 65536 writes. The rest stays in the pools. |
 //! | EXE-7 | Within the block the trxs are sorted by sender, in the order of the senders' key texts. The owner comes last. The trxs of one sender are sorted by TimeStamp, then by id. A result that ends the view comes last of all. |
 //! | EXE-8 | Executing the trxs in that order gives the write set and the result of each trx. |
+//! | EXE-9 | A COMMITTEE or PARALLEL trx that the state at the parent refuses is left out up to format 3. From format 4 on it is in the block, without effect and with the reason. So is one that earlier trxs of the block have made impossible. |
 //!
 //! A decision without valid trxs makes no block. [`committee`] has additional rules for `bft`
 //! groups. [`replay`] checks a block of other producers by the same rules.
@@ -36,7 +37,7 @@ use quorate_ledger::codec::decode_message;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{MAX_WRITES, WriteSet};
+use quorate_ledger::state::{MAX_WRITES, Maps, WriteSet};
 use quorate_ledger::trx::MAX_TRX;
 use quorate_ledger::view::{Protocol, View};
 
@@ -54,6 +55,7 @@ pub use rules::{
     sign_app_config, sign_chain_config,
 };
 
+use self::committee::Roster;
 use crate::proposal::{Proposal, block_time};
 
 /// What the rules need to know of the ledger and the pool.
@@ -259,7 +261,9 @@ where
     Ok(admit(ground, trx, timestamp, checked).and_then(|admitted| {
         let next_view = match &admitted.payload {
             Payload::Consensus(bundle) => admit_result::<G>(ground, view, bundle, &trx.trx_id)?,
-            _ => admit_payload(ground, view, timestamp, &admitted).map(|()| None)?,
+            _ => admit_payload(ground, view, timestamp, &admitted)
+                .or_else(|refusal| refusal.unless_recorded_in(view.format))
+                .map(|()| None)?,
         };
         Ok((admitted, next_view))
     }))
@@ -276,11 +280,24 @@ pub fn admit_payload(
     timestamp: i64,
     admitted: &Admitted,
 ) -> Result<(), Refusal> {
+    admit_payload_in(ground.state, ground, view, timestamp, admitted)
+}
+
+/// [`admit_payload`] with the roster and the records of the chains in `state`.
+fn admit_payload_in(
+    state: &dyn Maps,
+    ground: &Ground<'_>,
+    view: &View,
+    timestamp: i64,
+    admitted: &Admitted,
+) -> Result<(), Refusal> {
     let (owner, sender) = (&ground.descriptor.owner, &admitted.sender);
     match &admitted.payload {
         Payload::Consensus(bundle) => change::check_new(ground, view, bundle),
-        Payload::Committee(item) => committee::admit(ground, view, timestamp, sender, item),
-        Payload::Parallel(item) => parallel::admit(owner, view.format, ground.state, sender, item),
+        Payload::Committee(item) => {
+            committee::admit(ground, &Roster::of(state, view), view, timestamp, sender, item)
+        }
+        Payload::Parallel(item) => parallel::admit(owner, view.format, state, sender, item),
         _ => Ok(()),
     }
 }

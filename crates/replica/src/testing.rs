@@ -341,6 +341,8 @@ pub struct Net {
     pub cut: BTreeSet<usize>,
     /// Nodes whose gossip is lost.
     pub muted: BTreeSet<usize>,
+    /// The newest block format that the owner allows in a consensus change.
+    pub format: Option<quorate_ledger::format::Format>,
     encryption: Encryption,
 }
 
@@ -386,6 +388,7 @@ impl Net {
             rng: ChaCha20Rng::seed_from_u64(seed),
             cut: BTreeSet::new(),
             muted: BTreeSet::new(),
+            format: None,
             encryption,
         };
         for _ in 0..size {
@@ -556,7 +559,7 @@ impl Net {
             trx_epoch_tick,
             agreement_tick_length: 5_000,
             agreement_tick_count: 10,
-            contract: Contract { protocol, format: None },
+            contract: Contract { protocol, format: self.format },
         };
         let ticket = self.command(0, command);
         match self.reply(0, ticket) {

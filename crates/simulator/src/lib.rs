@@ -189,6 +189,7 @@ fn plan_cft(options: &Options, seed: u64) -> Plan {
         },
         interval_ms: 0,
         protocol: quorate_ledger::view::Protocol::Cft,
+        format: None,
         late: false,
         changes: 0,
         conflicts: false,
@@ -219,6 +220,8 @@ fn plan_poa(options: &Options, seed: u64) -> Plan {
         posts: rng.random_range(5..40),
         interval_ms: 500,
         protocol: quorate_ledger::view::Protocol::Poa,
+        // Groups that nodes of the last release have made keep format 3.
+        format: (seed % 3 == 2).then_some(quorate_ledger::format::Format::WITH_NEXT_VIEW),
         late: options.late,
         changes: 0,
         // The epochs of an idle `poa` group make this phase as expensive as the rest of a seed.

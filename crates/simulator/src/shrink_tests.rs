@@ -22,6 +22,7 @@ fn plan() -> Plan {
         posts: 30,
         interval_ms: 500,
         protocol: Protocol::Poa,
+        format: None,
         late: false,
         changes: 0,
         conflicts: false,

@@ -79,6 +79,8 @@ pub struct Plan {
     pub interval_ms: u64,
     /// How blocks are ordered, where there are blocks.
     pub protocol: Protocol,
+    /// The newest block format that the owner allows; `None` for the newest that there is.
+    pub format: Option<quorate_ledger::format::Format>,
     /// Whether joiners take a state of the producers instead of all blocks, where there are blocks.
     pub late: bool,
     /// Changes of the consensus while the faults strike, each to a protocol that is drawn.

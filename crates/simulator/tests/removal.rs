@@ -22,6 +22,7 @@ fn removed(producers: usize, seeds: std::ops::Range<u64>) {
             posts: 5,
             interval_ms: 500,
             protocol: Protocol::Poa,
+            format: None,
             late: false,
             changes: 0,
             conflicts: false,

@@ -21,6 +21,7 @@ fn set_back(producers: usize, users: usize, seeds: std::ops::Range<u64>) {
             posts: 12,
             interval_ms: 500,
             protocol: Protocol::Poa,
+            format: None,
             late: false,
             changes: 0,
             conflicts: false,

@@ -9,11 +9,12 @@ import { Payload } from "../parts/payload";
 import { Prove } from "../parts/prove";
 import { milliseconds } from "../format";
 import { useApi } from "../use";
+import { describeResult, type TrxResult } from "../verify/block";
 import { TRX_TYPES } from "../verify/trx";
 import type { GroupProps } from "./group";
 
 interface Receipt {
-  receipt: { header: { id: number; epoch: number }; result?: { status: string; write?: number } };
+  receipt: { header: { id: number; epoch: number }; result?: TrxResult };
 }
 
 /** Pause between two questions for a transaction that no block has, in milliseconds. */
@@ -56,12 +57,7 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
                   {header.id}
                 </a>,
               ],
-              result && [
-                "Result",
-                result.status === "done"
-                  ? "it has taken effect"
-                  : `it has changed nothing, because the condition of its write ${result.write} did not hold`,
-              ],
+              result && ["Result", describeResult(result)],
             ]}
           />
           <Prove group={group.group_id} what={{ trx: trx.TrxId }} />

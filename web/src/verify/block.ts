@@ -5,6 +5,7 @@ import { quorum } from "./faults";
 import { hashFields, leafHash, merkleRoot } from "./hash";
 import { memberKey, signedBy, viewSigned } from "./keys";
 import type { Trx } from "./proto";
+import REASONS from "./reasons.json";
 import { refuse } from "./refused";
 import { MAX_TRX, readTrx } from "./trx";
 import type { View } from "./view";
@@ -54,10 +55,10 @@ export function readHeader(reader: Reader): Header {
     lastViewChange,
   ];
   const format = reader.version >= VERSION.formats ? reader.u8() : 1;
-  if (format < 1 || format > 3) reader.wrong(`block format ${format} is not known to this page`);
+  if (format < 1 || format > 4) reader.wrong(`block format ${format} is not known to this page`);
   const roots: Uint8Array[] = [];
   // Result root, checkpoint root, and from format 3 on the next view.
-  for (let left = format === 1 ? 0 : format; left > 0; left -= 1) roots.push(reader.raw(32));
+  for (let left = format === 1 ? 0 : Math.min(format, 3); left > 0; left -= 1) roots.push(reader.raw(32));
   const header: Header = {
     ...{ group: toUuid(group), id, epoch, view, previous, trxRoot, trxCount, writeSet, timestamp, format },
     hash: hashFields(`quorate.block.v${format}`, [...fields, timestamp, ...roots]),
@@ -71,13 +72,36 @@ export function readHeader(reader: Reader): Header {
 /** The version that an encoding with this header needs. */
 export const versionOf = (header: Header): number => (header.format === 1 ? VERSION.first : VERSION.formats);
 
-/** Result of a trx: `undefined` if it took effect, else the place of the write whose condition failed. */
-export function readResult(reader: Reader): { leaf: Uint8Array; failed: number | undefined } {
-  const start = reader.position;
+/** What became of a trx in a block, as the API writes it. */
+export type TrxResult =
+  | { status: "done" }
+  | { status: "condition_failed"; write: number }
+  | { status: "refused"; reason: string };
+
+function readStatus(reader: Reader): TrxResult {
   const kind = reader.u8();
-  if (kind > 1) reader.wrong("unknown result of a trx");
-  const failed = kind === 1 ? reader.u16() : undefined;
-  return { leaf: reader.since(start), failed };
+  if (kind === 0) return { status: "done" };
+  if (kind === 1) return { status: "condition_failed", write: reader.u16() };
+  const reason = kind === 2 ? REASONS[reader.u8()]?.[0] : undefined;
+  return reason ? { status: "refused", reason } : reader.wrong("unknown result of a trx");
+}
+
+/** Reads a result, and its bytes, which are the leaf under the result root. */
+export function readResult(reader: Reader): TrxResult & { leaf: Uint8Array } {
+  const start = reader.position;
+  return { ...readStatus(reader), leaf: reader.since(start) };
+}
+
+/** A result as a sentence whose subject is the trx. */
+export function describeResult(result: TrxResult): string {
+  switch (result.status) {
+    case "done":
+      return "it has taken effect";
+    case "condition_failed":
+      return `it has changed nothing: the condition of its write ${result.write} did not hold`;
+    case "refused":
+      return `it was refused: ${REASONS.find(([name]) => name === result.reason)?.[1] ?? result.reason}`;
+  }
 }
 
 export interface Block {

@@ -3,7 +3,7 @@
  * heights. What is trusted is the seed alone; without one the report names the owner and the group for the reader to
  * compare.
  */
-import { certifies, readBlock, readCertificate, withinView } from "./block";
+import { certifies, describeResult, readBlock, readCertificate, withinView } from "./block";
 import { fromBase64, toHex } from "./bytes";
 import { checkBundle, RESULTS } from "./change";
 import { Reader, VERSION } from "./codec";
@@ -155,11 +155,6 @@ function checkReceiptFile(file: Json, { views, base }: Checked): Report {
   const named = file["trx_id"];
   if (typeof named === "string" && named !== trx.trxId)
     refuse(`the receipt is of trx ${trx.trxId}, not ${named}`);
-  const failed = result?.failed;
-  const effect =
-    failed === undefined
-      ? "it has taken effect"
-      : `nothing was changed: the condition of write ${failed} did not hold`;
   return {
     ...base,
     kind: "receipt",
@@ -167,7 +162,7 @@ function checkReceiptFile(file: Json, { views, base }: Checked): Report {
     facts: [
       ["Sender", trx.senderPubkey],
       ["Type", TRX_TYPES[trx.type] ?? String(trx.type)],
-      ["Result", result ? effect : "blocks of format 1 do not say what became of it"],
+      ["Result", result ? describeResult(result) : "blocks of format 1 do not say what became of it"],
       ["Block hash", toHex(header.hash)],
       ["Time of the block", time(header.timestamp)],
       [

@@ -8,6 +8,7 @@ import {
   withinView,
   type Certificate,
   type Header,
+  type TrxResult,
 } from "./block";
 import { Reader, VERSION } from "./codec";
 import { inTree } from "./hash";
@@ -27,7 +28,7 @@ export interface Receipt {
   header: Header;
   certificate: Certificate;
   /** From block format 2 on. */
-  result?: { leaf: Uint8Array; failed: number | undefined; path: Uint8Array[] };
+  result?: TrxResult & { leaf: Uint8Array; path: Uint8Array[] };
 }
 
 export function readReceipt(reader: Reader): Receipt {

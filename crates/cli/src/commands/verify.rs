@@ -415,10 +415,7 @@ pub fn settled(file: &Value, seed: Option<&Seed>) -> Result<Report> {
 fn became(result: Option<TrxResult>) -> String {
     match result {
         None => "blocks of format 1 do not say what became of it".to_owned(),
-        Some(TrxResult::Done) => "it has taken effect".to_owned(),
-        Some(TrxResult::ConditionFailed { write }) => {
-            format!("it has changed nothing: the condition of its write {write} did not hold")
-        }
+        Some(result) => result.to_string(),
     }
 }
 

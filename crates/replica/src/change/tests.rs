@@ -100,8 +100,8 @@ fn a_change_can_choose_only_what_there_is() {
     };
     let text = "protocol must be one of [poa bft], not \"cft\"";
     assert_eq!(error(Some(Protocol::Cft), None).as_deref(), Some(text));
-    let text = "block_format must be from 1 to 3, not 4";
-    assert_eq!(error(None, Some(Format(4))).as_deref(), Some(text));
+    let text = "block_format must be from 1 to 4, not 5";
+    assert_eq!(error(None, Some(Format(5))).as_deref(), Some(text));
     assert_eq!(error(Some(Protocol::Poa), Some(Format(1))), None);
 }
 

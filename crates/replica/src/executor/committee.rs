@@ -24,8 +24,9 @@ use quorate_crypto::view::ViewPublicKey;
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::ids::{BlockId, Epoch};
 use quorate_ledger::proto::{Admission, CommitteeAction, CommitteeItem, TrxType};
+use quorate_ledger::result::Reason;
 use quorate_ledger::rings::{self, Candidate, MAX_WEIGHT};
-use quorate_ledger::state::{State, StateView, Value, WriteError};
+use quorate_ledger::state::{Maps, State, StateView, Value, WriteError};
 use quorate_ledger::trx::Sender;
 use quorate_ledger::view::{MAX_COMMITTEE, Producer, Protocol, View};
 
@@ -148,23 +149,14 @@ fn wrong(why: impl Into<String>) -> Refusal {
     Refusal::Payload { kind: TrxType::Committee.as_str_name(), why: why.into() }
 }
 
-/// A refusal for something that may have been allowed when the trx was made.
-fn late(why: &str) -> Refusal {
-    Refusal::Committee(why.to_owned())
-}
-
 impl Roster {
     /// The roster in a view. Until votes change it, it has the producers of the view, with equal
     /// weights.
     #[must_use]
-    pub fn of(state: &State, view: &View) -> Self {
-        Self::read_from(state.get(layout::COMMITTEE, ROSTER), view)
-    }
-
-    fn read_from(value: Option<&Value>, view: &View) -> Self {
+    pub fn of(state: &dyn Maps, view: &View) -> Self {
         let known =
             |bytes: &Value| Self::from_bytes(bytes).expect("the executor writes what it can read");
-        value.map_or_else(
+        state.get(layout::COMMITTEE, ROSTER).map_or_else(
             || Self {
                 members: view.producers.iter().map(|producer| (producer.member, 1)).collect(),
                 ..Self::default()
@@ -236,6 +228,33 @@ fn action(item: &CommitteeItem) -> Result<CommitteeAction, Refusal> {
     CommitteeAction::try_from(item.action).map_err(|_| wrong("unknown action"))
 }
 
+fn weight(item: &CommitteeItem) -> Result<u8, Refusal> {
+    let weight = u8::try_from(item.weight).ok().filter(|weight| (1..=MAX_WEIGHT).contains(weight));
+    weight.ok_or_else(|| wrong(format!("a weight is from 1 to {MAX_WEIGHT}")))
+}
+
+fn view_key(item: &CommitteeItem) -> Result<ViewPublicKey, Refusal> {
+    let key = item.view_key.as_slice().try_into().map(ViewPublicKey);
+    key.ok().filter(ViewPublicKey::is_valid).ok_or_else(|| wrong("it names no key"))
+}
+
+/// Refuses what no state allows. This check comes first, so that a producer never takes a malformed trx for one
+/// that its block may hold with a reason.
+fn check_fields(action: CommitteeAction, item: &CommitteeItem) -> Result<(), Refusal> {
+    match action {
+        CommitteeAction::Add => subject(item).and(weight(item)).map(drop),
+        CommitteeAction::Remove => subject(item).map(drop),
+        CommitteeAction::Key => view_key(item).map(drop),
+        CommitteeAction::Settings
+            if Admission::try_from(item.admission).is_err()
+                || u16::try_from(item.faulty).is_err() =>
+        {
+            Err(wrong("unknown settings"))
+        }
+        CommitteeAction::Settings | CommitteeAction::Rotate => Ok(()),
+    }
+}
+
 /// COM-3: whether one trx of this sender is enough.
 fn decides_alone(
     ground: &Ground<'_>,
@@ -254,13 +273,14 @@ fn decides_alone(
     }
 }
 
-/// COM-1 to COM-6: checks a trx against the state at the parent.
+/// COM-1 to COM-6: checks a trx against a roster, and the announcements at the parent.
 ///
 /// # Errors
 /// [`Refusal::Payload`] for what is never allowed, [`Refusal::Committee`] for what may have been
 /// allowed when the trx was made.
 pub fn admit(
     ground: &Ground<'_>,
+    roster: &Roster,
     view: &View,
     timestamp: i64,
     sender: &Sender,
@@ -270,56 +290,48 @@ pub fn admit(
         return Err(wrong("it is of another group"));
     }
     let (member, action) = (member_of(sender)?, action(item)?);
+    check_fields(action, item)?;
     if view.protocol != Protocol::Bft {
-        return Err(late("the committee of this group is the owner's to change"));
+        return Err(Refusal::Committee(Reason::NoElections));
     }
     if item.view != view.number.0 {
-        return Err(late("it is about another view"));
+        return Err(Refusal::Committee(Reason::OtherView));
     }
-    let roster = Roster::of(ground.state, view);
     let votes = view.index_of(&member).is_some();
     match action {
-        CommitteeAction::Key => return admit_key(&roster, view, &member, item),
+        CommitteeAction::Key => return admit_key(roster, view, &member, item),
         CommitteeAction::Add => {
             let subject = subject(item)?;
-            let weight = u8::try_from(item.weight).unwrap_or_default();
-            if !(1..=MAX_WEIGHT).contains(&weight) {
-                return Err(wrong(format!("a weight is from 1 to {MAX_WEIGHT}")));
-            }
             if layout::announced_producer(ground.state, &subject).is_none()
                 && subject != ground.descriptor.owner
             {
-                return Err(late("the member has not announced itself as producer"));
+                return Err(Refusal::Committee(Reason::NotAnnounced));
             }
-            if roster.members.get(&subject) == Some(&weight) {
-                return Err(late("the member is there already"));
+            if roster.members.get(&subject) == Some(&weight(item)?) {
+                return Err(Refusal::Committee(Reason::MemberExists));
             }
             if !roster.members.contains_key(&subject) && roster.members.len() >= MAX_MEMBERS {
-                return Err(late("there are as many members as there may be"));
+                return Err(Refusal::Committee(Reason::TooManyMembers));
             }
         }
         CommitteeAction::Remove => {
             if !roster.members.contains_key(&subject(item)?) {
-                return Err(late("there is no such member"));
+                return Err(Refusal::Committee(Reason::NoSuchMember));
             }
             if roster.members.len() == 1 {
-                return Err(late("the last member cannot leave"));
+                return Err(Refusal::Committee(Reason::LastMember));
             }
         }
         CommitteeAction::Rotate => match &roster.elected {
             Some(elected) if timestamp <= elected.deadline => {
-                return Err(late("another committee is being formed already"));
+                return Err(Refusal::Committee(Reason::ElectionUnderWay));
             }
             _ => {}
         },
-        CommitteeAction::Settings => {
-            if Admission::try_from(item.admission).is_err() || u16::try_from(item.faulty).is_err() {
-                return Err(wrong("unknown settings"));
-            }
-        }
+        CommitteeAction::Settings => {}
     }
-    if !votes && !decides_alone(ground, &roster, sender, item) {
-        return Err(late("only producers vote about the committee"));
+    if !votes && !decides_alone(ground, roster, sender, item) {
+        return Err(Refusal::Committee(Reason::NotAProducer));
     }
     Ok(())
 }
@@ -331,15 +343,14 @@ fn admit_key(
     member: &MemberPublicKey,
     item: &CommitteeItem,
 ) -> Result<(), Refusal> {
-    let key = item.view_key.as_slice().try_into().map(ViewPublicKey);
-    let key = key.ok().filter(ViewPublicKey::is_valid).ok_or_else(|| wrong("it names no key"))?;
+    let key = view_key(item)?;
     let taken = roster.keys.values().chain(view.producers.iter().map(|p| &p.view_key));
     if taken.into_iter().any(|other| *other == key) {
-        return Err(late("the key is in use"));
+        return Err(Refusal::Committee(Reason::KeyInUse));
     }
     let elected = roster.elected.iter().flat_map(|elected| &elected.committee);
     if roster.keys.contains_key(member) || !elected.into_iter().any(|other| other == member) {
-        return Err(late("no key of this member is missing"));
+        return Err(Refusal::Committee(Reason::KeyNotMissing));
     }
     Ok(())
 }
@@ -354,7 +365,7 @@ pub(super) fn execute(
     item: &CommitteeItem,
 ) -> Result<(), WriteError> {
     let view = position.view;
-    let mut roster = Roster::read_from(state.get(layout::COMMITTEE, ROSTER), view);
+    let mut roster = Roster::of(state, view);
     let (Ok(member), Ok(action)) = (member_of(sender), action(item)) else { return Ok(()) };
     if action == CommitteeAction::Key {
         if let Ok(bytes) = item.view_key.as_slice().try_into() {
@@ -446,8 +457,10 @@ pub(super) fn close(
         }
         return Ok(None);
     }
-    let Some(written) = written else { return Ok(None) };
-    let mut roster = Roster::read_from(Some(written), view);
+    if written.is_none() {
+        return Ok(None);
+    }
+    let mut roster = Roster::of(state, view);
     let Some(elected) = &roster.elected else {
         let blocks = position.block.0.saturating_sub(view.parent.0.0);
         if roster.rotate_after > 0 && blocks >= roster.rotate_after {

@@ -1,21 +1,22 @@
 //! Executes trxs: what each one writes to the state.
 
 use prost::Message as _;
+use quorate_ledger::format::Format;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AnnounceType, AppConfigItem, ChangeConsensusResultBundle, MapWrite,
     MapWriteBatch, MapWriteOp, Trx,
 };
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{State, StateView, Value, WriteError, WriteSet};
+use quorate_ledger::result::{Reason, TrxResult};
+use quorate_ledger::state::{Maps, State, StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::Sender;
 use quorate_ledger::view::View;
 
 use super::committee::{self, Position};
 use super::layout::{self, Proof, ViewEntry};
 use super::rules::{Admitted, Ground, Payload, is_success};
-use super::{parallel, users};
+use super::{admit_payload_in, parallel, users};
 
 /// The result of executing the trxs of a block.
 #[derive(Clone, PartialEq, Debug)]
@@ -42,6 +43,10 @@ pub fn execute<'a>(
     let mut state = StateView::new(ground.state);
     let (mut results, mut changed) = (Vec::new(), false);
     for (trx, admitted) in trxs {
+        if let Some(reason) = refusal(ground, &state, position, admitted) {
+            results.push(TrxResult::Refused { reason });
+            continue;
+        }
         let mut result = TrxResult::Done;
         let written = match &admitted.payload {
             Payload::Post => Ok(()),
@@ -91,6 +96,21 @@ pub fn execute<'a>(
     let next_view = committee::close(&mut state, position, changed);
     let next_view = next_view.expect("the rules keep writes within the limits of the state");
     Executed { writes: state.into_writes(), results, next_view }
+}
+
+/// EXE-9: why a trx has no effect in its block. `state` has the writes of the block's earlier trxs.
+fn refusal(
+    ground: &Ground<'_>,
+    state: &StateView<'_>,
+    position: &Position<'_>,
+    admitted: &Admitted,
+) -> Option<Reason> {
+    let Position { view, timestamp, .. } = *position;
+    if view.format < Format::WITH_REFUSALS {
+        return None;
+    }
+    let admit = |state: &dyn Maps| admit_payload_in(state, ground, view, timestamp, admitted);
+    admit(ground.state).and_then(|()| admit(state)).err()?.recorded_in(view.format)
 }
 
 /// The state after block 0: it has the owner's announcement, the genesis proof and view 0.

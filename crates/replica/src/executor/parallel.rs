@@ -28,7 +28,7 @@ pub use quorate_ledger::parallel::Final;
 use quorate_ledger::parallel::derive::Moved;
 use quorate_ledger::parallel::{Item, MAX_MEMBERS, Outcome, Payment, Title, agreement};
 use quorate_ledger::proto::{MapWriteBatch, TrxType};
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::{Maps, StateView, WriteError};
 use quorate_ledger::trx::Sender;
 
@@ -62,8 +62,8 @@ fn wrong(why: impl Into<String>) -> Refusal {
 }
 
 /// A refusal for something that may have been allowed when the trx was made.
-fn late(why: impl Into<String>) -> Refusal {
-    Refusal::Parallel(why.into())
+fn late(reason: Reason, why: impl Into<String>) -> Refusal {
+    Refusal::Parallel(reason, why.into())
 }
 
 /// Largest number of writes that an item can cause.
@@ -96,20 +96,24 @@ pub fn admit(
 ) -> Result<(), Refusal> {
     if format < Format::WITH_NEXT_VIEW {
         let needed = Format::WITH_NEXT_VIEW;
-        return Err(late(format!(
-            "parallel chains need blocks of format {needed}, and this group's have format {format}: \
+        return Err(late(
+            Reason::OldFormat,
+            format!(
+                "parallel chains need blocks of format {needed}, and this group's have format {format}: \
              a change of the consensus raises it"
-        )));
+            ),
+        ));
     }
     let member = member_of(sender)?;
     let owner = member == *owner;
     let known = |title: &Title| {
-        founded(state, title).ok_or_else(|| late(format!("there is no parallel chain {title}")))
+        founded(state, title)
+            .ok_or_else(|| late(Reason::NoSuchChain, format!("there is no parallel chain {title}")))
     };
     match item {
         Item::Write(parts) => {
+            parts.iter().flat_map(|part| &part.writes).try_for_each(check_maps)?;
             for part in parts {
-                part.writes.iter().try_for_each(check_maps)?;
                 if let Ok(title) = part.title.parse() {
                     known(&title)?;
                 }
@@ -117,7 +121,10 @@ pub fn admit(
         }
         Item::Commit(title, _) => {
             if !known(title)?.members.contains(&member) {
-                return Err(late(format!("this key is no member of the parallel chain {title}")));
+                return Err(late(
+                    Reason::NotAChainMember,
+                    format!("this key is no member of the parallel chain {title}"),
+                ));
             }
         }
         Item::Create { title, .. } => {
@@ -125,10 +132,16 @@ pub fn admit(
                 return Err(Refusal::NotOwner);
             }
             if founded(state, title).is_some() {
-                return Err(late(format!("there is a parallel chain {title} already")));
+                return Err(late(
+                    Reason::ChainExists,
+                    format!("there is a parallel chain {title} already"),
+                ));
             }
             if chains(state).count() >= MAX_CHAINS {
-                return Err(late(format!("a group has at most {MAX_CHAINS} parallel chains")));
+                return Err(late(
+                    Reason::TooManyChains,
+                    format!("a group has at most {MAX_CHAINS} parallel chains"),
+                ));
             }
         }
         Item::Member(title, subject, joins) => {
@@ -141,32 +154,34 @@ pub fn admit(
             let chain = known(title)?;
             check_change(&chain, subject, *joins)?;
             if !joins && chain.members.len() == 1 {
-                return Err(late("the last member cannot quit"));
+                return Err(late(Reason::LastMember, "the last member cannot quit"));
             }
             if proposals(state, title).count() >= MAX_PROPOSALS {
-                return Err(late("too many proposals wait for votes"));
+                return Err(late(Reason::TooManyProposals, "too many proposals wait for votes"));
             }
         }
         Item::Vote(title, proposal, _) => {
             if !known(title)?.members.contains(&member) {
-                return Err(late("only members vote"));
+                return Err(late(Reason::NotAChainMember, "only members vote"));
             }
             Proposal::read(&StateView::new(state), title, proposal)
-                .ok_or_else(|| late("no such proposal waits"))?;
+                .ok_or_else(|| late(Reason::NoSuchProposal, "no such proposal waits"))?;
         }
         Item::Issue(_) if !owner => return Err(Refusal::NotOwner),
         Item::Issue(_) => {}
         Item::Pay(Some(title), _) | Item::Withdraw(title, _) => drop(known(title)?),
         Item::Pay(None, payment) => check_balance(state, &member, payment)?,
         Item::Deposit(title, payment, writes) => {
+            check_maps(writes)?;
             known(title)?;
             check_balance(state, &member, payment)?;
-            check_maps(writes)?;
         }
         Item::Cancel(title, proposal) => {
             let found = Proposal::read(&StateView::new(state), title, proposal);
-            if found.ok_or_else(|| late("no such proposal waits"))?.by != member {
-                return Err(late("only who made a proposal takes it back"));
+            if found.ok_or_else(|| late(Reason::NoSuchProposal, "no such proposal waits"))?.by
+                != member
+            {
+                return Err(late(Reason::NotTheProposer, "only who made a proposal takes it back"));
             }
         }
     }
@@ -186,9 +201,12 @@ pub fn check_main_blocks(
     for Outcome { height, main, .. } in outcomes {
         if hash_of(BlockId(main.block)) != Some(main.hash) && !mutated(Mutant::ParMainUncompared) {
             let block = main.block;
-            return Err(late(format!(
-                "height {height} is derived from a main block {block} that the group does not have"
-            )));
+            return Err(late(
+                Reason::UnknownMainBlock,
+                format!(
+                    "height {height} is derived from a main block {block} that the group does not have"
+                ),
+            ));
         }
     }
     Ok(())
@@ -208,18 +226,22 @@ fn check_balance(
 ) -> Result<(), Refusal> {
     let has = assets::balance(state, &payment.asset, member);
     if has < payment.amount {
-        return Err(late(format!("there are {has} {}, not {}", payment.asset, payment.amount)));
+        return Err(late(
+            Reason::InsufficientBalance,
+            format!("there are {has} {}, not {}", payment.asset, payment.amount),
+        ));
     }
     Ok(())
 }
 
 fn check_change(founded: &Founded, member: &MemberPublicKey, joins: bool) -> Result<(), Refusal> {
     match (joins, founded.members.contains(member)) {
-        (true, true) => Err(late("this key is a member already")),
-        (false, false) => Err(late("this key is no member")),
-        (true, false) if founded.members.len() >= MAX_MEMBERS => {
-            Err(late(format!("a parallel chain has at most {MAX_MEMBERS} members")))
-        }
+        (true, true) => Err(late(Reason::MemberExists, "this key is a member already")),
+        (false, false) => Err(late(Reason::NoSuchMember, "this key is no member")),
+        (true, false) if founded.members.len() >= MAX_MEMBERS => Err(late(
+            Reason::TooManyMembers,
+            format!("a parallel chain has at most {MAX_MEMBERS} members"),
+        )),
         _ => Ok(()),
     }
 }

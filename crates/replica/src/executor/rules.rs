@@ -18,6 +18,7 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::is_age_file;
 use quorate_ledger::announce;
 use quorate_ledger::codec::decode_message;
+use quorate_ledger::format::Format;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::{GroupId, TrxId};
 use quorate_ledger::parallel;
@@ -26,6 +27,7 @@ use quorate_ledger::proto::{
     ChainSendTrxRuleListItem, ChangeConsensusResult, ChangeConsensusResultBundle, CommitteeItem,
     MapWriteBatch, SetTrxAuthModeItem, Trx, TrxAuthMode, TrxType, UpdGroupUserItem,
 };
+use quorate_ledger::result::Reason;
 use quorate_ledger::state::{MAX_KEY, State};
 use quorate_ledger::trx::{self, Limits, Sender, TrxError};
 
@@ -62,11 +64,11 @@ pub enum Refusal {
     },
     /// The committee does not allow this now, but may have allowed it when the trx was made.
     #[error("{0}")]
-    Committee(String),
+    Committee(Reason),
     /// The state of a parallel chain does not allow this now, but may have allowed it when the trx
-    /// was made.
-    #[error("{0}")]
-    Parallel(String),
+    /// was made. The text has names and amounts.
+    #[error("{1}")]
+    Parallel(Reason, String),
     /// The ledger has a result of this consensus change or of a later one.
     #[error("consensus change refused: {0}")]
     Change(String),
@@ -77,6 +79,25 @@ impl Refusal {
     #[must_use]
     pub const fn is_fault(&self) -> bool {
         matches!(self, Self::Trx(_) | Self::Malformed | Self::NotOwner | Self::Payload { .. })
+    }
+
+    /// The reason with which a block of this format holds the trx (EXE-9); `None` if no block may hold it.
+    ///
+    /// A sender without permission must not be able to fill the ledger, and clients take a CONSENSUS trx in a block
+    /// for a success. So blocks hold neither.
+    #[must_use]
+    pub fn recorded_in(&self, format: Format) -> Option<Reason> {
+        match self {
+            Self::Committee(reason) | Self::Parallel(reason, _) => {
+                (format >= Format::WITH_REFUSALS).then_some(*reason)
+            }
+            _ => None,
+        }
+    }
+
+    /// Keeps this refusal only if it keeps the trx out of blocks of this format.
+    pub(crate) fn unless_recorded_in(self, format: Format) -> Result<(), Self> {
+        self.recorded_in(format).map(drop).ok_or(self)
     }
 }
 

@@ -1,4 +1,5 @@
-//! Takes trxs that the rules refuse out of the pool.
+//! Takes trxs that the rules refuse out of the pool. From block format 4 on, a trx that only the
+//! state refuses stays, because the next block takes it with the reason (EXE-9).
 //!
 //! | line | rule |
 //! |---|---|
@@ -60,6 +61,7 @@ impl<C: Core> Replica<C> {
         let admitted =
             executor::admit(&ground, trx, self.pool.expiry_time(self.now, &self.ledger), true)?;
         self.admit_payload(chain, trx, &admitted)
+            .or_else(|refusal| refusal.unless_recorded_in(chain.view().format))
     }
 
     /// The own or the gossiped trxs of a scope that the rules refuse.
@@ -77,7 +79,10 @@ impl<C: Core> Replica<C> {
                     if scope > Scope::Time =>
                 {
                     let admitted = executor::admit(&ground, trx, i64::MIN, true);
-                    admitted.and_then(|admitted| self.admit_payload(chain, trx, &admitted)).err()
+                    admitted
+                        .and_then(|admitted| self.admit_payload(chain, trx, &admitted))
+                        .or_else(|refusal| refusal.unless_recorded_in(chain.view().format))
+                        .err()
                 }
                 kind if scope == Scope::All => {
                     executor::permit(&ground, &trx.sender()?, kind).err()
@@ -129,7 +134,7 @@ impl<C: Core> Replica<C> {
         };
         match self.judge(chain, &trx.trx) {
             Ok(()) => self.pool.keep_gossiped(self.now, id, trx),
-            Err(Refusal::Forbidden(_) | Refusal::Committee(_) | Refusal::Parallel(_)) => {
+            Err(Refusal::Forbidden(_) | Refusal::Committee(_) | Refusal::Parallel(..)) => {
                 self.pool.keep_early(self.now, (came, id, trx));
             }
             Err(_) => {}

@@ -97,6 +97,10 @@ impl Hunt {
         };
         let mut plan = plan(&options, seed);
         plan.conflicts = matches!(self.story, Story::Conflicts);
+        if plan.conflicts {
+            // Nodes drop refused payments only where blocks cannot hold them.
+            plan.format = Some(quorate_ledger::format::Format::WITH_NEXT_VIEW);
+        }
         plan.traitors.clone_from(&self.traitors);
         if let Some(faults) = &self.faults {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_ledger::format::Format;
 use quorate_ledger::proto::{
     ActionType, Admission, ChainConfigItem, ChainConfigType, ChainSendTrxRuleListItem,
     CommitteeAction, CommitteeItem,
@@ -30,7 +31,13 @@ fn committee(net: &Net) -> Vec<usize> {
 
 /// A group whose committee of `n` has a leader. All `size` nodes have announced themselves.
 pub(super) fn led(size: usize, n: usize, seed: u64) -> Net {
+    led_in(Format::NEWEST, size, n, seed)
+}
+
+/// The same with blocks of this format.
+pub(super) fn led_in(format: Format, size: usize, n: usize, seed: u64) -> Net {
     let mut net = Net::with_committee(size, 1, seed);
+    net.format = Some(format);
     for index in 1..size {
         net.announce(index, AnnounceType::AsProducer);
     }

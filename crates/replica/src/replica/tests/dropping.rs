@@ -1,10 +1,12 @@
 //! Trxs that the rules refuse after a node has accepted them.
 
+use quorate_ledger::format::Format;
 use quorate_ledger::proto::{
     ActionType, ChainConfigType, ChainSendTrxRuleListItem, ParallelAction, ParallelItem, Trx,
 };
+use quorate_ledger::result::Reason;
 
-use super::committee::led;
+use super::committee::{led, led_in};
 use super::*;
 use crate::dropped::Dropped;
 use crate::testing::member;
@@ -86,9 +88,41 @@ fn median_latency(net: &mut Net) -> u64 {
     times[10]
 }
 
+fn result(net: &Net, index: usize, id: TrxId) -> TrxResult {
+    let blocks = net.nodes[index].committed.iter();
+    let mut all = blocks.flat_map(|(_, block)| block.trxs.iter().zip(&block.results));
+    *all.find(|(trx, _)| trx.id() == Some(id)).expect("a block has it").1
+}
+
 #[test]
-fn a_hundred_payments_without_cover_end_and_slow_nothing_down() {
-    let mut net = led(5, 4, 80);
+fn blocks_hold_a_hundred_payments_without_cover_with_the_reason_and_for_good() {
+    let mut net = led(5, 4, 87);
+    fund(&mut net, USER);
+    let before = median_latency(&mut net);
+    let all = [(); 101].map(|()| pay(&mut net, USER));
+    let copies = all.map(|id| waiting(&net, USER, id));
+    ordered(&mut net, &all);
+    assert_idle(&mut net);
+    let after = median_latency(&mut net);
+    assert!(after <= before * 5 / 4, "{before} virtual ms, then {after}");
+    let refused = TrxResult::Refused { reason: Reason::InsufficientBalance };
+    assert_eq!(all.iter().filter(|id| result(&net, USER, **id) == refused).count(), 100);
+    assert!(all.iter().all(|id| dropped(&net, USER, *id).is_none()));
+    // A restarted node executes the refusals again, and a saved copy cannot spend new money.
+    net.kill(USER);
+    net.nodes[USER].journal.drop_snapshot();
+    net.start(USER);
+    fund(&mut net, USER);
+    copies.iter().for_each(|copy| gossip(&mut net, 0, copy));
+    assert_idle(&mut net);
+    let last = pay(&mut net, USER);
+    ordered(&mut net, &[last]);
+    assert_eq!(result(&net, 0, last), TrxResult::Done);
+}
+
+#[test]
+fn older_formats_drop_a_hundred_payments_without_cover_and_slow_nothing_down() {
+    let mut net = led_in(Format::WITH_NEXT_VIEW, 5, 4, 80);
     fund(&mut net, 0);
     let before = median_latency(&mut net);
     // The leader proposes the first payment at once, and alone.
@@ -110,7 +144,7 @@ fn a_hundred_payments_without_cover_end_and_slow_nothing_down() {
 
 #[test]
 fn a_copy_that_arrives_after_the_refusal_does_not_wait_for_new_money() {
-    let mut net = led(5, 4, 81);
+    let mut net = led_in(Format::WITH_NEXT_VIEW, 5, 4, 81);
     fund(&mut net, 0);
     let (first, second) = (pay(&mut net, 0), pay(&mut net, 0));
     let copy = waiting(&net, 0, second);
@@ -130,7 +164,7 @@ fn a_copy_that_arrives_after_the_refusal_does_not_wait_for_new_money() {
 
 #[test]
 fn a_producer_keeps_a_payment_that_arrives_before_the_block_with_its_money() {
-    let mut net = led(5, 4, 82);
+    let mut net = led_in(Format::WITH_NEXT_VIEW, 5, 4, 82);
     net.cut.insert(3);
     let issue = transfer(&mut net, 0, ParallelAction::Issue, USER);
     net.run_until("issued", |net| net.nodes[USER].has(&issue));
@@ -171,7 +205,7 @@ fn a_post_made_offline_is_dropped_only_if_its_author_is_still_denied() {
 
 #[test]
 fn a_ledger_that_has_lost_its_end_drops_nothing_that_the_lost_blocks_allowed() {
-    let mut net = led(5, 4, 84);
+    let mut net = led_in(Format::WITH_NEXT_VIEW, 5, 4, 84);
     fund(&mut net, USER);
     net.cut.insert(USER);
     let id = pay(&mut net, USER);

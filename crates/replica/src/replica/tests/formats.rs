@@ -42,7 +42,7 @@ fn a_change_raises_the_format_and_everything_still_verifies() {
     for node in &net.nodes {
         let Ok(Answer::ViewChain(chain)) = node.query(Query::ViewChain) else { panic!("none") };
         let views = chain.verify::<BlsGeneration>().expect("holds");
-        assert_eq!(views.iter().map(|view| view.format.0).collect::<Vec<_>>(), [1, 3]);
+        assert_eq!(views.iter().map(|view| view.format.0).collect::<Vec<_>>(), [1, 4]);
         for (trx, expected) in &results {
             let Ok(Answer::Receipt(receipt)) = node.query(Query::Receipt(*trx)) else {
                 panic!("none")

@@ -220,7 +220,7 @@ impl<C: Actor> PoaWorld<C> {
                 trx_epoch_tick: self.plan.interval_ms,
                 agreement_tick_length: 5_000,
                 agreement_tick_count: 10,
-                contract: Contract { protocol, format: None },
+                contract: Contract { protocol, format: self.plan.format },
             };
             self.command(Place { node: 0, group }, command);
         }

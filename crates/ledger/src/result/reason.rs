@@ -1,0 +1,55 @@
+//! Why the state refuses a trx.
+//!
+//! A block holds the number of a reason and no text: nodes must agree on every byte of a block, and a text with
+//! names or amounts would show a part of the encrypted payload.
+
+use serde::{Deserialize, Serialize};
+
+macro_rules! reasons {
+    ($($number:literal $name:ident $text:literal,)*) => {
+        /// Why the state refuses a trx that it may have allowed when the trx was made. JSON has the name in snake case.
+        #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
+        #[serde(rename_all = "snake_case")]
+        #[repr(u8)]
+        pub enum Reason {
+            $(#[doc = $text] #[error($text)] $name = $number,)*
+        }
+
+        impl Reason {
+            /// The reason with this number in a block; `None` if there is none.
+            #[must_use]
+            pub const fn from_number(number: u8) -> Option<Self> {
+                match number {
+                    $($number => Some(Self::$name),)*
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+reasons! {
+    0 NoElections "the committee of this group is the owner's to change",
+    1 OtherView "it is about another view",
+    2 NotAnnounced "the member has not announced itself as producer",
+    3 MemberExists "the member is there already",
+    4 TooManyMembers "there are as many members as there may be",
+    5 NoSuchMember "there is no such member",
+    6 LastMember "the last member cannot leave",
+    7 ElectionUnderWay "another committee is being formed already",
+    8 NotAProducer "only producers vote about the committee",
+    9 KeyInUse "the key is in use",
+    10 KeyNotMissing "no key of this member is missing",
+    11 NoElection "no election is under way",
+    12 ElectionNeeded "the election replaces a producer that is no member any more",
+    13 OldFormat "the group's block format does not allow it: a change of the consensus raises the format",
+    14 NoSuchChain "there is no such parallel chain",
+    15 ChainExists "there is such a parallel chain already",
+    16 TooManyChains "the group has as many parallel chains as it may",
+    17 NotAChainMember "the sender is no member of the parallel chain",
+    18 TooManyProposals "too many proposals wait for votes",
+    19 NoSuchProposal "no such proposal waits",
+    20 NotTheProposer "only who made a proposal takes it back",
+    21 InsufficientBalance "the sender's balance is too low",
+    22 UnknownMainBlock "the commit names a main block that the group does not have",
+}
