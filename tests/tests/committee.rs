@@ -85,17 +85,8 @@ fn a_member_is_voted_in_takes_a_seat_and_the_history_verifies_offline() {
         let file = receipt.to_str().expect("a path");
         assert_eq!(at(&cluster, "u1", &["trx", "get", &id, &trx, "--receipt", file]), 0);
         let owner = cluster.node("p1").info().api.clone();
-        let change = [
-            "consensus",
-            "change",
-            &id,
-            "--epoch-tick",
-            "700",
-            "--api",
-            &owner,
-            "--output",
-            "json",
-        ];
+        let change =
+            ["consensus", "change", &id, "--protocol", "poa", "--api", &owner, "--output", "json"];
         assert_eq!(json_of(&quorate(&change))["resets"], json!(["rotate_after 1000"]));
         cluster.stop().await.expect("the others stop well");
         for kind in ["receipt", "chain"] {

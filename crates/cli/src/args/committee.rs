@@ -37,6 +37,11 @@ pub enum CommitteeCommand {
         /// Group id.
         group: String,
     },
+    /// Vote to call off an election that waits for a member. The present committee stays.
+    Cancel {
+        /// Group id.
+        group: String,
+    },
     /// Vote to change how the group chooses committees. Omitted settings keep their values.
     Set(CommitteeSettings),
 }

@@ -20,6 +20,9 @@ pub async fn run(api: &Api, command: CommitteeCommand) -> Result<Report> {
         CommitteeCommand::Rotate { group } => {
             vote(api, &group, json!({ "action": "rotate" })).await
         }
+        CommitteeCommand::Cancel { group } => {
+            vote(api, &group, json!({ "action": "cancel" })).await
+        }
         CommitteeCommand::Set(CommitteeSettings { group, faulty, rotate_after, admission }) => {
             let body = json!({
                 "action": "settings",

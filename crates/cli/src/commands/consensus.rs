@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_ledger::format::Format;
 use quorate_ledger::proto::Admission;
 use quorate_replica::change::limits::MAX_ATTEMPT_TICKS;
 use serde_json::Value;
@@ -102,7 +103,7 @@ fn committee(now: Vec<String>, args: &ChangeArgs) -> Result<Vec<String>> {
     Ok(stay.chain(args.add.iter().cloned()).collect())
 }
 
-/// The settings that a `bft` committee has voted for, which a change by the owner resets.
+/// What the committee of a `bft` group has voted for.
 fn voted_settings(roster: &Value) -> Vec<String> {
     let usual =
         [("faulty", "0"), ("rotate_after", "0"), ("admission", Admission::default().as_str_name())];
@@ -136,7 +137,11 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     };
     // The node may be of a release that has no committees.
     let roster = api.own(&args.group, "committee").await.unwrap_or_default();
-    let reset = voted_settings(&roster);
+    let status = api.own(&args.group, "status").await.unwrap_or_default();
+    let stays_bft = terms.protocol.as_deref().is_none_or(|protocol| protocol == "bft");
+    let keeps =
+        stays_bft && status["block_format"].as_u64() >= Some(Format::WITH_REFUSALS.0.into());
+    let reset = if keeps { Vec::new() } else { voted_settings(&roster) };
     let start = async || api.change_consensus_on(&args.group, &change, &terms).await;
     let announced = until("the announcements", ANNOUNCED_WITHIN, async || match start().await {
         Err(ApiError::Refused { message, .. }) if message.contains("is not announced") => {
@@ -150,11 +155,16 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     };
     let trx = text(&started, "trx_id").to_owned();
     if !reset.is_empty() {
+        let unless = if stays_bft {
+            "unless it keeps all present producers and raises the block format to 4, "
+        } else {
+            ""
+        };
         print_note(&format!(
-            "warning: this change resets what the committee has voted for: {}. The producers can vote for it again with `quorate committee`",
+            "warning: {unless}this change resets what the committee has voted for: {}. The producers can vote for it again with `quorate committee`",
             plain(&reset.join(", "))
         ));
-        started["resets"] = reset.into();
+        started[if stays_bft { "may_reset" } else { "resets" }] = reset.into();
     }
     if !args.wait {
         let human = format!(

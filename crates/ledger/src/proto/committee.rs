@@ -18,6 +18,8 @@ pub enum CommitteeAction {
     Settings = 3,
     /// A member that has been chosen names its key of the next view.
     Key = 4,
+    /// A vote to call off the election that is under way. From block format 4 on.
+    Cancel = 5,
 }
 
 impl CommitteeAction {
@@ -30,6 +32,7 @@ impl CommitteeAction {
             Self::Rotate => "ROTATE",
             Self::Settings => "SETTINGS",
             Self::Key => "KEY",
+            Self::Cancel => "CANCEL",
         }
     }
 }

@@ -53,7 +53,8 @@ pub async fn show(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer
 
 /// `POST /api/v1/group/:gid/committee`: this node's member votes, or leaves.
 pub async fn vote(State(ctx): State<Context>, Path(gid): Path<String>, input: Input) -> Answer {
-    let action = input.one_of("action", &["add", "remove", "leave", "rotate", "settings"])?;
+    let action =
+        input.one_of("action", &["add", "remove", "leave", "rotate", "cancel", "settings"])?;
     let group = ctx.group(&gid)?;
     let (roster, view) = roster(&group).await?;
     let item = CommitteeItem {
@@ -88,6 +89,7 @@ pub async fn vote(State(ctx): State<Context>, Path(gid): Path<String>, input: In
             ..item
         },
         "rotate" => CommitteeItem { action: CommitteeAction::Rotate as i32, ..item },
+        "cancel" => CommitteeItem { action: CommitteeAction::Cancel as i32, ..item },
         // Settings that the caller does not name stay as they are.
         _ => CommitteeItem {
             action: CommitteeAction::Settings as i32,

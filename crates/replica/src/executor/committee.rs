@@ -8,6 +8,8 @@
 //! | COM-4 | The ledger's rules elect a committee when votes change the members or settings so that the group needs another one, when producers vote for one, and after as many blocks as the settings say. [`rings`] chooses it by the view and the hash of the block before, so no member knew the result when the list of members was settled. |
 //! | COM-5 | Each elected member names its Ed25519 key of the next view. With the last of these keys the view ends: the block announces the next one. |
 //! | COM-6 | If a key is missing after [`KEY_PATIENCE_NS`], any producer can have the committee elected anew without the members whose keys are missing, unless too few members would be left. |
+//! | COM-7 | From format 4 on, `n - f` producers can call off an election, unless it replaces a producer that is no member any more. The blocks until the next rotation count from then. |
+//! | COM-8 | A consensus change by the owner keeps members, weights and settings if the next view is of `bft` and format 4 or later, and all present producers know that format. Otherwise it resets them. |
 //!
 //! Everything is derived from the ledger, so all nodes find the same committee. The producers erase
 //! their keys of the old view when its last block is certified. A certificate takes `2f + 1`
@@ -21,9 +23,13 @@ use quorate_consensus::committee::Committee;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::view::ViewPublicKey;
+use quorate_ledger::change::verify_bundle;
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, Epoch};
-use quorate_ledger::proto::{Admission, CommitteeAction, CommitteeItem, TrxType};
+use quorate_ledger::proto::{
+    Admission, ChangeConsensusResultBundle, CommitteeAction, CommitteeItem, TrxType,
+};
 use quorate_ledger::result::Reason;
 use quorate_ledger::rings::{self, Candidate, MAX_WEIGHT};
 use quorate_ledger::state::{Maps, State, StateView, Value, WriteError};
@@ -41,8 +47,10 @@ pub const MAX_MEMBERS: usize = 256;
 /// Largest number of writes that a block needs in addition to those of its trxs.
 pub const CLOSING_WRITES: usize = 8;
 
-/// The one key of [`layout::COMMITTEE`].
+/// The key of the [`Roster`] in [`layout::COMMITTEE`].
 const ROSTER: &[u8] = b"roster";
+/// The key in [`layout::COMMITTEE`] of the last block that has called off an election.
+const CALLED_OFF: &[u8] = b"called-off";
 
 /// What trxs of a block depend on besides the state.
 #[derive(Clone, Copy, Debug)]
@@ -169,6 +177,30 @@ impl Roster {
         state.put(layout::COMMITTEE, ROSTER, self.to_bytes())
     }
 
+    /// COM-8: prepares the roster for a view whose producers the owner has listed. With the same producers an
+    /// election goes on. Otherwise the list replaces the election, and the producers that it omits are members no more.
+    fn follow_change(&mut self, position: &Position<'_>, listed: &[MemberPublicKey]) {
+        self.votes.clear();
+        self.keys.clear();
+        let orders = |member: &MemberPublicKey| position.view.index_of(member).is_some();
+        if listed.len() == position.view.producers.len() && listed.iter().all(orders) {
+            if let Some(elected) = &mut self.elected {
+                elected.deadline = position.timestamp.saturating_add(KEY_PATIENCE_NS);
+            }
+            return;
+        }
+        self.elected = None;
+        let before = std::mem::take(&mut self.members);
+        let listed =
+            listed.iter().map(|member| (*member, before.get(member).copied().unwrap_or(1)));
+        self.members.extend(listed);
+        for (member, weight) in before {
+            if !orders(&member) && self.members.len() < MAX_MEMBERS {
+                self.members.insert(member, weight);
+            }
+        }
+    }
+
     /// Elected members whose keys are missing.
     pub fn silent(&self) -> impl Iterator<Item = MemberPublicKey> {
         let elected = self.elected.iter().flat_map(|elected| &elected.committee);
@@ -251,7 +283,7 @@ fn check_fields(action: CommitteeAction, item: &CommitteeItem) -> Result<(), Ref
         {
             Err(wrong("unknown settings"))
         }
-        CommitteeAction::Settings | CommitteeAction::Rotate => Ok(()),
+        CommitteeAction::Settings | CommitteeAction::Rotate | CommitteeAction::Cancel => Ok(()),
     }
 }
 
@@ -273,7 +305,7 @@ fn decides_alone(
     }
 }
 
-/// COM-1 to COM-6: checks a trx against a roster, and the announcements at the parent.
+/// COM-1 to COM-7: checks a trx against a roster, and the announcements at the parent.
 ///
 /// # Errors
 /// [`Refusal::Payload`] for what is never allowed, [`Refusal::Committee`] for what may have been
@@ -329,6 +361,18 @@ pub fn admit(
             _ => {}
         },
         CommitteeAction::Settings => {}
+        CommitteeAction::Cancel => {
+            if view.format < Format::WITH_REFUSALS {
+                return Err(Refusal::Committee(Reason::OldFormat));
+            }
+            if roster.elected.is_none() {
+                return Err(Refusal::Committee(Reason::NoElection));
+            }
+            if view.producers.iter().any(|producer| !roster.members.contains_key(&producer.member))
+            {
+                return Err(Refusal::Committee(Reason::ElectionNeeded));
+            }
+        }
     }
     if !votes && !decides_alone(ground, roster, sender, item) {
         return Err(Refusal::Committee(Reason::NotAProducer));
@@ -389,6 +433,9 @@ pub(super) fn execute(
     {
         roster.votes.retain(|_, other| *other != vote);
         carry_out(&mut roster, position, action, item, overdue);
+        if action == CommitteeAction::Cancel {
+            state.put(layout::COMMITTEE, CALLED_OFF, position.block.0.to_be_bytes())?;
+        }
     }
     roster.save(state)
 }
@@ -406,7 +453,10 @@ fn carry_out(
     let mut without = BTreeSet::new();
     match action {
         CommitteeAction::Add => {
-            if let Ok(member) = subject(item) {
+            // Up to format 3 the rules do not see the members that earlier trxs of the block have added.
+            if let Ok(member) = subject(item)
+                && (roster.members.len() < MAX_MEMBERS || roster.members.contains_key(&member))
+            {
                 roster.members.insert(member, u8::try_from(item.weight).unwrap_or(1));
             }
         }
@@ -431,6 +481,10 @@ fn carry_out(
             roster.rotate_after = item.rotate_after;
             roster.admission = Admission::try_from(item.admission).unwrap_or_default();
         }
+        CommitteeAction::Cancel => {
+            roster.elected = None;
+            roster.keys.clear();
+        }
         CommitteeAction::Key => {}
     }
     if another || roster.seats(roster.members.len()) != seats {
@@ -438,31 +492,53 @@ fn carry_out(
     }
 }
 
+/// COM-8: the producers that a change lists, if the roster outlasts the change.
+fn keeps_roster(
+    ground: &Ground<'_>,
+    view: &View,
+    bundle: &ChangeConsensusResultBundle,
+) -> Option<Vec<MemberPublicKey>> {
+    let change = verify_bundle(bundle, &ground.descriptor.owner, view.group).ok()?;
+    let stays = change.request.contract.protocol.is_none_or(|next| next == view.protocol);
+    // The present producers certify this block. Only their answers show that they know this rule.
+    let answered = |producer: &Producer| change.responders.contains(&producer.member);
+    let known = view.format >= Format::WITH_REFUSALS
+        || (change.format(view.format).ok()? >= Format::WITH_REFUSALS
+            && view.producers.iter().all(answered));
+    (stays && known).then_some(change.request.producers)
+}
+
 /// Completes a block after all its trxs have been executed. Returns the next view, if this is the
-/// last block of the view in force. `changed` tells that the owner has ended the view in this
-/// block, which also settles who the members are.
+/// last block of the view in force. `change` is the result by which the owner has ended the view in
+/// this block.
 pub(super) fn close(
+    ground: &Ground<'_>,
     state: &mut StateView<'_>,
     position: &Position<'_>,
-    changed: bool,
+    change: Option<&ChangeConsensusResultBundle>,
 ) -> Result<Option<View>, WriteError> {
     let view = position.view;
     if view.protocol != Protocol::Bft {
         return Ok(None);
     }
-    let written = state.get(layout::COMMITTEE, ROSTER);
-    if changed {
-        if written.is_some() {
-            state.delete(layout::COMMITTEE, ROSTER)?;
-        }
-        return Ok(None);
-    }
-    if written.is_none() {
+    if state.get(layout::COMMITTEE, ROSTER).is_none() {
         return Ok(None);
     }
     let mut roster = Roster::of(state, view);
+    if let Some(change) = change {
+        match keeps_roster(ground, view, change) {
+            Some(listed) => {
+                roster.follow_change(position, &listed);
+                roster.save(state)?;
+            }
+            None => state.delete(layout::COMMITTEE, ROSTER)?,
+        }
+        return Ok(None);
+    }
     let Some(elected) = &roster.elected else {
-        let blocks = position.block.0.saturating_sub(view.parent.0.0);
+        let called_off = state.get(layout::COMMITTEE, CALLED_OFF).and_then(|id| id.first_chunk());
+        let called_off = called_off.map_or(0, |id| u64::from_be_bytes(*id));
+        let blocks = position.block.0.saturating_sub(view.parent.0.0.max(called_off));
         if roster.rotate_after > 0 && blocks >= roster.rotate_after {
             roster.elect(position, &BTreeSet::new());
             roster.save(state)?;

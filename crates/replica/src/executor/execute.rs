@@ -41,7 +41,7 @@ pub fn execute<'a>(
     trxs: impl Iterator<Item = (&'a Trx, &'a Admitted)>,
 ) -> Executed {
     let mut state = StateView::new(ground.state);
-    let (mut results, mut changed) = (Vec::new(), false);
+    let (mut results, mut change) = (Vec::new(), None);
     for (trx, admitted) in trxs {
         if let Some(reason) = refusal(ground, &state, position, admitted) {
             results.push(TrxResult::Refused { reason });
@@ -52,7 +52,7 @@ pub fn execute<'a>(
             Payload::Post => Ok(()),
             Payload::Announce(item) => announce(&mut state, item),
             Payload::Consensus(bundle) => {
-                changed |= is_success(bundle);
+                change = change.or(is_success(bundle).then_some(&**bundle));
                 let next = ViewEntry {
                     number: position.view.number.next(),
                     block: position.block,
@@ -93,7 +93,7 @@ pub fn execute<'a>(
         written.expect("the rules keep writes within the limits of the state");
         results.push(result);
     }
-    let next_view = committee::close(&mut state, position, changed);
+    let next_view = committee::close(ground, &mut state, position, change);
     let next_view = next_view.expect("the rules keep writes within the limits of the state");
     Executed { writes: state.into_writes(), results, next_view }
 }

@@ -46,6 +46,9 @@ pub(super) struct Succession {
     silent: BTreeSet<MemberPublicKey>,
     /// The head when this member last read the roster.
     seen: Option<BlockId>,
+    /// This member asks for no new election before this time, in nanoseconds. If its clock is ahead of the
+    /// leader's, each request makes a block that refuses it.
+    quiet_until_ns: i64,
     /// When this member has to act if no block arrives before.
     wake: Option<Time>,
 }
@@ -108,7 +111,10 @@ impl<C: Core> Replica<C> {
         let view = std::sync::Arc::clone(chain.view());
         let roster = Roster::of(&chain.state, &view);
         let me = self.config.member.public();
-        let Some(elected) = &roster.elected else { return };
+        let Some(elected) = &roster.elected else {
+            self.succession.silent.clear();
+            return;
+        };
         if roster.silent().any(|member| member == me) {
             let next = view.number.next();
             let key = self.next_key(env, next, out).public();
@@ -131,7 +137,9 @@ impl<C: Core> Replica<C> {
             return;
         }
         let turn = elected.deadline.saturating_add(TURN_NS.saturating_mul(i64::from(place.0) + 1));
+        let turn = turn.max(self.succession.quiet_until_ns);
         if nanoseconds(env.now) > turn {
+            self.succession.quiet_until_ns = nanoseconds(env.now).saturating_add(TURN_NS - 1);
             self.say(env, journal, &item(&view, CommitteeAction::Rotate), out);
             // If this trx is not ordered, the next producer tries.
             self.succession.wake = Some(env.now.after((TURN_NS / 1_000_000) as u64));

@@ -302,3 +302,84 @@ fn a_chosen_committee_names_the_proof_of_the_last_consensus_change() {
     assert_eq!(info.proof_req_id, changed.req_id);
     assert_eq!(info.producers[0].proof_trx_id, changed.proof_trx_id);
 }
+
+/// A committee of four that has voted for settings, and for a fifth member of weight 3.
+fn with_votes(format: Format) -> Net {
+    let mut net = led_in(format, 6, 4, 70);
+    let add = CommitteeItem { weight: 3, ..about(&net, CommitteeAction::Add, 4) };
+    vote(&mut net, &[0, 1, 2], &add);
+    let settings = item(&view(&net, 0), CommitteeAction::Settings);
+    let admission = Admission::Owner as i32;
+    vote(&mut net, &[0, 1, 2], &CommitteeItem { rotate_after: 500, admission, ..settings });
+    net
+}
+
+#[test]
+fn a_change_by_the_owner_keeps_what_it_does_not_name() {
+    let mut net = with_votes(Format::WITH_NEXT_VIEW);
+    let mut expected = roster(&net, 0);
+    net.format = None;
+    net.change_with(vec![0, 1, 2, 3], 1, None, 700);
+    in_view(&mut net, 2);
+    assert_eq!(roster(&net, 5), expected);
+    net.change(vec![0, 1, 2, 5], 1);
+    in_view(&mut net, 3);
+    expected.members.remove(&net.nodes[3].key());
+    expected.members.insert(net.nodes[5].key(), 1);
+    net.kill(4);
+    net.nodes[4].journal.drop_snapshot();
+    net.start(4);
+    assert_eq!(roster(&net, 4), expected);
+    still_orders(&mut net, 0);
+}
+
+#[test]
+fn a_change_resets_the_roster_where_a_producer_may_run_an_older_release() {
+    for (format, producers) in
+        [(Format::WITH_NEXT_VIEW, vec![0, 1, 2, 3]), (Format::NEWEST, vec![0, 1, 2, 5])]
+    {
+        let mut net = with_votes(Format::WITH_NEXT_VIEW);
+        net.format = Some(format);
+        net.change(producers, 1);
+        in_view(&mut net, 2);
+        assert_eq!((roster(&net, 0).rotate_after, roster(&net, 0).members.len()), (0, 4));
+    }
+}
+
+#[test]
+fn producers_call_off_an_election_and_the_next_rotation_counts_from_then() {
+    let mut net = led(4, 4, 71);
+    let cancel = item(&view(&net, 0), CommitteeAction::Cancel);
+    assert_eq!(
+        say(&mut net, 0, &cancel).expect_err("too early").to_string(),
+        "no election is under way"
+    );
+    net.kill(3);
+    let settings = item(&view(&net, 0), CommitteeAction::Settings);
+    vote(&mut net, &[0, 1, 2], &CommitteeItem { rotate_after: 2, ..settings });
+    net.run_for(30_000);
+    vote(&mut net, &[0, 1], &cancel);
+    assert!(roster(&net, 0).elected.is_some(), "two votes are too few");
+    vote(&mut net, &[2], &cancel);
+    net.start(3);
+    net.run_for(30_000);
+    assert_eq!((roster(&net, 3).elected, view(&net, 3).number.0), (None, 1));
+    for _ in 0..2 {
+        let post = net.post(0, "{}");
+        ordered(&mut net, &[post]);
+    }
+    in_view(&mut net, 2);
+    is_sound(&net, 1);
+}
+
+#[test]
+fn producers_cannot_call_off_the_election_by_which_a_member_leaves() {
+    let mut net = led(4, 4, 72);
+    net.kill(3);
+    let leave = about(&net, CommitteeAction::Remove, 2);
+    vote(&mut net, &[2], &leave);
+    let cancel = item(&view(&net, 0), CommitteeAction::Cancel);
+    assert!(
+        say(&mut net, 0, &cancel).expect_err("needed").to_string().contains("no member any more")
+    );
+}
