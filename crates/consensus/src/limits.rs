@@ -27,6 +27,10 @@ pub const FUTURE_BYTES_PER_SENDER: usize = 8 * 1024 * 1024;
 /// Members further behind fetch certified blocks.
 pub const PAST_EPOCHS: u64 = 4;
 
+/// Epochs of which a member keeps another member's STOP; it forgets the oldest. A member that is further behind
+/// helps to replace the leader when it has caught up.
+pub const STOP_EPOCHS: usize = 64;
+
 /// Regencies after the current one whose proposals are kept. Later proposals are dropped; their
 /// leaders repeat them when asked.
 pub const FUTURE_REGENCIES: u64 = 2;

@@ -21,8 +21,8 @@
 //! | PROPOSE(r, v) | the leader's: I propose v, and nothing else in this epoch and regency |
 //! | WRITE(r, h) | I have the value with hash h and vote for it, and for no other in this epoch and regency |
 //! | ACCEPT(r, h) | `n - f` members have written h in regency r (signed) |
-//! | STOP(r) | I miss progress and ask for regency r (signed) |
-//! | certificate(r) | `n - f` members have said STOP(r) (proves itself) |
+//! | STOP(r) | I miss progress in this epoch and ask for regency r (signed) |
+//! | certificate(r) | `n - f` members have said STOP(r) in one epoch (proves itself) |
 //! | STOPDATA(r, report, Γ) | I vote in no regency before r any more; this is what I voted for in the epoch in progress (signed), and Γ proves the last decision I know of |
 //! | SYNC(r, Γ, reports) | the leader's: regency r opens with this epoch; the reports say what I may propose (proves itself) |
 //! | decided(v, Γ) | the epoch is decided (proves itself) |
@@ -55,9 +55,9 @@
 //!   stands until its regency is in force or the epoch in which it was said is over: then there was
 //!   progress.
 //! * **SYN-2** On STOPs of `f + 1` others for later regencies than its own STOP: it joins them.
-//! * **SYN-3** On `n - f` STOPs for one regency: the regency is in force, and the STOPs are its
-//!   certificate, which goes to everybody. A SYNC, or the proof of a decision in a later regency,
-//!   does as well.
+//! * **SYN-3** On `n - f` STOPs for one regency in the epoch in progress: the regency is in force,
+//!   and the STOPs are its certificate, which goes to everybody. A SYNC, or the proof of a decision
+//!   in a later regency, does as well.
 //! * **SYN-4** It votes in no earlier regency any more, in whatever epoch; notes this; and says
 //!   STOPDATA. Its report has the last value it accepted (`quorum_write`) and all values it has
 //!   written (`write_set`), each with the last regency in which it did. If an epoch ends before the
@@ -153,7 +153,9 @@
 //! 3. STOPDATA goes to everybody, not to the leader alone: a member that runs from an old copy of
 //!    its data can then be told by `f + 1` others that it has promised more than it remembers.
 //! 4. A STOP ends with the epoch it was said in. Single complaints, hours apart, do not add up to a
-//!    change.
+//!    change. From block format 4 on the signature covers the epoch, so a faulty member cannot add
+//!    them up either. It can delay a certificate, but then `f + 1` correct members have complained
+//!    in one epoch, which is enough to replace the leader (SYN-2).
 //! 5. "No vote" is [`None`], which is less than a vote in regency 0. Regencies are not used as a
 //!    mark for it.
 //!

@@ -7,6 +7,7 @@ use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::{ViewKey, ViewPublicKey, ViewSignature, verify_batch};
 use quorate_ledger::codec::Writer;
+use quorate_ledger::format::Format;
 use quorate_ledger::ids::Epoch;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::view::View;
@@ -30,8 +31,18 @@ fn accept(view: &View, epoch: Epoch, regency: Regency, hash: Digest) -> Digest {
     subject(view, ACCEPT, regency).u64(epoch.0).field(&hash.0).finish()
 }
 
-fn stop(view: &View, regency: Regency) -> Digest {
-    subject(view, STOP, regency).finish()
+/// The epoch that the signature of a STOP covers. Views before format 4 cover none, because releases that do not
+/// know that format check their signatures.
+pub(super) fn stop_epoch(view: &View, epoch: Epoch) -> Option<Epoch> {
+    (view.format >= Format::WITH_REFUSALS).then_some(epoch)
+}
+
+fn stop(view: &View, epoch: Epoch, regency: Regency) -> Digest {
+    let subject = subject(view, STOP, regency);
+    match stop_epoch(view, epoch) {
+        Some(epoch) => subject.u64(epoch.0).finish(),
+        None => subject.finish(),
+    }
 }
 
 fn collect(view: &View, epoch: Epoch, regency: Regency, report: &Report) -> Digest {
@@ -54,8 +65,8 @@ pub fn sign_accept(
 
 /// Signs a STOP.
 #[must_use]
-pub fn sign_stop(key: &ViewKey, view: &View, regency: Regency) -> ViewSignature {
-    key.sign(STOP, &stop(view, regency))
+pub fn sign_stop(key: &ViewKey, view: &View, epoch: Epoch, regency: Regency) -> ViewSignature {
+    key.sign(STOP, &stop(view, epoch, regency))
 }
 
 /// Signs a report.
@@ -154,9 +165,11 @@ pub(super) fn verify(message: &ModSmartMessage, view: &View, sender: NodeIndex) 
             check.add(sender, ACCEPT, accept(view, epoch, *regency, *hash), *signature)
         }
         Body::Stop { regency, signature } => {
-            check.add(sender, STOP, stop(view, *regency), *signature)
+            check.add(sender, STOP, stop(view, epoch, *regency), *signature)
         }
-        Body::Installed { regency, stops } => check.add_quorum(STOP, stop(view, *regency), stops),
+        Body::Installed { regency, stops } => {
+            check.add_quorum(STOP, stop(view, epoch, *regency), stops)
+        }
         Body::StopData { collect, proof } => {
             collect.epoch == epoch
                 && check.add_collect(sender, collect)

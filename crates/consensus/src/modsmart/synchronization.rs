@@ -11,9 +11,10 @@ use quorate_ledger::mutants::{Mutant, mutated};
 use super::message::{Body, Collect, ModSmartMessage, Proof, Regency, Signatures};
 use super::notes::Note;
 use super::predicates::{Choice, choose, normalised};
-use super::signatures::{sign_collect, sign_stop};
+use super::signatures::{sign_collect, sign_stop, stop_epoch};
 use super::{ModSmart, OwnStep};
 use crate::core::{Backlog, Target, Time};
+use crate::limits::STOP_EPOCHS;
 
 /// Decisions after which a leader is replaced if it leaves out a trx (PCM-5). With a full pool it
 /// may need as many to reach the trx.
@@ -30,10 +31,12 @@ pub(super) struct Opening {
 
 /// A member's request for another leader.
 pub(super) struct Stop {
-    /// The epoch in which the member misses progress.
+    /// The latest epoch in which the member misses progress.
     epoch: Epoch,
     regency: Regency,
-    signature: ViewSignature,
+    /// Its signatures for this regency by the epoch that they cover, at most [`STOP_EPOCHS`]. Under a leader that
+    /// decides and leaves a trx out, the members complain in each epoch, and are seldom all in the same one.
+    signatures: BTreeMap<Option<Epoch>, ViewSignature>,
 }
 
 impl Stop {
@@ -105,14 +108,36 @@ impl<G: KeyGeneration> ModSmart<G> {
 
     /// This member's STOP, as long as it is valid.
     pub(super) fn own_stop(&self) -> Option<Body> {
-        let Stop { regency, signature, .. } = self.reign.stops.get(&self.place.me)?;
-        Some(Body::Stop { regency: *regency, signature: *signature })
+        let Stop { regency, signatures, .. } = self.reign.stops.get(&self.place.me)?;
+        Some(Body::Stop { regency: *regency, signature: *signatures.values().next_back()? })
+    }
+
+    /// Keeps a member's STOP. The latest counts, even for an earlier regency than the one before: see RST-5.
+    fn keep_stop(
+        &mut self,
+        from: NodeIndex,
+        epoch: Epoch,
+        regency: Regency,
+        signature: ViewSignature,
+    ) {
+        let new = || Stop { epoch, regency, signatures: BTreeMap::new() };
+        let stop = self.reign.stops.entry(from).or_insert_with(new);
+        if stop.regency != regency {
+            if epoch < stop.epoch {
+                return;
+            }
+            *stop = new();
+        }
+        stop.epoch = stop.epoch.max(epoch);
+        stop.signatures.insert(stop_epoch(&self.place.view, epoch), signature);
+        if stop.signatures.len() > STOP_EPOCHS {
+            stop.signatures.pop_first();
+        }
     }
 
     fn say_stop(&mut self, regency: Regency, step: &mut OwnStep) {
-        let signature = sign_stop(&self.place.key, &self.place.view, regency);
-        let stop = Stop { epoch: self.epoch, regency, signature };
-        self.reign.stops.insert(self.place.me, stop);
+        let signature = sign_stop(&self.place.key, &self.place.view, self.epoch, regency);
+        self.keep_stop(self.place.me, self.epoch, regency, signature);
         self.say(Target::All, Body::Stop { regency, signature }, step);
     }
 
@@ -133,7 +158,8 @@ impl<G: KeyGeneration> ModSmart<G> {
             let unproven = known && self.reign.warrant.is_none();
             if (missed || unproven) && self.may_answer(now, from) {
                 if unproven {
-                    let signature = sign_stop(&self.place.key, &self.place.view, regency);
+                    let signature =
+                        sign_stop(&self.place.key, &self.place.view, self.epoch, regency);
                     self.say(Target::One(from), Body::Stop { regency, signature }, step);
                 }
                 if missed {
@@ -142,10 +168,7 @@ impl<G: KeyGeneration> ModSmart<G> {
             }
             return;
         }
-        // The latest counts, even for an earlier regency than the one before: see RST-5.
-        if self.reign.stops.get(&from).is_none_or(|last| last.epoch <= epoch) {
-            self.reign.stops.insert(from, Stop { epoch, regency, signature });
-        }
+        self.keep_stop(from, epoch, regency, signature);
     }
 
     /// SYN-2, SYN-3: joins others, and installs a regency that enough ask for.
@@ -164,9 +187,12 @@ impl<G: KeyGeneration> ModSmart<G> {
         }
         let wished: BTreeSet<Regency> =
             self.reign.stops.values().map(|stop| stop.regency).collect();
+        let epoch = stop_epoch(&self.place.view, self.epoch);
         for regency in wished {
             let same = self.reign.stops.iter().filter(|(_, stop)| stop.regency == regency);
-            let stops: Signatures = same.map(|(member, stop)| (*member, stop.signature)).collect();
+            let stops: Signatures = same
+                .filter_map(|(member, stop)| Some((*member, *stop.signatures.get(&epoch)?)))
+                .collect();
             if regency > self.reign.regency && stops.len() >= committee.correct() {
                 let body = Body::Installed { regency, stops };
                 self.say(Target::All, body.clone(), step);

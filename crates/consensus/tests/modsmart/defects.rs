@@ -11,7 +11,9 @@ use quorate_consensus::modsmart::signatures::{sign_accept, sign_collect, sign_st
 use quorate_consensus::modsmart::{ModSmartMessage, Regency};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
+use quorate_ledger::format::Format;
 use quorate_ledger::ids::Epoch;
+use quorate_ledger::view::View;
 
 use super::keys::{START, key, view};
 use super::net::Net;
@@ -72,7 +74,7 @@ fn leader() -> Net {
     let mut net = Net::new(4, 1);
     net.cut.extend(net.everybody());
     let view = Arc::clone(&net.view);
-    let stops = signed(&[0, 2, 3], |me| sign_stop(&key(me), &view, SECOND));
+    let stops = signed(&[0, 2, 3], |me| sign_stop(&key(me), &view, START, SECOND));
     let body = Body::Installed { regency: SECOND, stops };
     hear(&mut net, 0, ModSmartMessage { epoch: START, body });
     net
@@ -197,5 +199,33 @@ fn d10_signatures_of_another_kind_epoch_or_regency_are_refused() {
     assert!(!said(START, FIRST, signature).verify(&view, NodeIndex(3)));
     assert!(!said(START.next(), FIRST, signature).verify(&view, me));
     assert!(!said(START, SECOND, signature).verify(&view, me));
-    assert!(!said(START, FIRST, sign_stop(&key(me), &view, FIRST)).verify(&view, me));
+    assert!(!said(START, FIRST, sign_stop(&key(me), &view, START, FIRST)).verify(&view, me));
+}
+
+#[test]
+fn stops_of_different_epochs_make_no_certificate_from_format_4_on() {
+    for (format, holds) in [(Format::WITH_NEXT_VIEW, true), (Format::WITH_REFUSALS, false)] {
+        let view = View { format, ..View::clone(&view(4)) };
+        let said_in = |me: NodeIndex| if me.0 == 2 { START } else { START.next() };
+        let stops = signed(&[1, 2, 3], |me| sign_stop(&key(me), &view, said_in(me), SECOND));
+        for epoch in [START, START.next()] {
+            let body = Body::Installed { regency: SECOND, stops: stops.clone() };
+            assert_eq!(ModSmartMessage { epoch, body }.verify(&view, LEADER), holds);
+        }
+    }
+}
+
+#[test]
+fn a_member_that_is_behind_makes_the_certificate_from_the_stops_of_its_own_epoch() {
+    let mut net = Net::new(4, 1);
+    for from in [2, 3] {
+        for epoch in [START, START.next()] {
+            let signature = sign_stop(&key(NodeIndex(from)), &view(4), epoch, SECOND);
+            let body = Body::Stop { regency: SECOND, signature };
+            assert!(hear(&mut net, from, ModSmartMessage { epoch, body }));
+        }
+    }
+    let installed =
+        |net: &Net| net.core(NodeIndex(0)).leadership().is_some_and(|led| led.regency == 1);
+    assert!(net.run_until(400, installed));
 }

@@ -239,7 +239,7 @@ fn a_member_that_votes_for_everything_splits_nobody() {
                 }
                 if rng.random_range(0..8) == 0 {
                     let regency = Regency(rng.random_range(0..9));
-                    let signature = sign_stop(&key(traitor), &view, regency);
+                    let signature = sign_stop(&key(traitor), &view, epoch, regency);
                     said.push(Body::Stop { regency, signature });
                 }
                 let mut said: Vec<_> =

@@ -31,7 +31,7 @@ pub fn view(n: usize) -> Arc<View> {
         group: GroupId(Uuid::from_u128(7)),
         number: ViewNumber(3),
         protocol: Protocol::Bft,
-        format: quorate_ledger::format::Format::FIRST,
+        format: quorate_ledger::format::Format::NEWEST,
         producers: Committee::new(n).members().map(producer).collect(),
         key_material: Vec::new(),
         interval_ms: 500,

@@ -160,7 +160,7 @@ fn a_regency_that_only_a_restarted_member_knows_begins_for_all() {
     net.cut.insert(NodeIndex(0));
     let (view, regency) = (Arc::clone(&net.view), Regency(1));
     for from in [1, 2].map(NodeIndex) {
-        let signature = sign_stop(&key(from), &view, regency);
+        let signature = sign_stop(&key(from), &view, START, regency);
         let stop = ModSmartMessage { epoch: START, body: Body::Stop { regency, signature } };
         net.act(NodeIndex(0), Event::Receive(from, Verified::assume(stop)));
     }

@@ -292,7 +292,7 @@ impl BftAdversary {
                 && env.rng.random_bool(COMPLAINS)
             {
                 let regency = regency.next();
-                let signature = sign_stop(&self.key, &self.view, regency);
+                let signature = sign_stop(&self.key, &self.view, epoch, regency);
                 sent.push((to, ModSmartMessage { epoch, body: Body::Stop { regency, signature } }));
             }
             sent.push((to, ModSmartMessage { epoch, body }));
@@ -330,7 +330,7 @@ impl BftAdversary {
                 1 => Body::Write { regency, hash },
                 2 => self.accept(epoch, regency, hash),
                 3 => {
-                    let signature = sign_stop(&self.key, &self.view, regency);
+                    let signature = sign_stop(&self.key, &self.view, epoch, regency);
                     Body::Stop { regency, signature }
                 }
                 4 => Body::Ask { hash: Some(hash) },
