@@ -27,18 +27,20 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
+use quorate_ledger::ids::{BlockId, GroupId, TrxId, ViewNumber};
+use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType};
 use quorate_ledger::stored;
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
 use quorate_replica::OpenError as ReplicaError;
 use quorate_replica::api::{
-    Address, Answer, Command, CommandError, Decided, GroupConfig, GroupStatus, Input, Output,
-    PeerRef, Query, QueryError, REFUSED, Reply, Ticket,
+    Address, Command, CommandError, Decided, GroupConfig, GroupStatus, Input, Output, PeerRef,
+    QueryError, REFUSED, Reply, Ticket,
 };
 use quorate_replica::author::Author;
 use quorate_replica::driver::{Driver, Turn};
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
+use quorate_replica::query::BlockLedger;
 use quorate_replica::wire::{Known, VerifyContext};
 use quorate_storage::disk::{DiskError, RealDisk};
 use quorate_storage::error::OpenError as StoreError;
@@ -81,9 +83,11 @@ const LIMITS: Limits = Limits {
 };
 
 type CommandAnswer = oneshot::Sender<Result<Reply, CommandError>>;
-type QueryAnswer = oneshot::Sender<Result<Answer, QueryError>>;
-type Queues = host::Port<Input<Message>, (Command, CommandAnswer), (Query, QueryAnswer)>;
-type Work = host::Work<Input<Message>, (Command, CommandAnswer), (Query, QueryAnswer)>;
+/// What callers can read of a group.
+pub type Ledger<'a> = BlockLedger<'a, Ordering, GroupStore<RealDisk>>;
+type Read = Box<dyn FnOnce(&Ledger<'_>) + Send>;
+type Queues = host::Port<Input<Message>, (Command, CommandAnswer), Read>;
+type Work = host::Work<Input<Message>, (Command, CommandAnswer), Read>;
 
 /// Takes the work for a group's thread, and has what is needed to check packets before.
 pub struct Port {
@@ -505,17 +509,50 @@ impl Group {
         if status.producing && alone { None } else { crate::clocks::fault(status.last_update) }
     }
 
-    /// Gives the group a command. The answer comes when everything that it promises is durable.
-    ///
-    /// # Errors
-    /// [`AskError`].
-    pub async fn command(&self, command: Command) -> Result<Reply, AskError> {
+    /// Gives the group a command, and takes its result out of the reply with `pick`. The reply
+    /// comes when everything that it promises is durable.
+    async fn command<T>(
+        &self,
+        command: Command,
+        pick: fn(Reply) -> Option<T>,
+    ) -> Result<T, AskError> {
         if let Some(why) = self.clock_fault() {
             return Err(AskError::Clock(why));
         }
         let (answer, wait) = oneshot::channel();
         self.port.queues.command((command, answer))?;
-        Ok(wait.await.map_err(|_| AskError::Stopped)??)
+        let reply = wait.await.map_err(|_| AskError::Stopped)??;
+        Ok(pick(reply).expect("each command has one kind of reply"))
+    }
+
+    /// Gives the group a command that leads to a trx, and returns the id of that trx.
+    pub(crate) async fn order(&self, command: Command) -> Result<TrxId, AskError> {
+        self.command(command, |reply| reply.trx_id()).await
+    }
+
+    /// Announces this node's member. Returns the signed item and its trx.
+    pub(crate) async fn announce(
+        &self,
+        action: ActionType,
+        kind: AnnounceType,
+        memo: String,
+    ) -> Result<(AnnounceItem, TrxId), AskError> {
+        let pick = |reply| match reply {
+            Reply::Announced { item, trx_id } => Some((*item, trx_id)),
+            _ => None,
+        };
+        self.command(Command::Announce { action, kind, memo }, pick).await
+    }
+
+    /// Removes old blocks, at most those up to `up_to`. Returns the first block that stays.
+    pub(crate) async fn prune(&self, up_to: BlockId) -> Result<BlockId, AskError> {
+        let pick = |reply| if let Reply::Pruned { first } = reply { Some(first) } else { None };
+        self.command(Command::Prune { up_to }, pick).await
+    }
+
+    /// See [`Command::Resume`].
+    pub(crate) async fn resume(&self) -> Result<(), AskError> {
+        self.command(Command::Resume, |_| Some(())).await
     }
 
     /// Orders a post of this node's member. The post is encrypted and signed here, because the
@@ -523,7 +560,7 @@ impl Group {
     ///
     /// # Errors
     /// [`AskError`].
-    pub async fn post(&self, payload: Vec<u8>) -> Result<Reply, AskError> {
+    pub async fn post(&self, payload: Vec<u8>) -> Result<TrxId, AskError> {
         let now = now_ms();
         let full_until = self.port.full_until.load(atomic::Ordering::Relaxed);
         if full_until > now {
@@ -532,9 +569,7 @@ impl Group {
         let now = i64::try_from(now.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
         let kind = TrxType::Post;
         let trx = if self.author.is_private(kind) {
-            let Answer::Readers(readers) = self.query(Query::Readers).await? else {
-                unreachable!("the group answers what it is asked")
-            };
+            let readers = self.read(|ledger| ledger.readers()).await?;
             let author = Arc::clone(&self.author);
             // The payload's key is encrypted for each reader, which takes long if there are many.
             let make = move || author.trx(&mut rng(), now, kind, &payload, &readers);
@@ -542,16 +577,20 @@ impl Group {
         } else {
             self.author.trx(&mut rng(), now, kind, &payload, &[])?
         };
-        self.command(Command::SubmitOwn(trx)).await
+        self.order(Command::SubmitOwn(trx)).await
     }
 
-    /// Reads certified state.
+    /// Runs `read` on the group's thread between two turns. The group orders nothing meanwhile, so
+    /// `read` must be short.
     ///
     /// # Errors
     /// [`AskError`].
-    pub async fn query(&self, query: Query) -> Result<Answer, AskError> {
+    pub async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Ledger<'_>) -> Result<T, QueryError> + Send + 'static,
+    ) -> Result<T, AskError> {
         let (answer, wait) = oneshot::channel();
-        self.port.queues.query((query, answer))?;
+        self.port.queues.query(Box::new(move |ledger| drop(answer.send(read(ledger)))))?;
         Ok(wait.await.map_err(|_| AskError::Stopped)??)
     }
 
@@ -624,9 +663,8 @@ impl Host {
             self.dispatch(turn);
             self.limit_ledger();
         }
-        for (query, answer) in work.queries {
-            // The caller may not wait any more.
-            let _ = answer.send(self.driver.query(query));
+        for read in work.queries {
+            read(&self.driver.ledger());
         }
     }
 

@@ -18,7 +18,7 @@ use quorate_ledger::ccf::Transaction;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::state::{State, WriteSet};
-use quorate_replica::api::{Answer, CommandError, Query, QueryError};
+use quorate_replica::api::{CommandError, QueryError};
 use quorate_replica::cft::api as cft;
 use quorate_replica::parallel::block::Block as ChainBlock;
 use quorate_replica::query::ledger::Stored;
@@ -252,9 +252,7 @@ async fn read_group(group: &Hosted, next: u64) -> Result<VecDeque<Entry>, AskErr
     };
     match group {
         Hosted::Group(group) => {
-            let Answer::Ledger(stored) = group.query(Query::Ledger(BlockId(next))).await? else {
-                unreachable!("the group answers what it is asked")
-            };
+            let stored = group.read(move |ledger| ledger.stored(BlockId(next))).await?;
             let entry = |stored: Stored| {
                 let block = Block::from_bytes(&stored.block).map_err(|error| wrong(&error))?;
                 let writes = stored.writes.as_deref().map(WriteSet::from_bytes).transpose();
@@ -264,11 +262,10 @@ async fn read_group(group: &Hosted, next: u64) -> Result<VecDeque<Entry>, AskErr
             stored.into_iter().map(entry).collect()
         }
         Hosted::Service(service) => {
-            let (entries, secret) = loop {
-                match service.query(cft::Query::Ledger(next)).await? {
-                    cft::Answer::Ledger(entries, secret) => break (entries, secret),
-                    cft::Answer::Examining => tokio::time::sleep(EXAMINING).await,
-                    other => unreachable!("the group answers what it is asked, not {other:?}"),
+            let cft::Entries { entries, secret } = loop {
+                match service.read(move |ledger| ledger.entries(next)).await? {
+                    Some(read) => break read,
+                    None => tokio::time::sleep(EXAMINING).await,
                 }
             };
             let entry = |bytes: Arc<[u8]>| {
@@ -287,13 +284,9 @@ async fn read_group(group: &Hosted, next: u64) -> Result<VecDeque<Entry>, AskErr
 /// [`AskError`].
 pub async fn state(group: &Hosted) -> Result<(State, u64), AskError> {
     match group {
-        Hosted::Group(group) => match group.query(Query::State).await? {
-            Answer::State(state, head) => Ok((*state, head.0)),
-            other => unreachable!("the group answers what it is asked, not {other:?}"),
-        },
-        Hosted::Service(service) => match service.query(cft::Query::Contents).await? {
-            cft::Answer::Contents(state, seqno) => Ok((*state, seqno)),
-            other => unreachable!("the group answers what it is asked, not {other:?}"),
-        },
+        Hosted::Group(group) => {
+            group.read(|ledger| Ok((ledger.state()?.clone(), ledger.head()?.0))).await
+        }
+        Hosted::Service(service) => Ok(service.read(|ledger| ledger.contents()).await?),
     }
 }

@@ -1,4 +1,4 @@
-//! Inputs, outputs, commands and queries: the whole interface of a replica.
+//! Inputs, outputs, commands and status of a replica. [`crate::query`] has the reads.
 
 use std::sync::Arc;
 
@@ -10,23 +10,16 @@ use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::change::Contract;
-use quorate_ledger::checkpoint::Checkpoint;
 use quorate_ledger::format::Format;
-use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
+use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
 use quorate_ledger::proto;
-use quorate_ledger::receipt::Receipt;
 use quorate_ledger::state::State;
-use quorate_ledger::view::{Protocol, View, ViewChain};
-use quorate_ledger::written::Written;
+use quorate_ledger::view::{Protocol, View};
 
 use crate::dropped::Dropped;
-use crate::executor::committee::Roster;
 use crate::executor::users::UserError;
 use crate::limits::SNAPSHOT_BYTES;
-use crate::query::ledger::Stored;
-use crate::query::parallel::{Ask, Told};
-use crate::query::search::Search;
 use crate::wire::{Inbound, Packet};
 
 /// Identifies a command, so that its reply finds the caller.
@@ -182,6 +175,19 @@ pub enum Reply {
     Left,
 }
 
+impl Reply {
+    /// The trx that the command leads to, if any.
+    #[must_use]
+    pub const fn trx_id(&self) -> Option<TrxId> {
+        match self {
+            Self::Accepted { trx_id }
+            | Self::Announced { trx_id, .. }
+            | Self::ChangeStarted { trx_id, .. } => Some(*trx_id),
+            Self::Pruned { .. } | Self::Left => None,
+        }
+    }
+}
+
 /// The block formats that a group can have, as text for an error.
 fn span(oldest: Format, newest: Format) -> String {
     if oldest == newest { oldest.to_string() } else { format!("from {oldest} to {newest}") }
@@ -304,76 +310,6 @@ pub enum Notice {
     Began(BlockId),
     /// A fault of another member.
     Evidence(Evidence),
-}
-
-/// A read of certified state.
-#[derive(Clone, Debug)]
-pub enum Query {
-    /// [`GroupStatus`].
-    Status,
-    /// The configuration in force.
-    Consensus,
-    /// What a block has written, with proof.
-    Written(BlockId),
-    /// Certified blocks as they are stored, from this one on. The answer has some of them, or none
-    /// at the end of the ledger.
-    Ledger(BlockId),
-    /// The certified state.
-    State,
-    /// A question about parallel chains.
-    Parallel(Ask),
-    /// The members that can be chosen to order a `bft` group, and the view in force.
-    Committee,
-    /// All results of consensus changes, by nonce, beginning with the genesis proof.
-    Proofs,
-    /// Trxs of this node's clients that wait for their block.
-    Waiting,
-    /// The dropped trx of this id, or without an id the latest ones, newest first.
-    Dropped(Option<TrxId>),
-    /// One trx by id.
-    Trx(TrxId),
-    /// One block by id (0: genesis).
-    Block(BlockId),
-    /// Content posts.
-    Content {
-        /// Largest number of posts in the answer.
-        num: usize,
-        /// Start at this trx; `None`: at the first (or last, if reversed).
-        start: Option<TrxId>,
-        /// Newest first.
-        reverse: bool,
-        /// Whether `start` itself is included.
-        include_start: bool,
-        /// Only posts of these senders. If empty: of all senders.
-        senders: Vec<String>,
-    },
-    /// Announced producers or users.
-    Announced(proto::AnnounceType),
-    /// Approved users (private groups).
-    Users,
-    /// Encryption keys of the members who can read new posts (private groups).
-    Readers,
-    /// Permissions of the group, answered by [`Answer::ChainConfig`].
-    ChainConfig,
-    /// Application configuration items.
-    AppConfig,
-    /// The receipt of a trx.
-    Receipt(TrxId),
-    /// The whole view chain.
-    ViewChain,
-    /// The genesis documents.
-    Genesis,
-    /// The stored states that other nodes can take over, oldest first.
-    Checkpoints,
-    /// A segment of the stored state after this block.
-    Segment(BlockId, usize),
-    /// A value in a named map.
-    Get {
-        /// Map.
-        map: String,
-        /// Key.
-        key: Vec<u8>,
-    },
 }
 
 /// The status of a group on this node.
@@ -550,63 +486,7 @@ pub struct ConsensusInfo {
     pub status: GroupStatus,
 }
 
-/// Answer to a [`Query`].
-#[derive(Clone, Debug)]
-pub enum Answer {
-    /// To [`Query::Status`].
-    Status(GroupStatus),
-    /// To [`Query::Consensus`].
-    Consensus(Box<ConsensusInfo>),
-    /// To [`Query::Committee`].
-    Committee(Box<(Roster, View)>),
-    /// To [`Query::Proofs`].
-    Proofs(Vec<proto::ChangeConsensusResultBundle>),
-    /// To [`Query::Waiting`]: the oldest ones, each with how often this node has sent it again.
-    Waiting(Vec<(proto::Trx, u32)>),
-    /// To [`Query::Dropped`].
-    Dropped(Vec<Arc<Dropped>>),
-    /// To [`Query::Trx`]: the trx and the block it is in.
-    Trx(Box<proto::Trx>, BlockId),
-    /// To [`Query::Block`], for ids from 1.
-    Block(Arc<Block>, Arc<Certificate>, Arc<View>),
-    /// To [`Query::Block`] with id 0.
-    GenesisBlock(Box<proto::ProtoBlock>),
-    /// To [`Query::Content`]: the search that finds the posts. The caller carries it out on another
-    /// thread than the group's.
-    Search(Box<Search>),
-    /// To [`Query::Announced`].
-    Announced(Vec<proto::AnnounceItem>),
-    /// To [`Query::Users`].
-    Users(Vec<proto::UserItem>),
-    /// To [`Query::Readers`]: the owner's key first.
-    Readers(Vec<String>),
-    /// To [`Query::ChainConfig`].
-    ChainConfig(Box<crate::executor::ChainConfig>),
-    /// To [`Query::AppConfig`].
-    AppConfig(Vec<proto::AppConfigItem>),
-    /// To [`Query::Receipt`].
-    Receipt(Box<Receipt>),
-    /// To [`Query::ViewChain`].
-    ViewChain(Box<ViewChain>),
-    /// To [`Query::Genesis`].
-    Genesis(Box<GenesisDocuments>),
-    /// To [`Query::Written`].
-    Written(Box<Written>),
-    /// To [`Query::Ledger`].
-    Ledger(Vec<Stored>),
-    /// To [`Query::State`], with the last block in it.
-    State(Box<State>, BlockId),
-    /// To [`Query::Parallel`].
-    Parallel(Box<Told>),
-    /// To [`Query::Checkpoints`].
-    Checkpoints(Vec<Checkpoint>),
-    /// To [`Query::Segment`]; `None` if a later state has replaced this one.
-    Segment(Option<Arc<[u8]>>),
-    /// To [`Query::Get`].
-    Value(Option<Arc<[u8]>>),
-}
-
-/// Why a query has no answer.
+/// Why a read has failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum QueryError {
     /// There is no such thing, or not yet.

@@ -14,11 +14,9 @@ use quorate_consensus::trace::Trace;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_ledger::stored;
 
-use crate::api::{
-    Answer, CommandError, ConsensusInfo, GroupConfig, GroupStatus, Input, Notice, Output, Query,
-    QueryError,
-};
+use crate::api::{CommandError, GroupConfig, GroupStatus, Input, Notice, Output};
 use crate::limits::STALL_RETRY_MS;
+use crate::query::BlockLedger;
 use crate::replica::{Assumed, OpenError, Replica};
 
 /// The result of one turn.
@@ -160,55 +158,17 @@ where
         Turn { outputs: before.outputs, trace: before.trace, ..turn }
     }
 
-    /// Reads certified state, as far as it is durable. While the driver is stalled, it answers only
-    /// from what the journal has stored, because a crash could undo the rest.
-    ///
-    /// # Errors
-    /// [`QueryError`].
-    pub fn query(&self, query: Query) -> Result<Answer, QueryError> {
-        if matches!(query, Query::Status) {
-            return Ok(Answer::Status(self.status()));
-        }
-        if matches!(query, Query::Dropped(_)) {
-            let mut answer = self.replica.query(&self.journal, query)?;
-            if let Answer::Dropped(all) = &mut answer {
-                all.retain(|dropped| dropped.number < self.durable_drops);
-            }
-            return Ok(answer);
-        }
-        if let Some(kept) = &self.kept
-            && self.durable.head != self.replica.status().head
-        {
-            return self.query_stalled(kept, query);
-        }
-        self.replica.query(&self.journal, query)
-    }
-
-    /// Answers a query while the replica is ahead of what is durable.
-    fn query_stalled(&self, kept: &Kept, query: Query) -> Result<Answer, QueryError> {
-        let head = self.durable.head;
-        match query {
-            Query::Block(id) if id > head => Err(QueryError::NotFound("block")),
-            Query::Block(_) | Query::Genesis => self.replica.query(&self.journal, query),
-            Query::Trx(_) => match self.replica.query(&self.journal, query)? {
-                Answer::Trx(_, block) if block > head => Err(QueryError::NotFound("trx")),
-                answer => Ok(answer),
-            },
-            Query::Receipt(_) => match self.replica.query(&self.journal, query)? {
-                Answer::Receipt(receipt) if receipt.header.id > head => {
-                    Err(QueryError::NotFound("trx"))
-                }
-                answer => Ok(answer),
-            },
-            query if kept.posts_only => match self.replica.query(&self.journal, query)? {
-                Answer::Consensus(info) => {
-                    let status = self.durable.clone();
-                    Ok(Answer::Consensus(Box::new(ConsensusInfo { status, ..*info })))
-                }
-                Answer::Search(search) => Ok(Answer::Search(Box::new(search.up_to(head)))),
-                answer => Ok(answer),
-            },
-            _ => Err(QueryError::Storage(kept.reason.clone())),
+    /// What callers can read.
+    #[must_use]
+    pub fn ledger(&self) -> BlockLedger<'_, C, J> {
+        let changed =
+            |kept: &&Kept| !kept.posts_only && self.durable.head != self.replica.status().head;
+        BlockLedger {
+            replica: &self.replica,
+            journal: &self.journal,
+            status: &self.durable,
+            drops: self.durable_drops,
+            unstored: self.kept.as_ref().filter(changed).map(|kept| kept.reason.as_str()),
         }
     }
 

@@ -1,6 +1,6 @@
-//! Answers the API's questions from certified state and blocks. Each answer needs at most a few
-//! reads of the ledger. A search can need many, so the group's thread only prepares it, and another
-//! thread carries it out ([`search`]).
+//! Reads certified state and blocks. Each method of [`BlockLedger`] needs at most a few reads of the
+//! disk. A search can need many, so the group's thread only prepares it, and another thread carries
+//! it out ([`search`]).
 
 pub mod ledger;
 pub mod parallel;
@@ -15,19 +15,24 @@ use quorate_ledger::announce::OWNER_PRODUCER_MEMO;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::change::GENESIS_TICK_MS;
+use quorate_ledger::checkpoint::Checkpoint;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
+use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
-use quorate_ledger::proto::ProducerItem;
+use quorate_ledger::proto::{
+    AnnounceItem, AnnounceType, AppConfigItem, ChangeConsensusResultBundle, ProducerItem, Trx,
+    UserItem,
+};
 use quorate_ledger::receipt::Receipt;
-use quorate_ledger::state::WriteSet;
+use quorate_ledger::state::{State, WriteSet};
 use quorate_ledger::view::{Link, Producer, Succession, View, ViewChain, ViewLink};
 use quorate_ledger::written::Written;
 
-use self::search::{Search, Start, Wanted};
-use crate::api::{Answer, ConsensusInfo, Query, QueryError};
+use crate::api::{ConsensusInfo, GroupStatus, QueryError};
+use crate::dropped::Dropped;
 use crate::executor::committee::Roster;
-use crate::executor::{self, ViewEntry};
+use crate::executor::{self, ChainConfig, ViewEntry};
 use crate::limits::MAX_CONTENT;
 use crate::replica::{Chain, Replica};
 
@@ -35,159 +40,214 @@ fn storage(error: impl Display) -> QueryError {
     QueryError::Storage(error.to_string())
 }
 
-impl<C: Core> Replica<C> {
-    /// Answers a question from certified state and blocks.
-    ///
-    /// # Errors
-    /// [`QueryError`].
-    pub fn query<J: Journal<Error: Display>>(
-        &self,
-        journal: &J,
-        query: Query,
-    ) -> Result<Answer, QueryError> {
-        match query {
-            Query::Status => return Ok(Answer::Status(self.status())),
-            Query::Consensus => return Ok(Answer::Consensus(Box::new(self.consensus()))),
-            Query::Block(BlockId(0)) => {
-                let genesis = &self.config.descriptor.genesis;
-                return Ok(Answer::GenesisBlock(Box::new(genesis.to_proto())));
-            }
-            _ => {}
-        }
-        let chain = self.ledger.chain().ok_or(QueryError::NotReady)?;
-        Ok(match query {
-            Query::Status | Query::Consensus => unreachable!("answered above"),
-            Query::Committee => {
-                let view = View::clone(chain.view());
-                Answer::Committee(Box::new((Roster::of(&chain.state, &view), view)))
-            }
-            Query::Proofs => {
-                let proofs = executor::proofs(&chain.state);
-                Answer::Proofs(proofs.map(|(_, proof)| proof.bundle).collect())
-            }
-            Query::Waiting => {
-                let waiting = self.pool.waiting().take(MAX_CONTENT);
-                Answer::Waiting(waiting.map(|(own, sent)| (own.trx.clone(), sent)).collect())
-            }
-            Query::Dropped(Some(id)) => {
-                Answer::Dropped(self.pool.dropped().get(&id).into_iter().cloned().collect())
-            }
-            Query::Dropped(None) => {
-                Answer::Dropped(self.pool.dropped().latest().take(MAX_CONTENT).cloned().collect())
-            }
-            Query::Trx(id) => {
-                let (block, place) = Self::find(journal, chain, id)?;
-                let found = block.header.id;
-                let trx = block.trxs.into_iter().nth(place);
-                Answer::Trx(Box::new(trx.ok_or(QueryError::NotFound("trx"))?), found)
-            }
-            Query::Block(id) => {
-                let (block, certificate) = Self::read(journal, chain, id)?;
-                let view = Arc::clone(chain.view_of(id));
-                Answer::Block(Arc::new(block), Arc::new(certificate), view)
-            }
-            Query::Content { num, start, reverse, include_start, senders } => {
-                let start = match start {
-                    None => None,
-                    Some(trx) => {
-                        let (block, place) = Self::place(journal, chain, trx)?;
-                        Some(Start { block, place, included: include_start })
-                    }
-                };
-                let num = num.min(MAX_CONTENT);
-                let wanted = Wanted { num, start, reverse, senders };
-                Answer::Search(Box::new(Search::new(
-                    &self.config,
-                    (self.ledger.first(), chain.head.id),
-                    wanted,
-                )))
-            }
-            Query::Announced(kind) => {
-                Answer::Announced(executor::announced(&chain.state, kind).collect())
-            }
-            Query::Users => Answer::Users(executor::users::approved(&chain.state).collect()),
-            Query::Readers => {
-                Answer::Readers(executor::users::readers(&chain.documents, &chain.state))
-            }
-            Query::ChainConfig => {
-                Answer::ChainConfig(Box::new(executor::chain_config(&chain.state)))
-            }
-            Query::AppConfig => Answer::AppConfig(executor::app_config(&chain.state).collect()),
-            Query::Receipt(id) => {
-                let (block, _) = Self::find(journal, chain, id)?;
-                let (block, certificate) = Self::read(journal, chain, block.header.id)?;
-                let receipt = Receipt::new(&block, &certificate, id);
-                Answer::Receipt(Box::new(receipt.ok_or(QueryError::NotFound("trx"))?))
-            }
-            Query::ViewChain => Answer::ViewChain(Box::new(self.view_chain(journal, chain)?)),
-            Query::Genesis => Answer::Genesis(Box::new((*chain.documents).clone())),
-            Query::Written(id) => {
-                let (block, certificate) = Self::read(journal, chain, id)?;
-                let writes = journal.writes(id).map_err(storage)?;
-                let writes = writes.ok_or(QueryError::NotFound("write set"))?;
-                let writes = WriteSet::from_bytes(&writes).map_err(storage)?;
-                let header = block.header;
-                Answer::Written(Box::new(Written { header, certificate, writes }))
-            }
-            Query::Ledger(first) => Answer::Ledger(ledger::read(journal, first, chain.head.id)?),
-            Query::State => Answer::State(Box::new(chain.state.clone()), chain.head.id),
-            Query::Parallel(ask) => Answer::Parallel(Box::new(self.tell(journal, chain, ask)?)),
-            Query::Checkpoints => {
-                Answer::Checkpoints(Self::stored_states(journal).map_err(storage)?)
-            }
-            Query::Segment(id, index) => {
-                let segment = journal.segment(id, index).map_err(storage)?;
-                Answer::Segment(segment.filter(|bytes| !bytes.is_empty()))
-            }
-            Query::Get { map, key } => Answer::Value(chain.state.get(&map, &key).cloned()),
-        })
+/// A block of a ledger that ends with `head`.
+fn block<J: Journal<Error: Display>>(
+    journal: &J,
+    head: BlockId,
+    id: BlockId,
+) -> Result<Block, QueryError> {
+    if id > head {
+        return Err(QueryError::NotFound("block"));
+    }
+    let bytes = journal.block(id).map_err(storage)?.ok_or(QueryError::NotFound("block"))?;
+    Block::from_bytes(&bytes).map_err(storage)
+}
+
+/// Like [`block`], with its certificate.
+fn certified<J: Journal<Error: Display>>(
+    journal: &J,
+    head: BlockId,
+    id: BlockId,
+) -> Result<(Block, Certificate), QueryError> {
+    let block = block(journal, head, id)?;
+    let bytes = journal.certificate(id).map_err(storage)?;
+    let bytes = bytes.ok_or(QueryError::NotFound("certificate"))?;
+    Ok((block, Certificate::from_bytes(&bytes).map_err(storage)?))
+}
+
+/// A block with what proves it.
+#[derive(Clone, Debug)]
+pub struct Certified {
+    /// The block.
+    pub block: Block,
+    /// Its certificate.
+    pub certificate: Certificate,
+    /// The view whose producers have signed the certificate.
+    pub view: Arc<View>,
+}
+
+/// What callers can read of a `poa` or `bft` group: certified data that a crash cannot undo.
+///
+/// A read fails with [`QueryError::NotReady`] until the node has the genesis documents, and with
+/// [`QueryError::NotFound`] if the node lacks the block or trx. It fails with [`QueryError::Storage`]
+/// if the disk cannot be read, or if it needs state that a block has changed which the disk refuses.
+pub struct BlockLedger<'a, C: Core, J> {
+    pub(crate) replica: &'a Replica<C>,
+    pub(crate) journal: &'a J,
+    /// The status after the last durable turn. Reads end at its head.
+    pub(crate) status: &'a GroupStatus,
+    /// The records of dropped trxs with lower numbers are durable.
+    pub(crate) drops: u64,
+    /// The disk's error, while the state in memory differs from the durable one.
+    pub(crate) unstored: Option<&'a str>,
+}
+
+impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
+    /// The chain in memory, which may be ahead of the disk.
+    fn chain(&self) -> Result<&'a Chain, QueryError> {
+        self.replica.ledger.chain().ok_or(QueryError::NotReady)
     }
 
-    fn certified_block<J: Journal<Error: Display>>(
-        journal: &J,
-        chain: &Chain,
-        id: BlockId,
-    ) -> Result<Block, QueryError> {
-        if id > chain.head.id {
-            return Err(QueryError::NotFound("block"));
-        }
-        let bytes = journal.block(id).map_err(storage)?.ok_or(QueryError::NotFound("block"))?;
-        Block::from_bytes(&bytes).map_err(storage)
+    fn check_stored(&self) -> Result<(), QueryError> {
+        self.unstored.map_or(Ok(()), |reason| Err(storage(reason)))
     }
 
-    fn read<J: Journal<Error: Display>>(
-        journal: &J,
-        chain: &Chain,
-        id: BlockId,
-    ) -> Result<(Block, Certificate), QueryError> {
-        let block = Self::certified_block(journal, chain, id)?;
-        let bytes = journal.certificate(id).map_err(storage)?;
-        let bytes = bytes.ok_or(QueryError::NotFound("certificate"))?;
-        Ok((block, Certificate::from_bytes(&bytes).map_err(storage)?))
+    /// The chain, if its state and views are durable.
+    fn stored_chain(&self) -> Result<&'a Chain, QueryError> {
+        self.check_stored().and_then(|()| self.chain())
     }
 
-    /// The id of the certified block a trx is in, and its place there.
-    fn place<J: Journal<Error: Display>>(
-        journal: &J,
-        chain: &Chain,
-        id: TrxId,
-    ) -> Result<(BlockId, usize), QueryError> {
-        let found = journal.find_trx(id.0.as_bytes()).map_err(storage)?;
-        let found = found.filter(|(block, _)| *block <= chain.head.id);
+    /// The last block that is certified and durable.
+    pub fn head(&self) -> Result<BlockId, QueryError> {
+        self.chain().map(|_| self.status.head)
+    }
+
+    /// The state after [`Self::head`].
+    pub fn state(&self) -> Result<&'a State, QueryError> {
+        Ok(&self.stored_chain()?.state)
+    }
+
+    /// The configuration in force. It does not need the genesis documents.
+    pub fn consensus(&self) -> Result<ConsensusInfo, QueryError> {
+        self.check_stored().map(|()| self.replica.consensus(self.status.clone()))
+    }
+
+    /// The members that can be chosen to order a `bft` group, and the view in force.
+    pub fn committee(&self) -> Result<(Roster, Arc<View>), QueryError> {
+        let chain = self.stored_chain()?;
+        Ok((Roster::of(&chain.state, chain.view()), Arc::clone(chain.view())))
+    }
+
+    /// All results of consensus changes, by nonce, beginning with the genesis proof.
+    pub fn proofs(&self) -> Result<Vec<ChangeConsensusResultBundle>, QueryError> {
+        Ok(executor::proofs(self.state()?).map(|(_, proof)| proof.bundle).collect())
+    }
+
+    /// The oldest trxs of this node's clients that wait for their block, each with how often this
+    /// node has sent it again.
+    pub fn waiting(&self) -> Result<Vec<(Trx, u32)>, QueryError> {
+        self.stored_chain()?;
+        let waiting = self.replica.pool.waiting().take(MAX_CONTENT);
+        Ok(waiting.map(|(own, sent)| (own.trx.clone(), sent)).collect())
+    }
+
+    /// The dropped trx of this id, or without an id the latest ones, newest first.
+    pub fn dropped(&self, id: Option<TrxId>) -> Result<Vec<Arc<Dropped>>, QueryError> {
+        self.chain()?;
+        let log = self.replica.pool.dropped();
+        let mut found: Vec<_> = match id {
+            Some(id) => log.get(&id).into_iter().cloned().collect(),
+            None => log.latest().take(MAX_CONTENT).cloned().collect(),
+        };
+        found.retain(|dropped| dropped.number < self.drops);
+        Ok(found)
+    }
+
+    /// The id of the block that has a trx, and the trx's place there.
+    fn place(&self, id: TrxId) -> Result<(BlockId, usize), QueryError> {
+        let head = self.head()?;
+        let found = self.journal.find_trx(id.0.as_bytes()).map_err(storage)?;
+        let found = found.filter(|(block, _)| *block <= head);
         found.map(|(block, place)| (block, place as usize)).ok_or(QueryError::NotFound("trx"))
     }
 
-    /// The certified block a trx is in, and its place there.
-    fn find<J: Journal<Error: Display>>(
-        journal: &J,
-        chain: &Chain,
-        id: TrxId,
-    ) -> Result<(Block, usize), QueryError> {
-        let (block, place) = Self::place(journal, chain, id)?;
-        Ok((Self::certified_block(journal, chain, block)?, place))
+    /// A trx and the block that has it.
+    pub fn trx(&self, id: TrxId) -> Result<(Trx, BlockId), QueryError> {
+        let (found, place) = self.place(id)?;
+        let trx = block(self.journal, self.head()?, found)?.trxs.into_iter().nth(place);
+        Ok((trx.ok_or(QueryError::NotFound("trx"))?, found))
     }
 
-    fn consensus(&self) -> ConsensusInfo {
+    /// A block with an id from 1. The group's descriptor has the genesis block.
+    pub fn block(&self, id: BlockId) -> Result<Certified, QueryError> {
+        let (block, certificate) = certified(self.journal, self.head()?, id)?;
+        Ok(Certified { block, certificate, view: Arc::clone(self.chain()?.view_of(id)) })
+    }
+
+    /// The receipt of a trx.
+    pub fn receipt(&self, id: TrxId) -> Result<Receipt, QueryError> {
+        let Certified { block, certificate, .. } = self.block(self.trx(id)?.1)?;
+        Receipt::new(&block, &certificate, id).ok_or(QueryError::NotFound("trx"))
+    }
+
+    /// What a block has written, with proof.
+    pub fn written(&self, id: BlockId) -> Result<Written, QueryError> {
+        let Certified { block, certificate, .. } = self.block(id)?;
+        let writes = self.journal.writes(id).map_err(storage)?;
+        let writes = writes.ok_or(QueryError::NotFound("write set"))?;
+        let writes = WriteSet::from_bytes(&writes).map_err(storage)?;
+        Ok(Written { header: block.header, certificate, writes })
+    }
+
+    /// Blocks as they are stored, from `first` on: some of them, or none at the end of the ledger.
+    pub fn stored(&self, first: BlockId) -> Result<Vec<ledger::Stored>, QueryError> {
+        ledger::read(self.journal, first, self.head()?)
+    }
+
+    /// Announced producers or users.
+    pub fn announced(&self, kind: AnnounceType) -> Result<Vec<AnnounceItem>, QueryError> {
+        Ok(executor::announced(self.state()?, kind).collect())
+    }
+
+    /// Approved users of a private group.
+    pub fn users(&self) -> Result<Vec<UserItem>, QueryError> {
+        Ok(executor::users::approved(self.state()?).collect())
+    }
+
+    /// Encryption keys of the members who can read new posts of a private group, the owner's first.
+    pub fn readers(&self) -> Result<Vec<String>, QueryError> {
+        Ok(executor::users::readers(&self.chain()?.documents, self.state()?))
+    }
+
+    /// The permissions of the group.
+    pub fn chain_config(&self) -> Result<ChainConfig, QueryError> {
+        Ok(executor::chain_config(self.state()?))
+    }
+
+    /// The settings of the group's application.
+    pub fn app_config(&self) -> Result<Vec<AppConfigItem>, QueryError> {
+        Ok(executor::app_config(self.state()?).collect())
+    }
+
+    /// The proof of all views.
+    pub fn view_chain(&self) -> Result<ViewChain, QueryError> {
+        let chain = self.stored_chain()?;
+        let links = self.replica.view_links(self.journal, chain, ViewNumber(0));
+        let links = links.collect::<Result<_, _>>()?;
+        let cipher_key = self.replica.config.descriptor.cipher_key.clone();
+        Ok(ViewChain { genesis: chain.documents.link(), cipher_key, links })
+    }
+
+    /// The genesis documents.
+    pub fn genesis(&self) -> Result<Arc<GenesisDocuments>, QueryError> {
+        Ok(Arc::clone(&self.chain()?.documents))
+    }
+
+    /// The stored states that other nodes can take over, oldest first.
+    pub fn checkpoints(&self) -> Result<Vec<Checkpoint>, QueryError> {
+        self.stored_chain()?;
+        Replica::<C>::stored_states(self.journal).map_err(storage)
+    }
+
+    /// A segment of the stored state after a block. `None` if a later state has replaced it.
+    pub fn segment(&self, id: BlockId, index: usize) -> Result<Option<Arc<[u8]>>, QueryError> {
+        self.stored_chain()?;
+        Ok(self.journal.segment(id, index).map_err(storage)?.filter(|bytes| !bytes.is_empty()))
+    }
+}
+
+impl<C: Core> Replica<C> {
+    fn consensus(&self, status: GroupStatus) -> ConsensusInfo {
         let descriptor = &self.config.descriptor;
         let view = match self.ledger.chain() {
             Some(chain) => Arc::clone(chain.view()),
@@ -225,18 +285,8 @@ impl<C: Core> Replica<C> {
             proof_req_id: proven.req_id.clone(),
             producers: items.collect(),
             view: Arc::clone(&view),
-            status: self.status(),
+            status,
         }
-    }
-
-    fn view_chain<J: Journal<Error: Display>>(
-        &self,
-        journal: &J,
-        chain: &Chain,
-    ) -> Result<ViewChain, QueryError> {
-        let links = self.view_links(journal, chain, ViewNumber(0)).collect::<Result<_, _>>()?;
-        let cipher_key = self.config.descriptor.cipher_key.clone();
-        Ok(ViewChain { genesis: chain.documents.link(), cipher_key, links })
     }
 
     /// The links from a view on to later ones.
@@ -262,7 +312,7 @@ impl<C: Core> Replica<C> {
         if let Some(link) = self.ledger.kept_link(entry.number) {
             return Ok(link);
         }
-        let (block, certificate) = Self::read(journal, chain, entry.block)?;
+        let (block, certificate) = certified(journal, chain.head.id, entry.block)?;
         if executor::committee::succession(&chain.state, entry.number).is_some() {
             let (header, view) = (block.header, View::clone(view));
             return Ok(Link::Succession(Box::new(Succession { header, certificate, view })));

@@ -30,11 +30,12 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 
 use crate::api::{
-    Address, Answer, Command, CommandError, GroupConfig, Input, Notice, Output, PeerRef, Query,
-    QueryError, Reply, Ticket,
+    Address, Command, CommandError, GroupConfig, Input, Notice, Output, PeerRef, Reply, Ticket,
 };
 use crate::driver::{Driver, Turn};
 use crate::limits::SNAPSHOT_BLOCKS;
+use crate::query::BlockLedger;
+use crate::query::search::Wanted;
 use crate::replica::OpenError;
 use crate::wire::{Inbound, VerifyContext, verify};
 
@@ -408,8 +409,7 @@ impl Net {
                 net.announce(index, AnnounceType::AsProducer);
             }
             net.run_until("announced", |net| {
-                let query = Query::Announced(AnnounceType::AsProducer);
-                matches!(net.nodes[0].query(query), Ok(Answer::Announced(all)) if all.len() == n)
+                matches!(net.nodes[0].ledger().announced(AnnounceType::AsProducer), Ok(all) if all.len() == n)
             });
             net.change((0..n).collect(), 1);
             net.run_until("the new view is in force", |net| {
@@ -721,17 +721,17 @@ impl Node {
         self.config.member.public()
     }
 
-    pub fn query(&self, query: Query) -> Result<Answer, QueryError> {
-        self.driver().query(query)
+    pub fn ledger(&self) -> BlockLedger<'_, impl quorate_consensus::core::Core, MemoryJournal> {
+        self.driver().ledger()
     }
 
     pub fn has(&self, id: &TrxId) -> bool {
-        matches!(self.query(Query::Trx(*id)), Ok(Answer::Trx(..)))
+        self.ledger().trx(*id).is_ok()
     }
 
     /// The decrypted posts that a search finds, [`UNREADABLE`] for those that this node cannot read.
-    pub fn search(&self, query: Query) -> Vec<String> {
-        let Ok(Answer::Search(search)) = self.query(query) else { panic!("no search") };
+    pub fn search(&self, wanted: Wanted) -> Vec<String> {
+        let search = self.ledger().search(wanted).expect("a search");
         let posts = search.posts_in(self.driver().journal()).expect("readable blocks");
         let text = |content: Option<Vec<u8>>| {
             content.map_or_else(
@@ -744,14 +744,7 @@ impl Node {
 
     /// All decrypted posts from the first one on.
     pub fn posts(&self) -> Vec<String> {
-        let query = Query::Content {
-            num: 1_000,
-            start: None,
-            reverse: false,
-            include_start: false,
-            senders: Vec::new(),
-        };
-        self.search(query)
+        self.search(Wanted { num: 1_000, ..Wanted::default() })
     }
 
     fn notice(&mut self, notice: Notice) {

@@ -4,10 +4,9 @@ use axum::Json;
 use axum::extract::{Path, State};
 use quorate_ledger::announce::MAX_MEMO;
 use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType};
-use quorate_replica::api::{Answer as Found, Command, Query, Reply};
 use serde_json::{Value, json};
 
-use super::content::{to_json, unexpected};
+use super::content::to_json;
 use super::input::Input;
 use super::{Answer, ApiError, Context};
 use crate::group::Group;
@@ -25,10 +24,8 @@ pub async fn announce(State(ctx): State<Context>, input: Input) -> Answer {
     let group = ctx.group_of(id)?;
     let action = if action == "add" { ActionType::Add } else { ActionType::Remove };
     let kind = if kind == "user" { AnnounceType::AsUser } else { AnnounceType::AsProducer };
-    match group.command(Command::Announce { action, kind, memo }).await? {
-        Reply::Announced { item, trx_id } => Ok(Json(shown(&item, &json!(trx_id)))),
-        other => Err(unexpected(&other)),
-    }
+    let (item, trx_id) = group.announce(action, kind, memo).await?;
+    Ok(Json(shown(&item, &json!(trx_id))))
 }
 
 /// An announcement that was sent, as the answer shows it.
@@ -47,10 +44,7 @@ pub fn shown(item: &AnnounceItem, trx_id: &Value) -> Value {
 
 /// The announced members of a kind.
 pub async fn announced(group: &Group, kind: AnnounceType) -> Result<Vec<AnnounceItem>, ApiError> {
-    match group.query(Query::Announced(kind)).await? {
-        Found::Announced(items) => Ok(items),
-        other => Err(unexpected(&other)),
-    }
+    Ok(group.read(move |ledger| ledger.announced(kind)).await?)
 }
 
 /// The key of the member that an item announces.

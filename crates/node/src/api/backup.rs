@@ -8,7 +8,6 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
-use quorate_replica::api::Command;
 use serde_json::json;
 use tokio::sync::mpsc;
 
@@ -122,6 +121,6 @@ async fn resume(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
              copy, set archive.to to a new place and start the node again, which gives up the blocks it lacks",
         )
     })?;
-    group.command(Command::Resume).await?;
+    group.resume().await?;
     Ok(Json(json!({ "group_id": group.id() })))
 }

@@ -7,27 +7,16 @@ use quorate_consensus::committee::Committee;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::proto::{Admission, CommitteeAction, CommitteeItem};
 use quorate_ledger::trx::TrxType;
-use quorate_ledger::view::View;
-use quorate_replica::api::{Answer as Found, Command, Query, Reply};
-use quorate_replica::executor::committee::Roster;
+use quorate_replica::api::Command;
 use serde_json::json;
 
-use super::content::unexpected;
 use super::input::Input;
 use super::{Answer, ApiError, Context};
-use crate::group::Group;
-
-async fn roster(group: &Group) -> Result<(Roster, View), ApiError> {
-    match group.query(Query::Committee).await? {
-        Found::Committee(found) => Ok(*found),
-        other => Err(unexpected(&other)),
-    }
-}
 
 /// `GET /api/v1/group/:gid/committee`
 pub async fn show(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
     let group = ctx.group(&gid)?;
-    let (roster, view) = roster(&group).await?;
+    let (roster, view) = group.read(|ledger| ledger.committee()).await?;
     let member = |(member, weight): (&MemberPublicKey, &u8)| {
         let place = view.index_of(member).map(|place| place.0);
         let elected = roster.elected.as_ref().map(|elected| elected.committee.contains(member));
@@ -56,7 +45,7 @@ pub async fn vote(State(ctx): State<Context>, Path(gid): Path<String>, input: In
     let action =
         input.one_of("action", &["add", "remove", "leave", "rotate", "cancel", "settings"])?;
     let group = ctx.group(&gid)?;
-    let (roster, view) = roster(&group).await?;
+    let (roster, view) = group.read(|ledger| ledger.committee()).await?;
     let item = CommitteeItem {
         group_id: group.id().to_string(),
         view: view.number.0,
@@ -105,13 +94,11 @@ pub async fn vote(State(ctx): State<Context>, Path(gid): Path<String>, input: In
         },
     };
     let payload = item.encode_to_vec();
-    match group.command(Command::Submit { kind: TrxType::Committee, payload }).await? {
-        Reply::Accepted { trx_id } => Ok(Json(json!({
-            "group_id": group.id(),
-            "trx_id": trx_id,
-            "action": action,
-            "member": item.member,
-        }))),
-        other => Err(unexpected(&other)),
-    }
+    let trx_id = group.order(Command::Submit { kind: TrxType::Committee, payload }).await?;
+    Ok(Json(json!({
+        "group_id": group.id(),
+        "trx_id": trx_id,
+        "action": action,
+        "member": item.member,
+    })))
 }

@@ -8,17 +8,13 @@ use quorate_ledger::proto::{
     ChainSendTrxRuleListItem, SetTrxAuthModeItem, TrxAuthMode,
 };
 use quorate_ledger::trx::{Sender, TrxType};
-use quorate_replica::api::{Answer as Found, Command, Query, Reply};
-use quorate_replica::executor::{
-    ChainConfig, ListEntry, configurable, sign_app_config, sign_chain_config,
-};
+use quorate_replica::api::Command;
+use quorate_replica::executor::{ListEntry, configurable, sign_app_config, sign_chain_config};
 use serde_json::{Value, json};
 
-use super::content::unexpected;
 use super::input::Input;
 use super::{Answer, ApiError, Context};
 use crate::config::text;
-use crate::group::Group;
 use crate::node::now_ns;
 
 fn trx_type(text: &str) -> Result<TrxType, ApiError> {
@@ -84,27 +80,15 @@ pub async fn chain(State(ctx): State<Context>, input: Input) -> Answer {
         ..ChainConfigItem::default()
     };
     sign_chain_config(&group.keys().member, &mut item);
-    let trx_id = submit(&group, TrxType::ChainConfig, item.encode_to_vec()).await?;
+    let trx_id = group
+        .order(Command::Submit { kind: TrxType::ChainConfig, payload: item.encode_to_vec() })
+        .await?;
     Ok(Json(json!({
         "group_id": id,
         "owner_pubkey": item.owner_pubkey,
         "signature": item.owner_signature,
         "trx_id": trx_id,
     })))
-}
-
-async fn submit(group: &Group, kind: TrxType, payload: Vec<u8>) -> Result<String, ApiError> {
-    match group.command(Command::Submit { kind, payload }).await? {
-        Reply::Accepted { trx_id } => Ok(trx_id.to_string()),
-        other => Err(unexpected(&other)),
-    }
-}
-
-async fn permissions(group: &Group) -> Result<Box<ChainConfig>, ApiError> {
-    match group.query(Query::ChainConfig).await? {
-        Found::ChainConfig(config) => Ok(config),
-        other => Err(unexpected(&other)),
-    }
 }
 
 /// `GET /api/v1/group/:gid/trx/auth/:trx_type`
@@ -114,7 +98,7 @@ pub async fn auth_mode(
 ) -> Answer {
     let group = ctx.group(&gid)?;
     let kind = trx_type(&kind)?;
-    let mode = permissions(&group).await?.mode(kind);
+    let mode = group.read(|ledger| ledger.chain_config()).await?.mode(kind);
     Ok(Json(json!({ "TrxType": kind.as_str_name(), "AuthType": mode.as_str_name() })))
 }
 
@@ -145,13 +129,13 @@ fn list_json(list: &[ListEntry]) -> Value {
 /// `GET /api/v1/group/:gid/trx/allowlist`
 pub async fn allow_list(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
     let group = ctx.group(&gid)?;
-    Ok(Json(list_json(&permissions(&group).await?.allow)))
+    Ok(Json(list_json(&group.read(|ledger| ledger.chain_config()).await?.allow)))
 }
 
 /// `GET /api/v1/group/:gid/trx/denylist`
 pub async fn deny_list(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
     let group = ctx.group(&gid)?;
-    Ok(Json(list_json(&permissions(&group).await?.deny)))
+    Ok(Json(list_json(&group.read(|ledger| ledger.chain_config()).await?.deny)))
 }
 
 /// Whether a text is a value of this type, in a spelling that Go accepts.
@@ -201,17 +185,12 @@ pub async fn app(State(ctx): State<Context>, input: Input) -> Answer {
         ..AppConfigItem::default()
     };
     if !sign_app_config(&group.keys().member, &mut item) {
-        return Err(unexpected(&"an unknown action or type"));
+        return Err(ApiError::internal("an unknown action or type"));
     }
-    let trx_id = submit(&group, TrxType::AppConfig, item.encode_to_vec()).await?;
+    let trx_id = group
+        .order(Command::Submit { kind: TrxType::AppConfig, payload: item.encode_to_vec() })
+        .await?;
     Ok(Json(json!({ "group_id": id, "signature": item.owner_sign, "trx_id": trx_id })))
-}
-
-async fn settings(group: &Group) -> Result<Vec<AppConfigItem>, ApiError> {
-    match group.query(Query::AppConfig).await? {
-        Found::AppConfig(items) => Ok(items),
-        other => Err(unexpected(&other)),
-    }
 }
 
 fn type_name(item: &AppConfigItem) -> &'static str {
@@ -221,7 +200,7 @@ fn type_name(item: &AppConfigItem) -> &'static str {
 /// `GET /api/v1/group/:gid/appconfig/keylist`
 pub async fn app_keys(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
     let group = ctx.group(&gid)?;
-    let items = settings(&group).await?;
+    let items = group.read(|ledger| ledger.app_config()).await?;
     let entry = |item: &AppConfigItem| json!({ "Name": item.name, "Type": type_name(item) });
     Ok(Json(Value::Array(items.iter().map(entry).collect())))
 }
@@ -232,7 +211,7 @@ pub async fn app_value(
     Path((gid, key)): Path<(String, String)>,
 ) -> Answer {
     let group = ctx.group(&gid)?;
-    let items = settings(&group).await?;
+    let items = group.read(|ledger| ledger.app_config()).await?;
     let item = items
         .iter()
         .find(|item| item.name == key)

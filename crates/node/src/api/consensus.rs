@@ -9,12 +9,12 @@ use quorate_ledger::change::{ChangeResult, Contract, MAX_NUMBER, MAX_TICK_COUNT,
 use quorate_ledger::format::Format;
 use quorate_ledger::proto::{AnnounceType, ChangeConsensusResult, ChangeConsensusResultBundle};
 use quorate_ledger::view::Protocol;
-use quorate_replica::api::{Answer as Found, Command, CommandError, Query, Reply};
+use quorate_replica::api::{Command, CommandError};
 use quorate_replica::change::answers::{Answers, answers};
 use serde_json::{Value, json};
 
 use super::announce::{announced, key_of};
-use super::content::{to_json, unexpected};
+use super::content::to_json;
 use super::input::Input;
 use super::{Answer, ApiError, Context};
 use crate::group::Group;
@@ -71,18 +71,16 @@ pub async fn update(State(ctx): State<Context>, input: Input) -> Answer {
         agreement_tick_count,
         contract,
     };
-    match group.command(command).await? {
-        Reply::ChangeStarted { trx_id, .. } => Ok(Json(json!({
-            "group_id": id,
-            "failable_producers": (names.len() - 1) / 3,
-            "Producers": names,
-            "start_from_epoch": start_from_epoch,
-            "trx_epoch_tick": trx_epoch_tick,
-            "trx_id": trx_id,
-            "memo": memo,
-        }))),
-        other => Err(unexpected(&other)),
-    }
+    let trx_id = group.order(command).await?;
+    Ok(Json(json!({
+        "group_id": id,
+        "failable_producers": (names.len() - 1) / 3,
+        "Producers": names,
+        "start_from_epoch": start_from_epoch,
+        "trx_epoch_tick": trx_epoch_tick,
+        "trx_id": trx_id,
+        "memo": memo,
+    })))
 }
 
 /// The protocol and the format of blocks that the caller asks for. Both may be missing.
@@ -133,25 +131,20 @@ async fn producers(group: &Group, names: &[String]) -> Result<Vec<MemberPublicKe
 /// `GET /api/v1/group/:gid/consensus`
 pub async fn info(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
     let group = ctx.group(&gid)?;
-    match group.query(Query::Consensus).await? {
-        Found::Consensus(info) => Ok(Json(json!({
-            "producers": to_json(&info.producers)?,
-            "trx_epoch_interval": info.view.interval_ms,
-            "proof_req_id": info.proof_req_id,
-            "curr_epoch": info.status.epoch,
-            "curr_block_id": info.status.head,
-            "last_update": info.status.last_update,
-        }))),
-        other => Err(unexpected(&other)),
-    }
+    let info = group.read(|ledger| ledger.consensus()).await?;
+    Ok(Json(json!({
+        "producers": to_json(&info.producers)?,
+        "trx_epoch_interval": info.view.interval_ms,
+        "proof_req_id": info.proof_req_id,
+        "curr_epoch": info.status.epoch,
+        "curr_block_id": info.status.head,
+        "last_update": info.status.last_update,
+    })))
 }
 
 async fn proofs(ctx: &Context, gid: &str) -> Result<Vec<ChangeConsensusResultBundle>, ApiError> {
     let group = ctx.group(gid)?;
-    match group.query(Query::Proofs).await? {
-        Found::Proofs(proofs) => Ok(proofs),
-        other => Err(unexpected(&other)),
-    }
+    Ok(group.read(|ledger| ledger.proofs()).await?)
 }
 
 fn result_of(proof: &ChangeConsensusResultBundle) -> &'static str {

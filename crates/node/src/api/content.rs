@@ -4,8 +4,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::Trx;
-use quorate_replica::api::{Query, Reply};
-use quorate_replica::query::search::Found as Post;
+use quorate_replica::query::search::{Found as Post, Wanted};
 use serde_json::{Value, json};
 
 use super::input::{Params, Posted};
@@ -19,7 +18,7 @@ const DEFAULT_NUM: usize = 20;
 /// `POST /api/v1/group/:gid/content`
 pub async fn post(State(ctx): State<Context>, Path(gid): Path<String>, posted: Posted) -> Answer {
     let group = ctx.group(&gid)?;
-    accepted(group.post(payload(posted.text()?)?).await?)
+    Ok(accepted(group.post(payload(posted.text()?)?).await?))
 }
 
 /// The bytes that go to the ledger for a posted object: its text as it was posted. Only if that is
@@ -66,20 +65,12 @@ fn without_spaces_and_escapes(json: &str) -> String {
 }
 
 /// The answer to a trx that will be ordered.
-pub fn accepted(reply: Reply) -> Answer {
-    match reply {
-        Reply::Accepted { trx_id } => Ok(Json(json!({ "trx_id": trx_id }))),
-        other => Err(unexpected(&other)),
-    }
-}
-
-/// The error for a reply or answer of the wrong kind, which would be a mistake in this program.
-pub fn unexpected(what: &impl std::fmt::Debug) -> ApiError {
-    ApiError::internal(format!("the group answered something else: {what:?}"))
+pub fn accepted(trx_id: TrxId) -> Json<Value> {
+    Json(json!({ "trx_id": trx_id }))
 }
 
 /// Reads the parameters of a content query.
-pub fn query(params: &Params) -> Result<Query, ApiError> {
+pub fn query(params: &Params) -> Result<Wanted, ApiError> {
     let start = match params.get("start_trx") {
         None => None,
         Some(text) => Some(TrxId::from_canonical(text).ok_or_else(ApiError::no_trx)?),
@@ -89,7 +80,7 @@ pub fn query(params: &Params) -> Result<Query, ApiError> {
         0 => DEFAULT_NUM,
         num => num,
     };
-    Ok(Query::Content {
+    Ok(Wanted {
         num,
         start,
         reverse: params.flag("reverse", false)?,

@@ -9,11 +9,12 @@ use quorate_ledger::block::BlockInfo;
 use quorate_ledger::codec::Canonical;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::view::View;
-use quorate_replica::api::{Answer as Found, Query, QueryError, REFUSED, Silence};
+use quorate_replica::api::{QueryError, REFUSED, Silence};
+use quorate_replica::query::Certified;
 use serde_json::{Value, json};
 
 use super::access::{Pass, seeds};
-use super::content::{to_json, trx_json, unexpected};
+use super::content::{to_json, trx_json};
 use super::pubqueue::why_missing;
 use super::{Answer, ApiError, Context};
 use crate::cft::Live;
@@ -31,9 +32,8 @@ pub async fn trx(
     let group = ctx.group(&gid)?;
     seeds::check_reader(&pass, &group)?;
     let id = trx_id_of(&trx_id)?;
-    match group.query(Query::Trx(id)).await {
-        Ok(Found::Trx(trx, _)) => Ok(Json(trx_json(&trx)?)),
-        Ok(other) => Err(unexpected(&other)),
+    match group.read(move |ledger| ledger.trx(id)).await {
+        Ok((trx, _)) => Ok(Json(trx_json(&trx)?)),
         Err(AskError::Query(QueryError::NotFound(_))) => Err(why_missing(&group, id).await),
         Err(error) => Err(error.into()),
     }
@@ -47,8 +47,8 @@ fn block_id_of(text: &str) -> Result<BlockId, ApiError> {
     text.parse().map(BlockId).map_err(|_| ApiError::invalid("block_id must be a number from 0"))
 }
 
-async fn find_block(group: &Group, id: BlockId) -> Result<Found, ApiError> {
-    match group.query(Query::Block(id)).await {
+async fn find_block(group: &Group, id: BlockId) -> Result<Certified, ApiError> {
+    match group.read(move |ledger| ledger.block(id)).await {
         Err(AskError::Query(QueryError::NotFound(_))) => Err(ApiError::missing("Block not found")),
         other => Ok(other?),
     }
@@ -60,17 +60,16 @@ pub async fn block(
     Path((gid, block_id)): Path<(String, String)>,
 ) -> Answer {
     let group = ctx.group(&gid)?;
-    match find_block(&group, block_id_of(&block_id)?).await? {
-        Found::GenesisBlock(block) => Ok(Json(to_json(&block)?)),
-        Found::Block(block, certificate, view) => {
-            let mut shown = to_json(&block.to_proto(&certificate, &view))?;
-            // Quorum does not have this part: the fields that are hashed, and the producers that
-            // have certified the block.
-            shown["Quorate"] = to_json(&BlockInfo::new(&block.header, &certificate))?;
-            Ok(Json(shown))
-        }
-        other => Err(unexpected(&other)),
+    let id = block_id_of(&block_id)?;
+    if id == BlockId(0) {
+        return Ok(Json(to_json(&group.descriptor().genesis.to_proto())?));
     }
+    let Certified { block, certificate, view } = find_block(&group, id).await?;
+    let mut shown = to_json(&block.to_proto(&certificate, &view))?;
+    // Quorum does not have this part: the fields that are hashed, and the producers that
+    // have certified the block.
+    shown["Quorate"] = to_json(&BlockInfo::new(&block.header, &certificate))?;
+    Ok(Json(shown))
 }
 
 fn encoded(value: &impl Canonical) -> String {
@@ -83,16 +82,12 @@ pub async fn certified(
     Path((gid, block_id)): Path<(String, String)>,
 ) -> Answer {
     let group = ctx.group(&gid)?;
-    match find_block(&group, block_id_of(&block_id)?).await? {
-        Found::Block(block, certificate, _) => Ok(Json(json!({
-            "block": encoded(&*block),
-            "certificate": encoded(&*certificate),
-        }))),
-        Found::GenesisBlock(_) => {
-            Err(ApiError::invalid("block 0 is the genesis block: its seed proves it"))
-        }
-        other => Err(unexpected(&other)),
+    let id = block_id_of(&block_id)?;
+    if id == BlockId(0) {
+        return Err(ApiError::invalid("block 0 is the genesis block: its seed proves it"));
     }
+    let Certified { block, certificate, .. } = find_block(&group, id).await?;
+    Ok(Json(json!({ "block": encoded(&block), "certificate": encoded(&certificate) })))
 }
 
 fn view_json(view: &View) -> Value {
@@ -128,13 +123,13 @@ pub async fn written(
     Path((gid, block)): Path<(String, String)>,
 ) -> Answer {
     let group = ctx.group(&gid)?;
-    match group.query(Query::Written(block_id_of(&block)?)).await {
-        Ok(Found::Written(written)) => Ok(Json(json!({
-            "encoded": encoded(&*written),
+    let id = block_id_of(&block)?;
+    match group.read(move |ledger| ledger.written(id)).await {
+        Ok(written) => Ok(Json(json!({
+            "encoded": encoded(&written),
             "block_id": written.header.id,
             "writes": written.writes.len(),
         }))),
-        Ok(other) => Err(unexpected(&other)),
         Err(AskError::Query(QueryError::NotFound("write set"))) => Err(ApiError::missing(
             "this node does not know what the block has written",
         )
@@ -148,18 +143,13 @@ pub async fn written(
 /// `GET /api/v1/group/:gid/views`
 pub async fn views(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
     let group = ctx.group(&gid)?;
-    let current = match group.query(Query::Consensus).await? {
-        Found::Consensus(info) => info.view,
-        other => return Err(unexpected(&other)),
-    };
-    match group.query(Query::ViewChain).await? {
-        Found::ViewChain(chain) => Ok(Json(json!({
-            "encoded": encoded(&*chain),
-            "count": chain.links.len() + 1,
-            "current": view_json(&current),
-        }))),
-        other => Err(unexpected(&other)),
-    }
+    let (current, chain) =
+        group.read(|ledger| Ok((ledger.consensus()?.view, ledger.view_chain()?))).await?;
+    Ok(Json(json!({
+        "encoded": encoded(&chain),
+        "count": chain.links.len() + 1,
+        "current": view_json(&current),
+    })))
 }
 
 /// `GET /api/v1/group/:gid/receipt/:trx_id`
@@ -169,11 +159,10 @@ pub async fn receipt(
 ) -> Answer {
     let group = ctx.group(&gid)?;
     let id = trx_id_of(&trx_id)?;
-    match group.query(Query::Receipt(id)).await {
-        Ok(Found::Receipt(receipt)) => {
-            Ok(Json(json!({ "encoded": encoded(&*receipt), "receipt": to_json(&receipt)? })))
+    match group.read(move |ledger| ledger.receipt(id)).await {
+        Ok(receipt) => {
+            Ok(Json(json!({ "encoded": encoded(&receipt), "receipt": to_json(&receipt)? })))
         }
-        Ok(other) => Err(unexpected(&other)),
         Err(AskError::Query(QueryError::NotFound(_))) => Err(why_missing(&group, id).await),
         Err(error) => Err(error.into()),
     }
@@ -182,15 +171,13 @@ pub async fn receipt(
 /// `GET /api/v1/group/:gid/genesis`
 pub async fn genesis(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
     let group = ctx.group(&gid)?;
-    match group.query(Query::Genesis).await? {
-        Found::Genesis(documents) => Ok(Json(json!({
-            "encoded": encoded(&*documents),
-            "genesis_block": to_json(&documents.genesis.to_proto())?,
-            "announce": to_json(&documents.announce)?,
-            "proof": to_json(&documents.bundle)?,
-        }))),
-        other => Err(unexpected(&other)),
-    }
+    let documents = group.read(|ledger| ledger.genesis()).await?;
+    Ok(Json(json!({
+        "encoded": encoded(&*documents),
+        "genesis_block": to_json(&documents.genesis.to_proto())?,
+        "announce": to_json(&documents.announce)?,
+        "proof": to_json(&documents.bundle)?,
+    })))
 }
 
 /// `GET /api/v1/group/:gid/status`

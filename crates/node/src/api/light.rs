@@ -27,7 +27,7 @@ pub const WITHHELD: HeaderName = HeaderName::from_static("quorate-withheld");
 /// Gives the group a trx that a light client has signed, if the caller may send it.
 pub async fn forward(ctx: &Context, pass: &Pass, group: &Group, trx: Trx) -> Answer {
     seeds::check_sender(ctx, pass, group, &trx).await?;
-    accepted(group.command(Command::SubmitSigned(trx.into())).await?)
+    Ok(accepted(group.order(Command::SubmitSigned(trx.into())).await?))
 }
 
 /// The trx that a light client has signed, from the fields of a request.

@@ -15,11 +15,10 @@ use quorate_ledger::proto::{
     MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart,
 };
 use quorate_ledger::state::Value as Bytes;
-use quorate_replica::executor::parallel::Founded;
-use quorate_replica::executor::parallel::assets::ASSETS;
+use quorate_replica::executor::parallel::assets::{self, ASSETS};
+use quorate_replica::executor::parallel::{self as records, Founded, commits, proposals};
 use quorate_replica::parallel::block::Block;
 use quorate_replica::parallel::member::Status;
-use quorate_replica::query::parallel::{Ask, Told};
 use serde_json::{Value, json};
 
 use super::access::Pass;
@@ -27,7 +26,7 @@ use super::input::{Input, Params, texts};
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{Answer, ApiError, Context};
 use crate::node::{Hosted, NodeError};
-use crate::parallel::{FollowError, Follower, Unanswered, ask, chains_of, submit};
+use crate::parallel::{FollowError, Follower, Unanswered, chains_of, read_main, submit};
 use crate::stream::{Ledger, final_height};
 
 /// After how many main blocks without a trx for a chain the chain makes an empty block, if its
@@ -208,14 +207,12 @@ pub async fn show(
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let founded = founded(&group, &title).await?;
     let next = founded.next_height();
-    let standing = Ask::Standing { title: title.clone(), first: next, count: 1 };
-    let said = match ask(&group, standing).await? {
-        Told::Standing(Some(standing)) => standing.commits.into_iter().next().unwrap_or_default(),
-        _ => return Err(no_chain()),
-    };
-    let Told::Proposals(proposals) = ask(&group, Ask::Proposals(title.clone())).await? else {
-        return Err(no_chain());
-    };
+    let of = title.clone();
+    let (said, proposals) = read_main(&group, move |main| {
+        let proposals: Vec<_> = proposals(main.state(), &of).collect();
+        Ok((commits(main.state(), &of, next), proposals))
+    })
+    .await?;
     let mut value = chain_json(&ctx, &group, &title, &founded);
     let commits = said.0.iter().map(|(member, outcome)| {
         json!({ "member": member.to_string(), "outcome": outcome_json(outcome) })
@@ -418,9 +415,9 @@ pub async fn balance(
             named.parse().map_err(|_| ApiError::invalid("a member must be named by its key"))?
         }
     };
-    let Told::Balance(own) = ask(&group, Ask::Balance(asset.clone(), member)).await? else {
-        return Err(ApiError::internal("the group answered something else"));
-    };
+    let of = asset.clone();
+    let own =
+        read_main(&group, move |main| Ok(assets::balance(main.state(), &of, &member))).await?;
     let key = key(&asset, member.as_bytes());
     let amount = |value: Bytes| value[..].try_into().map_or(0, u64::from_be_bytes);
     let mut chains = serde_json::Map::new();
@@ -517,13 +514,13 @@ pub async fn settled(
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let height: u64 = height.parse().map_err(|_| ApiError::invalid("a height is a number"))?;
     founded(&group, &title).await?;
-    let Told::Final(Some(settled)) = ask(&group, Ask::Final(title, height)).await? else {
+    let found = read_main(&group, move |main| {
+        let settled = records::final_height(main.state(), &title, height);
+        Ok(settled.map(|settled| (main.transaction(settled.block), settled)))
+    });
+    let Some((at, settled)) = found.await? else {
         return Err(ApiError::missing("the height is not final, or has been for too long")
             .hint("the group keeps the last 1000 final heights of a parallel chain"));
-    };
-    let at = match ask(&group, Ask::Transaction(settled.block)).await? {
-        Told::Transaction(at) => at.map(|at| at.to_string()),
-        _ => None,
     };
     let keys = |members: &BTreeSet<MemberPublicKey>| -> Vec<String> {
         members.iter().map(ToString::to_string).collect()
@@ -531,7 +528,7 @@ pub async fn settled(
     Ok(Json(json!({
         "outcome": outcome_json(&settled.outcome),
         "block_id": settled.block,
-        "transaction_id": at,
+        "transaction_id": at.map(|at| at.to_string()),
         "agreed": keys(&settled.agreed),
         "members": keys(&settled.members),
     })))

@@ -7,7 +7,6 @@ use axum::Json;
 use axum::extract::{Path, State};
 use libp2p::{Multiaddr, PeerId};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_replica::api::{Answer as Found, Query};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -82,8 +81,8 @@ async fn members(ctx: &Context) -> Vec<Value> {
         match &group {
             Hosted::Group(group) => {
                 // If the group does not answer now, the list has at least the members that the network knows.
-                let query = timeout(QUERY_TIMEOUT, group.query(Query::Consensus)).await;
-                if let Ok(Ok(Found::Consensus(info))) = query {
+                let query = timeout(QUERY_TIMEOUT, group.read(|ledger| ledger.consensus())).await;
+                if let Ok(Ok(info)) = query {
                     let keys = info.producers.iter().map(|p| p.producer_pubkey.parse());
                     roles.extend(keys.filter_map(Result::ok).map(|key| (key, "producer")));
                 }

@@ -5,11 +5,9 @@ use axum::extract::{Path, State};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proto::AnnounceType;
-use quorate_replica::api::{Answer as Found, Query};
 use serde_json::{Value, json};
 
 use super::announce::{announced, key_of};
-use super::content::unexpected;
 use super::input::Input;
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{Answer, ApiError, Context};
@@ -33,33 +31,24 @@ pub fn endpoints() -> Vec<Endpoint> {
 
 /// When the committee in force was chosen, in nanoseconds: the time of the last block before it.
 /// `None` if this node has removed that block.
-async fn chosen_at(group: &Group, last: BlockId) -> Result<Option<i64>, ApiError> {
-    match group.query(Query::Block(last)).await {
-        Ok(Found::GenesisBlock(block)) => Ok(Some(block.time_stamp)),
-        Ok(Found::Block(block, ..)) => Ok(Some(block.header.timestamp)),
-        Ok(other) => Err(unexpected(&other)),
-        Err(_) => Ok(None),
+async fn chosen_at(group: &Group, last: BlockId) -> Option<i64> {
+    if last == BlockId(0) {
+        return Some(group.descriptor().genesis.timestamp);
     }
+    group.read(move |ledger| Ok(ledger.block(last)?.block.header.timestamp)).await.ok()
 }
 
 /// `GET /api/v1/group/:gid/producers`, `GET /api/v1/node/:gid/producers`
 pub async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
     let group = ctx.group(&gid)?;
-    let info = match group.query(Query::Consensus).await? {
-        Found::Consensus(info) => info,
-        other => return Err(unexpected(&other)),
-    };
-    let proofs = match group.query(Query::Proofs).await? {
-        Found::Proofs(proofs) => proofs,
-        other => return Err(unexpected(&other)),
-    };
+    let (info, proofs) = group.read(|ledger| Ok((ledger.consensus()?, ledger.proofs()?))).await?;
     // The owner's signature of the request that named these producers. A committee that has chosen
     // its successors has none.
     let requests = proofs.iter().filter_map(|proof| proof.req.as_ref());
     let request = requests.rev().find(|request| request.req_id == info.view.req_id);
     let sign = request.map(|request| hex::encode(&request.sender_sign)).unwrap_or_default();
     let last = info.view.parent.0;
-    let time = chosen_at(&group, last).await?;
+    let time = chosen_at(&group, last).await;
     let blocks = info.status.head.0.saturating_sub(last.0);
     let list = info.producers.iter().map(|producer| {
         json!({
@@ -88,10 +77,8 @@ async fn declare(State(ctx): State<Context>, input: Input) -> Answer {
     let key = text.parse::<MemberPublicKey>().ok().map(|key| key.to_string());
     let known = key.filter(|key| !add || items.iter().any(|item| key_of(item) == key));
     let key = known.ok_or_else(|| ApiError::invalid("Producer is not announced"))?;
-    let mut producers: Vec<String> = match group.query(Query::Consensus).await? {
-        Found::Consensus(info) => info.producers.into_iter().map(|p| p.producer_pubkey).collect(),
-        other => return Err(unexpected(&other)),
-    };
+    let info = group.read(|ledger| ledger.consensus()).await?;
+    let mut producers: Vec<_> = info.producers.into_iter().map(|p| p.producer_pubkey).collect();
     producers.retain(|producer| *producer != key);
     if add {
         producers.push(key);

@@ -9,12 +9,12 @@ use axum::extract::{Path, State};
 use parking_lot::Mutex;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::Trx;
-use quorate_replica::api::{Answer as Found, Query, QueryError};
+use quorate_replica::api::QueryError;
 use quorate_replica::dropped::Dropped;
 use serde_json::{Value, json};
 use tokio::sync::broadcast;
 
-use super::content::{trx_json, unexpected};
+use super::content::trx_json;
 use super::input::{Input, Params};
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{Answer, ApiError, Context};
@@ -102,12 +102,8 @@ fn failed_item(dropped: &Dropped) -> Result<Value, ApiError> {
 async fn failed(group: &Group, id: Option<TrxId>) -> Result<Vec<(Arc<Dropped>, bool)>, ApiError> {
     // Read first: a trx that is still dropped afterwards is in no block up to this time.
     let block_time = group.live().status.last_update;
-    match group.query(Query::Dropped(id)).await? {
-        Found::Dropped(all) => {
-            Ok(all.iter().map(|one| (Arc::clone(one), one.trx.is_expired(block_time))).collect())
-        }
-        other => Err(unexpected(&other)),
-    }
+    let all = group.read(move |ledger| ledger.dropped(id)).await?;
+    Ok(all.iter().map(|one| (Arc::clone(one), one.trx.is_expired(block_time))).collect())
 }
 
 /// The trxs that this node drops from now on, for a websocket.
@@ -143,13 +139,12 @@ pub async fn why_dropped(group: &Group, id: TrxId) -> Option<ApiError> {
 
 /// A trx of this node's member, if it is in a certified block.
 async fn arrived(group: &Group, id: TrxId) -> Result<Option<Trx>, ApiError> {
-    match group.query(Query::Trx(id)).await {
-        Ok(Found::Trx(trx, _)) => {
+    match group.read(move |ledger| ledger.trx(id)).await {
+        Ok((trx, _)) => {
             let own = trx.sender().is_some_and(|sender| sender.is(&group.keys().member.public()));
-            Ok(own.then_some(*trx))
+            Ok(own.then_some(trx))
         }
         Err(AskError::Query(QueryError::NotFound(_))) => Ok(None),
-        Ok(other) => Err(unexpected(&other)),
         Err(error) => Err(error.into()),
     }
 }
@@ -161,10 +156,7 @@ async fn list(State(ctx): State<Context>, Path(gid): Path<String>, params: Param
     let only = params.get("trx");
     let mut items = Vec::new();
     if wanted(PENDING) {
-        let waiting = match group.query(Query::Waiting).await? {
-            Found::Waiting(waiting) => waiting,
-            other => return Err(unexpected(&other)),
-        };
+        let waiting = group.read(|ledger| ledger.waiting()).await?;
         for (trx, repeats) in waiting {
             if only.is_none_or(|id| id == trx.trx_id) {
                 items.push(item(&trx, PENDING, repeats)?);

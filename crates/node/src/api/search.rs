@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use quorate_ledger::stored::posts;
-use quorate_replica::api::{Answer as Found, QueryError};
+use quorate_replica::api::QueryError;
 use quorate_replica::query::search::{Found as Post, Search};
 use quorate_storage::disk::RealDisk;
 use quorate_storage::posts::{PostFinder, Tail};
 use tokio::sync::Semaphore;
 
 use super::ApiError;
-use super::content::{query, unexpected};
+use super::content::query;
 use super::input::Params;
 use crate::group::Group;
 
@@ -30,10 +30,8 @@ impl Searches {
 
     /// The posts that a content query asks for, with their plain content if this node can read it.
     pub async fn posts(&self, group: &Group, params: &Params) -> Result<Vec<Post>, ApiError> {
-        let search = match group.query(query(params)?).await? {
-            Found::Search(search) => search,
-            other => return Err(unexpected(&other)),
-        };
+        let wanted = query(params)?;
+        let search = group.read(|ledger| ledger.search(wanted)).await?;
         let turn = Arc::clone(&self.0).acquire_owned().await;
         let (disk, tail) = (RealDisk::existing(group.dir()), Arc::clone(&group.posts));
         let found = tokio::task::spawn_blocking(move || {

@@ -435,12 +435,11 @@ impl Telling {
                 if self.proof
                     && let Ledger::Group(Hosted::Service(service)) = &self.ledger
                 {
-                    let receipt = service.query(cft::Query::Receipt(transaction.id)).await;
+                    let tx = transaction.id;
+                    let receipt = service.read(move |ledger| ledger.receipt(tx)).await;
                     value["entry"] = STANDARD.encode(bytes).into();
                     value["receipt"] = match receipt {
-                        Ok(cft::Answer::Receipt(text)) => {
-                            serde_json::from_str(&text).unwrap_or(Value::Null)
-                        }
+                        Ok(text) => serde_json::from_str(&text).unwrap_or(Value::Null),
                         _ => Value::Null,
                     };
                 }

@@ -6,11 +6,11 @@ use prost::Message as _;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::proto::{ActionType, UpdGroupUserItem};
 use quorate_ledger::trx::TrxType;
-use quorate_replica::api::{Answer as Found, Command, Query, Reply};
+use quorate_replica::api::Command;
 use quorate_replica::executor::users::{UserError, member};
 use serde_json::{Value, json};
 
-use super::content::{to_json, unexpected};
+use super::content::to_json;
 use super::input::Input;
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{Answer, ApiError, Context};
@@ -80,16 +80,14 @@ async fn update(State(ctx): State<Context>, input: Input) -> Answer {
         memo: memo.clone(),
     };
     let command = Command::Submit { kind: TrxType::User, payload: item.encode_to_vec() };
-    match group.command(command).await? {
-        Reply::Accepted { trx_id } => Ok(Json(json!({
-            "group_id": id,
-            "user_pubkey": user,
-            "action": action,
-            "memo": memo,
-            "trx_id": trx_id,
-        }))),
-        other => Err(unexpected(&other)),
-    }
+    let trx_id = group.order(command).await?;
+    Ok(Json(json!({
+        "group_id": id,
+        "user_pubkey": user,
+        "action": action,
+        "memo": memo,
+        "trx_id": trx_id,
+    })))
 }
 
 /// `GET /api/v1/group/:gid/users`
@@ -98,10 +96,7 @@ async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
     if !is_private(&group) {
         return Err(not_private());
     }
-    let users = match group.query(Query::Users).await? {
-        Found::Users(users) => users,
-        other => return Err(unexpected(&other)),
-    };
+    let users = group.read(|ledger| ledger.users()).await?;
     let users: Result<Vec<Value>, ApiError> = users.iter().map(to_json).collect();
     Ok(Json(json!({ "users": users? })))
 }
@@ -112,8 +107,5 @@ pub async fn readers(group: &Group) -> Result<Option<Vec<String>>, ApiError> {
     if !is_private(group) {
         return Ok(None);
     }
-    match group.query(Query::Readers).await? {
-        Found::Readers(keys) => Ok(Some(keys)),
-        other => Err(unexpected(&other)),
-    }
+    Ok(Some(group.read(|ledger| ledger.readers()).await?))
 }

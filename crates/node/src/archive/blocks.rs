@@ -7,8 +7,9 @@ use quorate_ledger::block::Block;
 use quorate_ledger::codec::{Canonical as _, Reader, Writer};
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_replica::api::{Answer, Input, PeerRef, Query};
+use quorate_replica::api::{Input, PeerRef};
 use quorate_replica::limits::{FETCH_BYTES, MAX_FETCH_BLOCKS, MAX_PACKET};
+use quorate_replica::query::Certified;
 use quorate_replica::wire::{CertifiedBytes, Inbound, InboundBlock};
 use tokio::time::{Instant, sleep};
 
@@ -52,22 +53,16 @@ pub async fn send(place: &Place, group: &Group) -> Result<u64, ArchiveError> {
         )));
     }
     if parts.last() == 0 {
-        let documents = group.query(Query::Genesis).await;
-        let Answer::Genesis(documents) = documents.map_err(|error| failed(error.to_string()))?
-        else {
-            unreachable!("the group answers what it is asked")
-        };
+        let documents = group.read(|ledger| ledger.genesis()).await;
+        let documents = documents.map_err(|error| failed(error.to_string()))?;
         place.put(&genesis(id), documents.to_bytes()).await?;
     }
     let mut part = Writer::new();
     let (mut size, mut next) = (0, parts.last() + 1);
     while next <= status.head.0 {
-        let block = group.query(Query::Block(BlockId(next))).await;
-        let Answer::Block(block, certificate, _) =
-            block.map_err(|error| failed(format!("block {next}: {error}")))?
-        else {
-            unreachable!("the group answers what it is asked")
-        };
+        let block = group.read(move |ledger| ledger.block(BlockId(next))).await;
+        let Certified { block, certificate, .. } =
+            block.map_err(|error| failed(format!("block {next}: {error}")))?;
         let (block, certificate) = (block.to_bytes(), certificate.to_bytes());
         size += block.len() + certificate.len();
         part.bytes(&block);

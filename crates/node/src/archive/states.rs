@@ -19,7 +19,6 @@ use quorate_ledger::codec::{Canonical as _, Writer};
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::state::State;
-use quorate_replica::api::{Answer, Query};
 
 use super::ArchiveError;
 use super::blocks::{blocks, genesis};
@@ -27,7 +26,7 @@ use super::parts::Parts;
 use super::place::Place;
 use crate::backup::BackupError;
 use crate::backup::restore::Ledger;
-use crate::group::Group;
+use crate::group::{AskError, Group};
 use crate::keystore::Keystore;
 
 /// How many segments of a state are in one file.
@@ -59,10 +58,7 @@ pub async fn send(
     last: u64,
 ) -> Result<Option<String>, ArchiveError> {
     let id = group.id();
-    let ask = async |query| {
-        let answer = group.query(query).await;
-        answer.map_err(|error| ArchiveError::Group { group: id, why: error.to_string() })
-    };
+    let failed = |error: AskError| ArchiveError::Group { group: id, why: error.to_string() };
     let list = format!("{id}/restore/{node}");
     let named = place.get(&list).await?.unwrap_or_default();
     // The list may end with a state whose upload has failed.
@@ -72,15 +68,11 @@ pub async fn send(
             before = Some(name.to_owned());
         }
     }
-    let Answer::Checkpoints(stored) = ask(Query::Checkpoints).await? else {
-        unreachable!("the group answers what it is asked")
-    };
+    let stored = group.read(|ledger| ledger.checkpoints()).await.map_err(failed)?;
     let Some(checkpoint) = stored.into_iter().rfind(|stored| stored.block.0 <= last) else {
         return Ok(before);
     };
-    let Answer::Genesis(documents) = ask(Query::Genesis).await? else {
-        unreachable!("the group answers what it is asked")
-    };
+    let documents = group.read(|ledger| ledger.genesis()).await.map_err(failed)?;
     let name = name_of(&documents.to_bytes(), &checkpoint);
     if before.as_ref() == Some(&name) {
         return Ok(before);
@@ -94,8 +86,9 @@ pub async fn send(
         for (number, first) in (0..count).step_by(SEGMENTS).enumerate() {
             let mut bytes = Vec::new();
             for index in first..count.min(first + SEGMENTS) {
-                let query = Query::Segment(checkpoint.block, index);
-                let Answer::Segment(Some(segment)) = ask(query).await? else {
+                let block = checkpoint.block;
+                let segment = group.read(move |ledger| ledger.segment(block, index));
+                let Some(segment) = segment.await.map_err(failed)? else {
                     // The group has replaced the state by a later one, which the next run sends.
                     tidy(place, id).await?;
                     return Ok(before);

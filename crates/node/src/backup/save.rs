@@ -15,7 +15,6 @@ use quorate_ledger::codec::{Canonical as _, Writer};
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::seed::Seed;
 use quorate_ledger::view::Protocol;
-use quorate_replica::api::{Answer, Query};
 use quorate_replica::genesis_of;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::error::StoreError;
@@ -155,18 +154,14 @@ fn of_running(
     if live.status.first > BlockId(1) {
         return if live.status.producing { Err(lacks_blocks()) } else { Ok(None) };
     }
-    let ask = |query| runtime.block_on(group.query(query)).map_err(|error| error.to_string());
-    let Answer::Genesis(documents) = ask(Query::Genesis)? else {
-        return Err("no genesis documents".to_owned());
-    };
+    let documents = runtime.block_on(group.read(|ledger| ledger.genesis()));
+    let documents = documents.map_err(|error| error.to_string())?;
     let head = group.live().status.head.0;
     let (runtime, group) = (runtime.clone(), Arc::clone(group));
-    let block = move |id: u64| match runtime.block_on(group.query(Query::Block(BlockId(id)))) {
-        Ok(Answer::Block(block, certificate, _)) => {
-            Ok((block.to_bytes().into(), certificate.to_bytes().into()))
-        }
-        Ok(_) => Err(format!("block {id} is missing")),
-        Err(error) => Err(format!("block {id}: {error}")),
+    let block = move |id: u64| {
+        let found = runtime.block_on(group.read(move |ledger| ledger.block(BlockId(id))));
+        let found = found.map_err(|error| format!("block {id}: {error}"))?;
+        Ok((found.block.to_bytes().into(), found.certificate.to_bytes().into()))
     };
     Ok(Some((documents.to_bytes().into(), head, Box::new(block))))
 }

@@ -16,9 +16,9 @@ use quorate_consensus::core::{Env, Time};
 use quorate_consensus::raft::Role;
 use quorate_ledger::ids::GroupId;
 use quorate_replica::cft::api::{
-    Address, Admission, Answer, Code, Error, Input, Notice, Output, Reply, Ticket,
+    Address, Admission, Code, Error, Input, Notice, Output, Reply, Ticket,
 };
-use quorate_replica::cft::{CftDriver, Chores, Turn};
+use quorate_replica::cft::{CftDriver, CftLedger, Chores, Turn};
 use quorate_storage::background;
 use quorate_storage::cft::Reader;
 use quorate_storage::disk::RealDisk;
@@ -62,8 +62,10 @@ pub enum CommandAnswer {
     Line(Line, u64),
 }
 
-/// The caller that waits for the answer to a query.
-pub type QueryAnswer = oneshot::Sender<Result<Answer, Error>>;
+/// What callers can read of a member.
+pub type Ledger<'a> = CftLedger<'a, NodeKeys, DiskLog>;
+/// A read that sends its own answer.
+pub type Read = Box<dyn FnOnce(&Ledger<'_>) + Send>;
 /// The answers of one turn, each with its caller.
 pub type Answers = Vec<(CommandAnswer, Outcome)>;
 
@@ -240,9 +242,8 @@ impl Host {
             self.dispatch(turn);
             self.figures.turns.record(start.elapsed());
         }
-        for (query, answer) in work.queries {
-            // The caller may not wait any more.
-            let _ = answer.send(self.driver.query(&query));
+        for read in work.queries {
+            read(&self.driver.ledger());
         }
     }
 

@@ -35,7 +35,8 @@ use quorate_consensus::raft::{NodeId, Role};
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
 use quorate_replica::cft::api::{
-    Answer, Code, Command, Error, Input, MemberChange, NodeInfo, Query, Reply, Status, TxId, Wait,
+    Code, Command, Error, Input, MemberChange, NodeInfo, OpResult, Reply, Status, TxId, TxStatus,
+    Wait,
 };
 use quorate_replica::cft::wire::Packet;
 use tokio::sync::{oneshot, watch};
@@ -43,7 +44,7 @@ use tokio::task::AbortHandle;
 
 use self::cleanup::Cleanup;
 use self::host::CommandAnswer;
-pub use self::host::{Line, Outcome};
+pub use self::host::{Ledger, Line, Outcome};
 pub use self::seat::Seat;
 use crate::host::Busy;
 use crate::keystore::GroupKeys;
@@ -114,6 +115,14 @@ pub struct Change {
     pub remove: Vec<NodeId>,
     /// Whether it was cancelled on this node.
     pub aborted: bool,
+}
+
+/// The fields of [`Reply::Written`].
+pub(crate) struct Written {
+    pub tx: TxId,
+    pub status: TxStatus,
+    pub results: Vec<OpResult>,
+    pub repeated: bool,
 }
 
 /// Handle of a member of a `cft` group.
@@ -266,6 +275,27 @@ impl Service {
         }
     }
 
+    /// Gives the member a command that writes or awaits a transaction.
+    pub(crate) async fn write(&self, command: Command) -> Result<Written, Error> {
+        match self.command(command).await? {
+            Reply::Written { tx, status, results, repeated } => {
+                Ok(Written { tx, status, results, repeated })
+            }
+            Reply::Status { tx, status } => {
+                Ok(Written { tx, status, results: Vec::new(), repeated: false })
+            }
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Gives the member a [`Command::Read`]. Returns the last transaction that it may have seen, and its results.
+    pub(crate) async fn look_up(&self, command: Command) -> Result<(TxId, Vec<OpResult>), Error> {
+        match self.command(command).await? {
+            Reply::Read { tx, results } => Ok((tx, results)),
+            other => Err(unexpected(&other)),
+        }
+    }
+
     /// Gives the member several commands, which it may carry out in any order. The answers go to
     /// `line`, each with the number of its command.
     ///
@@ -279,13 +309,18 @@ impl Service {
         self.seat.commands(commands).map_err(|(taken, busy)| (taken, refused(busy, true)))
     }
 
-    /// Reads what is durable on this node.
+    /// Runs `read` between two turns of the member, which waits meanwhile.
     ///
     /// # Errors
     /// An error of the member.
-    pub async fn query(&self, query: Query) -> Result<Answer, Error> {
+    pub async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Ledger<'_>) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
         let (answer, wait) = oneshot::channel();
-        self.seat.query((query, answer)).map_err(|busy| refused(busy, false))?;
+        self.seat
+            .query(Box::new(move |ledger| drop(answer.send(read(ledger)))))
+            .map_err(|busy| refused(busy, false))?;
         match tokio::time::timeout(ANSWER, wait).await {
             Ok(answer) => answer.map_err(|_| stopped())?,
             Err(_) => Err(Error::new(Code::NodeCannotHandleRequest, "the disk does not answer")),
@@ -308,14 +343,9 @@ impl Service {
         remove: Vec<NodeId>,
     ) -> Result<Change, Error> {
         let command = Command::Member(member_change(&add, &remove)?);
-        match self.command(command).await? {
-            Reply::Written { tx, .. } => {
-                let change = Change { tx, add, remove, aborted: false };
-                *self.change.lock() = Some(change.clone());
-                Ok(change)
-            }
-            other => Err(unexpected(&other)),
-        }
+        let change = Change { tx: self.write(command).await?.tx, add, remove, aborted: false };
+        *self.change.lock() = Some(change.clone());
+        Ok(change)
     }
 
     /// Cancels the change of the members, if it still waits for its learners.
@@ -323,15 +353,11 @@ impl Service {
     /// # Errors
     /// An error of the member.
     pub async fn abort_change(&self) -> Result<(), Error> {
-        match self.command(Command::Member(MemberChange::Abort)).await? {
-            Reply::Written { .. } => {
-                if let Some(change) = &mut *self.change.lock() {
-                    change.aborted = true;
-                }
-                Ok(())
-            }
-            other => Err(unexpected(&other)),
+        self.write(Command::Member(MemberChange::Abort)).await?;
+        if let Some(change) = &mut *self.change.lock() {
+            change.aborted = true;
         }
+        Ok(())
     }
 
     /// Ends the thread. Blocks until it has ended.
@@ -391,7 +417,8 @@ fn stopped() -> Error {
     Error::new(Code::NodeCannotHandleRequest, "the group is not open on this node")
 }
 
-/// The error for an answer of the wrong kind, which would be a mistake in this program.
+/// The error for a reply that does not fit its command. The leader sends the replies to forwarded
+/// commands over the network, so no type can rule that out.
 pub fn unexpected(what: &impl std::fmt::Debug) -> Error {
     Error::new(Code::InternalError, format!("the member answered something else: {what:?}"))
 }

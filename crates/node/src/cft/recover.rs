@@ -20,7 +20,7 @@ use quorate_consensus::core::Env;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
 use quorate_ledger::ids::GroupId;
-use quorate_replica::cft::api::{Answer, Begin, Config, Input, PeerRef, Query, TxId};
+use quorate_replica::cft::api::{Begin, Config, Input, PeerRef, TxId};
 use quorate_replica::cft::{CftDriver, Turn};
 use quorate_storage::cft::Options;
 use quorate_storage::disk::RealDisk;
@@ -157,10 +157,7 @@ fn has_service(driver: &Driver, keys: &Membership) -> bool {
 /// Whether a log names the service with this certificate, and a signature covers that, so that no
 /// restart drops it.
 fn is_of(driver: &Driver, certificate: &str) -> bool {
-    let signed = match driver.query(&Query::State) {
-        Ok(Answer::State(state)) => state.last_signed_seqno,
-        _ => 0,
-    };
+    let signed = driver.ledger().node_state().map_or(0, |state| state.last_signed_seqno);
     service_of(driver).is_some_and(|service| {
         let created = service.current_service_create_txid.map_or(0, |tx| tx.seqno);
         service.cert == certificate && (1..=signed).contains(&created)

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_replica::cft::Chores;
-use quorate_replica::cft::api::{Command, Input, Query};
+use quorate_replica::cft::api::{Command, Input};
 use quorate_replica::cft::wire::Packet;
 
-use super::host::{CommandAnswer, Host, QueryAnswer};
+use super::host::{CommandAnswer, Host, Read};
 use crate::host::{AtOnce, Busy, Class, Limits, Next, Port, Queued, Turn, Work, look_on};
 
 /// The limits of the waiting work. One turn takes all waiting commands.
@@ -37,14 +37,13 @@ const LOOK: Duration = Duration::from_micros(400);
 const SENDING: usize = 3;
 
 type Asked = (Command, CommandAnswer);
-type Asking = (Query, QueryAnswer);
 
 /// Work of a member.
-pub type Jobs = Work<Input, Asked, Asking>;
+pub type Jobs = Work<Input, Asked, Read>;
 
 /// A member, and the work that waits for it.
 pub struct Seat {
-    port: Port<Input, Asked, Asking>,
+    port: Port<Input, Asked, Read>,
     /// `None` when the thread has ended.
     host: Mutex<Option<Host>>,
 }
@@ -81,8 +80,8 @@ impl Seat {
     ///
     /// # Errors
     /// [`Busy`].
-    pub fn query(&self, asking: Asking) -> Result<(), Busy> {
-        self.port.query(asking)
+    pub fn query(&self, read: Read) -> Result<(), Busy> {
+        self.port.query(read)
     }
 
     /// Accepts nothing more. The waiting work is still done.
@@ -90,7 +89,7 @@ impl Seat {
         self.port.close();
     }
 
-    fn turn(self: &Arc<Self>, mut turn: Turn<'_, Input, Asked, Asking>) {
+    fn turn(self: &Arc<Self>, mut turn: Turn<'_, Input, Asked, Read>) {
         let mut host = self.host.lock();
         let Some(host) = &mut *host else { return };
         loop {

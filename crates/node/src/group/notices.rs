@@ -3,7 +3,7 @@
 use prost::Message as _;
 use quorate_crypto::hash::sha256;
 use quorate_ledger::proto::ChangeConsensusResultBundle;
-use quorate_replica::api::{Answer, Notice, Query};
+use quorate_replica::api::Notice;
 use quorate_replica::change::answers::answers;
 
 use super::{Committed, Host};
@@ -11,9 +11,7 @@ use super::{Committed, Host};
 impl Host {
     /// The participants that did not answer a consensus change in the ledger.
     fn unanswered(&self, req_id: &str) -> String {
-        let Ok(Answer::Proofs(proofs)) = self.driver.query(Query::Proofs) else {
-            return String::new();
-        };
+        let proofs = self.driver.ledger().proofs().unwrap_or_default();
         let asked = |proof: &&ChangeConsensusResultBundle| {
             proof.req.as_ref().is_some_and(|req| req.req_id == req_id)
         };

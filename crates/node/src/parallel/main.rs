@@ -2,18 +2,20 @@
 
 use prost::Message as _;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::ids::TrxId;
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::MainBlock;
 use quorate_ledger::proto::{ParallelItem, TrxType};
 use quorate_ledger::trx;
-use quorate_replica::api::{Answer, Command, Query, Reply};
+use quorate_replica::api::{Command, QueryError};
 use quorate_replica::cft::api as cft;
+use quorate_replica::executor::parallel::final_height;
 use quorate_replica::parallel::{Ends, MainGroup, Standing, falsify};
-use quorate_replica::query::parallel::{Ask, MAX_BLOCKS, Told};
+use quorate_replica::query::parallel::{MAX_BLOCKS, MainLedger};
 use tokio::runtime::Handle;
 use uuid::Uuid;
 
+use crate::cft::Written;
 use crate::config::ParallelConfig;
 use crate::group::AskError;
 use crate::node::Hosted;
@@ -22,20 +24,17 @@ use crate::waiting::now_ms;
 /// How long this node waits until a `cft` group has committed a trx, in milliseconds.
 const COMMIT_MS: u64 = 10_000;
 
-/// Sends a main group a question about parallel chains.
+/// Reads a main group of any kind between two of its turns.
 ///
 /// # Errors
 /// [`AskError`].
-pub async fn ask(group: &Hosted, question: Ask) -> Result<Told, AskError> {
+pub async fn read_main<T: Send + 'static>(
+    group: &Hosted,
+    read: impl FnOnce(&dyn MainLedger) -> Result<T, QueryError> + Send + 'static,
+) -> Result<T, AskError> {
     match group {
-        Hosted::Group(group) => match group.query(Query::Parallel(question)).await? {
-            Answer::Parallel(told) => Ok(*told),
-            other => unreachable!("the group answers what it is asked, not {other:?}"),
-        },
-        Hosted::Service(service) => match service.query(cft::Query::Parallel(question)).await? {
-            cft::Answer::Parallel(told) => Ok(*told),
-            other => unreachable!("the group answers what it is asked, not {other:?}"),
-        },
+        Hosted::Group(group) => group.read(|ledger| read(&ledger.main()?)).await,
+        Hosted::Service(service) => Ok(service.read(|ledger| Ok(read(&ledger.main()?))).await??),
     }
 }
 
@@ -50,10 +49,7 @@ pub async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, AskErro
     let service = match group {
         Hosted::Group(group) => {
             let command = Command::Submit { kind: TrxType::Parallel, payload };
-            return match group.command(command).await? {
-                Reply::Accepted { trx_id } => Ok(trx_id),
-                other => unreachable!("the group answers what it is told, not {other:?}"),
-            };
+            return group.order(command).await;
         }
         Hosted::Service(service) => service,
     };
@@ -68,14 +64,12 @@ pub async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, AskErro
         wait: cft::Wait::Committed { timeout_ms: COMMIT_MS },
         session: None,
     };
-    match service.command(command).await? {
-        cft::Reply::Written { status: cft::TxStatus::Committed, .. } => Ok(id),
-        cft::Reply::Written { tx, .. } => {
-            let message = format!("transaction {tx} is not committed: its leader may be lost");
-            Err(cft::Error::new(cft::Code::TransactionPendingOrUnknown, message).into())
-        }
-        other => unreachable!("the group answers what it is told, not {other:?}"),
+    let Written { tx, status, .. } = service.write(command).await?;
+    if status != cft::TxStatus::Committed {
+        let message = format!("transaction {tx} is not committed: its leader may be lost");
+        return Err(cft::Error::new(cft::Code::TransactionPendingOrUnknown, message).into());
     }
+    Ok(id)
 }
 
 /// Gives a chain's thread access to its main group. Blocks, so it must not be used on a thread of
@@ -88,8 +82,11 @@ pub(super) struct Main {
 }
 
 impl Main {
-    fn ask(&self, question: Ask) -> Result<Told, AskError> {
-        self.runtime.block_on(ask(&self.group, question))
+    fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&dyn MainLedger) -> Result<T, QueryError> + Send + 'static,
+    ) -> Result<T, AskError> {
+        self.runtime.block_on(read_main(&self.group, read))
     }
 
     /// The first block in the ledger of this node. A `cft` group keeps what its chains need in its state.
@@ -103,10 +100,9 @@ impl Main {
     /// The hash on which a chain's members have agreed for a height. `None` if the group does not
     /// know it or does not answer.
     pub fn final_hash(&self, title: &Title, height: u64) -> Option<Digest> {
-        match self.ask(Ask::Final(title.clone(), height)).ok()? {
-            Told::Final(settled) => settled.map(|settled| settled.outcome.hash),
-            other => unreachable!("the group answers what it is asked, not {other:?}"),
-        }
+        let title = title.clone();
+        let settled = self.read(move |main| Ok(final_height(main.state(), &title, height)));
+        Some(settled.ok()??.outcome.hash)
     }
 
     /// Lets the group order a trx.
@@ -119,26 +115,18 @@ impl MainGroup for Main {
     type Error = AskError;
 
     fn ends(&self) -> Result<Ends, AskError> {
-        match self.ask(Ask::Ends)? {
-            Told::Ends(ends) => Ok(ends),
-            other => unreachable!("the group answers what it is asked, not {other:?}"),
-        }
+        self.read(|main| main.ends())
     }
 
     fn hash(&self, block: u64) -> Result<Option<Digest>, AskError> {
-        match self.ask(Ask::Hash(BlockId(block)))? {
-            Told::Hash(hash) => Ok(hash),
-            other => unreachable!("the group answers what it is asked, not {other:?}"),
-        }
+        self.read(move |main| main.hash(block))
     }
 
     fn blocks(&self, title: &Title, first: u64, most: usize) -> Result<Vec<MainBlock>, AskError> {
         let mut blocks: Vec<MainBlock> = Vec::new();
         while blocks.len() < most {
-            let next = BlockId(first + blocks.len() as u64);
-            let Told::Blocks(more) = self.ask(Ask::Blocks(next, title.clone()))? else {
-                unreachable!("the group answers what it is asked")
-            };
+            let (title, next) = (title.clone(), first + blocks.len() as u64);
+            let more = self.read(move |main| main.blocks(&title, next, MAX_BLOCKS))?;
             let last = more.len() < MAX_BLOCKS;
             blocks.extend(more);
             if last {
@@ -157,9 +145,7 @@ impl MainGroup for Main {
         first: u64,
         count: usize,
     ) -> Result<Option<Standing>, AskError> {
-        match self.ask(Ask::Standing { title: title.clone(), first, count })? {
-            Told::Standing(standing) => Ok(standing),
-            other => unreachable!("the group answers what it is asked, not {other:?}"),
-        }
+        let title = title.clone();
+        self.read(move |main| main.standing(&title, first, count))
     }
 }

@@ -16,8 +16,7 @@ use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::proto::TrxType;
-use quorate_replica::executor::parallel::Founded;
-use quorate_replica::query::parallel::{Ask, Told};
+use quorate_replica::executor::parallel::{Founded, chains};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
@@ -25,7 +24,7 @@ use tokio::task::AbortHandle;
 
 pub use self::follower::{Finality, Follower, Located, Unanswered};
 use self::main::Main;
-pub use self::main::{ask, submit};
+pub use self::main::{read_main, submit};
 pub use self::pruning::PruneError;
 use crate::config::ParallelConfig;
 use crate::group::{AskError, Committed};
@@ -122,7 +121,8 @@ async fn check_derivable(group: &Hosted, founded: &Founded) -> Result<(), Follow
     // A `cft` group keeps what its chains need in its state.
     let Hosted::Group(main) = group else { return Ok(()) };
     // The group answers between its turns, so its status then shows every earlier pruning.
-    let has_block = matches!(ask(group, Ask::Hash(founded.start)).await?, Told::Hash(Some(_)));
+    let start = founded.start.0;
+    let has_block = read_main(group, move |main| main.hash(start)).await?.is_some();
     if has_block && main.live().status.first <= founded.start {
         Ok(())
     } else {
@@ -341,8 +341,5 @@ impl Followers {
 /// # Errors
 /// [`AskError`].
 pub async fn chains_of(group: &Hosted) -> Result<Vec<(Title, Founded)>, AskError> {
-    match ask(group, Ask::Chains).await? {
-        Told::Chains(chains) => Ok(chains),
-        other => unreachable!("the group answers what it is asked, not {other:?}"),
-    }
+    read_main(group, |main| Ok(chains(main.state()).collect())).await
 }

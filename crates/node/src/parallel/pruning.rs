@@ -6,7 +6,7 @@
 
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::parallel::Title;
-use quorate_replica::api::{Command, CommandError, Reply};
+use quorate_replica::api::CommandError;
 
 use super::{Followers, chains_of, dir_of, is_wanted};
 use crate::group::AskError;
@@ -51,9 +51,8 @@ impl Followers {
         let (first, head) = (group.live().status.first, group.live().status.head);
         let needed = self.first_needed(hosted, first).await?;
         let free = needed.as_ref().map_or(head, |(block, _)| BlockId(block.0.saturating_sub(1)));
-        match group.command(Command::Prune { up_to: free.min(archived) }).await {
-            Ok(Reply::Pruned { first }) => Ok(first),
-            Ok(other) => unreachable!("the group answers what it is asked, not {other:?}"),
+        match group.prune(free.min(archived)).await {
+            Ok(first) => Ok(first),
             Err(AskError::Command(CommandError::StillNeeded { last })) => Err(match needed {
                 Some((block, title)) if block <= last => PruneError::Chain(title, block),
                 _ if archived < last => PruneError::Archive { last, archived },

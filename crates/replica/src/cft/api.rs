@@ -1,4 +1,5 @@
-//! Inputs, outputs, commands and queries of a member of a `cft` group: its whole interface.
+//! Inputs, outputs, commands and status of a member of a `cft` group.
+//! [`CftLedger`](super::CftLedger) has the reads.
 //!
 //! Endpoints have the names that CCF gives them. So have error codes, where CCF has the same error.
 
@@ -15,14 +16,13 @@ pub use quorate_ledger::ccf::signature::ServiceSecrets;
 use quorate_ledger::ccf::snapshot::Snapshot;
 pub use quorate_ledger::ccf::{LedgerSecret, TxId};
 use quorate_ledger::ids::GroupId;
-use quorate_ledger::state::{State, Value};
+use quorate_ledger::state::Value;
 
 use super::history::{Examined, History};
 use super::limits::RECENT_ENTRIES;
 use super::wire::Packet;
 use crate::api::WaitingFor;
 pub use crate::api::{Address, PeerRef, Ticket};
-use crate::query::parallel::{Ask, Told};
 pub use queries::*;
 
 /// The settings with which a member is opened, whatever its past. Times are in milliseconds.

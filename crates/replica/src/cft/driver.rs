@@ -22,6 +22,7 @@ use quorate_consensus::raft::{NodeId, RaftMessage, RestartError, Seqno};
 use quorate_consensus::trace::Trace;
 
 use self::filling::{Withheld, fill};
+pub use self::queries::CftLedger;
 use super::api::{
     Address, Begin, Code, Config, Error, Input, LedgerSecret, Notice, Output, PeerRef, Status, TxId,
 };

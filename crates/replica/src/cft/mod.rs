@@ -36,7 +36,7 @@ mod parallel;
 mod waits;
 pub mod wire;
 
-pub use driver::{CftDriver, Chores, OpenError, Sender, Turn};
+pub use driver::{CftDriver, CftLedger, Chores, OpenError, Sender, Turn};
 pub use execute::read_state;
 
 #[cfg(test)]

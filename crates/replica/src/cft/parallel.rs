@@ -29,9 +29,10 @@ use quorate_ledger::trx::{self, Limits, MAX_TRX, Sender};
 use super::api::{Code, Error};
 use super::execute::View;
 use super::kv::Store;
+use crate::api::QueryError;
 use crate::executor::{self, Refusal, SYSTEM, parallel};
-use crate::parallel::Ends;
-use crate::query::parallel::{Ask, MAX_BLOCKS, Told, tell_state};
+use crate::parallel::{Ends, MainGroup, Standing};
+use crate::query::parallel::{MAX_BLOCKS, MainLedger, standing};
 
 /// The PARALLEL trxs, by their numbers: [`Row`].
 const LOG: &str = "public:quorate.parallel.log";
@@ -254,25 +255,54 @@ fn append(
     Ok(writes)
 }
 
-/// Answers a question from committed state, or about the log as far as this node has it.
-pub fn tell(store: &Store, group: GroupId, ask: &Ask) -> Told {
-    let committed = Named(View::Committed(store.committed()));
-    let head = Named(View::Head(store));
-    match ask {
-        Ask::Ends => {
-            Told::Ends(Ends { last: End::of(&head).block, settled: End::of(&committed).block })
-        }
-        Ask::Transaction(id) => {
-            Told::Transaction(rows(&committed, *id).next().map(|(_, row)| row.at))
-        }
-        Ask::Hash(id) => Told::Hash(hash_of(&head, *id)),
-        Ask::Blocks(first, title) => {
-            let blocks = rows(&head, *first).take(MAX_BLOCKS);
-            Told::Blocks(
-                blocks.map_while(|(block, row)| row.main_block(group, title, block)).collect(),
-            )
-        }
-        ask => tell_state(&committed, ask),
+/// A `cft` group as a main group: its committed state, and its log as far as this node has it.
+pub struct Main<'a> {
+    group: GroupId,
+    committed: Named<'a>,
+    head: Named<'a>,
+}
+
+impl<'a> Main<'a> {
+    /// The main group with this state.
+    pub fn new(store: &'a Store, group: GroupId) -> Self {
+        let committed = Named(View::Committed(store.committed()));
+        Self { group, committed, head: Named(View::Head(store)) }
+    }
+}
+
+impl MainLedger for Main<'_> {
+    fn state(&self) -> &dyn Maps {
+        &self.committed
+    }
+
+    fn transaction(&self, block: BlockId) -> Option<TxId> {
+        rows(&self.committed, block).next().map(|(_, row)| row.at)
+    }
+}
+
+impl MainGroup for Main<'_> {
+    type Error = QueryError;
+
+    fn ends(&self) -> Result<Ends, QueryError> {
+        Ok(Ends { last: End::of(&self.head).block, settled: End::of(&self.committed).block })
+    }
+
+    fn hash(&self, block: u64) -> Result<Option<Digest>, QueryError> {
+        Ok(hash_of(&self.head, BlockId(block)))
+    }
+
+    fn blocks(&self, title: &Title, first: u64, most: usize) -> Result<Vec<MainBlock>, QueryError> {
+        let rows = rows(&self.head, BlockId(first)).take(most.min(MAX_BLOCKS));
+        Ok(rows.map_while(|(block, row)| row.main_block(self.group, title, block)).collect())
+    }
+
+    fn standing(
+        &self,
+        title: &Title,
+        first: u64,
+        count: usize,
+    ) -> Result<Option<Standing>, QueryError> {
+        Ok(standing(&self.committed, title, first, count))
     }
 }
 

@@ -4,7 +4,8 @@ use quorate_ledger::proto::AnnounceType;
 use quorate_ledger::trx::TrxType;
 
 use super::*;
-use crate::api::{Command, Reply, Ticket};
+use crate::api::{Command, QueryError, Reply, Ticket};
+use crate::parallel::MainGroup as _;
 use crate::testing::{MemoryJournal, Net, START, TestDriver, config, env};
 
 fn submit(text: &str) -> Command {
@@ -50,14 +51,15 @@ fn a_stalled_node_shows_nothing_that_is_not_durable() {
     let driver = net.nodes[0].driver();
     let (shown, memory) = (driver.status().head, driver.replica().status().head);
     assert!(shown < memory, "the second block is in memory only");
-    match driver.query(Query::Consensus) {
-        Ok(Answer::Consensus(info)) => assert_eq!(info.status.head, shown),
-        other => panic!("{other:?}"),
-    }
-    assert!(matches!(driver.query(Query::AppConfig), Ok(Answer::AppConfig(_))));
-    assert!(matches!(driver.query(Query::Trx(before)), Ok(Answer::Trx(..))));
-    assert!(matches!(driver.query(Query::Trx(after)), Err(QueryError::NotFound(_))));
-    assert!(matches!(driver.query(Query::Block(memory)), Err(QueryError::NotFound(_))));
+    let ledger = driver.ledger();
+    assert_eq!(ledger.consensus().expect("posts change no state").status.head, shown);
+    assert!(ledger.app_config().is_ok() && ledger.trx(before).is_ok());
+    // Streams and parallel chains see the end of the ledger there, and no missing block.
+    let stored = ledger.stored(shown).expect("the durable block");
+    assert_eq!(stored.iter().map(|block| block.id).collect::<Vec<_>>(), [shown]);
+    assert_eq!(ledger.main().and_then(|main| main.ends()).map(|ends| ends.settled), Ok(shown.0));
+    assert!(matches!(driver.ledger().trx(after), Err(QueryError::NotFound(_))));
+    assert!(matches!(driver.ledger().block(memory), Err(QueryError::NotFound(_))));
     net.nodes[0].journal.set_full(false);
     net.run_until("ordered", |net| net.everywhere(&after));
 }
@@ -71,13 +73,18 @@ fn a_stalled_node_shows_no_state_that_a_block_in_memory_has_changed() {
     net.run_for(5_000);
     let driver = net.nodes[0].driver();
     assert!(driver.status().head < driver.replica().status().head);
-    for query in [Query::Consensus, Query::Proofs, Query::ViewChain, Query::AppConfig] {
-        let answer = driver.query(query.clone());
-        assert!(matches!(answer, Err(QueryError::Storage(_))), "{query:?}");
+    let ledger = driver.ledger();
+    for error in [
+        ledger.consensus().err(),
+        ledger.proofs().err(),
+        ledger.view_chain().err(),
+        ledger.app_config().err(),
+    ] {
+        assert!(matches!(error, Some(QueryError::Storage(_))), "{error:?}");
     }
     net.nodes[0].journal.set_full(false);
     net.run_until("ordered", |net| net.everywhere(&announced));
-    assert!(matches!(net.nodes[0].driver().query(Query::Consensus), Ok(Answer::Consensus(_))));
+    assert!(net.nodes[0].ledger().consensus().is_ok());
 }
 
 #[test]

@@ -8,18 +8,18 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use quorate_consensus::core::Journal;
+use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::recipient::{self, EncryptKey};
 use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::stored::posts;
 use quorate_ledger::trx;
 
-use super::storage;
-use crate::api::{GroupConfig, QueryError};
-use crate::limits::MAX_CONTENT_BLOCKS;
+use super::{BlockLedger, storage};
+use crate::api::QueryError;
+use crate::limits::{MAX_CONTENT, MAX_CONTENT_BLOCKS};
 
 /// A block's id and encoding.
 pub type StoredBlock = (BlockId, Arc<[u8]>);
@@ -56,24 +56,15 @@ impl Opener {
 /// A post, and its content if this member can read it.
 pub type Found = (Trx, Option<Vec<u8>>);
 
-/// The trx at which a search begins.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Start {
-    /// The block that contains the trx.
-    pub block: BlockId,
-    /// The place of the trx in the block.
-    pub place: usize,
-    /// Whether the answer may include this trx itself.
-    pub included: bool,
-}
-
 /// The criteria of a search.
-#[derive(Clone, Debug)]
-pub(super) struct Wanted {
-    /// Largest number of posts in the answer.
+#[derive(Clone, Debug, Default)]
+pub struct Wanted {
+    /// Largest number of posts in the answer. The node lowers it to [`MAX_CONTENT`].
     pub num: usize,
-    /// `None`: the search begins at the first block, or at the last one if it is reversed.
-    pub start: Option<Start>,
+    /// The trx at which the search begins. `None`: at the first block, or at the last one if it is reversed.
+    pub start: Option<TrxId>,
+    /// Whether the answer may include `start` itself.
+    pub include_start: bool,
     /// Newest first.
     pub reverse: bool,
     /// Only posts of these senders. If empty: of all senders.
@@ -84,23 +75,33 @@ pub(super) struct Wanted {
 #[derive(Clone, Debug)]
 pub struct Search {
     wanted: Wanted,
+    /// The block that has [`Wanted::start`], and the place of that trx in it.
+    start: Option<(BlockId, usize)>,
     /// The first block in the ledger of this node.
     first: BlockId,
     head: BlockId,
     opener: Opener,
 }
 
-impl Search {
-    /// Searches the blocks from `first` to `head`.
-    pub(super) fn new(
-        config: &GroupConfig,
-        (first, head): (BlockId, BlockId),
-        wanted: Wanted,
-    ) -> Self {
-        let opener = Opener::new(&config.descriptor, &config.encrypt);
-        Self { wanted, first, head, opener }
+impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
+    /// Prepares a search for posts. It reads no block.
+    ///
+    /// # Errors
+    /// See [`BlockLedger`].
+    pub fn search(&self, wanted: Wanted) -> Result<Search, QueryError> {
+        self.stored_chain()?;
+        let config = &self.replica.config;
+        Ok(Search {
+            start: wanted.start.map(|trx| self.place(trx)).transpose()?,
+            wanted: Wanted { num: wanted.num.min(MAX_CONTENT), ..wanted },
+            first: self.status.first,
+            head: self.status.head,
+            opener: Opener::new(&config.descriptor, &config.encrypt),
+        })
     }
+}
 
+impl Search {
     /// The senders whose posts are wanted. If empty: all senders.
     #[must_use]
     pub fn senders(&self) -> &[String] {
@@ -111,12 +112,6 @@ impl Search {
     #[must_use]
     pub const fn reverse(&self) -> bool {
         self.wanted.reverse
-    }
-
-    /// The same search, limited to blocks up to this one.
-    #[must_use]
-    pub fn up_to(self, head: BlockId) -> Self {
-        Self { head: self.head.min(head), ..self }
     }
 
     /// The last block that is searched.
@@ -135,20 +130,20 @@ impl Search {
         &self,
         mut next: impl FnMut(BlockId) -> Result<Option<StoredBlock>, E>,
     ) -> Result<Vec<Found>, QueryError> {
-        let Wanted { num, start, reverse, ref senders } = self.wanted;
+        let Wanted { num, include_start, reverse, ref senders, .. } = self.wanted;
         let end = if reverse { self.head } else { self.first };
-        let mut id = start.map_or(end, |start| start.block);
+        let mut id = self.start.map_or(end, |(block, _)| block);
         let mut found = Vec::new();
         for _ in 0..MAX_CONTENT_BLOCKS {
             if found.len() >= num || id < self.first || id > self.head {
                 break;
             }
             let Some((at, block)) = next(id).map_err(storage)? else { break };
-            let start = start.filter(|start| start.block == at);
+            let start = self.start.filter(|(block, _)| *block == at);
             let mut posts = posts(&block).map_err(storage)?;
             posts.retain(|post| {
-                let due = start.is_none_or(|start| match post.place.cmp(&start.place) {
-                    std::cmp::Ordering::Equal => start.included,
+                let due = start.is_none_or(|(_, place)| match post.place.cmp(&place) {
+                    std::cmp::Ordering::Equal => include_start,
                     order => order.is_lt() == reverse,
                 });
                 due && (senders.is_empty() || senders.contains(&post.sender))

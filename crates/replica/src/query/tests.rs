@@ -2,6 +2,7 @@
 
 use quorate_ledger::proto::{AnnounceType, TrxType};
 
+use super::search::Wanted;
 use super::*;
 use crate::testing::Net;
 
@@ -14,7 +15,7 @@ fn content(
     senders: &[String],
 ) -> Vec<String> {
     let senders = senders.to_vec();
-    let query = Query::Content { num, start, reverse, include_start, senders };
+    let query = Wanted { num, start, reverse, include_start, senders };
     net.nodes[0].search(query)
 }
 
@@ -65,9 +66,9 @@ fn the_group_reads_no_block_for_a_search_and_orders_meanwhile() {
     };
     post(&mut net, "one");
     let (start, senders) = (None, Vec::new());
-    let query = Query::Content { num: 9, start, reverse: false, include_start: false, senders };
+    let query = Wanted { num: 9, start, reverse: false, include_start: false, senders };
     net.nodes[0].journal.set_unreadable(true);
-    let Ok(Answer::Search(search)) = net.nodes[0].query(query) else { panic!("no search") };
+    let search = net.nodes[0].ledger().search(query).expect("a search");
     net.nodes[0].journal.set_unreadable(false);
     post(&mut net, "two");
     let found = search.posts_in(net.nodes[0].driver().journal()).expect("readable");
@@ -79,42 +80,38 @@ fn the_group_reads_no_block_for_a_search_and_orders_meanwhile() {
 fn what_is_not_there_is_not_found() {
     let mut net = Net::new(1, 2);
     let id = net.post(0, "{}");
-    assert_eq!(net.nodes[0].query(Query::Trx(id)).err(), Some(QueryError::NotFound("trx")));
+    assert_eq!(net.nodes[0].ledger().trx(id).err(), Some(QueryError::NotFound("trx")));
     net.run_until("ordered", |net| net.everywhere(&id));
     let stranger = TrxId(uuid::Uuid::nil());
-    for query in [Query::Trx(stranger), Query::Receipt(stranger)] {
-        assert_eq!(net.nodes[0].query(query).err(), Some(QueryError::NotFound("trx")));
-    }
-    let beyond = Query::Block(BlockId(99));
-    assert_eq!(net.nodes[0].query(beyond).err(), Some(QueryError::NotFound("block")));
-    let Ok(Answer::Trx(trx, block)) = net.nodes[0].query(Query::Trx(id)) else { panic!("none") };
+    let ledger = net.nodes[0].ledger();
+    assert_eq!(ledger.trx(stranger).err(), Some(QueryError::NotFound("trx")));
+    assert_eq!(ledger.receipt(stranger).err(), Some(QueryError::NotFound("trx")));
+    assert_eq!(ledger.block(BlockId(99)).err(), Some(QueryError::NotFound("block")));
+    let (trx, block) = net.nodes[0].ledger().trx(id).expect("readable");
     assert_eq!((trx.id(), block), (Some(id), BlockId(1)));
     net.nodes[0].journal.set_unreadable(true);
-    assert!(matches!(net.nodes[0].query(Query::Trx(id)), Err(QueryError::Storage(_))));
+    assert!(matches!(net.nodes[0].ledger().trx(id), Err(QueryError::Storage(_))));
 }
 
 #[test]
 fn a_group_begins_with_its_owner() {
     let net = Net::new(1, 3);
     let owner = net.nodes[0].key().to_string();
-    let Ok(Answer::Consensus(info)) = net.nodes[0].query(Query::Consensus) else { panic!("none") };
+    let info = net.nodes[0].ledger().consensus().expect("readable");
     assert_eq!(info.producers.len(), 1);
     assert_eq!(info.producers[0].memo, "Owner Registated as the first group producer");
     assert_eq!(info.producers[0].producer_pubkey, owner);
-    let query = Query::Announced(AnnounceType::AsProducer);
-    let Ok(Answer::Announced(all)) = net.nodes[0].query(query) else { panic!("none") };
+    let all = net.nodes[0].ledger().announced(AnnounceType::AsProducer).expect("readable");
     let content = all[0].content.clone().expect("content");
     assert_eq!(content.memo, "owner announce as the first group producer");
     assert_eq!(content.sign_pubkey, owner);
-    let Ok(Answer::Proofs(proofs)) = net.nodes[0].query(Query::Proofs) else { panic!("none") };
+    let proofs = net.nodes[0].ledger().proofs().expect("readable");
     assert_eq!(proofs.len(), 1);
     assert_eq!(proofs[0].responsed_producers, [owner]);
     assert_eq!(
         proofs[0].req.as_ref().map(|req| req.req_id.clone()),
         Some(info.view.req_id.clone())
     );
-    let Ok(Answer::ChainConfig(config)) = net.nodes[0].query(Query::ChainConfig) else {
-        panic!("none")
-    };
+    let config = net.nodes[0].ledger().chain_config().expect("readable");
     assert_eq!(config.mode(TrxType::Post), quorate_ledger::proto::TrxAuthMode::FollowDnyList);
 }

@@ -27,8 +27,9 @@ use quorate_ledger::result::TrxResult;
 use quorate_ledger::trx::{self, TrxType};
 
 use super::OpenError;
-use crate::api::{Answer, Command, CommandError, Input, Query, QueryError, Reply};
+use crate::api::{Command, CommandError, Input, QueryError, Reply};
 use crate::block_maker;
+use crate::query::Certified;
 use crate::testing::{MemoryJournal, Net, peer};
 use crate::wire;
 
@@ -231,7 +232,7 @@ fn an_uncertified_block_is_certified_after_a_restart() {
     net.try_start(1).expect("opens with a block that waits");
     assert_eq!(net.nodes[1].driver().status().head.next(), head);
     assert_eq!(
-        net.nodes[1].query(Query::Trx(posts[1])).map(|_| ()),
+        net.nodes[1].ledger().trx(posts[1]).map(|_| ()),
         Err(QueryError::NotFound("trx")),
         "not final yet"
     );
@@ -277,15 +278,15 @@ fn a_late_joiner_gets_everything() {
 #[test]
 fn documents_and_proofs_are_the_same_everywhere() {
     let net = Net::with_committee(5, 4, 9);
-    let Ok(Answer::Proofs(proofs)) = net.nodes[4].query(Query::Proofs) else { panic!("no proofs") };
+    let proofs = net.nodes[4].ledger().proofs().expect("readable");
     assert_eq!(proofs.len(), 2, "the genesis proof and the change");
     for node in &net.nodes {
-        let Ok(Answer::Proofs(others)) = node.query(Query::Proofs) else { panic!("no proofs") };
+        let others = node.ledger().proofs().expect("readable");
         assert_eq!(proofs, others);
-        let Ok(Answer::ViewChain(chain)) = node.query(Query::ViewChain) else { panic!("no chain") };
+        let chain = node.ledger().view_chain().expect("readable");
         let views = chain.verify::<BlsGeneration>().expect("verifies offline");
         assert_eq!(views.last(), node.driver().replica().view().map(Arc::as_ref));
-        let Ok(Answer::Consensus(info)) = node.query(Query::Consensus) else { panic!("no info") };
+        let info = node.ledger().consensus().expect("readable");
         assert_eq!(info.producers.len(), 4);
         assert_eq!(info.view.interval_ms, 500);
         assert_eq!(info.producers[0].proof_trx_id, info.view.proof_trx_id);
@@ -297,10 +298,8 @@ fn receipts_verify_offline() {
     let mut net = Net::with_committee(4, 4, 10);
     let posts = post_all(&mut net, 3, 0..3);
     ordered(&mut net, &posts);
-    let Ok(Answer::ViewChain(chain)) = net.nodes[1].query(Query::ViewChain) else { panic!("none") };
-    let Ok(Answer::Receipt(receipt)) = net.nodes[2].query(Query::Receipt(posts[1])) else {
-        panic!("no receipt")
-    };
+    let chain = net.nodes[1].ledger().view_chain().expect("readable");
+    let receipt = net.nodes[2].ledger().receipt(posts[1]).expect("readable");
     receipt.verify_in_chain::<BlsGeneration>(&chain).expect("verifies");
 }
 
@@ -311,8 +310,7 @@ fn producers_hand_over_to_a_disjoint_committee() {
         net.announce(index, AnnounceType::AsProducer);
     }
     net.run_until("announced", |net| {
-        let query = Query::Announced(AnnounceType::AsProducer);
-        matches!(net.nodes[0].query(query), Ok(Answer::Announced(all)) if all.len() == 4)
+        matches!(net.nodes[0].ledger().announced(AnnounceType::AsProducer), Ok(all) if all.len() == 4)
     });
     let promised = net.change(vec![2, 3], 10_000);
     net.run_until("the change is final", |net| net.everywhere(&promised));
@@ -349,15 +347,15 @@ fn a_change_that_times_out_changes_nothing_but_the_history() {
     let mut net = Net::with_committee(4, 2, 12);
     net.announce(2, AnnounceType::AsProducer);
     net.run_until("announced", |net| {
-        let query = Query::Announced(AnnounceType::AsProducer);
-        matches!(net.nodes[0].query(query), Ok(Answer::Announced(all)) if all.len() == 3)
+        matches!(net.nodes[0].ledger().announced(AnnounceType::AsProducer), Ok(all) if all.len() == 3)
     });
     net.kill(2);
     let promised = net.change(vec![0, 1, 2], 1);
-    net.run_until("a result", |net| {
-        matches!(net.nodes[3].query(Query::Proofs), Ok(Answer::Proofs(all)) if all.len() == 3)
-    });
-    let Ok(Answer::Proofs(proofs)) = net.nodes[3].query(Query::Proofs) else { panic!("none") };
+    net.run_until(
+        "a result",
+        |net| matches!(net.nodes[3].ledger().proofs(), Ok(all) if all.len() == 3),
+    );
+    let proofs = net.nodes[3].ledger().proofs().expect("readable");
     assert_eq!(proofs[2].result(), ChangeConsensusResult::from(ChangeResult::Timeout));
     assert!(!net.nodes[0].has(&promised), "the promised id is for success only");
     assert_eq!(net.nodes[0].driver().status().view, ViewNumber(1));
@@ -514,8 +512,7 @@ fn map_writes_are_executed_and_read() {
         let Ok(Reply::Accepted { trx_id }) = net.reply(0, ticket) else { panic!("refused") };
         net.run_until("ordered", |net| net.everywhere(&trx_id));
     }
-    let query = Query::Get { map: "counters".to_owned(), key: b"a".to_vec() };
-    let Ok(Answer::Value(value)) = net.nodes[0].query(query) else { panic!("no value") };
+    let value = net.nodes[0].ledger().state().expect("ready").get("counters", b"a").cloned();
     assert_eq!(value.as_deref(), Some(&b"2"[..]), "a comparison that fails writes nothing");
 }
 
@@ -527,12 +524,10 @@ fn commands_before_genesis_are_refused() {
     let submit = Command::Submit { kind: TrxType::Post, payload: b"{}".to_vec() };
     let ticket = net.command(joiner, submit);
     assert_eq!(net.reply(joiner, ticket), Err(CommandError::NotReady));
-    let Ok(Answer::Consensus(info)) = net.nodes[joiner].query(Query::Consensus) else {
-        panic!("what every group begins with is known")
-    };
+    let info = net.nodes[joiner].ledger().consensus().expect("readable");
     assert_eq!(info.view.interval_ms, 1_000);
     assert_eq!(info.producers[0].producer_pubkey, net.nodes[0].key().to_string());
-    assert_eq!(net.nodes[joiner].query(Query::Proofs).map(|_| ()), Err(QueryError::NotReady));
+    assert_eq!(net.nodes[joiner].ledger().proofs().map(|_| ()), Err(QueryError::NotReady));
     net.cut.clear();
     net.run_until("ready", |net| net.nodes[joiner].driver().status().ready);
 }
@@ -554,15 +549,11 @@ fn served_blocks_are_what_was_certified() {
     let mut net = Net::with_committee(4, 4, 22);
     let posts = post_all(&mut net, 2, 0..2);
     ordered(&mut net, &posts);
-    let Ok(Answer::Block(block, certificate, view)) = net.nodes[1].query(Query::Block(BlockId(1)))
-    else {
-        panic!("no block")
-    };
+    let Certified { block, certificate, view } =
+        net.nodes[1].ledger().block(BlockId(1)).expect("readable");
     certificate.certifies(&block.header, &view).expect("by the view that made it");
     assert_eq!(view.number, block.header.view);
     assert_eq!(block.to_bytes(), net.nodes[2].committed[0].1.to_bytes());
-    let genesis = net.nodes[1].query(Query::Block(BlockId(0)));
-    assert!(matches!(genesis, Ok(Answer::GenesisBlock(block)) if block.block_id == 0));
 }
 
 /// While a member that was away receives the blocks that it has missed, the next block arrives by
@@ -578,11 +569,8 @@ fn a_block_further_ahead_is_no_answer_of_whoever_was_asked() {
     net.start(4);
     let group = net.nodes[4].config.descriptor.id;
     let served = |net: &Net, id: u64| {
-        let Ok(Answer::Block(block, certificate, _)) =
-            net.nodes[0].query(Query::Block(BlockId(id)))
-        else {
-            panic!("no block {id}")
-        };
+        let Certified { block, certificate, .. } =
+            net.nodes[0].ledger().block(BlockId(id)).expect("readable");
         let pair = (block.to_bytes().into(), certificate.to_bytes().into());
         Arc::clone(wire::encode_blocks(&group, &[pair]).bytes())
     };

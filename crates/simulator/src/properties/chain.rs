@@ -3,8 +3,10 @@
 //! node: everything goes through its encoding.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::sync::Arc;
 
+use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::hash::{Digest, Hasher, sha256};
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_ledger::block::Block;
@@ -12,15 +14,18 @@ use quorate_ledger::certificate::Certificate;
 use quorate_ledger::change;
 use quorate_ledger::codec::Canonical;
 use quorate_ledger::genesis::GenesisBlock;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::proto::ChangeConsensusResultBundle;
 use quorate_ledger::receipt::Receipt;
 use quorate_ledger::view::{View, ViewChain};
-use quorate_replica::api::{Answer, Query, QueryError};
+use quorate_replica::api::{GroupStatus, QueryError};
+use quorate_replica::driver::Driver;
+use quorate_replica::query::Certified;
 
 use super::Violation;
 
-/// How a node is asked.
-pub type Ask<'a> = &'a dyn Fn(Query) -> Result<Answer, QueryError>;
+/// One read of a node's ledger. Tests replace it to play a node that lies.
+pub type Lookup<'a, K, T> = Box<dyn Fn(K) -> Result<T, QueryError> + 'a>;
 
 /// Why a verification ended before its end.
 enum Stop {
@@ -35,22 +40,48 @@ fn wrong<T>(what: impl Into<String>) -> Result<T, Stop> {
 }
 
 /// A node that is looked at.
-#[derive(Clone, Copy)]
 pub struct Witness<'a> {
     /// Its name in reports.
     pub who: &'a str,
-    /// How it is asked.
-    pub ask: Ask<'a>,
+    /// Its status.
+    pub status: GroupStatus,
+    /// The view that it works with.
+    pub view: Result<Arc<View>, QueryError>,
+    /// Its proof of all views.
+    pub view_chain: Result<ViewChain, QueryError>,
+    /// Its results of consensus changes.
+    pub proofs: Result<Vec<ChangeConsensusResultBundle>, QueryError>,
+    /// Reads a block.
+    pub block: Lookup<'a, BlockId, Certified>,
+    /// Reads a receipt.
+    pub receipt: Lookup<'a, TrxId, Receipt>,
     /// Whether its disk may have bytes that cannot be read: it must not show them, and need not.
     pub damaged: bool,
 }
 
-impl Witness<'_> {
-    fn ask(&self, query: Query) -> Result<Answer, Stop> {
-        let text = format!("{query:?}");
-        (self.ask)(query).map_err(|error| match error {
+impl<'a> Witness<'a> {
+    /// The node with this driver.
+    pub fn new<C: Core, J: Journal<Error: Display>>(
+        who: &'a str,
+        driver: &'a Driver<C, J>,
+        damaged: bool,
+    ) -> Self {
+        Self {
+            who,
+            status: driver.status(),
+            view: driver.ledger().consensus().map(|info| info.view),
+            view_chain: driver.ledger().view_chain(),
+            proofs: driver.ledger().proofs(),
+            block: Box::new(|id| driver.ledger().block(id)),
+            receipt: Box::new(|id| driver.ledger().receipt(id)),
+            damaged,
+        }
+    }
+
+    fn shown<T>(&self, what: impl Display, read: Result<T, QueryError>) -> Result<T, Stop> {
+        read.map_err(|error| match error {
             QueryError::Storage(_) if self.damaged => Stop::Excused,
-            error => Stop::Wrong(format!("{text}: {error}")),
+            error => Stop::Wrong(format!("{what}: {error}")),
         })
     }
 
@@ -115,9 +146,7 @@ impl Verifier {
     where
         G: KeyGeneration,
     {
-        let Answer::ViewChain(chain) = witness.ask(Query::ViewChain)? else {
-            return wrong("another answer to ViewChain");
-        };
+        let chain = witness.shown("view chain", witness.view_chain.clone())?;
         let bytes = chain.to_bytes();
         let digest = sha256(&bytes);
         let views = match self.chains.get(&digest) {
@@ -133,20 +162,16 @@ impl Verifier {
                 Arc::clone(self.chains.entry(digest).or_insert_with(|| views.into()))
             }
         };
-        let Answer::Consensus(info) = witness.ask(Query::Consensus)? else {
-            return wrong("another answer to Consensus");
-        };
-        if views.last() != Some(&*info.view) {
-            let (proved, used) = (views.len() - 1, info.view.number);
+        let view = witness.shown("view", witness.view.clone())?;
+        if views.last() != Some(&*view) {
+            let (proved, used) = (views.len() - 1, view.number);
             return wrong(format!("view {used} is in force, the chain proves view {proved}"));
         }
         Ok(views)
     }
 
     fn proofs(&self, witness: &Witness<'_>, views: &[View]) -> Result<(), Stop> {
-        let Answer::Proofs(proofs) = witness.ask(Query::Proofs)? else {
-            return wrong("another answer to Proofs");
-        };
+        let proofs = witness.shown("proofs", witness.proofs.clone())?;
         let mut nonces = Vec::with_capacity(proofs.len());
         for bundle in &proofs {
             let change = change::verify_bundle(bundle, &self.genesis.owner, self.genesis.group)
@@ -163,14 +188,11 @@ impl Verifier {
     }
 
     fn blocks(&mut self, witness: &Witness<'_>, views: &[View]) -> Result<(), Stop> {
-        let Answer::Status(status) = witness.ask(Query::Status)? else {
-            return wrong("another answer to Status");
-        };
+        let status = &witness.status;
         let mut previous = self.genesis.hash();
         for id in (status.first.0..=status.head.0).map(BlockId) {
-            let Answer::Block(block, certificate, _) = witness.ask(Query::Block(id))? else {
-                return wrong(format!("another answer to Block {id}"));
-            };
+            let Certified { block, certificate, .. } =
+                witness.shown(format_args!("block {id}"), (witness.block)(id))?;
             let header = &block.header;
             // A node that has begun late lacks the block before its first one, so the verifier cannot compare.
             let follows = header.previous == previous || (id == status.first && id > BlockId(1));
@@ -182,9 +204,8 @@ impl Verifier {
             let Some(trx) = block.trxs.first().and_then(|trx| trx.id()) else {
                 return wrong(format!("block {id} has no trx with an id"));
             };
-            let Answer::Receipt(receipt) = witness.ask(Query::Receipt(trx))? else {
-                return wrong(format!("another answer to Receipt {trx}"));
-            };
+            let receipt =
+                witness.shown(format_args!("receipt of {trx}"), (witness.receipt)(trx))?;
             self.receipt(&receipt, previous, views)?;
         }
         if status.head_hash != previous {

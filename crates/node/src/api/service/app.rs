@@ -7,7 +7,7 @@ use axum::extract::{ConnectInfo, Request, State};
 use axum::http::HeaderValue;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse as _, Response};
-use quorate_replica::cft::api::{Command, Op, OpResult, Reply, TxId};
+use quorate_replica::cft::api::{Command, Op, OpResult, TxId};
 use quorate_replica::cft::read_state;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -20,7 +20,7 @@ use super::{
 };
 use crate::api::input::Params;
 use crate::api::{ApiError, Context};
-use crate::cft::unexpected;
+use crate::cft::{Written, unexpected};
 use crate::config::text;
 
 /// Largest number of entries in an answer, and the number if the request does not say.
@@ -62,10 +62,8 @@ async fn list(target: &Target, map: &str, params: &Params, parts: &Parts) -> Ser
         consistency: consistency(query)?,
         session: session(&parts.headers)?,
     };
-    match target.service.command(command).await? {
-        Reply::Read { tx, results } => Ok(answer(&page(&results, encoding)?, tx)),
-        other => Err(unexpected(&other).into()),
-    }
+    let (tx, results) = target.service.look_up(command).await?;
+    Ok(answer(&page(&results, encoding)?, tx))
 }
 
 /// Lists a map of any state, with the parameters and the answer of `GET /app/kv?map=`.
@@ -147,10 +145,7 @@ pub async fn batch(State(ctx): State<Context>, target: Target, request: Request)
         wait,
         session: session(&parts.headers)?,
     };
-    let Reply::Written { tx, status, results, repeated } = target.service.command(command).await?
-    else {
-        return Err(Refusal::from(unexpected(&"to a batch")));
-    };
+    let Written { tx, status, results, repeated } = target.service.write(command).await?;
     let shown = results.iter().map(|result| Shown::of(result, encoding)).collect::<Result<_, _>>();
     let shown: Vec<Shown> = shown?;
     let code = outcome(tx, status, wait)?;

@@ -20,7 +20,7 @@ use percent_encoding::percent_decode_str;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::state;
 use quorate_replica::cft::api::{
-    Answer, Code, Command, Consistency, Error, Op, OpResult, Query, Reply, TxId, TxStatus, Wait,
+    Code, Command, Consistency, Error, Op, OpResult, TxId, TxStatus, Wait,
 };
 
 use super::names::{bytes_of, map_of};
@@ -31,7 +31,7 @@ use super::{
 };
 use crate::api::access::{Access, allowed};
 use crate::api::{Context, input};
-use crate::cft::{Service, unexpected};
+use crate::cft::{Service, Written, unexpected};
 
 const AT_ROOT: &str = "/app/kv/";
 const OF_GROUP: &str = "/api/v1/group/";
@@ -225,11 +225,8 @@ async fn write(
         wait: options.wait,
         session: session(headers)?,
     };
-    match service.command(command).await {
-        Ok(Reply::Written { tx, status, repeated, .. }) => {
-            written(tx, status, repeated, options.wait)
-        }
-        Ok(other) => Err(unexpected(&other).into()),
+    match service.write(command).await {
+        Ok(Written { tx, status, repeated, .. }) => written(tx, status, repeated, options.wait),
         Err(error) if error.code == Code::PreconditionFailed => {
             let found = match again {
                 Some((map, key)) => found_instead(service, map, key).await,
@@ -243,9 +240,8 @@ async fn write(
 
 /// The value that a key has instead of the one that a conditional write expected, in base64.
 async fn found_instead(service: &Service, map: String, key: Vec<u8>) -> serde_json::Value {
-    let query = Query::Get { map, key, consistency: Consistency::Local };
-    match service.query(query).await {
-        Ok(Answer::Value(Some(value), _)) => STANDARD.encode(value).into(),
+    match service.read(move |ledger| ledger.local_value(&map, &key)).await {
+        Ok(Some(value)) => STANDARD.encode(value).into(),
         _ => serde_json::Value::Null,
     }
 }
@@ -306,22 +302,20 @@ async fn read(
         consistency: consistency(query)?,
         session: session(headers)?,
     };
-    match service.command(command).await? {
-        Reply::Read { tx, results } => match results.into_iter().next() {
-            Some(OpResult::Value(Some(value))) => {
-                let mut response = Response::new(Body::from(Bytes::from_owner(value)));
-                let headers = response.headers_mut();
-                let kind = HeaderValue::from_static("application/octet-stream");
-                headers.insert(header::CONTENT_TYPE, kind);
-                headers.insert(TRANSACTION, tx_header(tx));
-                Ok(response)
-            }
-            Some(OpResult::Value(None)) => {
-                let refusal = Refusal::not_found("the map has no such key").seen(tx);
-                Err(refusal.hint("GET /app/kv/{map} lists the keys of a map"))
-            }
-            other => Err(unexpected(&other).into()),
-        },
+    let (tx, results) = service.look_up(command).await?;
+    match results.into_iter().next() {
+        Some(OpResult::Value(Some(value))) => {
+            let mut response = Response::new(Body::from(Bytes::from_owner(value)));
+            let headers = response.headers_mut();
+            let kind = HeaderValue::from_static("application/octet-stream");
+            headers.insert(header::CONTENT_TYPE, kind);
+            headers.insert(TRANSACTION, tx_header(tx));
+            Ok(response)
+        }
+        Some(OpResult::Value(None)) => {
+            let refusal = Refusal::not_found("the map has no such key").seen(tx);
+            Err(refusal.hint("GET /app/kv/{map} lists the keys of a map"))
+        }
         other => Err(unexpected(&other).into()),
     }
 }

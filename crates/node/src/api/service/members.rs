@@ -1,7 +1,6 @@
 //! How operators change the members of a service.
 
 use std::collections::BTreeSet;
-use std::pin::Pin;
 
 use axum::Json;
 use axum::extract::Request;
@@ -10,15 +9,13 @@ use axum::response::IntoResponse as _;
 use libp2p::PeerId;
 use quorate_consensus::raft::NodeId;
 use quorate_ledger::ccf::maps::SINGLE;
-use quorate_replica::cft::api::{
-    Answer, Code, Command, ConsensusInfo, Consistency, NodeInfo, NodeStatus, Query, Reply,
-};
+use quorate_replica::cft::api::{Code, Command, ConsensusInfo, Error, NodeInfo, NodeStatus};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::kv::body_of;
 use super::{Refusal, Served, Target, json as to_json};
-use crate::cft::{Change, Service, member_change, unexpected};
+use crate::cft::{Change, Service, member_change};
 
 /// The map whose only row is the change of the members in progress.
 const MEMBER_CHANGE: &str = "public:quorate.member_change";
@@ -58,37 +55,12 @@ pub const fn status_text(status: NodeStatus) -> &'static str {
     }
 }
 
-async fn nodes(service: &Service) -> Result<Vec<NodeInfo>, Refusal> {
-    nodes_of(service.query(Query::Nodes).await?)
-}
-
-fn nodes_of(answer: Answer) -> Result<Vec<NodeInfo>, Refusal> {
-    match answer {
-        Answer::Nodes(nodes) => Ok(nodes),
-        other => Err(unexpected(&other).into()),
-    }
-}
-
-async fn consensus(service: &Service) -> Result<ConsensusInfo, Refusal> {
-    consensus_of(service.query(Query::Consensus).await?)
-}
-
-fn consensus_of(answer: Answer) -> Result<ConsensusInfo, Refusal> {
-    match answer {
-        Answer::Consensus(info) => Ok(*info),
-        other => Err(unexpected(&other).into()),
-    }
-}
-
 /// `GET /node/members`
 pub async fn list(target: Target) -> Served {
     let service = &target.service;
-    let nodes = nodes(service).await?;
-    let info = consensus(service).await?;
-    let blocked = match service.query(Query::Removable).await? {
-        Answer::Removable { blocked, .. } => blocked,
-        other => return Err(unexpected(&other).into()),
-    };
+    let (nodes, info, blocked) = service
+        .read(|ledger| Ok((ledger.nodes()?, ledger.consensus()?, ledger.removable()?.blocked)))
+        .await?;
     let live = service.live();
     let (last, own) = (live.status.last.seqno, live.status.node_id);
     let shown: Vec<Value> = nodes
@@ -196,34 +168,30 @@ fn shown(change: &Change, progress: Progress) -> Value {
     })
 }
 
-/// An answer that the caller can wait for.
-type Asked<'a> = Pin<Box<dyn Future<Output = Result<Answer, Refusal>> + Send + 'a>>;
-
 /// The change in progress, whoever has requested it. If there is none, the last one that was
 /// requested on this node.
 async fn current(service: &Service) -> Result<(Option<Progress>, Value), Refusal> {
-    let ask = |query| -> Asked<'_> { Box::pin(async { Ok(service.query(query).await?) }) };
-    look(service.change(), || service.live().status.last.seqno, ask).await
+    let last = service.change();
+    let read = service.read(|ledger| {
+        let row = ledger.local_value(MEMBER_CHANGE, &SINGLE)?;
+        let members = || Ok((ledger.nodes()?, ledger.consensus()?));
+        Ok(describe(last, ledger.last().seqno, row.as_deref(), members))
+    });
+    read.await?
 }
 
-/// Sends the member one query after the other, while it continues to work. `last` is the change
-/// that was last requested on this node, and `head` returns the last entry of the log.
-async fn look<'a>(
+/// Describes a change from one moment of the member. `last` is the change that was last requested
+/// on this node, `head` the last entry of the log, and `row` that of [`MEMBER_CHANGE`].
+fn describe(
     last: Option<Change>,
-    head: impl Fn() -> u64,
-    ask: impl Fn(Query) -> Asked<'a>,
+    head: u64,
+    row: Option<&[u8]>,
+    members: impl FnOnce() -> Result<(Vec<NodeInfo>, ConsensusInfo), Error>,
 ) -> Result<(Option<Progress>, Value), Refusal> {
-    let query = Query::Get {
-        map: MEMBER_CHANGE.to_owned(),
-        key: SINGLE.to_vec(),
-        consistency: Consistency::Local,
-    };
-    let row = match ask(query).await? {
-        Answer::Value(row, _) => row,
-        other => return Err(unexpected(&other).into()),
-    };
     if let Some(row) = row {
-        let row: Learning = serde_json::from_slice(&row).map_err(|error| unexpected(&error))?;
+        let row: Learning = serde_json::from_slice(row).map_err(|error| {
+            Error::new(Code::InternalError, format!("{MEMBER_CHANGE}: {error}"))
+        })?;
         let same = |last: &Change| {
             let joins: BTreeSet<String> = texts(&last.add).into_iter().collect();
             joins.iter().eq(&row.joins)
@@ -241,15 +209,12 @@ async fn look<'a>(
         return Ok((Some(Progress::CatchingUp), shown));
     }
     let Some(mut last) = last else { return Ok((None, Value::Null)) };
-    if head() < last.tx.seqno {
+    if head < last.tx.seqno {
         // The change was requested on this node, but its row is not in the log here yet.
         let progress = if last.add.is_empty() { Progress::Appended } else { Progress::CatchingUp };
         return Ok((Some(progress), shown(&last, progress)));
     }
-    // The nodes are read after the row. If they were read before the row disappeared, they would
-    // show neither a change in progress nor its result, which is what an aborted change looks like.
-    let nodes = nodes_of(ask(Query::Nodes).await?)?;
-    let info = consensus_of(ask(Query::Consensus).await?)?;
+    let (nodes, info) = members()?;
     let progress = Progress::of(&last, &nodes, &info);
     if matches!(progress, Progress::Appended | Progress::Committed) {
         // The leader has left out those that did not answer: they still wait to be let in.
@@ -271,7 +236,7 @@ async fn wanted(
         crate::config::text::json(&body).map_err(|error| Refusal::input(error.to_string()))?;
     let body: Value =
         serde_json::from_slice(&body).map_err(|error| Refusal::input(format!("JSON: {error}")))?;
-    let known = nodes(service).await?;
+    let known = service.read(|ledger| ledger.nodes()).await?;
     let ids = |name: &str| -> Result<Vec<NodeId>, Refusal> {
         let list = match &body[name] {
             Value::Null => return Ok(Vec::new()),
@@ -304,10 +269,7 @@ pub async fn plan(target: Target, request: Request) -> Served {
     let service = &target.service;
     let (add, remove) = wanted(service, request).await?;
     let change = member_change(&add, &remove)?;
-    let plan = match service.query(Query::Plan(change)).await? {
-        Answer::Plan(plan) => plan,
-        other => return Err(unexpected(&other).into()),
-    };
+    let plan = service.read(move |ledger| ledger.plan(&change)).await?;
     let before = plan.before.len();
     let mut shown = json!({
         "quorum_before": before / 2 + 1,
@@ -366,26 +328,20 @@ pub async fn abort(target: Target) -> Served {
 
 /// `POST /node/members/nominate`
 pub async fn nominate(target: Target) -> Served {
-    match target.service.command(Command::Nominate).await? {
-        Reply::Nominated => {
-            let kind = [(header::CONTENT_TYPE, "application/json")];
-            Ok((StatusCode::ACCEPTED, kind, r#"{"nominated":true}"#).into_response())
-        }
-        other => Err(unexpected(&other).into()),
-    }
+    target.service.command(Command::Nominate).await?;
+    let kind = [(header::CONTENT_TYPE, "application/json")];
+    Ok((StatusCode::ACCEPTED, kind, r#"{"nominated":true}"#).into_response())
 }
 
 #[cfg(test)]
 mod tests {
-    use std::cell::Cell;
     use std::sync::Arc;
 
     use quorate_replica::cft::api::{
-        Answer, ConfigurationInfo, ConsensusInfo, NodeId, NodeInfo, NodeStatus, PeerRef, Query,
-        TxId,
+        ConfigurationInfo, ConsensusInfo, NodeId, NodeInfo, NodeStatus, PeerRef, TxId,
     };
 
-    use super::{Asked, Change, Progress, find_node, look};
+    use super::{Change, Progress, describe, find_node};
 
     fn node(first: u8, last: u8) -> NodeInfo {
         let mut id = [first; 32];
@@ -432,76 +388,35 @@ mod tests {
         }
     }
 
-    /// The answers of a member while node 2 joins: first the node is a learner, then its
-    /// reconfiguration is appended, then committed.
-    fn answer(query: &Query, stage: usize, aborted: bool) -> Answer {
-        let (first, mut joiner) = (node(1, 1), node(2, 2));
-        if stage < 2 || aborted {
-            joiner.status = NodeStatus::Pending;
-        }
-        match query {
-            Query::Get { .. } => {
-                let id = hex::encode(joiner.node_id.0);
-                let row = format!(r#"{{"joins":["{id}"],"leaves":[]}}"#);
-                let row = (stage == 0).then(|| Arc::from(row.into_bytes()));
-                Answer::Value(row, TxId::new(2, 9))
-            }
-            Query::Nodes => Answer::Nodes(vec![first, joiner]),
-            Query::Consensus if stage > 0 && !aborted => {
-                Answer::Consensus(Box::new(consensus(&[&first, &joiner])))
-            }
-            Query::Consensus => Answer::Consensus(Box::new(consensus(&[&first]))),
-            other => panic!("{other:?}"),
-        }
+    /// What a member shows of a change that adds `add`, with this row, these nodes and this configuration.
+    fn seen(
+        add: &[&NodeInfo],
+        row: Option<&str>,
+        config: &[&NodeInfo],
+    ) -> (Option<Progress>, serde_json::Value) {
+        let nodes = add.iter().map(|node| (*node).clone()).collect();
+        let add = add.iter().map(|node| node.node_id).collect();
+        let last = Change { tx: TxId::new(2, 7), add, remove: Vec::new(), aborted: false };
+        let members = || Ok((nodes, consensus(config)));
+        describe(Some(last), 9, row.map(str::as_bytes), members).expect("it is answered")
     }
 
-    /// The change that is shown if the member has reached these stages when it gets the first,
-    /// second and third query.
-    async fn seen(stages: [usize; 3], aborted: bool) -> Option<Progress> {
-        let (tx, add) = (TxId::new(2, 7), vec![node(2, 2).node_id]);
-        let last = Change { tx, add, remove: Vec::new(), aborted: false };
-        let asked = Cell::new(0);
-        let ask = |query: Query| -> Asked<'_> {
-            let answer = answer(&query, stages[asked.get()], aborted);
-            asked.set(asked.get() + 1);
-            Box::pin(std::future::ready(Ok(answer)))
-        };
-        look(Some(last), || 9, ask).await.expect("it is answered").0
-    }
-
-    #[tokio::test]
-    async fn a_node_that_did_not_answer_is_not_shown_as_added() {
-        let (joined, mut dead) = (node(2, 2), node(3, 3));
-        dead.status = NodeStatus::Pending;
-        let (tx, add) = (TxId::new(2, 7), vec![dead.node_id, joined.node_id]);
-        let last = Change { tx, add, remove: Vec::new(), aborted: false };
-        let ask = |query: Query| -> Asked<'_> {
-            let answer = match answer(&query, 2, false) {
-                Answer::Nodes(nodes) => Answer::Nodes([nodes, vec![dead.clone()]].concat()),
-                other => other,
-            };
-            Box::pin(std::future::ready(Ok(answer)))
-        };
-        let (progress, shown) = look(Some(last), || 9, ask).await.expect("it is answered");
+    #[test]
+    fn a_node_that_did_not_answer_is_not_shown_as_added() {
+        let (joined, dead) = (node(2, 2), NodeInfo { status: NodeStatus::Pending, ..node(3, 3) });
+        let (progress, shown) = seen(&[&dead, &joined], None, &[&joined]);
         assert_eq!(progress, Some(Progress::Committed));
         assert_eq!(shown["add"], serde_json::json!([joined.node_id.to_string()]));
     }
 
-    #[tokio::test]
-    async fn a_change_that_goes_on_while_it_is_looked_at_is_never_shown_as_aborted() {
-        for first in 0..3 {
-            for second in first..3 {
-                for third in second..3 {
-                    let progress = seen([first, second, third], false).await;
-                    let expected = match (first, second) {
-                        (0, _) => Progress::CatchingUp,
-                        (_, 2) => Progress::Committed,
-                        _ => Progress::Appended,
-                    };
-                    assert_eq!(progress, Some(expected), "{first} {second} {third}");
-                }
-            }
-        }
-        assert_eq!(seen([1, 1, 1], true).await, Some(Progress::Aborted));
+    #[test]
+    fn each_stage_of_a_change_has_its_state() {
+        let (first, joined) = (node(1, 1), node(2, 2));
+        let pending = NodeInfo { status: NodeStatus::Pending, ..joined.clone() };
+        let row = format!(r#"{{"joins":["{}"],"leaves":[]}}"#, joined.node_id);
+        assert_eq!(seen(&[&pending], Some(&row), &[&first]).0, Some(Progress::CatchingUp));
+        assert_eq!(seen(&[&pending], None, &[&first, &pending]).0, Some(Progress::Appended));
+        assert_eq!(seen(&[&joined], None, &[&first, &joined]).0, Some(Progress::Committed));
+        assert_eq!(seen(&[&pending], None, &[&first]).0, Some(Progress::Aborted));
     }
 }

@@ -4,30 +4,17 @@ use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use quorate_consensus::raft::NodeId;
-use quorate_replica::cft::api::{
-    Answer, Command, MemberChange, NodeInfo, NodeStatus, Query, Reply,
-};
+use quorate_replica::cft::api::{Command, MemberChange, NodeInfo, NodeStatus, Removable};
 use serde_json::{Map, Value, json};
 
 use super::members::{find_node, peer_text, status_text};
 use super::{Refusal, Served, Target, json as to_json};
 use crate::api::Context;
 use crate::api::input::Params;
-use crate::cft::unexpected;
-
-/// Sends the member a query, and takes the answer of the kind that belongs to it.
-macro_rules! ask {
-    ($target:expr, $query:expr, $answer:pat => $value:expr) => {
-        match $target.service.query($query).await? {
-            $answer => $value,
-            other => return Err(unexpected(&other).into()),
-        }
-    };
-}
 
 /// `GET /node/consensus`
 pub async fn consensus(target: Target) -> Served {
-    let info = ask!(target, Query::Consensus, Answer::Consensus(info) => info);
+    let info = target.service.read(|ledger| ledger.consensus()).await?;
     let configs: Vec<Value> = info
         .configs
         .iter()
@@ -68,7 +55,7 @@ pub async fn consensus(target: Target) -> Served {
 
 /// `GET /node/network`
 pub async fn network(target: Target) -> Served {
-    let info = ask!(target, Query::Network, Answer::Network(info) => info);
+    let info = target.service.read(|ledger| ledger.network()).await?;
     Ok(to_json(&json!({
         "service_status": info.service_status,
         "service_certificate": info.service_certificate,
@@ -98,7 +85,7 @@ fn node_json(node: &NodeInfo) -> Value {
 }
 
 async fn all(target: &Target) -> Result<Vec<NodeInfo>, Refusal> {
-    Ok(ask!(target, Query::Nodes, Answer::Nodes(nodes) => nodes))
+    Ok(target.service.read(|ledger| ledger.nodes()).await?)
 }
 
 fn list(nodes: &[NodeInfo]) -> Vec<Value> {
@@ -133,7 +120,7 @@ fn no_node() -> Refusal {
 
 /// `GET /node/network/nodes/self`
 pub async fn own_node(target: Target) -> Served {
-    let own = ask!(target, Query::State, Answer::State(state) => state.node_id);
+    let own = target.service.read(|ledger| ledger.node_state()).await?.node_id;
     let nodes = all(&target).await?;
     let node = nodes.iter().find(|node| node.node_id == own).ok_or_else(no_node)?;
     Ok(to_json(&node_json(node)))
@@ -141,7 +128,7 @@ pub async fn own_node(target: Target) -> Served {
 
 /// `GET /node/network/nodes/primary`
 pub async fn primary_node(target: Target) -> Served {
-    let primary = ask!(target, Query::Primary, Answer::Primary(node) => node);
+    let primary = target.service.read(|ledger| ledger.primary()).await?;
     let node = primary.ok_or_else(|| Refusal::not_found("no leader is known"))?;
     Ok(to_json(&node_json(&node)))
 }
@@ -156,8 +143,7 @@ pub async fn one_node(target: Target) -> Served {
 
 /// `GET /node/network/removable_nodes`
 pub async fn removable(target: Target) -> Served {
-    let (nodes, blocked) = ask!(target, Query::Removable,
-        Answer::Removable { nodes, blocked } => (nodes, blocked));
+    let Removable { nodes, blocked } = target.service.read(|ledger| ledger.removable()).await?;
     let blocked: Vec<Value> = blocked
         .iter()
         .map(|node| {
@@ -175,15 +161,13 @@ pub async fn removable(target: Target) -> Served {
 pub async fn forget(target: Target) -> Served {
     let nodes = all(&target).await?;
     let id = find_node(&nodes, target.parameter("node"))?;
-    match target.service.command(Command::Member(MemberChange::Forget(id))).await? {
-        Reply::Written { .. } => Ok(to_json(&json!(true))),
-        other => Err(unexpected(&other).into()),
-    }
+    target.service.write(Command::Member(MemberChange::Forget(id))).await?;
+    Ok(to_json(&json!(true)))
 }
 
 /// `GET /node/state`
 pub async fn state(target: Target) -> Served {
-    let state = ask!(target, Query::State, Answer::State(state) => state);
+    let state = target.service.read(|ledger| ledger.node_state()).await?;
     Ok(to_json(&json!({
         "node_id": state.node_id.to_string(),
         "state": state.state,
@@ -195,8 +179,8 @@ pub async fn state(target: Target) -> Served {
 
 /// Whether this node leads. If not, the leader, if it is known.
 async fn leader(target: &Target) -> Result<(bool, Option<NodeInfo>), Refusal> {
-    let own = ask!(target, Query::State, Answer::State(state) => state.node_id);
-    let node = ask!(target, Query::Primary, Answer::Primary(node) => node);
+    let own = target.service.read(|ledger| ledger.node_state()).await?.node_id;
+    let node = target.service.read(|ledger| ledger.primary()).await?;
     Ok((node.as_ref().is_some_and(|node| node.node_id == own), node))
 }
 
@@ -229,7 +213,7 @@ pub async fn head_primary(target: Target) -> Response {
 
 /// `GET /node/ready/app`, `GET /node/ready/gov`
 pub async fn ready(target: Target) -> Served {
-    let ready = ask!(target, Query::Ready, Answer::Ready(ready) => ready);
+    let ready = target.service.read(|ledger| ledger.is_ready()).await?;
     let live = target.service.live();
     let stands_still = live.stalled.is_some() || live.status.waiting_for.is_some();
     Ok(if ready && !stands_still {

@@ -5,15 +5,12 @@ use std::time::Duration;
 use axum::extract::RawQuery;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
-use quorate_replica::cft::api::{
-    Answer, Code, Command, Error, Query, Reply, TxId, TxStatus, View, Wait,
-};
+use quorate_replica::cft::api::{Code, Command, Error, TxId, TxStatus, View, Wait};
 use serde_json::json;
 
 use super::kv::wait_of;
 use super::{Refusal, Served, TRANSACTION, Target, json as to_json, status_name, tx_header};
 use crate::api::input::Params;
-use crate::cft::unexpected;
 
 /// When a client should ask again for a receipt that does not exist yet.
 const RETRY: Duration = Duration::from_secs(1);
@@ -38,23 +35,20 @@ fn history(params: &Params) -> Result<Option<View>, Refusal> {
 /// `GET /node/commit`, `GET /app/commit`
 pub async fn commit(target: Target, params: Params) -> Served {
     let history_since = history(&params)?;
-    let answer = target.service.query(Query::Commit { history_since }).await;
-    let answer = answer.map_err(|error| match error.code {
+    let answer = target.service.read(move |ledger| {
+        Ok((ledger.commit()?, history_since.map(|since| ledger.view_history(since)).transpose()?))
+    });
+    let (tx, history) = answer.await.map_err(|error| match error.code {
         // CCF also answers 404 if the parameter names a view that does not exist.
         Code::ResourceNotFound => Refusal::parameter(error.message).status(StatusCode::NOT_FOUND),
         _ => error.into(),
     })?;
-    match answer {
-        Answer::Commit { tx, history } => {
-            let mut shown = json!({ "transaction_id": tx.to_string() });
-            if let Some(history) = history {
-                let list: Vec<String> = history.iter().map(TxId::to_string).collect();
-                shown["view_history"] = json!(list);
-            }
-            Ok(to_json(&shown))
-        }
-        other => Err(unexpected(&other).into()),
+    let mut shown = json!({ "transaction_id": tx.to_string() });
+    if let Some(history) = history {
+        let list: Vec<String> = history.iter().map(TxId::to_string).collect();
+        shown["view_history"] = json!(list);
     }
+    Ok(to_json(&shown))
 }
 
 fn transaction(params: &Params) -> Result<TxId, Refusal> {
@@ -67,29 +61,21 @@ fn transaction(params: &Params) -> Result<TxId, Refusal> {
 /// `GET /node/tx`, `GET /app/tx`
 pub async fn status(target: Target, params: Params, RawQuery(query): RawQuery) -> Served {
     let tx = transaction(&params)?;
-    let (tx, status) = match wait_of(query.as_deref().unwrap_or_default())? {
-        Wait::Response => match target.service.query(Query::Tx(tx)).await? {
-            Answer::Tx(tx, status) => (tx, status),
-            other => return Err(unexpected(&other).into()),
-        },
-        Wait::Committed { timeout_ms } => awaited(&target, tx, timeout_ms).await?,
+    let status = match wait_of(query.as_deref().unwrap_or_default())? {
+        Wait::Response => target.service.read(move |ledger| ledger.tx_status(tx)).await?,
+        Wait::Committed { timeout_ms } => {
+            target.service.write(Command::Await { tx, timeout_ms }).await?.status
+        }
     };
     let shown = json!({ "transaction_id": tx.to_string(), "status": status_name(status) });
     Ok(to_json(&shown))
-}
-
-async fn awaited(target: &Target, tx: TxId, timeout_ms: u64) -> Result<(TxId, TxStatus), Refusal> {
-    match target.service.command(Command::Await { tx, timeout_ms }).await? {
-        Reply::Status { tx, status } => Ok((tx, status)),
-        other => Err(unexpected(&other).into()),
-    }
 }
 
 /// Waits for the commit of a transaction if the caller wants that. Returns an answer for the caller
 /// if the commit does not come in time.
 async fn ready(target: &Target, tx: TxId, wait: Wait) -> Result<Option<Response>, Refusal> {
     let Wait::Committed { timeout_ms } = wait else { return Ok(None) };
-    let (tx, status) = awaited(target, tx, timeout_ms).await?;
+    let status = target.service.write(Command::Await { tx, timeout_ms }).await?.status;
     match status {
         // For an invalid transaction, the query for the receipt returns the right error.
         TxStatus::Committed | TxStatus::Invalid => Ok(None),
@@ -129,13 +115,12 @@ pub async fn receipt(target: Target, params: Params, RawQuery(query): RawQuery) 
     {
         return Ok(not_yet);
     }
-    match target.service.query(Query::Receipt(tx)).await {
-        Ok(Answer::Receipt(text)) => {
+    match target.service.read(move |ledger| ledger.receipt(tx)).await {
+        Ok(text) => {
             let kind = HeaderValue::from_static("application/json");
             let headers = [(header::CONTENT_TYPE, kind), (TRANSACTION, tx_header(tx))];
             Ok((headers, text).into_response())
         }
-        Ok(other) => Err(unexpected(&other).into()),
         Err(error) => Err(no_receipt(tx, error)),
     }
 }
@@ -148,13 +133,12 @@ pub async fn cose_receipt(target: Target, params: Params, RawQuery(query): RawQu
     {
         return Ok(not_yet);
     }
-    match target.service.query(Query::CoseReceipt(tx)).await {
-        Ok(Answer::CoseReceipt(bytes)) => {
+    match target.service.read(move |ledger| ledger.cose_receipt(tx)).await {
+        Ok(bytes) => {
             let kind = HeaderValue::from_static("application/cose");
             let headers = [(header::CONTENT_TYPE, kind), (TRANSACTION, tx_header(tx))];
             Ok((headers, bytes).into_response())
         }
-        Ok(other) => Err(unexpected(&other).into()),
         Err(error) => Err(no_receipt(tx, error)),
     }
 }

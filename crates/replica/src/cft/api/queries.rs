@@ -1,4 +1,4 @@
-//! Questions about a member of a `cft` group, and their answers.
+//! What the reads of a `cft` group return.
 
 use super::*;
 
@@ -23,112 +23,22 @@ pub struct NodeInfo {
     pub last_written: Seqno,
 }
 
-/// A question about this member, answered at once from what is durable on this node.
+/// `GET /node/network/removable_nodes`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Query {
-    /// `GET /node/consensus`.
-    Consensus,
-    /// `GET /node/network`.
-    Network,
-    /// `GET /node/network/nodes`.
-    Nodes,
-    /// `GET /node/network/removable_nodes`, with the reasons why other retired nodes cannot be
-    /// removed yet.
-    Removable,
-    /// `GET /node/commit`, with the history of views if it is asked for.
-    Commit {
-        /// The first view of the history. `view_history` asks for all, from view 1;
-        /// `view_history_since` for those from a view on.
-        history_since: Option<View>,
-    },
-    /// `GET /node/tx`.
-    Tx(TxId),
-    /// `GET /node/receipt` (JSON text).
-    Receipt(TxId),
-    /// `GET /node/receipt/cose`.
-    CoseReceipt(TxId),
-    /// `GET /node/state`.
-    State,
-    /// `HEAD /node/primary`.
-    Primary,
-    /// `GET /node/ready/app` and `gov`.
-    Ready,
-    /// What a change of the members would lead to. The query changes nothing.
-    Plan(MemberChange),
-    /// One key of the committed or the local state.
-    Get {
-        /// Map.
-        map: String,
-        /// Key.
-        key: Vec<u8>,
-        /// The query supports every value but `Linearizable`.
-        consistency: Consistency,
-    },
-    /// A committed entry, as its bytes in the ledger.
-    Entry(Seqno),
-    /// A summary of the member's status.
-    Status,
-    /// A question about parallel chains.
-    Parallel(Ask),
-    /// Committed entries from this one on. The answer has some of them, or none at the end of the
-    /// log.
-    Ledger(Seqno),
-    /// The committed state.
-    Contents,
+pub struct Removable {
+    /// Nodes that can be switched off and removed.
+    pub nodes: Vec<NodeInfo>,
+    /// Retired nodes that cannot be removed yet, with the reasons.
+    pub blocked: Vec<Blocked>,
 }
 
-/// Answer to a [`Query`].
+/// Consecutive committed entries.
 #[derive(Clone, Debug)]
-pub enum Answer {
-    /// To [`Query::Consensus`].
-    Consensus(Box<ConsensusInfo>),
-    /// To [`Query::Network`].
-    Network(Box<NetworkInfo>),
-    /// To [`Query::Nodes`].
-    Nodes(Vec<NodeInfo>),
-    /// To [`Query::Removable`].
-    Removable {
-        /// Nodes that can be switched off and removed.
-        nodes: Vec<NodeInfo>,
-        /// Retired nodes that cannot be removed yet, with the reasons.
-        blocked: Vec<Blocked>,
-    },
-    /// To [`Query::Commit`].
-    Commit {
-        /// Last committed transaction.
-        tx: TxId,
-        /// First transaction of each view.
-        history: Option<Vec<TxId>>,
-    },
-    /// To [`Query::Tx`].
-    Tx(TxId, TxStatus),
-    /// To [`Query::Receipt`].
-    Receipt(String),
-    /// To [`Query::CoseReceipt`].
-    CoseReceipt(Vec<u8>),
-    /// To [`Query::State`].
-    State(Box<StateInfo>),
-    /// To [`Query::Primary`].
-    Primary(Option<NodeInfo>),
-    /// To [`Query::Ready`]: whether the service is open and this node takes part.
-    Ready(bool),
-    /// To [`Query::Plan`].
-    Plan(Box<Plan>),
-    /// To [`Query::Get`]: the value, and the last transaction that it may reflect.
-    Value(Option<Value>, TxId),
-    /// To [`Query::Entry`].
-    Entry(Arc<[u8]>),
-    /// To [`Query::Status`].
-    Status(Box<Status>),
-    /// To [`Query::Parallel`].
-    Parallel(Box<Told>),
-    /// To [`Query::Ledger`], with the secret that decrypts the entries.
-    Ledger(Vec<Arc<[u8]>>, Box<LedgerSecret>),
-    /// To [`Query::Ledger`], for some moments after a restart: the node still examines the entries
-    /// from there on.
-    Examining,
-    /// To [`Query::Contents`], with the last transaction in it.
-    Contents(Box<State>, Seqno),
+pub struct Entries {
+    /// Their bytes in the ledger.
+    pub entries: Vec<Arc<[u8]>>,
+    /// The secret that decrypts them.
+    pub secret: LedgerSecret,
 }
 
 /// An active configuration.

@@ -1,93 +1,30 @@
-//! Answers questions from what is durable on this node.
+//! Reads what is durable on this node.
 
 use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::raft::durable::Log;
+use quorate_ledger::state::{State, Value};
 
-use super::{CftDriver, Stage, cannot_write, not_admitted, stopped_because};
-use crate::cft::api::{Answer, Code, Error, Query, StateInfo, Status, TxId};
+use super::{CftDriver, cannot_write, not_admitted, stopped_because};
+use crate::cft::api::{
+    Code, ConsensusInfo, Entries, Error, MemberChange, NetworkInfo, NodeInfo, Plan, Removable,
+    Seqno, ServiceStatus, StateInfo, Status, TxId, TxStatus, View,
+};
 use crate::cft::keys::Keys;
 use crate::cft::limits::READ_BACK_BYTES;
 use crate::cft::member::Member;
+use crate::cft::parallel::Main;
+use crate::query::parallel::MainLedger;
 
 impl<K: Keys, L: Log> CftDriver<K, L>
 where
     L::Error: Display,
 {
-    /// Answers from what is durable on this node.
-    ///
-    /// # Errors
-    /// [`Error`].
-    pub fn query(&self, query: &Query) -> Result<Answer, Error> {
-        let member = match &self.stage {
-            Stage::Running(member) => member,
-            _ => return self.query_joining(query),
-        };
-        if let Some(reason) = member.stopped()
-            && !matches!(query, Query::Status | Query::State)
-        {
-            return Err(Error::new(Code::NodeCannotHandleRequest, stopped_because(reason)));
-        }
-        if let Some(kept) = &self.kept {
-            let settled = if self.durable.is_some() { member.settled_tx().seqno } else { 0 };
-            match query {
-                Query::Status => return Ok(Answer::Status(Box::new(self.status()))),
-                Query::Receipt(TxId { seqno, .. })
-                | Query::CoseReceipt(TxId { seqno, .. })
-                | Query::Entry(seqno)
-                    if *seqno <= settled => {}
-                _ if self.durable.is_some() => return member.query_stalled(query, &kept.reason),
-                _ => return Err(cannot_write(&kept.reason)),
-            }
-        }
-        if let Query::Receipt(TxId { seqno, .. })
-        | Query::CoseReceipt(TxId { seqno, .. })
-        | Query::Entry(seqno) = query
-        {
-            member.show(*seqno)?;
-        }
-        match query {
-            Query::Ledger(first) if member.show(*first).is_err() => Ok(Answer::Examining),
-            Query::Receipt(tx) => self.receipt(member, *tx).map(Answer::Receipt),
-            Query::CoseReceipt(tx) => self.cose_receipt(member, *tx).map(Answer::CoseReceipt),
-            Query::Entry(seqno) => self.entry(member, *seqno).map(Answer::Entry),
-            Query::Ledger(first) => self.ledger(member, *first),
-            _ => member.query(query),
-        }
-    }
-
-    fn query_joining(&self, query: &Query) -> Result<Answer, Error> {
-        match query {
-            Query::Status => Ok(Answer::Status(Box::new(self.status()))),
-            Query::State => {
-                let Status { node_id, stopped, .. } = self.status();
-                Ok(Answer::State(Box::new(StateInfo {
-                    node_id,
-                    state: if stopped.is_some() { "Stopped" } else { "Pending" },
-                    last_signed_seqno: 0,
-                    startup_seqno: 0,
-                    stop_notice: stopped.is_some(),
-                })))
-            }
-            Query::Ready => Ok(Answer::Ready(false)),
-            Query::Primary => Ok(Answer::Primary(None)),
-            _ => Err(not_admitted()),
-        }
-    }
-
-    fn ledger(&self, member: &Member<K>, first: u64) -> Result<Answer, Error> {
-        let (secret, last) =
-            (Box::new(member.chain().secret().clone()), member.raft_state().commit_idx());
-        if first > last {
-            return Ok(Answer::Ledger(Vec::new(), secret));
-        }
-        let read = self.log.entries(first.max(1), last, READ_BACK_BYTES);
-        let read = read.map_err(|error| Error::new(Code::InternalError, error.to_string()))?;
-        if read.is_empty() {
-            return Err(Error::new(Code::ResourceNotFound, format!("entry {first} is not here")));
-        }
-        Ok(Answer::Ledger(read, secret))
+    /// What callers can read.
+    #[must_use]
+    pub const fn ledger(&self) -> CftLedger<'_, K, L> {
+        CftLedger(self)
     }
 
     pub(super) fn entry(&self, member: &Member<K>, seqno: u64) -> Result<Arc<[u8]>, Error> {
@@ -98,5 +35,191 @@ where
         let read = self.log.entries(seqno, seqno, READ_BACK_BYTES);
         let read = read.map_err(|error| Error::new(Code::InternalError, error.to_string()))?;
         read.into_iter().next().ok_or_else(missing)
+    }
+}
+
+/// What callers can read of a `cft` group on this node, without the leader.
+///
+/// A read fails with [`Code::NodeCannotHandleRequest`] before the node's admission, after it has
+/// stopped, and if it depends on a turn that the disk refuses. Reads of the log also fail with
+/// [`Code::ResourceNotFound`] if the node lacks the entry, and [`Code::InternalError`] if it cannot read it.
+#[derive(Debug)]
+pub struct CftLedger<'a, K, L>(&'a CftDriver<K, L>);
+
+impl<'a, K: Keys, L: Log<Error: Display>> CftLedger<'a, K, L> {
+    const fn is_stalled(&self) -> bool {
+        self.0.kept.is_some()
+    }
+
+    /// Refuses a read while the driver is stalled, unless `is_durable` holds for what it reads.
+    fn check(&self, is_durable: impl FnOnce() -> bool) -> Result<(), Error> {
+        match &self.0.kept {
+            Some(kept) if self.0.durable.is_none() || !is_durable() => {
+                Err(cannot_write(&kept.reason))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The running member, after [`Self::check`].
+    fn member(&self, is_durable: impl FnOnce(&Member<K>) -> bool) -> Result<&'a Member<K>, Error> {
+        let member = self.0.member().ok_or_else(not_admitted)?;
+        if let Some(reason) = member.stopped() {
+            return Err(Error::new(Code::NodeCannotHandleRequest, stopped_because(reason)));
+        }
+        self.check(|| is_durable(member)).map(|()| member)
+    }
+
+    /// The member for a read of nodes or certificates. Operators and nodes must not act on these
+    /// before they are durable.
+    fn membership(&self) -> Result<&'a Member<K>, Error> {
+        self.member(Member::has_settled_membership)
+    }
+
+    /// The member for a read of this entry.
+    fn holder(&self, seqno: Seqno) -> Result<&'a Member<K>, Error> {
+        let member = self.member(|member| seqno <= member.settled_tx().seqno)?;
+        member.show(seqno).map(|()| member)
+    }
+
+    /// The configurations, the leader and its followers' progress.
+    pub fn consensus(&self) -> Result<ConsensusInfo, Error> {
+        self.membership().map(Member::consensus)
+    }
+
+    /// The service's status and certificates.
+    pub fn network(&self) -> Result<NetworkInfo, Error> {
+        self.membership()?.network()
+    }
+
+    /// All nodes of the committed state.
+    pub fn nodes(&self) -> Result<Vec<NodeInfo>, Error> {
+        self.membership().map(Member::node_infos)
+    }
+
+    /// The retired nodes.
+    pub fn removable(&self) -> Result<Removable, Error> {
+        self.membership().map(Member::removable)
+    }
+
+    /// What a change of the members would lead to.
+    pub fn plan(&self, change: &MemberChange) -> Result<Plan, Error> {
+        Ok(self.membership()?.plan(change))
+    }
+
+    /// The leader, if this node knows it. A node that is not admitted knows none.
+    pub fn primary(&self) -> Result<Option<NodeInfo>, Error> {
+        if self.0.member().is_none() {
+            return Ok(None);
+        }
+        Ok(self.nodes()?.into_iter().find(|node| node.primary))
+    }
+
+    /// Whether the service is open, and this node is admitted and takes part.
+    pub fn is_ready(&self) -> Result<bool, Error> {
+        if self.0.member().is_none() {
+            return Ok(false);
+        }
+        let member = self.member(|_| true)?;
+        Ok(!self.is_stalled()
+            && member.raft_state().role().is_some()
+            && member.committed_service()?.status == ServiceStatus::Open)
+    }
+
+    /// The state of this node, also before its admission and after it has stopped.
+    pub fn node_state(&self) -> Result<StateInfo, Error> {
+        if let Some(member) = self.0.member() {
+            return self.check(|| member.has_settled_membership()).map(|()| member.state_info());
+        }
+        let Status { node_id, stopped, .. } = self.0.status();
+        Ok(StateInfo {
+            node_id,
+            state: if stopped.is_some() { "Stopped" } else { "Pending" },
+            last_signed_seqno: 0,
+            startup_seqno: 0,
+            stop_notice: stopped.is_some(),
+        })
+    }
+
+    /// The last transaction in this node's log.
+    #[must_use]
+    pub fn last(&self) -> TxId {
+        self.0.status().last
+    }
+
+    /// The last committed transaction.
+    pub fn commit(&self) -> Result<TxId, Error> {
+        let member = self.member(|_| true)?;
+        Ok(if self.is_stalled() { member.settled_tx() } else { member.committed_tx() })
+    }
+
+    /// The first transaction of each view from `since` on, up to [`Self::commit`]. Fails with
+    /// [`Code::ResourceNotFound`] if `since` is later.
+    pub fn view_history(&self, since: View) -> Result<Vec<TxId>, Error> {
+        self.member(|_| true)?.view_starts(self.commit()?, since)
+    }
+
+    /// The status of a transaction.
+    pub fn tx_status(&self, tx: TxId) -> Result<TxStatus, Error> {
+        let member = self.member(|_| true)?;
+        Ok(if self.is_stalled() { member.status_stalled(tx) } else { member.status(tx) })
+    }
+
+    /// The value of a key after [`Self::commit`].
+    pub fn committed_value(&self, map: &str, key: &[u8]) -> Result<Option<Value>, Error> {
+        let store = self.member(|_| true)?.store();
+        let value = if self.is_stalled() {
+            store.settled(map, key)
+        } else {
+            store.committed().get(map, key)
+        };
+        Ok(value.cloned())
+    }
+
+    /// The value of a key at the end of this node's log, which the next leader may roll back.
+    pub fn local_value(&self, map: &str, key: &[u8]) -> Result<Option<Value>, Error> {
+        let store = self.member(|_| true)?.store();
+        Ok(if self.is_stalled() { store.settled(map, key) } else { store.head(map, key) }.cloned())
+    }
+
+    /// The committed state, and the last transaction in it.
+    pub fn contents(&self) -> Result<(State, Seqno), Error> {
+        let store = self.member(|_| false)?.store();
+        Ok((store.committed().clone(), store.commit_idx()))
+    }
+
+    /// The group as the main group of parallel chains.
+    pub fn main(&self) -> Result<impl MainLedger + use<'a, K, L>, Error> {
+        self.member(|_| false).map(|member| Main::new(member.store(), member.config().group))
+    }
+
+    /// The receipt of a transaction as JSON. Fails with [`Code::TransactionPendingOrUnknown`] or
+    /// [`Code::TransactionInvalid`] if it is not committed.
+    pub fn receipt(&self, tx: TxId) -> Result<String, Error> {
+        self.0.receipt(self.holder(tx.seqno)?, tx)
+    }
+
+    /// Like [`Self::receipt`], as COSE.
+    pub fn cose_receipt(&self, tx: TxId) -> Result<Vec<u8>, Error> {
+        self.0.cose_receipt(self.holder(tx.seqno)?, tx)
+    }
+
+    /// Committed entries from `first` on: some of them, or none at the end of the log. `None` for
+    /// some moments after a restart, while the node examines them.
+    pub fn entries(&self, first: Seqno) -> Result<Option<Entries>, Error> {
+        let member = self.member(|_| false)?;
+        if member.show(first).is_err() {
+            return Ok(None);
+        }
+        let (secret, last) = (member.chain().secret().clone(), member.raft_state().commit_idx());
+        if first > last {
+            return Ok(Some(Entries { entries: Vec::new(), secret }));
+        }
+        let read = self.0.log.entries(first.max(1), last, READ_BACK_BYTES);
+        let entries = read.map_err(|error| Error::new(Code::InternalError, error.to_string()))?;
+        if entries.is_empty() {
+            return Err(Error::new(Code::ResourceNotFound, format!("entry {first} is not here")));
+        }
+        Ok(Some(Entries { entries, secret }))
     }
 }

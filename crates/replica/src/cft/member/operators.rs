@@ -331,7 +331,7 @@ impl<K: Keys> Member<K> {
     }
 
     /// What a change would lead to.
-    pub(super) fn plan(&self, change: &MemberChange) -> Plan {
+    pub(in crate::cft) fn plan(&self, change: &MemberChange) -> Plan {
         let (joins, leaves): (BTreeSet<_>, BTreeSet<_>) = match change {
             MemberChange::Add(node) => ([*node].into(), BTreeSet::new()),
             MemberChange::Remove(node) if self.nodes.is_pending(node) => Default::default(),

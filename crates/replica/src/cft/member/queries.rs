@@ -1,4 +1,4 @@
-//! Answers queries that need no access to the log.
+//! The reads of [`CftLedger`](crate::cft::CftLedger) that need no access to the log.
 
 use quorate_consensus::raft::Phase;
 use quorate_ledger::ccf::TxId;
@@ -9,66 +9,14 @@ use quorate_ledger::ccf::maps::{
 use super::Member;
 use crate::cft::api::PeerRef;
 use crate::cft::api::{
-    Answer, Blocked, Code, ConfigurationInfo, ConsensusInfo, Consistency, Error, NetworkInfo,
-    NodeInfo, Query, ServiceStatus, StateInfo, Status,
+    Blocked, Code, ConfigurationInfo, ConsensusInfo, Error, NetworkInfo, NodeInfo, Removable,
+    StateInfo, Status,
 };
 use crate::cft::keys::Keys;
 use crate::cft::nodes::peer_of;
-use crate::cft::parallel;
 
 impl<K: Keys> Member<K> {
-    /// Answers a query. The driver answers queries for receipts and entries.
-    ///
-    /// # Errors
-    /// [`Error`].
-    pub fn query(&self, query: &Query) -> Result<Answer, Error> {
-        Ok(match query {
-            Query::Consensus => Answer::Consensus(Box::new(self.consensus())),
-            Query::Network => Answer::Network(Box::new(self.network()?)),
-            Query::Nodes => Answer::Nodes(self.node_infos()),
-            Query::Removable => self.removable(),
-            Query::Commit { history_since } => {
-                self.commit_info(self.committed_tx(), *history_since)?
-            }
-            Query::Tx(tx) => Answer::Tx(*tx, self.status(*tx)),
-            Query::State => Answer::State(Box::new(self.state_info())),
-            Query::Primary => {
-                let nodes = self.node_infos();
-                Answer::Primary(nodes.into_iter().find(|node| node.primary))
-            }
-            Query::Ready => {
-                let member = self.raft.role().is_some() && self.stopped.is_none();
-                Answer::Ready(member && self.committed_service()?.status == ServiceStatus::Open)
-            }
-            Query::Plan(change) => Answer::Plan(Box::new(self.plan(change))),
-            Query::Get { map, key, consistency } => match consistency {
-                Consistency::Local => {
-                    Answer::Value(self.store.head(map, key).cloned(), self.last_tx())
-                }
-                Consistency::Committed => {
-                    let value = self.store.committed().get(map, key).cloned();
-                    Answer::Value(value, self.committed_tx())
-                }
-                Consistency::Linearizable => {
-                    let message = "a linearizable read is a command";
-                    return Err(Error::new(Code::InvalidInput, message));
-                }
-            },
-            Query::Status => Answer::Status(Box::new(self.short_status())),
-            Query::Parallel(ask) => {
-                Answer::Parallel(Box::new(parallel::tell(&self.store, self.config.group, ask)))
-            }
-            Query::Contents => {
-                let state = self.store.committed().clone();
-                Answer::Contents(Box::new(state), self.store.commit_idx())
-            }
-            Query::Receipt(_) | Query::CoseReceipt(_) | Query::Entry(_) | Query::Ledger(_) => {
-                unreachable!("the driver answers what needs the log")
-            }
-        })
-    }
-
-    fn committed_service(&self) -> Result<ServiceInfo, Error> {
+    pub(in crate::cft) fn committed_service(&self) -> Result<ServiceInfo, Error> {
         let row = self.store.committed().get(SERVICE_INFO, &SINGLE);
         let row = row.or_else(|| self.store.head(SERVICE_INFO, &SINGLE));
         let missing = || Error::new(Code::ResourceNotFound, "the service is not known yet");
@@ -76,7 +24,7 @@ impl<K: Keys> Member<K> {
         info.map_err(|e| Error::new(Code::InternalError, e.to_string()))
     }
 
-    fn consensus(&self) -> ConsensusInfo {
+    pub(in crate::cft) fn consensus(&self) -> ConsensusInfo {
         let raft = &self.raft;
         let address = |node| self.nodes.head.get(node).map(|row| row.rpc_address.clone());
         let acks = raft.peers().iter().filter(|_| self.leads()).map(|(node, peer)| {
@@ -105,7 +53,7 @@ impl<K: Keys> Member<K> {
         }
     }
 
-    fn network(&self) -> Result<NetworkInfo, Error> {
+    pub(in crate::cft) fn network(&self) -> Result<NetworkInfo, Error> {
         let service = self.committed_service()?;
         let endorsements = self.store.committed().iter(SERVICE_ENDORSEMENTS).rev();
         let endorsements = endorsements.map(|(_, pem)| String::from_utf8_lossy(pem).into_owned());
@@ -121,7 +69,7 @@ impl<K: Keys> Member<K> {
     }
 
     /// All nodes of the committed state.
-    pub(super) fn node_infos(&self) -> Vec<NodeInfo> {
+    pub(in crate::cft) fn node_infos(&self) -> Vec<NodeInfo> {
         let change = self.committed_change();
         let learners = change.map(|change| change.learners()).unwrap_or_default();
         let leader = self.raft.leader();
@@ -139,7 +87,7 @@ impl<K: Keys> Member<K> {
         infos.collect()
     }
 
-    fn removable(&self) -> Answer {
+    pub(in crate::cft) fn removable(&self) -> Removable {
         let infos = self.node_infos().into_iter();
         let retired = infos.filter(|node| node.status == NodeStatus::Retired);
         let (nodes, rest): (Vec<_>, Vec<_>) = retired.partition(|node| node.retired_committed);
@@ -171,12 +119,11 @@ impl<K: Keys> Member<K> {
             let phase = phase.name();
             blocked.push(Blocked { node_id: *node, phase, reason: reason.into() });
         }
-        Answer::Removable { nodes, blocked }
+        Removable { nodes, blocked }
     }
 
-    /// The answer to `GET /node/commit` when `tx` is the last committed transaction.
-    pub(super) fn commit_info(&self, tx: TxId, since: Option<u64>) -> Result<Answer, Error> {
-        let Some(since) = since else { return Ok(Answer::Commit { tx, history: None }) };
+    /// The first transaction of each view from `since` on, when `tx` is the last committed one.
+    pub(in crate::cft) fn view_starts(&self, tx: TxId, since: u64) -> Result<Vec<TxId>, Error> {
         if since == 0 {
             let message = "a view is greater than 0";
             return Err(Error::new(Code::InvalidQueryParameterValue, message));
@@ -189,10 +136,10 @@ impl<K: Keys> Member<K> {
             let message = format!("view {since} has no committed transaction");
             return Err(Error::new(Code::ResourceNotFound, message));
         }
-        Ok(Answer::Commit { tx, history: Some(history) })
+        Ok(history)
     }
 
-    fn state_info(&self) -> StateInfo {
+    pub(in crate::cft) fn state_info(&self) -> StateInfo {
         StateInfo {
             node_id: self.raft.me(),
             state: if self.stopped.is_some() { "Stopped" } else { "PartOfNetwork" },

@@ -9,9 +9,7 @@ use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::maps::{ENDORSED_CERTIFICATES, NODES_INFO, SERVICE_INFO};
 
 use super::Member;
-use crate::cft::api::{
-    Answer, Code, Command, Consistency, Error, Input, Op, Output, Query, Reply, TxStatus,
-};
+use crate::cft::api::{Code, Command, Consistency, Error, Input, Op, Output, Reply, TxStatus};
 use crate::cft::execute::{View, check, execute};
 use crate::cft::keys::Keys;
 use crate::cft::nodes::MEMBER_CHANGE;
@@ -112,7 +110,7 @@ impl<K: Keys> Member<K> {
     }
 
     /// The status of a transaction, as far as it is durable.
-    fn status_stalled(&self, tx: TxId) -> TxStatus {
+    pub(in crate::cft) fn status_stalled(&self, tx: TxId) -> TxStatus {
         if tx.seqno <= self.store.settled_idx() {
             return self.status(tx);
         }
@@ -124,32 +122,8 @@ impl<K: Keys> Member<K> {
         }
     }
 
-    /// Answers a query. The driver itself answers those for receipts and entries.
-    pub(in crate::cft) fn query_stalled(
-        &self,
-        query: &Query,
-        reason: &str,
-    ) -> Result<Answer, Error> {
-        match query {
-            Query::Tx(tx) => Ok(Answer::Tx(*tx, self.status_stalled(*tx))),
-            Query::Commit { history_since } => self.commit_info(self.settled_tx(), *history_since),
-            Query::Get { map, key, consistency: Consistency::Committed | Consistency::Local } => {
-                let value = self.store.settled(map, key).cloned();
-                Ok(Answer::Value(value, self.settled_tx()))
-            }
-            Query::Ready => Ok(Answer::Ready(false)),
-            Query::Receipt(_)
-            | Query::CoseReceipt(_)
-            | Query::Entry(_)
-            | Query::Parallel(_)
-            | Query::Ledger(_)
-            | Query::Contents => Err(cannot_write(reason)),
-            // The turn has changed rows of nodes or certificates. Operators and nodes must not act
-            // on them before they are durable.
-            _ if OF_THE_GROUP.iter().any(|map| !self.store.is_settled(map)) => {
-                Err(cannot_write(reason))
-            }
-            _ => self.query(query),
-        }
+    /// Whether the rows of nodes and certificates are durable.
+    pub(in crate::cft) fn has_settled_membership(&self) -> bool {
+        OF_THE_GROUP.iter().all(|map| self.store.is_settled(map))
     }
 }

@@ -1,15 +1,13 @@
 //! The ledger gets the new address when clients reach a node at another one.
 
 use super::world::World;
-use crate::cft::api::{Answer, Config, Query};
+use crate::cft::api::Config;
 
 fn quiet(_: &mut Config) {}
 
 /// The address of node `of` for clients, as node `at` reports it from its committed state.
 fn address(world: &World, at: &str, of: &str) -> Option<String> {
-    let Ok(Answer::Nodes(nodes)) = world.driver(at).query(&Query::Nodes) else {
-        panic!("{at} knows the nodes")
-    };
+    let nodes = world.driver(at).ledger().nodes().expect("readable");
     let id = world.id(of);
     Some(nodes.into_iter().find(|node| node.node_id == id)?.rpc_address)
 }

@@ -1,11 +1,11 @@
 //! Nodes that have asked to join and died, and nodes that are only slow.
 
 use super::world::World;
-use crate::cft::api::{Answer, Code, Command, MemberChange, NodeStatus, Query};
+use crate::cft::api::{Code, Command, MemberChange, NodeStatus};
 use crate::cft::limits::{ANSWER_MS, PENDING_SILENT_MS};
 
 fn status(world: &World, of: &str) -> Option<NodeStatus> {
-    let Ok(Answer::Nodes(nodes)) = world.driver("a").query(&Query::Nodes) else { panic!("nodes") };
+    let nodes = world.driver("a").ledger().nodes().expect("readable");
     nodes.into_iter().find(|node| node.node_id == world.id(of)).map(|node| node.status)
 }
 
@@ -38,8 +38,8 @@ fn a_joiner_that_died_keeps_nobody_out() {
     assert_eq!(status(&world, "dead"), Some(NodeStatus::Pending));
     world.put("well", "k", "v");
     // The plan warns the operator that the node is silent.
-    let plan = Query::Plan(MemberChange::Add(world.id("dead")));
-    let Ok(Answer::Plan(plan)) = world.driver("a").query(&plan) else { panic!("a plan") };
+    let plan = MemberChange::Add(world.id("dead"));
+    let plan = world.driver("a").ledger().plan(&plan).expect("readable");
     assert!(plan.warnings.iter().any(|warning| warning.contains("last heard")), "{plan:?}");
     // A change whose only learner is dead ends without effect.
     let dead = world.id("dead");
@@ -58,9 +58,9 @@ fn a_change_can_be_planned_at_every_member() {
     let mut world = World::three(65, |_| {});
     world.join("d", false);
     world.run(5_000);
-    let add = Query::Plan(MemberChange::Add(world.id("d")));
+    let add = MemberChange::Add(world.id("d"));
     for name in ["a", "b", "c"] {
-        let Ok(Answer::Plan(plan)) = world.driver(name).query(&add) else { panic!("a plan") };
+        let plan = world.driver(name).ledger().plan(&add).expect("readable");
         assert_eq!((plan.refused, plan.silent), (None, vec![]), "at {name}");
     }
 }

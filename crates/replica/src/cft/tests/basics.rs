@@ -4,9 +4,7 @@ use quorate_consensus::raft::Role;
 use quorate_ledger::ccf::TxId;
 
 use super::world::{World, committed, put, write};
-use crate::cft::api::{
-    Answer, Code, Command, Consistency, Op, OpResult, Query, Reply, TxStatus, Wait,
-};
+use crate::cft::api::{Code, Command, Consistency, Op, OpResult, Reply, TxStatus, Wait};
 
 fn quiet(_: &mut crate::cft::api::Config) {}
 
@@ -28,8 +26,7 @@ fn a_lone_node_opens_its_service_and_commits_at_once() {
     assert_eq!(tx, TxId::new(2, 4), "configuration, open, signature, then the write");
     assert!(world.env.now.0 - before <= 2, "no timer is waited for");
     assert_eq!(world.value("a", "k").as_deref(), Some("v"));
-    let answer = world.driver("a").query(&Query::Tx(tx)).expect("known");
-    assert!(matches!(answer, Answer::Tx(at, TxStatus::Committed) if at == tx));
+    assert_eq!(world.driver("a").ledger().tx_status(tx), Ok(TxStatus::Committed));
 }
 
 #[test]
@@ -247,15 +244,13 @@ fn without_followers_writes_are_refused_until_they_come_back() {
 fn receipts_are_made_from_the_log() {
     let mut world = World::lone(10, quiet);
     let tx = world.put("a", "k", "v");
-    let Ok(Answer::Receipt(json)) = world.driver("a").query(&Query::Receipt(tx)) else {
-        panic!("a receipt");
-    };
+    let json = world.driver("a").ledger().receipt(tx).expect("readable");
     assert!(json.contains("leaf_components") && json.contains(&format!("ce:{tx}:")));
     let later = TxId::new(2, 99);
-    let missing = world.driver("a").query(&Query::Receipt(later)).expect_err("not there");
+    let missing = world.driver("a").ledger().receipt(later).expect_err("not there");
     assert_eq!(missing.code, Code::TransactionPendingOrUnknown);
     let other = TxId::new(1, tx.seqno);
-    let invalid = world.driver("a").query(&Query::Receipt(other)).expect_err("another view");
+    let invalid = world.driver("a").ledger().receipt(other).expect_err("another view");
     assert_eq!(invalid.code, Code::TransactionInvalid);
 }
 

@@ -6,7 +6,7 @@ use quorate_ledger::ccf::Notary as _;
 
 use super::world::{HashKeys, World, committed, peer, put, write};
 use crate::cft::api::{
-    Answer, Code, Command, Input, MemberChange, NodeStatus, Query, Reply, TxStatus, Wait,
+    Code, Command, Input, MemberChange, NodeStatus, Removable, Reply, TxStatus, Wait,
 };
 use crate::cft::keys::Keys as _;
 use crate::cft::wire::{Introduction, Packet};
@@ -14,9 +14,7 @@ use crate::cft::wire::{Introduction, Packet};
 fn quiet(_: &mut crate::cft::api::Config) {}
 
 fn status(world: &World, name: &str, of: &str) -> Option<NodeStatus> {
-    let Ok(Answer::Nodes(nodes)) = world.driver(name).query(&Query::Nodes) else {
-        panic!("nodes");
-    };
+    let nodes = world.driver(name).ledger().nodes().expect("readable");
     nodes.into_iter().find(|node| node.node_id == world.id(of)).map(|node| node.status)
 }
 
@@ -48,9 +46,7 @@ fn the_node_of_a_group_of_one_is_replaced() {
     world.run(1_500);
     let (joins, leaves) = (vec![world.id("b")], vec![world.id("a")]);
     let change = MemberChange::Replace { joins, leaves };
-    let Ok(Answer::Plan(plan)) = world.driver("a").query(&Query::Plan(change.clone())) else {
-        panic!("a plan");
-    };
+    let plan = world.driver("a").ledger().plan(&change).expect("readable");
     assert_eq!((plan.refused, plan.quorum, plan.after), (None, 1, vec![world.id("b")]));
     world.command("a", Command::Member(change));
     let begin = world.env.now.0;
@@ -61,10 +57,7 @@ fn the_node_of_a_group_of_one_is_replaced() {
     world.run(200);
     assert_eq!(world.phase("a"), Some(Phase::RetiredCommitted));
     assert!(world.hosts["a"].retired);
-    let Ok(Answer::Removable { nodes, blocked }) = world.driver("b").query(&Query::Removable)
-    else {
-        panic!("removable nodes");
-    };
+    let Removable { nodes, blocked } = world.driver("b").ledger().removable().expect("readable");
     assert_eq!((nodes.len(), nodes[0].node_id, blocked.len()), (1, world.id("a"), 0));
     world.kill("a");
     world.put("b", "k", "2");
@@ -108,9 +101,7 @@ fn a_member_cannot_be_forgotten_nor_the_last_quorum_removed() {
     let dead = world.id(dead);
     assert!(code(&mut world, MemberChange::Remove(dead)).is_ok());
     world.run(500);
-    let Ok(Answer::Removable { nodes, .. }) = world.driver(&leader).query(&Query::Removable) else {
-        panic!("removable nodes");
-    };
+    let Removable { nodes, .. } = world.driver(&leader).ledger().removable().expect("readable");
     assert_eq!(nodes.len(), 1);
 }
 

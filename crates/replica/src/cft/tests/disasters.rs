@@ -4,7 +4,7 @@ use quorate_consensus::raft::Role;
 use quorate_ledger::ccf::maps::ServiceStatus;
 
 use super::world::{HashKeys, World, committed, put, secret, write};
-use crate::cft::api::{Answer, Begin, Command, MemberChange, Query, Reply, TxStatus, Wait};
+use crate::cft::api::{Begin, Command, MemberChange, Reply, TxStatus, Wait};
 
 fn quiet(_: &mut crate::cft::api::Config) {}
 
@@ -62,19 +62,13 @@ fn a_lost_group_is_recovered_from_one_ledger() {
     assert_eq!(member.status(lost), TxStatus::Invalid);
     assert_eq!(world.value("r", "k").as_deref(), Some("1"));
     assert_eq!(world.value("r", "lost"), None);
-    let Ok(Answer::Network(network)) = world.driver("r").query(&Query::Network) else {
-        panic!("the service");
-    };
+    let network = world.driver("r").ledger().network().expect("readable");
     assert_eq!(network.service_status, ServiceStatus::Open);
     assert_eq!((network.recovery_count, network.endorsements.len()), (1, 1));
-    let Ok(Answer::Receipt(receipt)) = world.driver("r").query(&Query::Receipt(old)) else {
-        panic!("a receipt");
-    };
+    let receipt = world.driver("r").ledger().receipt(old).expect("readable");
     assert!(receipt.contains("the old key by the new"));
     let new = world.put("r", "k", "2");
-    let Ok(Answer::Receipt(receipt)) = world.driver("r").query(&Query::Receipt(new)) else {
-        panic!("a receipt");
-    };
+    let receipt = world.driver("r").ledger().receipt(new).expect("readable");
     assert!(!receipt.contains("service_endorsements"));
     // The recovered group gets more members.
     for name in ["s", "t"] {

@@ -6,7 +6,7 @@ use rand_core::Rng as _;
 
 use super::world::{World, committed, peer, put, write};
 use crate::cft::api::{
-    Code, Command, Input, MemberChange, Op, OpResult, Query, Reply, Ticket, TxStatus, Wait,
+    Code, Command, Input, MemberChange, Op, OpResult, Reply, Ticket, TxStatus, Wait,
 };
 use crate::cft::limits::READ_BACK_BYTES;
 use crate::cft::wire::Packet;
@@ -408,7 +408,7 @@ fn a_leader_with_damage_that_nobody_needs_leads_on() {
     }
     // The follower already has this entry.
     world.driver(&leader).log().rotten.set(1);
-    let entry = world.driver(&leader).query(&Query::Entry(1));
+    let entry = world.driver(&leader).ledger().entries(1);
     assert_eq!(entry.expect_err("it has rotted").code, Code::InternalError);
     let view = |world: &World| world.member(&leader).expect("a member").raft_state().view();
     let before = view(&world);

@@ -4,7 +4,7 @@
 use quorate_consensus::core::Time;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
-use quorate_ledger::ids::{BlockId, GroupId, TrxId};
+use quorate_ledger::ids::{GroupId, TrxId};
 use quorate_ledger::parallel::derive::{MainBlock, Rules};
 use quorate_ledger::parallel::{Outcome, Title};
 use quorate_ledger::proto::{
@@ -14,49 +14,42 @@ use quorate_ledger::trx;
 use uuid::Uuid;
 
 use super::world::{GROUP, TestDriver, World, committed};
-use crate::cft::api::{Answer, Code, Command, Error, Op, Query, Ticket, Wait};
+use crate::cft::api::{Code, Command, Op, Ticket, Wait};
 use crate::parallel::commits::Settings;
 use crate::parallel::member::Reason;
 use crate::parallel::{Config, Ends, MainGroup, Member, Output, Standing};
-use crate::query::parallel::{Ask, Told};
 use crate::testing::MemoryJournal;
 use prost::Message as _;
 
 struct Main<'a>(&'a TestDriver);
 
-impl Main<'_> {
-    fn ask(&self, ask: Ask) -> Result<Told, Error> {
-        match self.0.query(&Query::Parallel(ask))? {
-            Answer::Parallel(told) => Ok(*told),
-            other => panic!("{other:?}"),
-        }
-    }
-}
-
 impl MainGroup for Main<'_> {
-    type Error = Error;
+    type Error = Box<dyn std::error::Error>;
 
-    fn ends(&self) -> Result<Ends, Error> {
-        let Told::Ends(ends) = self.ask(Ask::Ends)? else { panic!("another answer") };
-        Ok(ends)
+    fn ends(&self) -> Result<Ends, Self::Error> {
+        Ok(self.0.ledger().main()?.ends()?)
     }
 
-    fn hash(&self, block: u64) -> Result<Option<Digest>, Error> {
-        let Told::Hash(hash) = self.ask(Ask::Hash(BlockId(block)))? else { panic!("another") };
-        Ok(hash)
+    fn hash(&self, block: u64) -> Result<Option<Digest>, Self::Error> {
+        Ok(self.0.ledger().main()?.hash(block)?)
     }
 
-    fn blocks(&self, title: &Title, first: u64, _: usize) -> Result<Vec<MainBlock>, Error> {
-        let Told::Blocks(blocks) = self.ask(Ask::Blocks(BlockId(first), title.clone()))? else {
-            panic!("another answer")
-        };
-        Ok(blocks)
+    fn blocks(
+        &self,
+        title: &Title,
+        first: u64,
+        most: usize,
+    ) -> Result<Vec<MainBlock>, Self::Error> {
+        Ok(self.0.ledger().main()?.blocks(title, first, most)?)
     }
 
-    fn standing(&self, title: &Title, first: u64, count: usize) -> Result<Option<Standing>, Error> {
-        let ask = Ask::Standing { title: title.clone(), first, count };
-        let Told::Standing(standing) = self.ask(ask)? else { panic!("another answer") };
-        Ok(standing)
+    fn standing(
+        &self,
+        title: &Title,
+        first: u64,
+        count: usize,
+    ) -> Result<Option<Standing>, Self::Error> {
+        Ok(self.0.ledger().main()?.standing(title, first, count)?)
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::world::{World, committed, put, write};
 use crate::cft::api::{
-    Answer, Code, Command, Error, MemberChange, Op, Query, Reply, Ticket, TxId, TxStatus, Wait,
+    Code, Command, Error, MemberChange, Op, Reply, Ticket, TxId, TxStatus, Wait,
 };
 
 fn quiet(_: &mut crate::cft::api::Config) {}
@@ -232,11 +232,11 @@ fn a_member_says_that_it_still_examines_its_earlier_entries() {
     world.kill("a");
     world.resume("a");
     let ask = |world: &World, first| {
-        world.hosts["a"].driver.as_ref().expect("it runs").query(&Query::Ledger(first))
+        world.hosts["a"].driver.as_ref().expect("it runs").ledger().entries(first)
     };
-    assert!(matches!(ask(&world, 1), Ok(Answer::Examining)));
+    assert!(matches!(ask(&world, 1), Ok(None)));
     world.run(10);
-    assert!(matches!(ask(&world, 1), Ok(Answer::Ledger(entries, _)) if !entries.is_empty()));
+    assert!(matches!(ask(&world, 1), Ok(Some(read)) if !read.entries.is_empty()));
 }
 
 #[test]

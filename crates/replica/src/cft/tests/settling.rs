@@ -9,19 +9,16 @@ use quorate_ledger::ccf::maps::SINGLE;
 
 use super::world::{HashKeys, MemoryLog, World, secret};
 use crate::cft::OpenError;
-use crate::cft::api::{Answer, Begin, Command, ConsensusInfo, MemberChange, NodeStatus, Query};
+use crate::cft::api::{Begin, Command, ConsensusInfo, MemberChange, NodeStatus};
 use crate::cft::nodes::SETTLED;
 
 fn consensus(world: &World, name: &str) -> ConsensusInfo {
-    match world.driver(name).query(&Query::Consensus) {
-        Ok(Answer::Consensus(info)) => *info,
-        other => panic!("{other:?}"),
-    }
+    world.driver(name).ledger().consensus().expect("a member")
 }
 
 /// Whether a node reports exactly these members and that the change is complete.
 fn reports(world: &World, name: &str, members: &BTreeSet<NodeId>) -> bool {
-    let Ok(Answer::Nodes(nodes)) = world.driver(name).query(&Query::Nodes) else { return false };
+    let Ok(nodes) = world.driver(name).ledger().nodes() else { return false };
     let trusted = nodes.iter().filter(|node| node.status == NodeStatus::Trusted);
     trusted.map(|node| node.node_id).collect::<BTreeSet<_>>() == *members
         && consensus(world, name).settled
@@ -37,7 +34,7 @@ fn loses_its_founder(seed: u64, after_ms: u64, asked: &str) {
         world.join(name, seed.is_multiple_of(2));
     }
     world.run_until(10_000, |world| {
-        let Ok(Answer::Nodes(nodes)) = world.driver("a").query(&Query::Nodes) else { return false };
+        let Ok(nodes) = world.driver("a").ledger().nodes() else { return false };
         nodes.len() == 3
     });
     let joins = vec![world.id("b"), world.id("c")];

@@ -2,8 +2,7 @@
 
 use super::world::{World, committed, put, write};
 use crate::cft::api::{
-    Answer, Code, Command, Config, Consistency, Error, Op, OpResult, Query, Reply, TxId, TxStatus,
-    Wait,
+    Code, Command, Config, Consistency, Error, Op, OpResult, Reply, TxId, TxStatus, Wait,
 };
 
 fn quiet(_: &mut Config) {}
@@ -61,17 +60,14 @@ fn a_lone_node_shows_what_was_committed_before_its_disk_was_full() {
 
     // The member does not list the transaction that is not durable.
     let driver = world.driver("a");
-    let Ok(Answer::Commit { tx: last, .. }) = driver.query(&Query::Commit { history_since: None })
-    else {
-        panic!("the last commit")
-    };
+    let last = driver.ledger().commit().expect("the last commit");
     let next = TxId::new(last.view, last.seqno + 1);
-    let status = driver.query(&Query::Tx(next));
-    assert!(matches!(status, Ok(Answer::Tx(_, TxStatus::Unknown))), "{status:?}");
-    assert!(driver.query(&Query::Receipt(before)).is_ok(), "receipts are given out");
-    assert!(driver.query(&Query::Receipt(next)).is_err());
-    assert!(matches!(driver.query(&Query::Nodes), Ok(Answer::Nodes(nodes)) if nodes.len() == 1));
-    assert!(matches!(driver.query(&Query::Ready), Ok(Answer::Ready(false))));
+    let status = driver.ledger().tx_status(next);
+    assert!(matches!(status, Ok(TxStatus::Unknown)), "{status:?}");
+    assert!(driver.ledger().receipt(before).is_ok(), "receipts are given out");
+    assert!(driver.ledger().receipt(next).is_err());
+    assert!(matches!(driver.ledger().nodes(), Ok(nodes) if nodes.len() == 1));
+    assert!(matches!(driver.ledger().is_ready(), Ok(false)));
 
     full.set(false);
     world.run(600);

@@ -5,7 +5,7 @@ use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{self, TrxType};
 
 use super::{ordered, post_all, texts};
-use crate::api::{Answer, Command, CommandError, Query, Reply};
+use crate::api::{Command, CommandError, Reply};
 use crate::testing::Net;
 
 const HOUR: i64 = 3_600_000;
@@ -24,10 +24,7 @@ fn set_clock(net: &mut Net, index: usize, ahead_ms: i64) {
 }
 
 fn sent(net: &Net, id: &quorate_ledger::ids::TrxId) -> Trx {
-    match net.nodes[0].query(Query::Trx(*id)) {
-        Ok(Answer::Trx(trx, ..)) => *trx,
-        other => panic!("not ordered: {other:?}"),
-    }
+    net.nodes[0].ledger().trx(*id).expect("ordered").0
 }
 
 #[test]

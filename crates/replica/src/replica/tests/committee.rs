@@ -42,8 +42,7 @@ pub(super) fn led_in(format: Format, size: usize, n: usize, seed: u64) -> Net {
         net.announce(index, AnnounceType::AsProducer);
     }
     net.run_until("announced", |net| {
-        let query = Query::Announced(AnnounceType::AsProducer);
-        matches!(net.nodes[0].query(query), Ok(Answer::Announced(all)) if all.len() == size)
+        matches!(net.nodes[0].ledger().announced(AnnounceType::AsProducer), Ok(all) if all.len() == size)
     });
     net.change_to((0..n).collect(), 1, Some(Protocol::Bft));
     in_view(&mut net, 1);
@@ -92,7 +91,7 @@ fn still_orders(net: &mut Net, number: u32) {
 /// Checks that the views verify offline, and that no node has a key of an old view.
 fn is_sound(net: &Net, successions: usize) {
     for node in net.nodes.iter().filter(|node| node.driver.is_some()) {
-        let Ok(Answer::ViewChain(chain)) = node.query(Query::ViewChain) else { panic!("none") };
+        let chain = node.ledger().view_chain().expect("readable");
         let views = chain.verify::<BlsGeneration>().expect("holds");
         let chosen = chain.links.iter().filter(|link| matches!(link, Link::Succession(_)));
         assert_eq!(chosen.count(), successions);
@@ -298,7 +297,7 @@ fn a_chosen_committee_names_the_proof_of_the_last_consensus_change() {
     let changed = view(&net, 0);
     vote(&mut net, &[0, 1, 2], &item(&changed, CommitteeAction::Rotate));
     in_view(&mut net, 2);
-    let Ok(Answer::Consensus(info)) = net.nodes[0].query(Query::Consensus) else { panic!("none") };
+    let info = net.nodes[0].ledger().consensus().expect("readable");
     assert_eq!(info.proof_req_id, changed.req_id);
     assert_eq!(info.producers[0].proof_trx_id, changed.proof_trx_id);
 }

@@ -44,10 +44,7 @@ fn pay(net: &mut Net, index: usize) -> TrxId {
 }
 
 fn dropped(net: &Net, index: usize, id: TrxId) -> Option<Arc<Dropped>> {
-    match net.nodes[index].query(Query::Dropped(Some(id))) {
-        Ok(Answer::Dropped(mut found)) => found.pop(),
-        other => panic!("{other:?}"),
-    }
+    net.nodes[index].ledger().dropped(Some(id)).expect("ready").pop()
 }
 
 fn waiting(net: &Net, index: usize, id: TrxId) -> Trx {

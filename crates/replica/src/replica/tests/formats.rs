@@ -40,13 +40,11 @@ fn a_change_raises_the_format_and_everything_still_verifies() {
     assert!(formats.is_sorted(), "{formats:?}");
     assert_eq!((formats.first(), formats.last()), (Some(&Format(1)), Some(&Format::NEWEST)));
     for node in &net.nodes {
-        let Ok(Answer::ViewChain(chain)) = node.query(Query::ViewChain) else { panic!("none") };
+        let chain = node.ledger().view_chain().expect("readable");
         let views = chain.verify::<BlsGeneration>().expect("holds");
         assert_eq!(views.iter().map(|view| view.format.0).collect::<Vec<_>>(), [1, 4]);
         for (trx, expected) in &results {
-            let Ok(Answer::Receipt(receipt)) = node.query(Query::Receipt(*trx)) else {
-                panic!("none")
-            };
+            let receipt = node.ledger().receipt(*trx).expect("readable");
             assert_eq!(receipt.verify_among(&views), Ok(()));
             assert_eq!(receipt.result.map(|proven| proven.result), Some(*expected));
         }

@@ -25,7 +25,7 @@ pub(super) fn group(seed: u64) -> Net {
 }
 
 fn has(net: &Net, index: usize, id: BlockId) -> bool {
-    net.nodes[index].query(Query::Block(id)).is_ok()
+    net.nodes[index].ledger().block(id).is_ok()
 }
 
 /// Waits until the node has what the first one has.
@@ -54,9 +54,7 @@ fn a_late_node_takes_the_state_and_follows_from_there() {
     net.start(late);
     follows(&mut net, late);
     assert_eq!(net.nodes[late].driver().status().first, first);
-    let Ok(Answer::ViewChain(chain)) = net.nodes[late].query(Query::ViewChain) else {
-        panic!("it proves the views");
-    };
+    let chain = net.nodes[late].ledger().view_chain().expect("readable");
     assert_eq!(chain.verify::<BlsGeneration>().expect("the chain holds").len(), 2);
 }
 
@@ -128,9 +126,7 @@ fn a_producer_removes_old_blocks_and_still_proves_views_and_refuses_old_trxs() {
     net.kill(1);
     net.start(1);
     assert_eq!(net.nodes[1].driver().status().first, first);
-    let Ok(Answer::ViewChain(chain)) = net.nodes[1].query(Query::ViewChain) else {
-        panic!("it proves the views");
-    };
+    let chain = net.nodes[1].ledger().view_chain().expect("readable");
     assert_eq!(chain.verify::<BlsGeneration>().expect("the chain holds").len(), 2);
     let head = net.nodes[0].driver().status().head;
     net.command(1, Command::SubmitSigned(Box::new(old)));

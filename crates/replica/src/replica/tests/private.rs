@@ -6,6 +6,7 @@ use quorate_ledger::proto::{ActionType, UpdGroupUserItem};
 
 use super::*;
 use crate::executor::users::UserError;
+use crate::query::search::Wanted;
 use crate::testing::UNREADABLE;
 
 /// A private group of this many nodes. Node 0 is the owner's.
@@ -92,7 +93,7 @@ fn a_page_decrypts_no_more_posts_than_it_shows() {
     let posts = post_all(&mut net, 0, 0..5);
     ordered(&mut net, &posts);
     let (start, senders) = (None, Vec::new());
-    let query = Query::Content { num: 2, start, reverse: true, include_start: false, senders };
+    let query = Wanted { num: 2, start, reverse: true, include_start: false, senders };
     // Were posts for others left out, this member would search the whole ledger.
     assert_eq!(net.nodes[1].search(query), [UNREADABLE; 2]);
 }
@@ -112,7 +113,7 @@ fn the_pool_takes_changes_of_users_from_the_owner_one_after_the_other() {
     let remove = change(&mut net, 0, 1, ActionType::Remove).expect("accepted");
     assert_eq!(change(&mut net, 0, 1, ActionType::Add), Err(UserError::Waits(remove).into()));
     ordered(&mut net, &[remove]);
-    let Ok(Answer::Users(users)) = net.nodes[2].query(Query::Users) else { panic!("no users") };
+    let users = net.nodes[2].ledger().users().expect("readable");
     assert_eq!(users, []);
 }
 

@@ -108,15 +108,13 @@ fn a_group_under_load_changes_its_protocol_and_back() {
     let longest = times.windows(2).map(|pair| pair[1] - pair[0]).max().expect("there are blocks");
     assert!(longest < 2_000_000_000, "clients waited for {longest} ns");
     for node in &net.nodes {
-        let Ok(Answer::ViewChain(chain)) = node.query(Query::ViewChain) else { panic!("none") };
+        let chain = node.ledger().view_chain().expect("readable");
         let views = chain.verify::<BlsGeneration>().expect("holds");
         let protocols: Vec<_> = views.iter().map(|view| view.protocol.name()).collect();
         assert_eq!(protocols, ["poa", "poa", "bft", "poa", "bft"]);
         assert_eq!(node.posts().len(), posts.len());
         for trx in posts.iter().step_by(7) {
-            let Ok(Answer::Receipt(receipt)) = node.query(Query::Receipt(*trx)) else {
-                panic!("none")
-            };
+            let receipt = node.ledger().receipt(*trx).expect("readable");
             assert_eq!(receipt.verify_among(&views), Ok(()));
         }
     }

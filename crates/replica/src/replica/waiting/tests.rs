@@ -5,7 +5,7 @@ use quorate_consensus::core::{Core, Topic};
 use quorate_ledger::change::ChangeResult;
 use quorate_ledger::proto::{AnnounceType, ChangeConsensusResult, ChangeConsensusResultBundle};
 
-use crate::api::{Answer, Awaited, Query, WaitingFor};
+use crate::api::{Awaited, WaitingFor};
 use crate::change::answers::{Answers, answers};
 use crate::testing::{Net, member};
 
@@ -171,10 +171,7 @@ fn a_node_without_the_groups_documents_waits_to_join() {
 }
 
 fn last_proof(net: &Net, node: usize) -> ChangeConsensusResultBundle {
-    match net.nodes[node].query(Query::Proofs) {
-        Ok(Answer::Proofs(proofs)) => proofs.last().expect("the genesis proof").clone(),
-        other => panic!("no proofs: {other:?}"),
-    }
+    net.nodes[node].ledger().proofs().expect("ready").pop().expect("the genesis proof")
 }
 
 #[test]
@@ -187,8 +184,7 @@ fn a_change_names_who_does_not_answer_and_so_does_its_result() {
         net.announce(index, AnnounceType::AsProducer);
     }
     net.run_until("announced", |net| {
-        let query = Query::Announced(AnnounceType::AsProducer);
-        matches!(net.nodes[3].query(query), Ok(Answer::Announced(all)) if all.len() == 3)
+        matches!(net.nodes[3].ledger().announced(AnnounceType::AsProducer), Ok(all) if all.len() == 3)
     });
     net.kill(2);
     net.change(vec![0, 1, 2], 1);

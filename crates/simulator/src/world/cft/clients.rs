@@ -4,9 +4,7 @@
 use std::sync::Arc;
 
 use quorate_ledger::state::Value;
-use quorate_replica::cft::api::{
-    Answer, Code, Command, Consistency, Error, Op, Query, Reply, TxId, Wait,
-};
+use quorate_replica::cft::api::{Code, Command, Consistency, Error, Op, Reply, TxId, Wait};
 use rand::RngExt;
 
 use super::{Asker, CftHappening, CftWorld, Place, raft_of};
@@ -153,16 +151,9 @@ impl CftWorld {
             0 => Op::Delete { map, key },
             1 | 2 => {
                 // What it believes to be there is what this machine believes.
-                let query = Query::Get {
-                    map: map.to_string(),
-                    key: key.clone(),
-                    consistency: Consistency::Local,
-                };
                 let seat = self.seat(Place { node, group: 0 });
-                let expected = match seat.member.as_ref().map(|driver| driver.query(&query)) {
-                    Some(Ok(Answer::Value(value, _))) => value,
-                    _ => None,
-                };
+                let ledger = seat.member.as_ref().map(|driver| driver.ledger());
+                let expected = ledger.and_then(|ledger| ledger.local_value(&map, &key).ok()?);
                 Op::CompareAndSet { map, key, expected, value: Some(value) }
             }
             _ => Op::Put { map, key, value },
@@ -275,7 +266,7 @@ impl CftWorld {
         if self.seat(place).busy_until > self.now {
             return;
         }
-        let Ok(Answer::Tx(tx, status)) = driver.query(&Query::Tx(tx)) else { return };
+        let Ok(status) = driver.ledger().tx_status(tx) else { return };
         self.tell(|| format!("{place} says that {tx} is {status:?}"));
         let result = self.play.history.says(tx, status, &self.play.checker);
         self.check(result);

@@ -5,7 +5,7 @@ use quorate_consensus::core::Env;
 use quorate_consensus::raft::Seqno;
 use quorate_ledger::ccf::{Notary as _, TxId};
 use quorate_replica::cft::CftDriver;
-use quorate_replica::cft::api::{Answer, Begin, Config, Input, Query, Role};
+use quorate_replica::cft::api::{Begin, Config, Input, Role};
 use rand::{Rng as _, RngExt, SeedableRng};
 use rand_chacha::ChaCha20Rng;
 
@@ -98,8 +98,8 @@ impl CftWorld {
         for seqno in (base + 1..=held).rev().step_by(9).take(4) {
             let made = &committed[seqno as usize - 1];
             let tx = TxId::new(made.view, seqno);
-            let json = match driver.query(&Query::Receipt(tx)) {
-                Ok(Answer::Receipt(json)) => json,
+            let json = match driver.ledger().receipt(tx) {
+                Ok(json) => json,
                 other => return Err(broken(format!("receipt of {tx}: {other:?}"))),
             };
             // It leads from the old service to the new one.

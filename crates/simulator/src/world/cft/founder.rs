@@ -3,7 +3,7 @@
 //!
 //! These choices have a random stream of their own, as in `second_life`.
 
-use quorate_replica::cft::api::{Answer, NodeStatus, Query};
+use quorate_replica::cft::api::NodeStatus;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -48,8 +48,8 @@ impl CftWorld {
     /// Whether any node reports so many members and that the change is complete.
     fn reports(&self, members: usize) -> bool {
         self.nodes.iter().filter_map(|machine| machine.seats[0].member.as_ref()).any(|driver| {
-            let Ok(Answer::Nodes(nodes)) = driver.query(&Query::Nodes) else { return false };
-            let Ok(Answer::Consensus(info)) = driver.query(&Query::Consensus) else { return false };
+            let Ok(nodes) = driver.ledger().nodes() else { return false };
+            let Ok(info) = driver.ledger().consensus() else { return false };
             let trusted = nodes.iter().filter(|node| node.status == NodeStatus::Trusted);
             trusted.count() == members && info.settled
         })

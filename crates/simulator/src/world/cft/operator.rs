@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use quorate_replica::cft::api::{
-    Answer, Code, Command, Error, MemberChange, NodeId, NodeInfo, NodeStatus, Query, Reply,
+    Code, Command, Error, MemberChange, NodeId, NodeInfo, NodeStatus, Reply,
 };
 use rand::RngExt;
 
@@ -108,7 +108,7 @@ impl CftWorld {
         }
         let node = live[self.clients.random_range(0..live.len())];
         let Some(driver) = &self.seat(Place { node, group: 0 }).member else { return };
-        let Ok(Answer::Nodes(nodes)) = driver.query(&Query::Nodes) else { return };
+        let Ok(nodes) = driver.ledger().nodes() else { return };
         let Some(command) = self.choose(&nodes) else { return };
         self.tell(|| format!("the operator, at n{node}: {command:?}"));
         self.operator_asks(node, command);

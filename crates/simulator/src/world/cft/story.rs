@@ -6,7 +6,7 @@ use quorate_consensus::raft::Raft;
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::files::ChunkName;
 use quorate_ledger::ccf::validate::Validator;
-use quorate_replica::cft::api::{Answer, Consistency, Query, Role};
+use quorate_replica::cft::api::Role;
 
 use super::{CftWorld, Place, raft_of};
 use crate::world::{MS, Outcome};
@@ -142,14 +142,9 @@ impl CftWorld {
             let state = self.play.checker.kv().state();
             for map in state.maps() {
                 for (key, _) in state.iter(map) {
-                    let query = Query::Get {
-                        map: map.to_owned(),
-                        key: key.to_vec(),
-                        consistency: Consistency::Committed,
-                    };
                     let expected = self.play.checker.kv().get(map, key, commit);
-                    match driver.query(&query) {
-                        Ok(Answer::Value(found, _)) if found.as_ref() == expected => {}
+                    match driver.ledger().committed_value(map, key) {
+                        Ok(found) if found.as_ref() == expected => {}
                         // A node that has not been admitted shows nothing.
                         Err(_) => {}
                         other => {
@@ -221,11 +216,11 @@ impl CftWorld {
             for seqno in newest.chain(former) {
                 let Some(made) = self.play.checker.committed_at(seqno) else { continue };
                 let tx = TxId::new(made.view, seqno);
-                let answer = driver.query(&Query::Receipt(tx));
+                let answer = driver.ledger().receipt(tx);
                 let damaged = self.nodes[node].health.damaged;
                 let stalled = self.nodes[node].seats[0].record.stalled;
                 let found = match answer {
-                    Ok(Answer::Receipt(json)) => kind.check_receipt(json.as_bytes(), &service),
+                    Ok(json) => kind.check_receipt(json.as_bytes(), &service),
                     Err(_) if damaged && driver.log().inner().is_damaged() => continue,
                     // One that nobody needs may not have met that its disk works again.
                     Err(_) if stalled => continue,

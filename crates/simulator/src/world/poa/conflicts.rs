@@ -10,7 +10,7 @@ use prost::Message as _;
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::ids::{TrxId, ViewNumber};
 use quorate_ledger::proto::{ActionType, AnnounceType, ParallelAction, ParallelItem, TrxType};
-use quorate_replica::api::{Answer, Command, GroupStatus, Query};
+use quorate_replica::api::{Command, GroupStatus};
 use quorate_replica::executor::parallel::assets;
 use rand::RngExt;
 
@@ -145,8 +145,8 @@ impl<C: Actor> PoaWorld<C> {
             .filter(|(id, node)| !ordered.contains(id) && !self.nodes[**node].traitor);
         open.map(|(id, node)| {
             let driver = self.nodes[*node].seats[GROUP].member.as_ref();
-            let answer = driver.map(|driver| driver.query(Query::Dropped(Some(*id))));
-            (*id, matches!(answer, Some(Ok(Answer::Dropped(found))) if !found.is_empty()))
+            let answer = driver.map(|driver| driver.ledger().dropped(Some(*id)));
+            (*id, matches!(answer, Some(Ok(found)) if !found.is_empty()))
         })
     }
 

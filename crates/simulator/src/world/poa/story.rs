@@ -6,7 +6,7 @@ use quorate_ledger::change::Contract;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proto::{ActionType, AnnounceType, CommitteeAction, CommitteeItem, TrxType};
 use quorate_ledger::view::Protocol;
-use quorate_replica::api::{Answer, Command, Query};
+use quorate_replica::api::Command;
 use rand::RngExt;
 
 use super::{Place, PoaHappening, PoaWorld};
@@ -235,9 +235,9 @@ impl<C: Actor> PoaWorld<C> {
 
     fn announced_everywhere(&self) -> bool {
         self.nodes[0].seats.iter().all(|seat| {
-            let announced = Query::Announced(AnnounceType::AsProducer);
-            match seat.member.as_ref().map(|driver| driver.query(announced)) {
-                Some(Ok(Answer::Announced(items))) => items.len() >= self.plan.producers,
+            let announced = AnnounceType::AsProducer;
+            match seat.member.as_ref().map(|driver| driver.ledger().announced(announced)) {
+                Some(Ok(items)) => items.len() >= self.plan.producers,
                 _ => false,
             }
         })

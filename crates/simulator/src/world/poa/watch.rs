@@ -8,10 +8,10 @@ use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
-use quorate_replica::api::{
-    Answer, Command, GroupStatus, Notice, Output, Query, QueryError, Ticket,
-};
+use quorate_replica::api::{Command, GroupStatus, Notice, Output, QueryError, Ticket};
 use quorate_replica::driver::Turn;
+use quorate_replica::query::Certified;
+use quorate_replica::query::search::Wanted;
 use rand::{Rng, RngExt};
 
 use super::{Place, PoaHappening, PoaWorld};
@@ -74,11 +74,9 @@ impl<C: Actor> PoaWorld<C> {
         let before = self.seat(place).record.head;
         let found = BlockId(driver.status().head.0 - fresh);
         let disk = &self.nodes[place.node].disk;
-        let read = |id| match driver.query(Query::Block(BlockId(id))) {
+        let read = |id| match driver.ledger().block(BlockId(id)) {
             // The disk fails, but what it has is final.
-            Err(QueryError::Storage(_)) => {
-                disk.at_its_best(|| driver.query(Query::Block(BlockId(id))))
-            }
+            Err(QueryError::Storage(_)) => disk.at_its_best(|| driver.ledger().block(BlockId(id))),
             other => other,
         };
         // A node that has begun with a state lacks the blocks before it.
@@ -95,7 +93,7 @@ impl<C: Actor> PoaWorld<C> {
         self.seat_mut(place).record.head = found;
         for answer in unsaid {
             match answer {
-                Ok(Answer::Block(block, certificate, view)) => {
+                Ok(Certified { block, certificate, view }) => {
                     let result = self.play.groups[place.group].ledger.view(&view);
                     self.check(result);
                     self.is_final(place, &block, &certificate);
@@ -198,8 +196,8 @@ impl<C: Actor> PoaWorld<C> {
     }
 
     fn compare_documents(&mut self, place: Place) {
-        let answer = self.seat(place).member.as_ref().map(|driver| driver.query(Query::Genesis));
-        if let Some(Ok(Answer::Genesis(documents))) = answer {
+        let answer = self.seat(place).member.as_ref().map(|driver| driver.ledger().genesis());
+        if let Some(Ok(documents)) = answer {
             let result = self.play.groups[place.group].checks.states.documents(&documents);
             self.check(result);
         }
@@ -247,40 +245,37 @@ impl<C: Actor> PoaWorld<C> {
         let Some(driver) = seat.member.as_ref().filter(|_| !busy && !machine.traitor) else {
             return;
         };
-        let GroupStatus { first, head, .. } = driver.status();
+        let GroupStatus { first, head, head_hash, .. } = driver.status();
         let posts = self.play.groups[group].checks.history.posts();
-        let (query, asked) = match kind {
-            0 => (Query::Status, None),
+        let ledger = driver.ledger();
+        let (shown, if_missing) = match kind {
+            0 => (Ok(Read::Head(head_hash)), None),
             1 => {
                 let id = BlockId(1 + pick % (head.0 + 2));
-                (Query::Block(id), Some(Read::Block(id, None)))
+                let read =
+                    |Certified { block, .. }| Read::Block(block.header.id, Some(block.hash()));
+                (ledger.block(id).map(read), Some(Read::Block(id, None)))
             }
             2 if !posts.is_empty() => {
                 let id = posts[pick as usize % posts.len()];
-                (Query::Trx(id), Some(Read::Trx(id, None)))
+                let found = ledger.trx(id);
+                if found.as_ref().is_ok_and(|(trx, _)| trx.id() != Some(id)) {
+                    return self.fail("prefix_reads", format!("{place}: {found:?}"));
+                }
+                (found.map(|(_, block)| Read::Trx(id, Some(block))), Some(Read::Trx(id, None)))
             }
             _ => {
-                let (start, senders) = (None, Vec::new());
-                let (num, reverse, include_start) = (NEWEST, true, false);
-                let query = Query::Content { num, start, reverse, include_start, senders };
-                (query, Some(Read::Newest(NEWEST, Vec::new())))
+                let search =
+                    ledger.search(Wanted { num: NEWEST, reverse: true, ..Wanted::default() });
+                let found = search.and_then(|search| search.posts_in(driver.journal()));
+                let ids = found.map(|found| found.iter().filter_map(|(trx, _)| trx.id()).collect());
+                (ids.map(|ids| Read::Newest(NEWEST, ids)), None)
             }
         };
-        let read = match (driver.query(query), asked) {
-            (Ok(Answer::Status(status)), _) => Read::Head(status.head_hash),
-            (Ok(Answer::Block(block, ..)), _) => Read::Block(block.header.id, Some(block.hash())),
-            (Ok(Answer::Trx(trx, block)), Some(Read::Trx(id, _))) if trx.id() == Some(id) => {
-                Read::Trx(id, Some(block))
-            }
-            (Ok(Answer::Search(search)), _) => {
-                // An error: it says that it cannot read its disk.
-                let Ok(found) = search.posts_in(driver.journal()) else { return };
-                Read::Newest(NEWEST, found.iter().filter_map(|(trx, _)| trx.id()).collect())
-            }
-            (Err(QueryError::NotFound(_)), Some(asked)) => asked,
+        let read = match (shown, if_missing) {
+            (Ok(read), _) | (Err(QueryError::NotFound(_)), Some(read)) => read,
             // It has nothing yet, or says that it cannot read its disk: it shows nothing wrong.
             (Err(_), _) => return,
-            (Ok(other), _) => return self.fail("prefix_reads", format!("{place}: {other:?}")),
         };
         self.tell(|| format!("{place} shows a client, at head {head}, {read:?}"));
         let history = &mut self.play.groups[group].checks.history;
@@ -294,11 +289,10 @@ impl<C: Actor> PoaWorld<C> {
         let machine = &self.nodes[place.node];
         let Some(driver) = &machine.seats[place.group].member else { return };
         let who = place.to_string();
-        let ask = |query| driver.query(query);
         // Damage may be noticed by this very look.
         let damages = machine.disk.counts();
         let damaged = machine.disk.fails() || DAMAGE.iter().any(|kind| damages.contains_key(kind));
-        let witness = Witness { who: &who, ask: &ask, damaged };
+        let witness = Witness::new(&who, driver, damaged);
         let verifier = &mut self.play.groups[place.group].checks.verifier;
         let result = if whole {
             verifier.whole::<C::Generation>(witness)

@@ -3,7 +3,7 @@ use std::cell::Cell;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::ids::ViewNumber;
 use quorate_ledger::view::Link;
-use quorate_replica::api::{Answer, Query, QueryError};
+use quorate_replica::api::QueryError;
 
 use super::*;
 use crate::keyed::KeyedGeneration;
@@ -37,11 +37,10 @@ fn world() -> TestWorld {
 const PLACE: Place = Place { node: 1, group: 0 };
 
 /// What the verifier says of the node at [`PLACE`], whose answers are changed on their way.
-fn judge(world: &TestWorld, change: impl Fn(Query, &dyn Fn(Query) -> Shown) -> Shown) -> String {
+fn judge<'a>(world: &'a TestWorld, change: impl FnOnce(&mut Witness<'a>)) -> String {
     let driver = world.seat(PLACE).member.as_ref().expect("it runs");
-    let honest = |query| driver.query(query);
-    let ask = |query| change(query, &honest);
-    let witness = Witness { who: "n1/g0", ask: &ask, damaged: false };
+    let mut witness = Witness::new("n1/g0", driver, false);
+    change(&mut witness);
     let mut verifier = Verifier::new(world.play.groups[0].descriptor.genesis.clone());
     match verifier.whole::<KeyedGeneration>(witness) {
         Ok(()) => String::new(),
@@ -52,12 +51,10 @@ fn judge(world: &TestWorld, change: impl Fn(Query, &dyn Fn(Query) -> Shown) -> S
     }
 }
 
-type Shown = Result<Answer, QueryError>;
-
 #[test]
 fn an_honest_node_is_believed() {
     let world = world();
-    assert_eq!(judge(&world, |query, honest| honest(query)), "");
+    assert_eq!(judge(&world, |_| ()), "");
     let reads: u64 = world.play.groups.iter().map(|group| group.checks.history.reads()).sum();
     assert!(reads > 0, "nobody has read anything");
     let Outcome { violation, decisions, .. } = world.outcome(None);
@@ -69,68 +66,48 @@ fn an_honest_node_is_believed() {
 fn a_node_that_shows_something_else_is_not_believed() {
     let world = world();
     let head = world.seat(PLACE).record.head;
+    let honest = world.seat(PLACE).member.as_ref().expect("it runs").ledger();
     let asked = Cell::new(0);
     let told = |what: &str, found: &str| assert!(found.contains(what), "{what}: {found}");
-    let found = judge(&world, |query, honest| match honest(query)? {
-        Answer::ViewChain(mut chain) => {
-            chain.links.clear();
-            Ok(Answer::ViewChain(chain))
-        }
-        answer => Ok(answer),
-    });
+    let found = judge(&world, |node| node.view_chain.as_mut().expect("shown").links.clear());
     told("the chain proves view 0", &found);
-    let found = judge(&world, |query, honest| match honest(query)? {
-        Answer::ViewChain(mut chain) => {
-            let Link::Change(link) = &mut chain.links[0] else { panic!("by the owner") };
-            link.receipt.certificate.signatures[0].1.0[0] ^= 1;
-            Ok(Answer::ViewChain(chain))
-        }
-        answer => Ok(answer),
+    let found = judge(&world, |node| {
+        let links = &mut node.view_chain.as_mut().expect("shown").links;
+        let Link::Change(link) = &mut links[0] else { panic!("by the owner") };
+        link.receipt.certificate.signatures[0].1.0[0] ^= 1;
     });
     told("view chain: view 1", &found);
-    let found = judge(&world, |query, honest| match honest(query)? {
-        Answer::Proofs(mut proofs) => {
-            proofs.pop();
-            Ok(Answer::Proofs(proofs))
-        }
-        answer => Ok(answer),
-    });
+    let found = judge(&world, |node| drop(node.proofs.as_mut().expect("shown").pop()));
     told("no proof of view 1", &found);
-    let found = judge(&world, |query, honest| match (&query, honest(query.clone())?) {
-        (Query::Block(id), Answer::Block(..)) if *id == head => honest(Query::Block(BlockId(1))),
-        (_, answer) => Ok(answer),
+    let found = judge(&world, |node| {
+        node.block = Box::new(|id| honest.block(if id == head { BlockId(1) } else { id }));
     });
     told("does not follow the one before", &found);
-    let found = judge(&world, |query, honest| match honest(query)? {
-        Answer::Block(block, certificate, view) if block.header.id == head => {
-            let mut fewer = (*certificate).clone();
-            fewer.signatures.truncate(1);
-            Ok(Answer::Block(block, fewer.into(), view))
-        }
-        answer => Ok(answer),
+    let found = judge(&world, |node| {
+        node.block = Box::new(|id| {
+            let mut found = honest.block(id)?;
+            if id == head {
+                found.certificate.signatures.truncate(1);
+            }
+            Ok(found)
+        });
     });
     told("certificate", &found);
-    let found = judge(&world, |query, honest| match honest(query)? {
-        Answer::Receipt(mut receipt) => {
+    let found = judge(&world, |node| {
+        node.receipt = Box::new(|id| {
+            let mut receipt = honest.receipt(id)?;
             asked.set(asked.get() + 1);
             receipt.trx.data.push(0);
-            Ok(Answer::Receipt(receipt))
-        }
-        answer => Ok(answer),
+            Ok(receipt)
+        });
     });
     told("the receipt of trx", &found);
     assert_eq!(asked.get(), 1, "the first wrong one ends it");
-    let found = judge(&world, |query, honest| match honest(query)? {
-        Answer::Status(status) => {
-            let head_hash = quorate_crypto::hash::Digest::default();
-            Ok(Answer::Status(quorate_replica::api::GroupStatus { head_hash, ..status }))
-        }
-        answer => Ok(answer),
-    });
+    let found =
+        judge(&world, |node| node.status.head_hash = quorate_crypto::hash::Digest::default());
     told("is not the last block", &found);
-    let found = judge(&world, |query, honest| match query {
-        Query::Block(_) => Err(QueryError::Storage("a torn sector".into())),
-        query => honest(query),
+    let found = judge(&world, |node| {
+        node.block = Box::new(|_| Err(QueryError::Storage("a torn sector".into())));
     });
     told("a torn sector", &found);
 }
