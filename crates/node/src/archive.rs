@@ -34,7 +34,7 @@ use self::parts::Parts;
 use self::place::Place;
 use crate::backup::{BackupError, Contents, Ledgers, Role, SETTINGS, io, save};
 use crate::config::{ArchiveConfig, Secret};
-use crate::group::Group;
+use crate::groups::blocks::Group;
 use crate::keystore::Keystore;
 use crate::node::{Hosted, Node};
 

@@ -8,9 +8,7 @@
 //! | [`archive`] | copies of the ledgers in a directory or an S3-compatible store |
 //! | [`p2p`] | streams, gossip, discovery |
 //! | [`verify`] | checks packets on a few threads |
-//! | [`group`], [`cft`] | the thread of each group, which runs its driver: for groups with blocks, and for `cft` groups |
-//! | [`parallel`] | one thread per parallel chain that this node follows |
-//! | `host` | what the threads of all groups have in common |
+//! | [`groups`] | runs each group and parallel chain on a thread of its own |
 //! | [`node`] | starts everything, holds the groups, stops everything |
 //! | [`post`] | which posts are JSON |
 //! | `api` | HTTP |
@@ -28,19 +26,16 @@ pub mod archive;
 pub mod audit;
 pub mod backup;
 mod bootstrap;
-pub mod cft;
 pub mod clocks;
 pub mod config;
 pub mod dropped;
-pub mod group;
-mod host;
+pub mod groups;
 pub mod keystore;
 pub mod memory;
 pub mod node;
 pub mod open_files;
 pub mod p2p;
 mod page;
-pub mod parallel;
 pub mod post;
 mod private_file;
 pub mod stream;

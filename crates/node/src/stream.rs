@@ -24,9 +24,10 @@ use quorate_replica::parallel::block::Block as ChainBlock;
 use quorate_replica::query::ledger::Stored;
 use tokio::sync::{broadcast, watch};
 
-use crate::group::{AskError, Committed};
+use crate::groups::AskError;
+use crate::groups::blocks::Committed;
+use crate::groups::parallel::{Finality, Follower};
 use crate::node::Hosted;
-use crate::parallel::{Finality, Follower};
 
 /// How long a reader waits before it asks again for entries that a node still examines.
 const EXAMINING: Duration = Duration::from_millis(100);
@@ -240,7 +241,7 @@ async fn read(ledger: &Ledger, next: u64) -> Result<VecDeque<Entry>, AskError> {
         Ledger::Group(group) => read_group(group, next).await,
         Ledger::Chain(chain) if next > final_height(chain)? => Ok(VecDeque::new()),
         Ledger::Chain(chain) => {
-            let (block, writes) = chain.written(next).await?;
+            let (block, writes) = chain.read(move |ledger| ledger.written(next)).await?;
             Ok([Entry::Derived { block: Box::new(block), writes }].into())
         }
     }

@@ -17,7 +17,7 @@ use quorate_ledger::ids::BlockId;
 use quorate_replica::api::{Input, PeerRef};
 use quorate_replica::wire::{self, Inbound, InboundBlock, PacketError};
 
-use crate::group::{Message, Port};
+use crate::groups::blocks::{Message, Port};
 use crate::p2p::{Incoming, Network, Source, Verdict};
 use queue::{Next, Queue};
 pub use recent::Recent;

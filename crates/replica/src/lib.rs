@@ -6,7 +6,7 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`api`] | inputs, outputs, commands, queries: the replica's whole surface |
+//! | [`api`] | inputs, outputs, commands, status |
 //! | [`wire`] | packets between members, their signatures and the pure function that checks them |
 //! | [`pool`] | trxs waiting to be ordered; the outbox of own trxs |
 //! | [`dropped`] | own trxs that have left the pool without a block, with the reasons |
@@ -16,13 +16,15 @@
 //! | [`change`] | consensus change: owner's and participants' side, key generation |
 //! | [`author`] | trxs of this node's member, made on any thread |
 //! | [`catchup`] | fetching, verifying and serving certified blocks; skipping blockless epochs |
-//! | [`query`] | answers for the API |
+//! | [`query`] | reads of certified state and blocks |
+//! | [`machine`], [`blocks`] | what the driver needs from a member, and how a replica provides it |
 //! | [`driver`] | step, persist, release |
 //! | [`parallel`] | the member of a parallel chain, which follows a main group |
 //! | [`cft`] | the member of a signed Raft group: a driver of its own |
 pub mod api;
 pub mod author;
 pub mod block_maker;
+pub mod blocks;
 pub mod catchup;
 pub mod cft;
 pub mod change;
@@ -31,6 +33,7 @@ pub mod driver;
 pub mod dropped;
 pub mod executor;
 pub mod limits;
+pub mod machine;
 pub mod parallel;
 pub mod pool;
 pub mod proposal;

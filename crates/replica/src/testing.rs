@@ -32,7 +32,8 @@ use rand_core::{Rng as _, SeedableRng as _};
 use crate::api::{
     Address, Command, CommandError, GroupConfig, Input, Notice, Output, PeerRef, Reply, Ticket,
 };
-use crate::driver::{Driver, Turn};
+use crate::blocks::BlockDriver;
+use crate::driver::Turn;
 use crate::limits::SNAPSHOT_BLOCKS;
 use crate::query::BlockLedger;
 use crate::query::search::Wanted;
@@ -40,7 +41,7 @@ use crate::replica::OpenError;
 use crate::wire::{Inbound, VerifyContext, verify};
 
 pub type Core = Ordering<BlsGeneration>;
-pub type TestDriver = Driver<Core, MemoryJournal>;
+pub type TestDriver = BlockDriver<Core, MemoryJournal>;
 
 /// How [`Node::search`] shows a post that the node cannot read.
 pub const UNREADABLE: &str = "(unreadable)";
@@ -616,7 +617,7 @@ impl Net {
         let node = &self.nodes[to];
         let group = node.config.descriptor.id;
         let context = VerifyContext { group, views: node.views.clone(), known: None };
-        let behind = node.driver.as_ref().map(Driver::status).filter(|status| status.syncing);
+        let behind = node.driver.as_ref().map(BlockDriver::status).filter(|status| status.syncing);
         if let Ok(mut inbound) = verify(packet, &context) {
             if let (Inbound::Blocks(blocks), Some(status)) = (&mut inbound, behind) {
                 blocks.iter_mut().for_each(|block| block.check(&context, status.head));
@@ -667,7 +668,7 @@ impl Net {
         }
         for (index, node) in self.nodes.iter().enumerate() {
             let tail = node.trace.len().saturating_sub(30);
-            let status = node.driver.as_ref().map(Driver::status);
+            let status = node.driver.as_ref().map(BlockDriver::status);
             eprintln!("node {index}: {status:?}\n  {}", node.trace[tail..].join("\n  "));
         }
         panic!("never: {what}");

@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_node::cft::{self, Recovered, Recovery, ServiceError};
 use quorate_node::config::{NodeConfig, Overrides};
+use quorate_node::groups::cft::{self, Recovered, Recovery, ServiceError};
 use quorate_node::keystore::Keystore;
 use quorate_node::node::{address_of, lock};
 use serde_json::{Value, json};

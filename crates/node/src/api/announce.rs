@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::content::to_json;
 use super::input::Input;
 use super::{Answer, ApiError, Context};
-use crate::group::Group;
+use crate::groups::blocks::Group;
 
 /// `POST /api/v1/group/announce`
 pub async fn announce(State(ctx): State<Context>, input: Input) -> Answer {

@@ -17,7 +17,7 @@ use super::announce::{announced, key_of};
 use super::content::to_json;
 use super::input::Input;
 use super::{Answer, ApiError, Context};
-use crate::group::Group;
+use crate::groups::blocks::Group;
 
 /// Shortest agreement tick, in milliseconds.
 const MIN_AGREEMENT_TICK: u64 = 1000;

@@ -8,9 +8,9 @@ use quorate_replica::dropped::Dropped;
 use serde_json::json;
 
 use super::token::{Grant, TokenError};
+use crate::groups::AskError;
 use quorate_replica::cft::api::Code;
 
-use crate::group::AskError;
 use crate::node::NodeError;
 use crate::p2p::NetworkError;
 

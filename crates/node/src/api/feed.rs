@@ -13,7 +13,7 @@ use tokio::sync::broadcast::{self, error::RecvError};
 use tokio::sync::{Semaphore, watch};
 
 use super::content::trx_json;
-use crate::group::Committed;
+use crate::groups::blocks::Committed;
 
 /// Largest sum of the bytes of texts that are kept for slow readers. The newest block is kept
 /// whatever its size.

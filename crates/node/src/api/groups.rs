@@ -11,8 +11,8 @@ use super::access::Pass;
 use super::input::{Input, Params};
 use super::token::Role;
 use super::{Answer, ApiError, Context};
+use crate::groups::parallel::PruneError;
 use crate::node::{Hosted, NewGroup, Node, NodeError, Unopened};
-use crate::parallel::PruneError;
 
 /// `POST /api/v1/group`
 pub async fn create(

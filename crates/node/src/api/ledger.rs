@@ -17,9 +17,10 @@ use super::access::{Pass, seeds};
 use super::content::{to_json, trx_json};
 use super::pubqueue::why_missing;
 use super::{Answer, ApiError, Context};
-use crate::cft::Live;
 use crate::clocks;
-use crate::group::{AskError, Group};
+use crate::groups::AskError;
+use crate::groups::blocks::Group;
+use crate::groups::cft::Live;
 use crate::node::Hosted;
 use crate::waiting::{self, Standstill};
 

@@ -18,7 +18,7 @@ use super::announce::{announced, shown};
 use super::content::{accepted, trx_json};
 use super::input::{Input, Params};
 use super::{Answer, ApiError, Context};
-use crate::group::Group;
+use crate::groups::blocks::Group;
 use crate::node::NodeError;
 
 /// Header of a list of posts that is empty because the caller may see none. Its value is the reason.

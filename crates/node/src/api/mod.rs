@@ -62,7 +62,7 @@ use tokio::net::TcpListener;
 use tower_http::compression::CompressionLayer;
 use tower_http::cors::{AllowHeaders, Any, CorsLayer};
 
-use crate::group::Group;
+use crate::groups::blocks::Group;
 use crate::node::{Hosted, Node, NodeKind};
 use crate::telemetry;
 use connections::Connections;

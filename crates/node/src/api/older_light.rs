@@ -15,7 +15,7 @@ use super::access::Pass;
 use super::input::{Input, Params};
 use super::routes::{Endpoint, endpoint, must};
 use super::{Answer, ApiError, Context, announce, config, light, producers};
-use crate::group::Group;
+use crate::groups::blocks::Group;
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {

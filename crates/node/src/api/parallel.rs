@@ -25,8 +25,8 @@ use super::access::Pass;
 use super::input::{Input, Params, texts};
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{Answer, ApiError, Context};
+use crate::groups::parallel::{FollowError, Follower, chains_of, read_main, submit};
 use crate::node::{Hosted, NodeError};
-use crate::parallel::{FollowError, Follower, Unanswered, chains_of, read_main, submit};
 use crate::stream::{Ledger, final_height};
 
 /// After how many main blocks without a trx for a chain the chain makes an empty block, if its
@@ -102,10 +102,17 @@ fn follower(ctx: &Context, group: &Hosted, title: &Title) -> Result<Arc<Follower
     })
 }
 
-impl From<Unanswered> for ApiError {
-    fn from(_: Unanswered) -> Self {
-        crate::group::AskError::Busy.into()
-    }
+/// The value of a key after the last block of a chain on this node, and the height of that block.
+async fn value_of(
+    chain: &Follower,
+    map: &str,
+    key: &[u8],
+) -> Result<(Option<Bytes>, u64), ApiError> {
+    let (map, key) = (map.to_owned(), key.to_vec());
+    let found = chain.read(move |ledger| {
+        Ok((ledger.state().and_then(|state| state.get(&map, &key)).cloned(), ledger.height()))
+    });
+    Ok(found.await?)
 }
 
 impl From<FollowError> for ApiError {
@@ -423,7 +430,7 @@ pub async fn balance(
     let mut chains = serde_json::Map::new();
     for (title, _) in chains_of(&group).await? {
         if let Some(follower) = ctx.node.inner().parallel.get(group.id(), &title) {
-            let there = follower.value(ASSETS.to_owned(), key.clone()).await?;
+            let (there, _) = value_of(&follower, ASSETS, &key).await?;
             chains.insert(title.to_string(), there.map_or(0, amount).into());
         }
     }
@@ -445,8 +452,7 @@ pub async fn value(
     let follower = follower(&ctx, &group, &title)?;
     let input = Input::from(params);
     let (map, key) = (input.required_text("map")?, input.text("key")?);
-    let height = follower.status().produced;
-    let value = follower.value(map.clone(), key.clone().into_bytes()).await?;
+    let (value, height) = value_of(&follower, &map, key.as_bytes()).await?;
     let value = value.ok_or_else(|| ApiError::missing("the key has no value"))?;
     let value = String::from_utf8_lossy(&value);
     Ok(Json(json!({ "map": map, "key": key, "value": value, "height": height })))
@@ -462,7 +468,9 @@ pub async fn keys(
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let map = params.get("map").filter(|map| !map.is_empty());
     let map = map.ok_or_else(|| ApiError::invalid("map is a required field"))?;
-    let (state, height) = follower(&ctx, &group, &title)?.state().await?;
+    let (state, height) = follower(&ctx, &group, &title)?
+        .read(|ledger| Ok((ledger.state().cloned().unwrap_or_default(), ledger.height())))
+        .await?;
     let mut page = super::service::list_state(&state, map, &params, &query.unwrap_or_default())?;
     page["height"] = height.into();
     Ok(Json(page))
@@ -493,8 +501,10 @@ pub async fn block(
     let follower = follower(&ctx, &group, &title)?;
     // Read first, because the main group can still replace a block that is not final.
     let last_final = follower.finality().height();
-    let block =
-        follower.block(height).await?.ok_or_else(|| ApiError::missing("block not found"))?;
+    let block = follower
+        .read(move |ledger| ledger.block(height))
+        .await?
+        .ok_or_else(|| ApiError::missing("block not found"))?;
     Ok(Json(json!({
         "height": block.height,
         "hash": block.hash(),
@@ -543,7 +553,7 @@ pub async fn trx(
     let id =
         TrxId::from_canonical(&trx).ok_or_else(|| ApiError::invalid("trx_id must be a UUID"))?;
     let follower = follower(&ctx, &group, &title)?;
-    let Some(found) = follower.find(id).await? else {
+    let Some(found) = follower.read(move |ledger| ledger.find(id)).await? else {
         let dropped = match &group {
             Hosted::Group(group) => super::pubqueue::why_dropped(group, id).await,
             Hosted::Service(_) => None,

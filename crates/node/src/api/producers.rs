@@ -11,7 +11,7 @@ use super::announce::{announced, key_of};
 use super::input::Input;
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{Answer, ApiError, Context};
-use crate::group::Group;
+use crate::groups::blocks::Group;
 use crate::node::NodeError;
 
 /// The paths of this module.

@@ -18,7 +18,8 @@ use super::content::trx_json;
 use super::input::{Input, Params};
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{Answer, ApiError, Context};
-use crate::group::{AskError, Group};
+use crate::groups::AskError;
+use crate::groups::blocks::Group;
 use crate::node::Hosted;
 
 /// How many posts that have arrived in a block an answer has at most.

@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use super::ApiError;
 use super::content::query;
 use super::input::Params;
-use crate::group::Group;
+use crate::groups::blocks::Group;
 
 /// Largest number of searches that run at the same time. Others wait. Each search keeps one core
 /// busy, and the groups' threads need cores, too.

@@ -28,7 +28,7 @@ use super::input::Params;
 use super::routes::{Endpoint, endpoint, may};
 use super::watch::stopped;
 use super::{Answer, ApiError, Context};
-use crate::group::AskError;
+use crate::groups::AskError;
 use crate::node::Hosted;
 use crate::stream::events::{self, Event, Filter, Kind, Offset};
 use crate::stream::{Entry, Ledger, Reader, entry, is_missing, state};

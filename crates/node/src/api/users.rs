@@ -14,7 +14,7 @@ use super::content::to_json;
 use super::input::Input;
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{Answer, ApiError, Context};
-use crate::group::Group;
+use crate::groups::blocks::Group;
 
 /// The paths of this module. Quorum has both spellings of the first one.
 pub fn endpoints() -> Vec<Endpoint> {

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::ArchiveError;
 use super::parts::Parts;
 use super::place::Place;
-use crate::group::Group;
+use crate::groups::blocks::Group;
 
 /// A part ends when it has so many bytes.
 const PART: usize = 4 << 20;

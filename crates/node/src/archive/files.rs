@@ -11,7 +11,7 @@ use super::ArchiveError;
 use super::parts::Parts;
 use super::place::Place;
 use crate::backup::service::{files, first, is_alone};
-use crate::cft::files::{LEDGER, committed_chunk};
+use crate::groups::cft::files::{LEDGER, committed_chunk};
 
 /// Directory of the files that are not complete yet, of a service that has only one node.
 fn newest(group: GroupId) -> String {

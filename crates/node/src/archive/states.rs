@@ -26,7 +26,8 @@ use super::parts::Parts;
 use super::place::Place;
 use crate::backup::BackupError;
 use crate::backup::restore::Ledger;
-use crate::group::{AskError, Group};
+use crate::groups::AskError;
+use crate::groups::blocks::Group;
 use crate::keystore::Keystore;
 
 /// How many segments of a state are in one file.

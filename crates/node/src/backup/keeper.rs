@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use quorate_consensus::core::{Core, Durable as _, Recovered};
 use quorate_ledger::ids::GroupId;
 use quorate_replica::api::Silence;
-use quorate_replica::driver::Driver;
+use quorate_replica::blocks::BlockDriver;
 use quorate_replica::returned;
 use quorate_storage::disk::Disk;
 use quorate_storage::error::StoreError;
@@ -81,7 +81,7 @@ impl Keeper {
 
     /// Called after each turn. Stores the keys of a view that has begun, and removes those of a
     /// view that is over.
-    pub fn follow<C: Core, D: Disk>(&mut self, driver: &Driver<C, GroupStore<D>>) {
+    pub fn follow<C: Core, D: Disk>(&mut self, driver: &BlockDriver<C, GroupStore<D>>) {
         let wanted = driver.replica().indispensable();
         if wanted.map(|(view, _)| view) == self.kept.as_ref().map(ProducerKeys::view)
             || self.retry_at.is_some_and(|at| Instant::now() < at)
@@ -115,13 +115,13 @@ impl Keeper {
         }
     }
 
-    fn is_over<C: Core, D: Disk>(&self, driver: &Driver<C, GroupStore<D>>) -> bool {
+    fn is_over<C: Core, D: Disk>(&self, driver: &BlockDriver<C, GroupStore<D>>) -> bool {
         let status = driver.status();
         self.kept.as_ref().is_some_and(|kept| status.ready && status.view > kept.view())
     }
 
     /// Called when the node was stopped properly. Records its last block.
-    pub fn end<C: Core, D: Disk>(&mut self, driver: &Driver<C, GroupStore<D>>) {
+    pub fn end<C: Core, D: Disk>(&mut self, driver: &BlockDriver<C, GroupStore<D>>) {
         let Some(kept) = &mut self.kept else { return };
         let Some(last) = driver.replica().last_word() else { return };
         if driver.replica().status() != driver.status() {

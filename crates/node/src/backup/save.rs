@@ -25,8 +25,8 @@ use super::file::{MAGIC, Sealer};
 use super::{BackupError, CONTENTS, Contents, FORMAT, Ledgers, Role, SETTINGS, Saved, io, service};
 use crate::archive::Progress;
 use crate::config::NodeConfig;
-use crate::group::{Group, trx_ids};
-use crate::host::rng;
+use crate::groups::blocks::{Group, trx_ids};
+use crate::groups::rng;
 use crate::keystore::{Keystore, ProducerKeys};
 use crate::node::{Files, Hosted, Node, Record, now_ns};
 

@@ -16,7 +16,7 @@ use quorate_storage::disk::RealDisk;
 use serde_json::Value;
 
 use super::BackupError;
-use crate::host::rng;
+use crate::groups::rng;
 use crate::keystore::{Keystore, ServiceKeys};
 
 /// Directory of the chunk files, in a group's directory.

@@ -14,8 +14,8 @@ use quorate_ledger::view::Protocol;
 
 use super::files::NEVER_OPEN;
 use super::{Hosted, Node};
-use crate::cft::Service;
-use crate::cft::files::LEDGER;
+use crate::groups::cft::Service;
+use crate::groups::cft::files::LEDGER;
 
 impl Node {
     /// The service at `/node` and `/app`.

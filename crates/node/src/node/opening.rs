@@ -1,21 +1,20 @@
 //! Opens groups. Only this module knows which kind of group needs which host.
 
-use crate::parallel::Changes;
+use crate::groups::parallel::Changes;
 use std::sync::Arc;
 
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
-use quorate_replica::cft::api::Input;
 use tokio::sync::watch;
 
 use super::files::{NEVER_OPEN, Record};
 use super::groups::{stop_group, unsupported};
 use super::{End, Hosted, Node, NodeError};
-use crate::cft::{self, Service};
-use crate::group::{Group, Opening};
-use crate::host::Died;
+use crate::groups::Died;
+use crate::groups::blocks::{Group, Opening};
+use crate::groups::cft::{self, Service};
 use crate::p2p::{Delivery, Sink};
 
 /// Ends the node when a thread has panicked.
@@ -139,15 +138,10 @@ impl Node {
     fn sink(&self, group: &Hosted) -> Sink {
         match group {
             Hosted::Service(service) => {
-                let (seat, group) = (service.seat(), service.id());
-                let network = self.inner.network.clone();
+                let service = Arc::clone(service);
                 Arc::new(move |delivery| match delivery {
-                    Delivery::Connected(peer) => {
-                        seat.packet(Input::Connected(peer), 0);
-                    }
-                    Delivery::Packet(incoming) => {
-                        Service::receive(&seat, group, &network, incoming);
-                    }
+                    Delivery::Connected(peer) => service.connected(peer),
+                    Delivery::Packet(incoming) => service.receive(incoming),
                 })
             }
             Hosted::Group(group) => {

@@ -15,7 +15,7 @@ use quorate_storage::disk::DiskError;
 use quorate_storage::error::{OpenError, StoreError};
 
 use super::{Node, NodeError};
-use crate::cft::ServiceError;
+use crate::groups::cft::ServiceError;
 
 /// Pause before the node tries again to open groups after an error of the disk. Each further pause
 /// is twice as long, up to [`LAST_RETRY`].

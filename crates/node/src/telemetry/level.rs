@@ -45,6 +45,10 @@ fn level(word: &str) -> Option<&'static str> {
 
 /// Converts one part of a filter to the form that [`EnvFilter`] accepts.
 fn directive(part: &str) -> Result<String, String> {
+    // Filters may name the modules of groups without their parent.
+    let part = &part
+        .replace("quorate_node::cft", "quorate_node::groups::cft")
+        .replace("quorate_node::parallel", "quorate_node::groups::parallel");
     // What follows the last bracket, if a filter names spans and their fields.
     let target_end = part.rfind(']').map_or(0, |at| at + 1);
     if let Some(at) = part[target_end..].find('=') {
@@ -109,6 +113,7 @@ mod tests {
             ("quorate_node=debug", "quorate_node=debug"),
             ("warning, libp2p = Information", "warn,libp2p=info"),
             ("quorate_node::group", "quorate_node::group"),
+            ("quorate_node::cft=debug", "quorate_node::groups::cft=debug"),
             ("info,hyper", "info,hyper"),
             ("[turn{group=x}]=warning", "[turn{group=x}]=warn"),
         ] {

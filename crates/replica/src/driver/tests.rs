@@ -4,7 +4,8 @@ use quorate_ledger::proto::AnnounceType;
 use quorate_ledger::trx::TrxType;
 
 use super::*;
-use crate::api::{Command, QueryError, Reply, Ticket};
+use crate::OpenError;
+use crate::api::{Command, CommandError, Input, Notice, Output, QueryError, Reply, Ticket};
 use crate::parallel::MainGroup as _;
 use crate::testing::{MemoryJournal, Net, START, TestDriver, config, env};
 

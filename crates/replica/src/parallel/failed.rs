@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Record, Topic};
+use quorate_consensus::footprint::Footprint;
 use quorate_ledger::ids::TrxId;
 
 /// A note of the journal: topic, key and content.
@@ -23,6 +24,10 @@ impl Failed {
     pub fn recover(notes: &[Note]) -> Self {
         let notes = notes.iter().filter(|(topic, ..)| *topic == Topic::Pool);
         Self(notes.filter_map(|(_, key, _)| key.as_slice().try_into().ok()).collect())
+    }
+
+    pub fn footprint(&self, into: &mut Footprint) {
+        into.add("failed_trxs", self.0.len(), MAX_FAILED);
     }
 
     pub fn contains(&self, id: TrxId) -> bool {

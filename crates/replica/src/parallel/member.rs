@@ -1,27 +1,33 @@
 //! One member of a parallel chain.
 
+mod ledger;
+
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt::{self, Display};
 use std::sync::Arc;
 
-use quorate_consensus::core::{Journal, Record, Recovered, Step, Time, Topic};
+use quorate_consensus::core::{Env, Journal, Record, Recovered, Step, Time, Topic};
+use quorate_consensus::evidence::Evidence;
+use quorate_consensus::footprint::Footprint;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::ids::BlockId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::derive::{Draft, Rules, Tip};
 use quorate_ledger::parallel::{Outcome, Point, agreement};
 use quorate_ledger::state::{State, WriteSet};
 
+pub use self::ledger::{ChainLedger, Located};
 use super::block::{Block, root};
 use super::chain::Chain;
 use super::commits::{Queue, Settings};
 use super::failed::Failed;
 use super::{Ends, MainGroup};
+use crate::driver::Driver;
 use crate::executor::parallel::Commits;
-use crate::limits::STALL_RETRY_MS;
+use crate::machine::Machine;
 
 /// The member stores a snapshot of the state every so many settled blocks, so that a restart need
 /// not execute them again.
@@ -193,16 +199,6 @@ pub struct Status {
     pub reason: Reason,
 }
 
-/// The result of a turn.
-#[derive(Clone, PartialEq, Debug)]
-pub struct Turn {
-    /// What the caller has to do, in this order. The records that these outputs depend on are
-    /// durable.
-    pub outputs: Vec<Output>,
-    /// When the next turn is due. At once if there are more main blocks to read.
-    pub wake: Time,
-}
-
 /// Why a member cannot be opened.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum OpenError {
@@ -214,14 +210,18 @@ pub enum OpenError {
     Damaged(String),
 }
 
-/// A member of a parallel chain, with its journal.
-pub struct Member<J> {
+/// The driver of a parallel chain.
+pub type ChainDriver<J> = Driver<Member, J>;
+
+/// A member of a parallel chain.
+pub struct Member {
     config: Config,
-    journal: J,
     chain: Option<Chain>,
     queue: Queue,
-    /// A step that could not be made durable, and when to try again.
-    kept: Option<(Step<Infallible, Output>, Time)>,
+    /// When the next turn is due.
+    wake: Time,
+    /// Whether the disk refuses the last turn.
+    stalled: bool,
     /// The last height in the journal.
     stored: u64,
     /// The outcomes that this member has committed: for each main block, the hash of the chain's
@@ -248,7 +248,15 @@ fn read_note((topic, key, bytes): &(Topic, Vec<u8>, Arc<[u8]>)) -> Option<(Point
     (*topic == Topic::Vote).then_some((point, Digest::from_slice(bytes)?))
 }
 
-impl<J: Journal<Error: Display>> Member<J> {
+fn stored_block(journal: &impl Journal<Error: Display>, height: u64) -> Result<Block, OpenError> {
+    let bytes = journal.block(BlockId(height));
+    let bytes = bytes.map_err(|error| OpenError::Journal(error.to_string()))?;
+    let bytes = bytes.ok_or_else(|| OpenError::Damaged(format!("block {height} is missing")))?;
+    Block::from_bytes(&bytes)
+        .map_err(|error| OpenError::Damaged(format!("block {height}: {error}")))
+}
+
+impl<J: Journal<Error: Display>> ChainDriver<J> {
     /// Opens a member from what its journal has recovered.
     ///
     /// # Errors
@@ -257,7 +265,7 @@ impl<J: Journal<Error: Display>> Member<J> {
         now: Time,
         config: Config,
         recovered: Recovered,
-        journal: J,
+        mut journal: J,
     ) -> Result<Self, OpenError> {
         let stored = recovered.last_block.0;
         let reason = Reason::CatchingUp;
@@ -274,20 +282,111 @@ impl<J: Journal<Error: Display>> Member<J> {
         let queue = Queue::new(config.settings, now);
         let promised = recovered.notes.iter().filter_map(read_note).collect();
         let failed = Failed::recover(&recovered.notes);
-        let (chain, kept, known) = (None, None, Reason::CatchingUp);
-        let mut this =
-            Self { config, journal, chain, queue, kept, stored, promised, failed, known, status };
+        let (chain, wake, stalled, known) = (None, now, false, Reason::CatchingUp);
+        let mut member =
+            Member { config, chain, queue, wake, stalled, stored, promised, failed, known, status };
         if stored > 0 {
-            this.chain = Some(this.replay(recovered)?);
+            member.chain = Some(member.replay(&mut journal, recovered)?);
         }
-        Ok(this)
+        Ok(Self::new(member, journal))
     }
 
+    /// The member's status.
+    #[must_use]
+    pub const fn status(&self) -> &Status {
+        &self.machine.status
+    }
+
+    /// Notes that the key that signs commits has been unlocked or locked.
+    pub fn set_key(&mut self, key: Option<MemberPublicKey>) {
+        self.machine.config.key = key;
+        self.machine.queue.ask_soon();
+    }
+
+    /// Notes that the main group has refused the last commit.
+    pub fn refused(&mut self, now: Time, why: String) {
+        self.machine.queue.refused(now);
+        self.machine.status.reason = Reason::Refused(why);
+    }
+}
+
+impl<J: Journal<Error: Display>> Machine<J> for Member {
+    /// A member receives no messages. It reads its main group.
+    type Inputs<'a> = &'a Main<'a>;
+    type Output = Output;
+    type Ledger<'a>
+        = ChainLedger<'a, J>
+    where
+        J: 'a;
+
+    /// Reads new blocks of the main group, executes them, and returns what is to be committed.
+    fn turn(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        main: Self::Inputs<'_>,
+    ) -> Step<Infallible, Output> {
+        let (now, mut step, before) = (env.now, Step::new(), self.status.main);
+        match self.advance(journal, now, main, &mut step) {
+            // The member will try the refused commit again. Until then the status shows the
+            // refusal, which tells more than [`Reason::Committing`].
+            Ok(Reason::Committing)
+                if matches!(self.status.reason, Reason::Refused(_))
+                    && self.queue.under_way.is_none() => {}
+            Ok(reason) => self.status.reason = reason,
+            Err(why) => self.status.reason = Reason::LinkDown(why),
+        }
+        self.wake = match self.status.reason {
+            Reason::LinkDown(_) => {
+                self.queue.wake(now).max(now.after(self.config.settings.retry_ms))
+            }
+            // If this turn has read nothing, the main group itself lacks the next blocks.
+            Reason::CatchingUp if self.status.main != before => now,
+            _ => self.queue.wake(now),
+        };
+        step
+    }
+
+    fn stored(&mut self, _: Vec<Evidence>) -> Vec<Output> {
+        self.stalled = false;
+        Vec::new()
+    }
+
+    fn stalled(&mut self, _: &[Record], reason: &str) {
+        self.stalled = true;
+        self.status.reason = Reason::DiskFails(reason.to_owned());
+    }
+
+    fn refuse(_: Self::Inputs<'_>, _: &str) -> Vec<Output> {
+        Vec::new()
+    }
+
+    fn ledger<'a>(&'a self, journal: &'a J) -> ChainLedger<'a, J> {
+        ChainLedger { member: self, journal }
+    }
+
+    fn wake(&self) -> Option<Time> {
+        Some(self.wake)
+    }
+
+    fn footprint(&self, into: &mut Footprint) {
+        self.failed.footprint(into);
+    }
+}
+
+/// A main group whose errors are texts for [`Reason::LinkDown`].
+type Main<'a> = dyn MainGroup<Error = String> + 'a;
+
+impl Member {
     /// Derives the chain from the last snapshot and the blocks after it. If the journal lacks write
     /// sets, it executes all blocks and stores what they write.
-    fn replay(&mut self, recovered: Recovered) -> Result<Chain, OpenError> {
+    fn replay(
+        &self,
+        journal: &mut impl Journal<Error: Display>,
+        recovered: Recovered,
+    ) -> Result<Chain, OpenError> {
         let damaged = |why: String| OpenError::Damaged(why);
-        let refills = matches!(self.journal.writes(BlockId(self.stored)), Ok(None));
+        let refills = matches!(journal.writes(BlockId(self.stored)), Ok(None));
         let mut step: Step<Infallible, Output> = Step::new();
         let snapshot = recovered.snapshot.filter(|_| !refills).and_then(|(id, bytes)| {
             let state = State::from_bytes(&bytes).ok()?;
@@ -297,12 +396,12 @@ impl<J: Journal<Error: Display>> Member<J> {
         let mut hash = root(&self.config.rules.title);
         let mut main = Point::default();
         if height > 0 {
-            let block = self.stored_block(height)?;
+            let block = stored_block(journal, height)?;
             (hash, main) = (block.hash(), block.main);
         }
         while height < self.stored {
             height += 1;
-            let block = self.stored_block(height)?;
+            let block = stored_block(journal, height)?;
             let draft = Draft {
                 height,
                 main: block.main,
@@ -316,7 +415,7 @@ impl<J: Journal<Error: Display>> Member<J> {
             if refills {
                 step.record(writes_record(height, &writes));
                 if step.records().len() == REFILL_BLOCKS || height == self.stored {
-                    let stored = self.journal.persist(std::mem::replace(&mut step, Step::new()));
+                    let stored = journal.persist(std::mem::replace(&mut step, Step::new()));
                     stored.map(drop).map_err(|(error, _)| OpenError::Journal(error.to_string()))?;
                 }
             }
@@ -326,133 +425,13 @@ impl<J: Journal<Error: Display>> Member<J> {
         Ok(Chain::after(self.config.rules.clone(), state, Tip { height, main }, hash))
     }
 
-    fn stored_block(&self, height: u64) -> Result<Block, OpenError> {
-        let bytes = self.journal.block(BlockId(height));
-        let bytes = bytes.map_err(|error| OpenError::Journal(error.to_string()))?;
-        let bytes =
-            bytes.ok_or_else(|| OpenError::Damaged(format!("block {height} is missing")))?;
-        Block::from_bytes(&bytes)
-            .map_err(|error| OpenError::Damaged(format!("block {height}: {error}")))
-    }
-
-    /// The block at this height, whether it is settled or not.
-    ///
-    /// # Errors
-    /// [`OpenError`] if the journal cannot be read.
-    pub fn block(&self, height: u64) -> Result<Option<Block>, OpenError> {
-        if height == 0 || height > self.status.produced {
-            return Ok(None);
-        }
-        let open = self.chain.as_ref().and_then(|chain| chain.open_block(height));
-        open.map_or_else(|| self.stored_block(height), |block| Ok(block.clone())).map(Some)
-    }
-
-    /// A durable block and what it has written.
-    ///
-    /// # Errors
-    /// [`OpenError`] if the journal lacks them or cannot be read.
-    pub fn written(&self, height: u64) -> Result<(Block, WriteSet), OpenError> {
-        let bytes = self.journal.writes(BlockId(height));
-        let bytes = bytes.map_err(|error| OpenError::Journal(error.to_string()))?;
-        let writes = bytes.and_then(|bytes| WriteSet::from_bytes(&bytes).ok());
-        let missing = || OpenError::Damaged(format!("the writes of block {height} are missing"));
-        Ok((self.stored_block(height)?, writes.ok_or_else(missing)?))
-    }
-
-    /// The height of the last durable block. `None` while the disk refuses a step.
-    #[must_use]
-    pub fn durable(&self) -> Option<u64> {
-        self.kept.is_none().then_some(self.stored)
-    }
-
-    /// Whether a trx is among the latest ones for this chain that have failed in a settled block of
-    /// the main group.
-    #[must_use]
-    pub fn has_failed_in_main(&self, id: TrxId) -> bool {
-        self.failed.contains(id)
-    }
-
-    /// The state after the last block.
-    #[must_use]
-    pub fn state(&self) -> Option<&State> {
-        self.chain.as_ref().map(Chain::state)
-    }
-
-    /// The member's status.
-    #[must_use]
-    pub const fn status(&self) -> &Status {
-        &self.status
-    }
-
-    /// Notes that the key that signs commits has been unlocked or locked.
-    pub fn set_key(&mut self, key: Option<MemberPublicKey>) {
-        self.config.key = key;
-        self.queue.ask_soon();
-    }
-
-    /// Notes that the main group has refused the last commit.
-    pub fn refused(&mut self, now: Time, why: String) {
-        self.queue.refused(now);
-        self.status.reason = Reason::Refused(why);
-    }
-
-    /// The journal.
-    #[must_use]
-    pub const fn journal(&self) -> &J {
-        &self.journal
-    }
-
-    /// Reads new blocks of the main group, executes them, and returns what is to be committed.
-    pub fn turn<M: MainGroup>(&mut self, now: Time, main: &M) -> Turn {
-        if let Some((step, retry_at)) = self.kept.take() {
-            if now < retry_at {
-                self.kept = Some((step, retry_at));
-                return Turn { outputs: Vec::new(), wake: retry_at };
-            }
-            return self.persist(now, step);
-        }
-        let (mut step, before) = (Step::new(), self.status.main);
-        match self.advance(now, main, &mut step) {
-            // The member will try the refused commit again. Until then the status shows the
-            // refusal, which tells more than [`Reason::Committing`].
-            Ok(Reason::Committing)
-                if matches!(self.status.reason, Reason::Refused(_))
-                    && self.queue.under_way.is_none() => {}
-            Ok(reason) => self.status.reason = reason,
-            Err(error) => {
-                self.status.reason = Reason::LinkDown(error.to_string());
-                let turn = self.persist(now, step);
-                let wake = turn.wake.max(now.after(self.config.settings.retry_ms));
-                return Turn { wake, ..turn };
-            }
-        }
-        let turn = self.persist(now, step);
-        // If this turn has read nothing, the main group itself lacks the next blocks.
-        let reads_on = self.status.reason == Reason::CatchingUp && self.status.main != before;
-        if reads_on { Turn { wake: now, ..turn } } else { turn }
-    }
-
-    fn persist(&mut self, now: Time, step: Step<Infallible, Output>) -> Turn {
-        match self.journal.persist(step) {
-            Ok(released) => {
-                let (_, outputs, _) = released.into_parts();
-                Turn { outputs, wake: self.queue.wake(now) }
-            }
-            Err((error, step)) => {
-                self.status.reason = Reason::DiskFails(error.to_string());
-                let retry_at = now.after(STALL_RETRY_MS);
-                self.kept = Some((step, retry_at));
-                Turn { outputs: Vec::new(), wake: retry_at }
-            }
-        }
-    }
-
-    fn advance<M: MainGroup>(
+    fn advance(
         &mut self,
+        journal: &impl Journal<Error: Display>,
         now: Time,
-        main: &M,
+        main: &Main<'_>,
         step: &mut Step<Infallible, Output>,
-    ) -> Result<Reason, M::Error> {
+    ) -> Result<Reason, String> {
         let ends = main.ends()?;
         self.status.main_last = ends.last;
         if self.chain.is_none() {
@@ -473,7 +452,7 @@ impl<J: Journal<Error: Display>> Member<J> {
         self.status.produced = chain.tip().height;
         if let Some(height) = halted {
             // The halt can still end when more members commit their outcomes.
-            return self.commit(now, main, ends, step).map(|reason| match reason {
+            return self.commit(journal, now, main, ends, step).map(|reason| match reason {
                 Reason::Committing | Reason::NoMember | Reason::KeyLocked => reason,
                 _ => Reason::NeverAgreed(height),
             });
@@ -481,12 +460,12 @@ impl<J: Journal<Error: Display>> Member<J> {
         if chain.at().block < ends.last {
             return Ok(Reason::CatchingUp);
         }
-        self.commit(now, main, ends, step)
+        self.commit(journal, now, main, ends, step)
     }
 
     /// Undoes the main blocks that the main group has taken back. Returns `false` if it has
     /// replaced a settled block, which a main group never does.
-    fn go_back<M: MainGroup>(&mut self, main: &M) -> Result<bool, M::Error> {
+    fn go_back(&mut self, main: &Main<'_>) -> Result<bool, String> {
         let chain = self.chain.as_mut().expect("the caller has made it");
         let mut removed = false;
         while main.hash(chain.at().block)? != Some(chain.at().hash) {
@@ -502,7 +481,7 @@ impl<J: Journal<Error: Display>> Member<J> {
     }
 
     /// Reads the next main blocks. If the chain has halted, returns the height at which it did.
-    fn read<M: MainGroup>(&mut self, main: &M) -> Result<Option<u64>, M::Error> {
+    fn read(&mut self, main: &Main<'_>) -> Result<Option<u64>, String> {
         let chain = self.chain.as_mut().expect("the caller has made it");
         let limit = self.config.settings.halt_after;
         let halted = |chain: &Chain, agreed: u64| {
@@ -559,7 +538,12 @@ impl<J: Journal<Error: Display>> Member<J> {
     }
 
     /// The outcome that this member has found for a height.
-    fn own(&self, height: u64, step: &Step<Infallible, Output>) -> Option<Outcome> {
+    fn own(
+        &self,
+        journal: &impl Journal<Error: Display>,
+        height: u64,
+        step: &Step<Infallible, Output>,
+    ) -> Option<Outcome> {
         let chain = self.chain.as_ref()?;
         if let Some(block) = chain.open_block(height) {
             return Some(block.outcome());
@@ -568,30 +552,31 @@ impl<J: Journal<Error: Display>> Member<J> {
             Record::Block { id, bytes, .. } if id.0 == height => Block::from_bytes(bytes).ok(),
             _ => None,
         });
-        recorded.or_else(|| self.stored_block(height).ok()).map(|block| block.outcome())
+        recorded.or_else(|| stored_block(journal, height).ok()).map(|block| block.outcome())
     }
 
     /// Commits the outcomes that are due, if any.
-    fn commit<M: MainGroup>(
+    fn commit(
         &mut self,
+        journal: &impl Journal<Error: Display>,
         now: Time,
-        main: &M,
+        main: &Main<'_>,
         ends: Ends,
         step: &mut Step<Infallible, Output>,
-    ) -> Result<Reason, M::Error> {
+    ) -> Result<Reason, String> {
         if self.queue.asks(now, self.status.produced, ends) {
-            self.known = self.learn(main, step)?;
+            self.known = self.learn(journal, main, step)?;
         }
         if matches!(self.known, Reason::NotFounded | Reason::KeyLocked | Reason::NoMember) {
             return Ok(self.known.clone());
         }
         if self.queue.prunes(now) {
-            self.forget_final(step);
+            self.forget_final(journal, step);
         }
         let produced = self.status.produced;
         if let Some((first, last)) = self.queue.next(now, produced, ends.last) {
             let outcomes: Vec<_> =
-                (first..=last).map_while(|height| self.own(height, step)).collect();
+                (first..=last).map_while(|height| self.own(journal, height, step)).collect();
             if let Some(height) = self.promise(&outcomes, step) {
                 self.queue.refused(now);
                 return Ok(Reason::Contradiction(height));
@@ -607,11 +592,12 @@ impl<J: Journal<Error: Display>> Member<J> {
     }
 
     /// Asks the main group for its record of the chain and of this member's commits.
-    fn learn<M: MainGroup>(
+    fn learn(
         &mut self,
-        main: &M,
+        journal: &impl Journal<Error: Display>,
+        main: &Main<'_>,
         step: &Step<Infallible, Output>,
-    ) -> Result<Reason, M::Error> {
+    ) -> Result<Reason, String> {
         let (title, produced) = (&self.config.rules.title, self.status.produced);
         let batch = self.config.settings.batch.clamp(1, 20);
         let mut committed = self.queue.committed;
@@ -633,7 +619,7 @@ impl<J: Journal<Error: Display>> Member<J> {
                 continue;
             }
             let said = |(commits, height): &(&Commits, u64)| {
-                let own = self.own(*height, step);
+                let own = self.own(journal, *height, step);
                 let others = mutated(Mutant::ParAnyCommitCounts);
                 let others = others && commits.0.values().any(|said| Some(said) == own.as_ref());
                 own.is_some() && (commits.0.get(&key) == own.as_ref() || others)
@@ -648,7 +634,7 @@ impl<J: Journal<Error: Display>> Member<J> {
         self.status.committed = self.queue.committed;
         if let Some(last) = &founded.last
             && last.height <= produced
-            && self.own(last.height, step).is_some_and(|own| own != *last)
+            && self.own(journal, last.height, step).is_some_and(|own| own != *last)
         {
             return Ok(Reason::Differs(last.height));
         }
@@ -688,8 +674,12 @@ impl<J: Journal<Error: Display>> Member<J> {
     }
 
     /// Removes the notes about main blocks whose outcomes are final.
-    fn forget_final(&mut self, step: &mut Step<Infallible, Output>) {
-        let Some(last) = self.own(self.queue.agreed, step) else { return };
+    fn forget_final(
+        &mut self,
+        journal: &impl Journal<Error: Display>,
+        step: &mut Step<Infallible, Output>,
+    ) {
+        let Some(last) = self.own(journal, self.queue.agreed, step) else { return };
         let kept = self.promised.split_off(&last.main);
         for main in std::mem::replace(&mut self.promised, kept).into_keys() {
             let key = note_key(main);

@@ -6,7 +6,7 @@
 //! | [`block`] | a block of the chain, and how it is executed |
 //! | [`chain`] | the end of the chain: keeps the blocks that the main group can still take back, with what undoes them |
 //! | [`commits`] | decides which outcomes are committed next, and when |
-//! | [`member`] | one turn: read the main group's ledger, execute, persist, commit |
+//! | [`member`] | one turn: read the main group's ledger, execute, commit |
 //!
 //! Like all replicas it is deterministic: its caller provides the time and the main group's ledger.
 
@@ -22,7 +22,7 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::MainBlock;
 
-pub use self::member::{Config, Member, Output, Turn};
+pub use self::member::{ChainDriver, ChainLedger, Config, Output};
 use crate::executor::parallel::{Commits, Founded};
 
 /// How far the ledger of a main group goes.

@@ -6,7 +6,7 @@
 
 pub mod tree;
 
-use quorate_consensus::core::Time;
+use quorate_consensus::core::{Env, Time};
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::parallel::derive::Rules;
@@ -17,7 +17,7 @@ use quorate_replica::executor::parallel::{Final, Founded, assets, final_height, 
 use quorate_replica::parallel::block::trx_ids;
 use quorate_replica::parallel::commits::Settings;
 use quorate_replica::parallel::member::Status;
-use quorate_replica::parallel::{Config, Member, Output};
+use quorate_replica::parallel::{ChainDriver, Config, Output};
 use quorate_storage::store::GroupStore;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -58,7 +58,7 @@ pub struct Host {
     key: MemberKey,
     interval: u32,
     disk: FaultyDisk,
-    member: Option<Member<GroupStore<FaultyDisk>>>,
+    member: Option<ChainDriver<GroupStore<FaultyDisk>>>,
     wake: Time,
 }
 
@@ -154,7 +154,7 @@ impl World {
             key: (!host.locked).then(|| host.key.public()),
             settings: Settings::default(),
         };
-        let member = Member::open(now, config, opened.recovered, opened.store);
+        let member = ChainDriver::open(now, config, opened.recovered, opened.store);
         host.member = Some(member.expect("its own data"));
         host.wake = now;
     }
@@ -331,7 +331,7 @@ impl World {
         let held = sum(state, assets::HELD);
         let issued = tree::ISSUED * self.hosts.len() as u64;
         assert_eq!(sum(state, assets::ASSETS) + held, issued);
-        let claims = sum(member.state().expect("it has begun"), assets::ASSETS);
+        let claims = sum(member.ledger().state().expect("it has begun"), assets::ASSETS);
         held.checked_sub(claims).expect("members have no more than is held for them")
     }
 
@@ -342,8 +342,8 @@ impl World {
         let silent = host.link_down || !self.mains[host.main].runs;
         let view = View { tree: &self.tree, tip, silent, wrong: host.wrong, settles: self.settles };
         let member = host.member.as_mut().expect("the caller looked");
-        let turn = member.turn(now, &view);
-        host.wake = turn.wake;
+        let turn = member.turn(&mut Env { now, rng: SeedableRng::seed_from_u64(0) }, &view);
+        host.wake = turn.wake.expect("a member always has a next turn");
         let status = member.status().clone();
         for Output::Commit(outcomes) in turn.outputs {
             let heights: Vec<_> = outcomes.iter().map(|outcome| outcome.height).collect();
@@ -380,6 +380,6 @@ impl World {
     #[must_use]
     pub fn digest(&self, host: usize) -> quorate_crypto::hash::Digest {
         let member = self.hosts[host].member.as_ref().expect("it runs");
-        member.state().expect("it has begun").digest()
+        member.ledger().state().expect("it has begun").digest()
     }
 }

@@ -136,13 +136,17 @@ pub(super) struct View<'a> {
 }
 
 impl View<'_> {
-    fn answers(&self) -> Result<(), &'static str> {
-        if self.silent { Err("the node of the main chain does not answer") } else { Ok(()) }
+    fn answers(&self) -> Result<(), String> {
+        if self.silent {
+            Err("the node of the main chain does not answer".to_owned())
+        } else {
+            Ok(())
+        }
     }
 }
 
 impl MainGroup for View<'_> {
-    type Error = &'static str;
+    type Error = String;
 
     fn ends(&self) -> Result<Ends, Self::Error> {
         self.answers()?;

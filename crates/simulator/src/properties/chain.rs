@@ -19,7 +19,7 @@ use quorate_ledger::proto::ChangeConsensusResultBundle;
 use quorate_ledger::receipt::Receipt;
 use quorate_ledger::view::{View, ViewChain};
 use quorate_replica::api::{GroupStatus, QueryError};
-use quorate_replica::driver::Driver;
+use quorate_replica::blocks::BlockDriver;
 use quorate_replica::query::Certified;
 
 use super::Violation;
@@ -63,7 +63,7 @@ impl<'a> Witness<'a> {
     /// The node with this driver.
     pub fn new<C: Core, J: Journal<Error: Display>>(
         who: &'a str,
-        driver: &'a Driver<C, J>,
+        driver: &'a BlockDriver<C, J>,
         damaged: bool,
     ) -> Self {
         Self {

@@ -19,7 +19,8 @@ use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::view::View;
 use quorate_replica::api::{Command, CommandError, Input, Notice, Output, PeerRef, Reply, Ticket};
-use quorate_replica::driver::{Driver, Turn};
+use quorate_replica::blocks::BlockDriver;
+use quorate_replica::driver::Turn;
 use quorate_storage::store::GroupStore;
 use rand::SeedableRng;
 use rand_chacha::{ChaCha8Rng, ChaCha20Rng};
@@ -172,7 +173,7 @@ pub(super) struct Node {
     pub encrypt: EncryptKey,
     pub disk: FaultyDisk,
     pub env: Env,
-    pub driver: Option<Driver<Core, GroupStore<FaultyDisk>>>,
+    pub driver: Option<BlockDriver<Core, GroupStore<FaultyDisk>>>,
     pub views: Vec<Arc<View>>,
     pub wake: Option<Time>,
     pub inbox: Vec<Input<Message>>,
@@ -625,7 +626,7 @@ impl Engine {
         assert!(turn.stalled.is_none(), "a disk without faults takes everything");
         let node = &mut self.nodes[at];
         node.wake = turn.wake;
-        let status = node.driver.as_ref().map(Driver::status).filter(|status| status.syncing);
+        let status = node.driver.as_ref().map(BlockDriver::status).filter(|status| status.syncing);
         node.behind = status.map(|status| status.head);
         if let Some(wake) = turn.wake {
             let moment = wake.0.saturating_sub(BEGIN_MS).saturating_mul(1_000);

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use quorate_replica::api::{GroupConfig, Input};
-use quorate_replica::driver::Driver;
+use quorate_replica::blocks::BlockDriver;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 
 use super::engine::{Engine, Event, Job, Threads, peer};
@@ -104,7 +104,7 @@ impl Engine {
             snapshot_blocks: SNAPSHOT_BLOCKS,
         };
         let assumed = self.stage.assumed(at);
-        let opened = Driver::open_in(&mut node.env, config, recovered, store, assumed);
+        let opened = BlockDriver::open_in(&mut node.env, config, recovered, store, assumed);
         let (driver, turn) = opened.expect("what a node wrote itself is its ledger");
         node.head = driver.status().head;
         node.driver = Some(driver);

@@ -24,7 +24,7 @@ use quorate_ledger::ids::{Epoch, ViewNumber};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::view::View;
 use quorate_replica::api::{Command, GroupConfig, Input, Notice, Output, Ticket};
-use quorate_replica::driver::Driver;
+use quorate_replica::blocks::BlockDriver;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_replica::wire::{self, Inbound, VerifyContext};
 use quorate_storage::store::GroupStore;
@@ -250,7 +250,7 @@ fn threshold(costs: &mut Costs, clock: Clock<'_>) -> Vec<(usize, u64)> {
 /// A replica of a group with a single producer.
 struct SingleReplica {
     env: Env,
-    driver: Driver<Core, GroupStore<FaultyDisk>>,
+    driver: BlockDriver<Core, GroupStore<FaultyDisk>>,
     context: VerifyContext,
     tickets: u64,
     ordered: usize,
@@ -277,7 +277,7 @@ impl SingleReplica {
         };
         let (store, recovered) = super::open_store(&FaultyDisk::new(1), 1);
         let mut env = Env { now: Time(BEGIN_MS), rng: rng() };
-        let opened = Driver::open(&mut env, config, recovered, store);
+        let opened = BlockDriver::open(&mut env, config, recovered, store);
         let (driver, _) = opened.expect("there is nothing that could be damaged");
         let context = VerifyContext { group: group.descriptor.id, views: Vec::new(), known: None };
         Self { env, driver, context, tickets: 0, ordered: 0 }

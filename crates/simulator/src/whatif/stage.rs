@@ -20,7 +20,7 @@ use quorate_ledger::ids::{BlockId, Epoch, ViewNumber};
 use quorate_ledger::view::{Producer, Protocol, View};
 use quorate_replica::Assumed;
 use quorate_replica::api::GroupConfig;
-use quorate_replica::driver::Driver;
+use quorate_replica::blocks::BlockDriver;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha20Rng;
@@ -125,7 +125,7 @@ pub(crate) fn set(
         snapshot_blocks: SNAPSHOT_BLOCKS,
     };
     let mut env = Env { now, rng };
-    let opened = Driver::<Core, _>::open(&mut env, config, recovered, journal);
+    let opened = BlockDriver::<Core, _>::open(&mut env, config, recovered, journal);
     drop(opened.expect("the owner creates its group"));
     let (_, recovered) = open_store(&disk, seed);
     let genesis = |(topic, key, _): &Note| *topic == Topic::Group && key == b"genesis";

@@ -35,7 +35,8 @@ use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::view::{Protocol, View};
 use quorate_replica::api::{Input, PeerRef, Ticket};
-use quorate_replica::driver::{Driver, Turn};
+use quorate_replica::blocks::BlockDriver;
+use quorate_replica::driver::Turn;
 use quorate_replica::wire::{MAGIC, WIRE_VERSION};
 use quorate_storage::store::GroupStore;
 use rand::Rng;
@@ -138,7 +139,7 @@ impl<C: Actor> PoaWorld<C> {
 }
 
 impl<C: Actor> Play for Poa<C> {
-    type Member = Driver<C, GroupStore<FaultyDisk>>;
+    type Member = BlockDriver<C, GroupStore<FaultyDisk>>;
     type Input = Input<C::Message>;
     type Turn = Turn;
     type Happening = PoaHappening;

@@ -10,7 +10,7 @@ use serde_json::Map;
 use super::Pass;
 use crate::api::input::Params;
 use crate::api::{ApiError, Context};
-use crate::group::Group;
+use crate::groups::blocks::Group;
 
 /// Why a seed reads no posts.
 pub const WITHHELD: &str = "the group's lists keep some members from reading (REQ_BLOCK), and one of them may hold this seed";

@@ -20,8 +20,8 @@ use super::{
 };
 use crate::api::input::Params;
 use crate::api::{ApiError, Context};
-use crate::cft::{Written, unexpected};
 use crate::config::text;
+use crate::groups::cft::{Written, unexpected};
 
 /// Largest number of entries in an answer, and the number if the request does not say.
 const MAX_ENTRIES: u32 = 1000;

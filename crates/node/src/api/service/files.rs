@@ -17,8 +17,8 @@ use tower_http::services::ServeFile;
 
 use super::{Refusal, Served, Target};
 use crate::api::input::Params;
-use crate::cft::Service;
-use crate::cft::files::{LEDGER, SNAPSHOTS, committed_chunk};
+use crate::groups::cft::Service;
+use crate::groups::cft::files::{LEDGER, SNAPSHOTS, committed_chunk};
 
 /// Header with which a client asks for a digest of the answer.
 const WANT_DIGEST: &str = "want-repr-digest";

@@ -31,7 +31,7 @@ use super::{
 };
 use crate::api::access::{Access, allowed};
 use crate::api::{Context, input};
-use crate::cft::{Service, Written, unexpected};
+use crate::groups::cft::{Service, Written, unexpected};
 
 const AT_ROOT: &str = "/app/kv/";
 const OF_GROUP: &str = "/api/v1/group/";

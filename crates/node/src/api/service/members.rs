@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::kv::body_of;
 use super::{Refusal, Served, Target, json as to_json};
-use crate::cft::{Change, Service, member_change};
+use crate::groups::cft::{Change, Service, member_change};
 
 /// The map whose only row is the change of the members in progress.
 const MEMBER_CHANGE: &str = "public:quorate.member_change";

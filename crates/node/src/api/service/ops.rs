@@ -10,7 +10,7 @@ use quorate_replica::cft::api::{Op, OpResult};
 use serde::{Deserialize, Serialize};
 
 use super::Refusal;
-use crate::cft::unexpected;
+use crate::groups::cft::unexpected;
 
 /// How JSON has keys and values.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]

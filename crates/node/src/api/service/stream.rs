@@ -31,7 +31,7 @@ use super::{
 use crate::api::access::Pass;
 use crate::api::watch::{Pulse, close, dismiss, stopped};
 use crate::api::{Context, MAX_BODY};
-use crate::cft::{Line, Outcome, Service, patience, unanswered, unexpected};
+use crate::groups::cft::{Line, Outcome, Service, patience, unanswered, unexpected};
 
 /// How many bytes are read at once. The buffer for them is cleared each time.
 const READ: usize = 16 * 1024;

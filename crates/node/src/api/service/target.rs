@@ -10,7 +10,7 @@ use quorate_ledger::ids::GroupId;
 use super::Refusal;
 use crate::api::Context;
 use crate::api::error::RECOVER;
-use crate::cft::Service;
+use crate::groups::cft::Service;
 use crate::node::{Hosted, Node};
 
 /// A service, and the other parameters of the path.

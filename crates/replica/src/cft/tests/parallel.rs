@@ -17,30 +17,29 @@ use super::world::{GROUP, TestDriver, World, committed};
 use crate::cft::api::{Code, Command, Op, Ticket, Wait};
 use crate::parallel::commits::Settings;
 use crate::parallel::member::Reason;
-use crate::parallel::{Config, Ends, MainGroup, Member, Output, Standing};
+use crate::parallel::{ChainDriver, Config, Ends, MainGroup, Output, Standing};
 use crate::testing::MemoryJournal;
 use prost::Message as _;
 
 struct Main<'a>(&'a TestDriver);
 
+fn text(error: impl ToString) -> String {
+    error.to_string()
+}
+
 impl MainGroup for Main<'_> {
-    type Error = Box<dyn std::error::Error>;
+    type Error = String;
 
-    fn ends(&self) -> Result<Ends, Self::Error> {
-        Ok(self.0.ledger().main()?.ends()?)
+    fn ends(&self) -> Result<Ends, String> {
+        self.0.ledger().main().map_err(text)?.ends().map_err(text)
     }
 
-    fn hash(&self, block: u64) -> Result<Option<Digest>, Self::Error> {
-        Ok(self.0.ledger().main()?.hash(block)?)
+    fn hash(&self, block: u64) -> Result<Option<Digest>, String> {
+        self.0.ledger().main().map_err(text)?.hash(block).map_err(text)
     }
 
-    fn blocks(
-        &self,
-        title: &Title,
-        first: u64,
-        most: usize,
-    ) -> Result<Vec<MainBlock>, Self::Error> {
-        Ok(self.0.ledger().main()?.blocks(title, first, most)?)
+    fn blocks(&self, title: &Title, first: u64, most: usize) -> Result<Vec<MainBlock>, String> {
+        self.0.ledger().main().map_err(text)?.blocks(title, first, most).map_err(text)
     }
 
     fn standing(
@@ -48,8 +47,8 @@ impl MainGroup for Main<'_> {
         title: &Title,
         first: u64,
         count: usize,
-    ) -> Result<Option<Standing>, Self::Error> {
-        Ok(self.0.ledger().main()?.standing(title, first, count)?)
+    ) -> Result<Option<Standing>, String> {
+        self.0.ledger().main().map_err(text)?.standing(title, first, count).map_err(text)
     }
 }
 
@@ -61,7 +60,7 @@ struct Play {
     world: World,
     /// The nodes that the members follow, and their keys.
     seats: [(&'static str, MemberKey); 4],
-    members: Vec<Member<MemoryJournal>>,
+    members: Vec<ChainDriver<MemoryJournal>>,
     trxs: u128,
     /// What the members have sent.
     commits: Vec<ParallelItem>,
@@ -89,7 +88,8 @@ impl Play {
         let open = |(_, key): &(&str, MemberKey)| {
             let journal = MemoryJournal::default();
             let recovered = journal.recover();
-            Member::open(play.world.env.now, config(key.public()), recovered, journal).expect("new")
+            ChainDriver::open(play.world.env.now, config(key.public()), recovered, journal)
+                .expect("new")
         };
         play.members = play.seats.iter().map(open).collect();
         play
@@ -135,8 +135,8 @@ impl Play {
             self.world.run(20);
             for index in 0..self.members.len() {
                 let (node, key) = self.seats[index].clone();
-                let turn =
-                    self.members[index].turn(self.world.env.now, &Main(self.world.driver(node)));
+                let mut env = crate::testing::env(0, self.world.env.now);
+                let turn = self.members[index].turn(&mut env, &Main(self.world.driver(node)));
                 for Output::Commit(outcomes) in turn.outputs {
                     let outcomes = outcomes.iter().map(Outcome::say).collect();
                     let item = ParallelItem { outcomes, ..item(ParallelAction::Commit) };
@@ -148,13 +148,15 @@ impl Play {
     }
 
     fn apples(&self, member: usize) -> String {
-        let value = self.members[member].state().and_then(|state| state.get("stock", b"apples"));
+        let value =
+            self.members[member].ledger().state().and_then(|state| state.get("stock", b"apples"));
         value.map(|value| String::from_utf8_lossy(value).into_owned()).unwrap_or_default()
     }
 
     fn tip(&self, member: usize) -> Digest {
         let member = &self.members[member];
-        let block = member.block(member.status().produced).expect("read").expect("there is one");
+        let block =
+            member.ledger().block(member.status().produced).expect("read").expect("there is one");
         block.hash()
     }
 }
@@ -277,4 +279,22 @@ fn a_commit_for_a_block_of_a_lost_leader_is_refused() {
             assert_eq!(play.members[member].status().reason, Reason::UpToDate);
         }
     }
+}
+
+#[test]
+fn a_member_with_a_full_disk_commits_nothing_and_goes_on_afterwards() {
+    let mut play = Play::new(1);
+    play.run(5_000);
+    play.members.iter().for_each(|member| member.journal().set_full(true));
+    let commits = play.commits.len();
+    play.put("c", "1", committed(1_000));
+    play.run(10_000);
+    assert_eq!(play.commits.len(), commits, "no member has stored its promise");
+    assert!(matches!(play.members[0].status().reason, Reason::DiskFails(_)));
+    assert_eq!(play.members[0].ledger().durable(), None);
+    play.members.iter().for_each(|member| member.journal().set_full(false));
+    play.run(20_000);
+    assert!(play.commits.len() > commits);
+    assert_eq!(play.members[0].status().reason, Reason::UpToDate);
+    assert_eq!(play.members[0].ledger().durable(), play.members[0].status().settled);
 }

@@ -9,7 +9,8 @@ use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
 use quorate_replica::api::{Address, Command, GroupConfig, Input, Output, Reply, Ticket};
-use quorate_replica::driver::{Driver, Turn};
+use quorate_replica::blocks::BlockDriver;
+use quorate_replica::driver::Turn;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_replica::wire::{
     self, CommitteeFrame, CommitteeMessage, Inbound, PacketError, VerifyContext,
@@ -158,7 +159,7 @@ impl<C: Actor> PoaWorld<C> {
         if traitor::role_of(&config.member.public()) == Some(Treason::Amnesiac) {
             traitor::amnesia::forget(&mut recovered);
         }
-        match Driver::open(&mut seat.env, config, recovered, store) {
+        match BlockDriver::open(&mut seat.env, config, recovered, store) {
             Ok((_, turn)) if disk.is_dead() || turn.stalled.is_some() => Err(Failed::Disk),
             Ok((driver, turn)) => {
                 seat.member = Some(driver);

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::{Service, quick, tx};
 use crate::api::tests::{Host, config};
-use crate::cft::{Recovered, Recovery, ServiceError, recover};
+use crate::groups::cft::{Recovered, Recovery, ServiceError, recover};
 use crate::keystore::Keystore;
 use crate::node::{Node, NodeKind};
 

@@ -15,9 +15,9 @@ use quorate_replica::query::parallel::{MAX_BLOCKS, MainLedger};
 use tokio::runtime::Handle;
 use uuid::Uuid;
 
-use crate::cft::Written;
 use crate::config::ParallelConfig;
-use crate::group::AskError;
+use crate::groups::AskError;
+use crate::groups::cft::Written;
 use crate::node::Hosted;
 use crate::waiting::now_ms;
 
@@ -85,8 +85,8 @@ impl Main {
     fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&dyn MainLedger) -> Result<T, QueryError> + Send + 'static,
-    ) -> Result<T, AskError> {
-        self.runtime.block_on(read_main(&self.group, read))
+    ) -> Result<T, String> {
+        self.runtime.block_on(read_main(&self.group, read)).map_err(|error| error.to_string())
     }
 
     /// The first block in the ledger of this node. A `cft` group keeps what its chains need in its state.
@@ -106,23 +106,23 @@ impl Main {
     }
 
     /// Lets the group order a trx.
-    pub fn submit(&self, item: ParallelItem) -> Result<TrxId, AskError> {
-        self.runtime.block_on(submit(&self.group, item))
+    pub fn submit(&self, item: ParallelItem) -> Result<TrxId, String> {
+        self.runtime.block_on(submit(&self.group, item)).map_err(|error| error.to_string())
     }
 }
 
 impl MainGroup for Main {
-    type Error = AskError;
+    type Error = String;
 
-    fn ends(&self) -> Result<Ends, AskError> {
+    fn ends(&self) -> Result<Ends, String> {
         self.read(|main| main.ends())
     }
 
-    fn hash(&self, block: u64) -> Result<Option<Digest>, AskError> {
+    fn hash(&self, block: u64) -> Result<Option<Digest>, String> {
         self.read(move |main| main.hash(block))
     }
 
-    fn blocks(&self, title: &Title, first: u64, most: usize) -> Result<Vec<MainBlock>, AskError> {
+    fn blocks(&self, title: &Title, first: u64, most: usize) -> Result<Vec<MainBlock>, String> {
         let mut blocks: Vec<MainBlock> = Vec::new();
         while blocks.len() < most {
             let (title, next) = (title.clone(), first + blocks.len() as u64);
@@ -144,7 +144,7 @@ impl MainGroup for Main {
         title: &Title,
         first: u64,
         count: usize,
-    ) -> Result<Option<Standing>, AskError> {
+    ) -> Result<Option<Standing>, String> {
         let title = title.clone();
         self.read(move |main| main.standing(&title, first, count))
     }

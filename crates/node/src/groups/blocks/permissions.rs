@@ -12,7 +12,7 @@ use quorate_ledger::view::View;
 use quorate_replica::executor::committee::Roster;
 use quorate_replica::executor::{ChainConfig, ListEntry, USERS, chain_config, permitted};
 
-use super::{Group, Host};
+use super::{BlockWorker, Group};
 
 /// The members and lists of a group after one block.
 pub struct Permissions {
@@ -32,7 +32,7 @@ impl Group {
     }
 }
 
-impl Host {
+impl BlockWorker {
     /// Brings [`Group::permissions`] up to the replica's last certified block.
     pub(super) fn publish_permissions(&self) {
         let replica = self.driver.replica();

@@ -2,8 +2,7 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`seat`] | decides which thread takes a turn of the member: its own, or one that brings a little work |
-//! | [`host`] | takes the turns, and dispatches their outputs |
+//! | [`worker`] | takes the turns, and dispatches their outputs |
 //! | [`open`] | opens a member: creates, joins, resumes, joins anew |
 //! | [`identity`] | its identity in the keystore |
 //! | [`keys`] | its keys |
@@ -15,18 +14,16 @@
 
 mod cleanup;
 pub mod files;
-mod host;
 mod identity;
 mod keys;
 mod known;
 mod log;
 mod open;
 mod recover;
-mod seat;
+mod worker;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -35,18 +32,17 @@ use quorate_consensus::raft::{NodeId, Role};
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
 use quorate_replica::cft::api::{
-    Code, Command, Error, Input, MemberChange, NodeInfo, OpResult, Reply, Status, TxId, TxStatus,
-    Wait,
+    Code, Command, Error, Input, MemberChange, NodeInfo, OpResult, PeerRef, Reply, Status, TxId,
+    TxStatus, Wait,
 };
 use quorate_replica::cft::wire::Packet;
 use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
 
 use self::cleanup::Cleanup;
-use self::host::CommandAnswer;
-pub use self::host::{Ledger, Line, Outcome};
-pub use self::seat::Seat;
-use crate::host::Busy;
+use self::worker::{CftWorker, CommandAnswer};
+pub use self::worker::{Ledger, Line, Outcome};
+use crate::groups::{Busy, Class, Host};
 use crate::keystore::GroupKeys;
 use crate::p2p::{Incoming, Network, Verdict};
 pub use open::{Opening, ServiceError};
@@ -130,13 +126,12 @@ pub struct Service {
     descriptor: GroupDescriptor,
     keys: GroupKeys,
     dir: PathBuf,
-    seat: Arc<Seat>,
+    host: Arc<Host<CftWorker>>,
     live: Arc<ArcSwap<Live>>,
     parallel: watch::Receiver<u64>,
     commits: watch::Receiver<u64>,
     change: Mutex<Option<Change>>,
     network: Network,
-    thread: Mutex<Option<JoinHandle<()>>>,
     read_only: Vec<PathBuf>,
     cleanup: AbortHandle,
 }
@@ -165,13 +160,12 @@ impl Service {
             descriptor,
             keys,
             dir,
-            seat: started.seat,
+            host: started.host,
             live: started.live,
             parallel: started.parallel,
             commits: started.commits,
             change: Mutex::default(),
             network,
-            thread: Mutex::new(Some(started.thread)),
             read_only,
             cleanup,
         })
@@ -227,14 +221,20 @@ impl Service {
 
     /// Handles a packet of a peer. The packet is decoded on the calling thread, because that takes
     /// less time than giving it to another thread, and keeps packets in order.
-    pub fn receive(seat: &Arc<Seat>, group: GroupId, network: &Network, incoming: Incoming) {
+    pub fn receive(&self, incoming: Incoming) {
+        let (group, network) = (self.id(), &self.network);
         let size = incoming.bytes.len();
         let (bytes, source) = incoming.into_parts();
         match Packet::decode(&bytes) {
             Ok((of, packet)) if of == group => {
                 let peer = source.peer();
                 network.judge(source, Verdict::Good);
-                seat.packet(Input::Packet(peer, packet), size);
+                let class = if matches!(packet, Packet::Forward(_)) {
+                    Class::Trxs
+                } else {
+                    Class::Protocol
+                };
+                self.host.packet(class, Input::Packet(peer, packet), size);
             }
             Ok(_) => network.judge(source, Verdict::Malformed),
             Err(error) => {
@@ -246,16 +246,15 @@ impl Service {
         }
     }
 
-    /// The seat, which takes the member's work.
-    #[must_use]
-    pub fn seat(&self) -> Arc<Seat> {
-        Arc::clone(&self.seat)
-    }
-
     /// The network that the member uses.
     #[must_use]
     pub const fn network(&self) -> &Network {
         &self.network
+    }
+
+    /// Tells the member that a peer has connected.
+    pub fn connected(&self, peer: PeerRef) {
+        self.host.packet(Class::Protocol, Input::Connected(peer), 0);
     }
 
     /// Gives the member a command. The answer comes when everything that it promises is durable.
@@ -266,7 +265,7 @@ impl Service {
         let limit = patience(&command);
         let (answer, wait) = oneshot::channel();
         let patient = command.awaits_commit();
-        let queued = self.seat.commands([((command, CommandAnswer::Single(answer)), patient)]);
+        let queued = self.host.commands([((command, CommandAnswer::Single(answer)), patient)]);
         queued.map_err(|(_, busy)| refused(busy, true))?;
         match tokio::time::timeout(limit, wait).await {
             Ok(Ok(result)) => result,
@@ -306,7 +305,7 @@ impl Service {
             let patient = command.awaits_commit();
             ((command, CommandAnswer::Line(line.clone(), number)), patient)
         });
-        self.seat.commands(commands).map_err(|(taken, busy)| (taken, refused(busy, true)))
+        self.host.commands(commands).map_err(|(taken, busy)| (taken, refused(busy, true)))
     }
 
     /// Runs `read` between two turns of the member, which waits meanwhile.
@@ -317,12 +316,9 @@ impl Service {
         &self,
         read: impl FnOnce(&Ledger<'_>) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        let (answer, wait) = oneshot::channel();
-        self.seat
-            .query(Box::new(move |ledger| drop(answer.send(read(ledger)))))
-            .map_err(|busy| refused(busy, false))?;
+        let wait = self.host.read(|worker| read(&worker.driver.ledger()));
         match tokio::time::timeout(ANSWER, wait).await {
-            Ok(answer) => answer.map_err(|_| stopped())?,
+            Ok(answer) => answer.map_err(|busy| refused(busy, false))?,
             Err(_) => Err(Error::new(Code::NodeCannotHandleRequest, "the disk does not answer")),
         }
     }
@@ -362,11 +358,8 @@ impl Service {
 
     /// Ends the thread. Blocks until it has ended.
     pub fn stop(&self) {
-        self.seat.close();
         self.cleanup.abort();
-        if let Some(thread) = self.thread.lock().take() {
-            // The thread has already reported any panic.
-            let _ = thread.join();
+        if self.host.stop() {
             crate::waiting::closed(self.id(), self.live().status.waiting_for.as_ref());
         }
     }

@@ -25,14 +25,14 @@ use quorate_replica::cft::{CftDriver, Turn};
 use quorate_storage::cft::Options;
 use quorate_storage::disk::RealDisk;
 
-use super::host::{Driver, Figures};
 use super::identity::Identity;
 use super::keys::{self, NodeKeys};
 use super::known;
 use super::log;
 use super::open::{self, ServiceError};
+use super::worker::{Driver, Figures};
 use crate::config::{NodeConfig, ServiceConfig};
-use crate::host::{Clock, rng};
+use crate::groups::{Clock, rng};
 use crate::keystore::{Keystore, Membership, ServiceKeys};
 
 /// A service with one node must have committed its first entries after so many turns.

@@ -36,7 +36,7 @@ pub struct Limits {
     /// ordering.
     pub turn_queries: usize,
     /// A thread that brings no more work than this takes the turn itself, if nobody else is taking
-    /// one ([`Port::packet_at_once`]).
+    /// one ([`Inbox::packet_at_once`]).
     pub at_once: AtOnce,
     /// How long the group's thread polls for more work before it sleeps ([`Waits`]). Zero: it
     /// sleeps at once.
@@ -132,7 +132,7 @@ impl<I> Packets<I> {
     }
 }
 
-struct Inbox<I, C, Q> {
+struct Queues<I, C, Q> {
     protocol: Packets<I>,
     trxs: Packets<I>,
     commands: VecDeque<C>,
@@ -162,7 +162,7 @@ struct Inbox<I, C, Q> {
     much: Option<Instant>,
 }
 
-impl<I, C, Q> Inbox<I, C, Q> {
+impl<I, C, Q> Queues<I, C, Q> {
     fn is_empty(&self) -> bool {
         self.protocol.queue.is_empty()
             && self.trxs.queue.is_empty()
@@ -227,16 +227,16 @@ impl<I, C, Q> Inbox<I, C, Q> {
 }
 
 /// The bounded queues in front of a group's thread.
-pub struct Port<I, C, Q> {
+pub struct Inbox<I, C, Q> {
     limits: Limits,
-    inbox: Mutex<Inbox<I, C, Q>>,
+    queues: Mutex<Queues<I, C, Q>>,
     wake: Condvar,
 }
 
-impl<I, C, Q> Port<I, C, Q> {
-    /// A port with empty queues.
+impl<I, C, Q> Inbox<I, C, Q> {
+    /// An inbox with empty queues.
     pub const fn new(limits: Limits) -> Self {
-        let inbox = Inbox {
+        let queues = Queues {
             protocol: Packets::new(),
             trxs: Packets::new(),
             commands: VecDeque::new(),
@@ -253,29 +253,14 @@ impl<I, C, Q> Port<I, C, Q> {
             waits: Waits::LONG,
             much: None,
         };
-        Self { limits, inbox: Mutex::new(inbox), wake: Condvar::new() }
+        Self { limits, queues: Mutex::new(queues), wake: Condvar::new() }
     }
 
-    /// Queues a packet that had `size` bytes in the network. Drops it if there is no room.
-    pub fn packet(&self, class: Class, input: I, size: usize) {
-        self.call(self.put_packet(class, input, size));
-    }
-
-    /// Does the same as [`Port::packet`]. If there is little work and nobody is taking a turn, the
-    /// caller gets the turn.
+    /// Queues a packet that had `size` bytes in the network, or drops it if there is no room. If there
+    /// is little work and no thread is taking a turn, the caller gets the turn.
     #[must_use]
     pub fn packet_at_once(&self, class: Class, input: I, size: usize) -> Option<Turn<'_, I, C, Q>> {
         self.begin(self.put_packet(class, input, size))
-    }
-
-    /// Queues a command.
-    ///
-    /// # Errors
-    /// [`Busy`].
-    pub fn command(&self, command: C) -> Result<(), Busy> {
-        let (inbox, result) = self.put_commands([(command, false)]);
-        self.call(inbox);
-        result.map_err(|(_, busy)| busy)
     }
 
     /// Queues commands in order. Each has a flag that tells whether it is patient: whether it gains
@@ -285,8 +270,8 @@ impl<I, C, Q> Port<I, C, Q> {
         &self,
         commands: impl IntoIterator<Item = (C, bool)>,
     ) -> (Option<Turn<'_, I, C, Q>>, Queued) {
-        let (inbox, result) = self.put_commands(commands);
-        (self.begin(inbox), result)
+        let (queues, result) = self.put_commands(commands);
+        (self.begin(queues), result)
     }
 
     /// Queues a query.
@@ -294,171 +279,175 @@ impl<I, C, Q> Port<I, C, Q> {
     /// # Errors
     /// [`Busy`].
     pub fn query(&self, query: Q) -> Result<(), Busy> {
-        let mut inbox = self.inbox.lock();
-        if inbox.closed {
+        let mut queues = self.queues.lock();
+        if queues.closed {
             return Err(Busy::Closed);
         }
-        if inbox.queries.len() >= self.limits.queries {
+        if queues.queries.len() >= self.limits.queries {
             return Err(Busy::Full);
         }
-        inbox.queries.push_back(query);
-        self.call(inbox);
+        queues.queries.push_back(query);
+        self.call(queues);
         Ok(())
     }
 
     /// Sets a time after which the next turn is due, although nobody is taking one now.
     pub fn remind(&self, wait: Duration) {
-        let mut inbox = self.inbox.lock();
+        let mut queues = self.queues.lock();
         let due = Instant::now() + wait;
-        inbox.deadline = Some(inbox.deadline.map_or(due, |at| at.min(due)));
-        if inbox.overslept() {
-            drop(inbox);
+        queues.deadline = Some(queues.deadline.map_or(due, |at| at.min(due)));
+        if queues.overslept() {
+            drop(queues);
             self.wake.notify_one();
         }
     }
 
     /// Accepts nothing more. The waiting work is still done.
     pub fn close(&self) {
-        self.inbox.lock().closed = true;
+        self.queues.lock().closed = true;
         self.wake.notify_all();
     }
 
     /// Waits for the next work of the group's thread. The work is empty when a turn is due without
-    /// any. Returns `None` when the port is closed and empty. The thread takes its turn from here
+    /// any. Returns `None` when the inbox is closed and empty. The thread takes its turn from here
     /// until it calls this again.
     ///
     /// # Panics
     /// If another thread has panicked in a turn.
     pub fn take(&self, next: Next) -> Option<Work<I, C, Q>> {
         let from = Instant::now();
-        let mut inbox = self.inbox.lock();
-        debug_assert!(inbox.thread_turns, "a port has one thread");
-        inbox.thread_turns = false;
-        inbox.end(next);
+        let mut queues = self.queues.lock();
+        debug_assert!(queues.thread_turns, "an inbox has one thread");
+        queues.thread_turns = false;
+        queues.end(next);
         let mut waited = false;
         loop {
-            assert!(!inbox.broken, "a turn of another thread has failed");
+            assert!(!queues.broken, "a turn of another thread has failed");
             let now = Instant::now();
-            if !inbox.is_turned() {
-                if !inbox.is_empty() || inbox.deadline.is_some_and(|at| at <= now) {
-                    break;
-                }
-                if inbox.closed {
+            if !queues.is_turned() {
+                // A member that catches up always has a turn due, which must not keep the thread alive.
+                if queues.closed && queues.is_empty() {
                     return None;
+                }
+                if !queues.is_empty() || queues.deadline.is_some_and(|at| at <= now) {
+                    break;
                 }
             }
             waited = true;
-            if inbox.waits.worth_it() && now < from + self.limits.look {
-                MutexGuard::unlocked(&mut inbox, std::thread::yield_now);
+            if queues.waits.worth_it() && now < from + self.limits.look {
+                MutexGuard::unlocked(&mut queues, std::thread::yield_now);
                 continue;
             }
-            let until = inbox.deadline.filter(|_| !inbox.is_turned());
-            inbox.sleeps = Some(until);
+            let until = queues.deadline.filter(|_| !queues.is_turned());
+            queues.sleeps = Some(until);
             match until {
-                Some(until) => drop(self.wake.wait_until(&mut inbox, until)),
-                None => self.wake.wait(&mut inbox),
+                Some(until) => drop(self.wake.wait_until(&mut queues, until)),
+                None => self.wake.wait(&mut queues),
             }
-            inbox.sleeps = None;
+            queues.sleeps = None;
         }
         if waited {
-            inbox.waits = inbox.waits.and(from.elapsed(), self.limits.look);
+            queues.waits = queues.waits.and(from.elapsed(), self.limits.look);
         }
         let now = Instant::now();
-        if !inbox.is_empty() && !inbox.is_little(&self.limits.at_once) {
-            inbox.much = Some(now);
+        if !queues.is_empty() && !queues.is_little(&self.limits.at_once) {
+            queues.much = Some(now);
         }
-        (inbox.turning, inbox.thread_turns) = (Some(now), true);
-        Some(inbox.take(&self.limits))
+        (queues.turning, queues.thread_turns) = (Some(now), true);
+        Some(queues.take(&self.limits))
     }
 
-    fn put_packet(&self, class: Class, input: I, size: usize) -> MutexGuard<'_, Inbox<I, C, Q>> {
-        let mut inbox = self.inbox.lock();
-        let closed = inbox.closed;
+    fn put_packet(&self, class: Class, input: I, size: usize) -> MutexGuard<'_, Queues<I, C, Q>> {
+        let mut queues = self.queues.lock();
+        let closed = queues.closed;
         let packets = match class {
-            Class::Protocol => &mut inbox.protocol,
-            Class::Trxs => &mut inbox.trxs,
+            Class::Protocol => &mut queues.protocol,
+            Class::Trxs => &mut queues.trxs,
         };
         if closed || !packets.push(input, size, &self.limits) {
             metrics::counter!("quorate_frames_dropped_total", "reason" => "group_queue")
                 .increment(1);
         }
-        inbox
+        queues
     }
 
     fn put_commands(
         &self,
         commands: impl IntoIterator<Item = (C, bool)>,
-    ) -> (MutexGuard<'_, Inbox<I, C, Q>>, Queued) {
-        let mut inbox = self.inbox.lock();
+    ) -> (MutexGuard<'_, Queues<I, C, Q>>, Queued) {
+        let mut queues = self.queues.lock();
         for (taken, (command, patient)) in commands.into_iter().enumerate() {
-            if inbox.closed {
-                return (inbox, Err((taken, Busy::Closed)));
+            if queues.closed {
+                return (queues, Err((taken, Busy::Closed)));
             }
-            if inbox.commands.len() + inbox.patient.len() >= self.limits.commands {
-                return (inbox, Err((taken, Busy::Full)));
+            if queues.commands.len() + queues.patient.len() >= self.limits.commands {
+                return (queues, Err((taken, Busy::Full)));
             }
-            let queue = if patient { &mut inbox.patient } else { &mut inbox.commands };
+            let queue = if patient { &mut queues.patient } else { &mut queues.commands };
             queue.push_back(command);
         }
-        (inbox, Ok(()))
+        (queues, Ok(()))
     }
 
     /// Wakes the group's thread to do the waiting work, unless somebody is taking a turn.
-    fn call(&self, inbox: MutexGuard<'_, Inbox<I, C, Q>>) {
-        if !inbox.is_turned() && !inbox.is_empty() {
-            drop(inbox);
+    fn call(&self, queues: MutexGuard<'_, Queues<I, C, Q>>) {
+        if !queues.is_turned() && !queues.is_empty() {
+            drop(queues);
             self.wake.notify_one();
         }
     }
 
     /// Gives the caller the turn if there is little work and nobody is taking one. Otherwise wakes
     /// the group's thread.
-    fn begin<'a>(&'a self, mut inbox: MutexGuard<'a, Inbox<I, C, Q>>) -> Option<Turn<'a, I, C, Q>> {
-        if inbox.is_turned() || !inbox.is_little(&self.limits.at_once) {
-            self.call(inbox);
+    fn begin<'a>(
+        &'a self,
+        mut queues: MutexGuard<'a, Queues<I, C, Q>>,
+    ) -> Option<Turn<'a, I, C, Q>> {
+        if queues.is_turned() || !queues.is_little(&self.limits.at_once) {
+            self.call(queues);
             return None;
         }
-        inbox.turning = Some(Instant::now());
-        Some(Turn { port: self, rounds: 1 })
+        queues.turning = Some(Instant::now());
+        Some(Turn { inbox: self, rounds: 1 })
     }
 }
 
 /// The right to take a turn, given to a thread that has brought a little work.
 pub struct Turn<'a, I, C, Q> {
-    port: &'a Port<I, C, Q>,
+    inbox: &'a Inbox<I, C, Q>,
     rounds: u32,
 }
 
 impl<I, C, Q> Turn<'_, I, C, Q> {
     /// Takes the work of this turn.
     pub fn work(&self) -> Work<I, C, Q> {
-        self.port.inbox.lock().take(&self.port.limits)
+        self.inbox.queues.lock().take(&self.inbox.limits)
     }
 
     /// Whether the group is idle: there was only little work recently. Otherwise other threads may
     /// need the cores.
     pub fn is_idle(&self) -> bool {
-        let much = self.port.inbox.lock().much;
+        let much = self.inbox.queues.lock().much;
         much.is_none_or(|at| at.elapsed() > IDLE_AFTER)
     }
 
-    /// Ends the turn, as [`Port::take`] does. If a little more work has arrived meanwhile, returns
+    /// Ends the turn, as [`Inbox::take`] does. If a little more work has arrived meanwhile, returns
     /// the right to another turn, which the caller must take.
     #[must_use]
     pub fn end(mut self, next: Next) -> Option<Self> {
-        let port = self.port;
-        let mut inbox = port.inbox.lock();
-        inbox.end(next);
-        if self.rounds < MAX_ROUNDS && inbox.is_little(&port.limits.at_once) {
+        let inbox = self.inbox;
+        let mut queues = inbox.queues.lock();
+        queues.end(next);
+        if self.rounds < MAX_ROUNDS && queues.is_little(&inbox.limits.at_once) {
             self.rounds += 1;
-            inbox.turning = Some(Instant::now());
+            queues.turning = Some(Instant::now());
             return Some(self);
         }
         self.rounds = 0;
-        let wakes = !inbox.is_empty() || inbox.closed || inbox.overslept();
-        drop(inbox);
+        let wakes = !queues.is_empty() || queues.closed || queues.overslept();
+        drop(queues);
         if wakes {
-            port.wake.notify_one();
+            inbox.wake.notify_one();
         }
         None
     }
@@ -467,8 +456,8 @@ impl<I, C, Q> Turn<'_, I, C, Q> {
 impl<I, C, Q> Drop for Turn<'_, I, C, Q> {
     fn drop(&mut self) {
         if self.rounds > 0 {
-            self.port.inbox.lock().broken = true;
-            self.port.wake.notify_one();
+            self.inbox.queues.lock().broken = true;
+            self.inbox.wake.notify_one();
         }
     }
 }

@@ -9,7 +9,7 @@ use quorate_ledger::parallel::Title;
 use quorate_replica::api::CommandError;
 
 use super::{Followers, chains_of, dir_of, is_wanted};
-use crate::group::AskError;
+use crate::groups::AskError;
 use crate::node::Hosted;
 
 /// Why a node has removed no blocks.
@@ -77,7 +77,8 @@ impl Followers {
             }
             let last_final = match self.get(group.id(), &title) {
                 Some(chain) => {
-                    chain.block(chain.finality().height()).await.map_err(|_| AskError::Busy)?
+                    let height = chain.finality().height();
+                    chain.read(move |ledger| ledger.block(height)).await?
                 }
                 // The node has not opened the chain yet, or has failed to.
                 None => None,

@@ -1,25 +1,23 @@
-//! One group with blocks: a thread that takes inputs, runs the driver, and dispatches its outputs.
+//! A `poa` or `bft` group on this node: its handle, and the worker that dispatches its driver's outputs.
 //!
 //! Packets, commands and queries wait in a [`Port`], each with a limit. When the queue for packets
 //! is full, further ones are dropped, because the protocols repeat what is important. Trxs have a
 //! queue of their own, behind the other packets. When the queue for commands or queries is full,
-//! further ones are refused. The driver handles all waiting packets and commands in one turn, so
-//! one sync of the disk covers them all. It answers queries between turns.
+//! further ones are refused.
 
 mod limit;
 mod notices;
 mod permissions;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{self, AtomicBool, AtomicU64};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
-use quorate_consensus::core::{Core, Env, Time};
+use quorate_consensus::core::Core;
 use quorate_consensus::ordering;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::cipher::SymmetricKey;
@@ -34,11 +32,12 @@ use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
 use quorate_replica::OpenError as ReplicaError;
 use quorate_replica::api::{
-    Address, Command, CommandError, Decided, GroupConfig, GroupStatus, Input, Output, PeerRef,
-    QueryError, REFUSED, Reply, Ticket,
+    Command, CommandError, Decided, GroupConfig, GroupStatus, Input, Output, PeerRef, QueryError,
+    REFUSED, Reply, Ticket,
 };
 use quorate_replica::author::Author;
-use quorate_replica::driver::{Driver, Turn};
+use quorate_replica::blocks::BlockDriver;
+use quorate_replica::driver::Turn;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_replica::query::BlockLedger;
 use quorate_replica::wire::{Known, VerifyContext};
@@ -48,13 +47,15 @@ use quorate_storage::posts::Tail;
 use quorate_storage::store::{GroupStore, Options};
 use tokio::sync::{broadcast, oneshot};
 
+use super::{
+    AskError, AtOnce, Callers, Class, Died, Host, Limits, Next, Timer, Worker, log_stall, rng, send,
+};
 use crate::archive::Archive;
 use crate::backup::keeper::{self, Keeper};
 use crate::dropped::Drops;
-use crate::host::{self, AtOnce, Busy, Class, Clock, Died, Limits, Next, rng};
+use crate::groups::parallel::Followers;
 use crate::keystore::{GroupKeys, Keystore, KeystoreError};
 use crate::p2p::Network;
-use crate::parallel::Followers;
 use crate::verify::Recent;
 use crate::waiting::{self, now_ms};
 pub use permissions::Permissions;
@@ -62,7 +63,7 @@ pub use permissions::Permissions;
 pub(crate) type Ordering = ordering::Ordering<BlsGeneration>;
 /// The messages of the ordering protocols.
 pub type Message = <Ordering as Core>::Message;
-type GroupDriver = Driver<Ordering, GroupStore<RealDisk>>;
+type GroupDriver = BlockDriver<Ordering, GroupStore<RealDisk>>;
 
 /// How many committed blocks a slow watcher may be behind before it loses some.
 const MAX_EVENTS: usize = 256;
@@ -85,13 +86,10 @@ const LIMITS: Limits = Limits {
 type CommandAnswer = oneshot::Sender<Result<Reply, CommandError>>;
 /// What callers can read of a group.
 pub type Ledger<'a> = BlockLedger<'a, Ordering, GroupStore<RealDisk>>;
-type Read = Box<dyn FnOnce(&Ledger<'_>) + Send>;
-type Queues = host::Port<Input<Message>, (Command, CommandAnswer), Read>;
-type Work = host::Work<Input<Message>, (Command, CommandAnswer), Read>;
 
 /// Takes the work for a group's thread, and has what is needed to check packets before.
 pub struct Port {
-    queues: Queues,
+    host: Arc<Host<BlockWorker>>,
     context: ArcSwap<VerifyContext>,
     permissions: ArcSwapOption<Permissions>,
     /// See [`Port::behind`]. May be stale. A stale value costs time, never correctness.
@@ -137,7 +135,7 @@ impl Port {
         let known: Known = Arc::new(move |digest| checked.contains(digest));
         let context = VerifyContext { group, views: Vec::new(), known: Some(known) };
         Self {
-            queues: Queues::new(LIMITS),
+            host: Host::new(LIMITS),
             context: ArcSwap::from_pointee(context),
             permissions: ArcSwapOption::empty(),
             behind: AtomicU64::new(NOT_BEHIND),
@@ -202,13 +200,13 @@ impl Port {
 
     /// Queues a checked packet that had `size` bytes in the network. Drops it if there is no room.
     pub fn packet(&self, input: Input<Message>, size: usize) {
-        self.queues.packet(Class::Protocol, input, size);
+        self.host.packet(Class::Protocol, input, size);
     }
 
     /// Queues checked trxs that had `size` bytes in the network, behind all other packets. Drops
     /// them if there is no room.
     pub fn trxs(&self, input: Input<Message>, size: usize) {
-        self.queues.packet(Class::Trxs, input, size);
+        self.host.packet(Class::Trxs, input, size);
     }
 
     /// Tells the group that a peer has connected.
@@ -255,38 +253,6 @@ pub enum GroupError {
         /// The error of the operating system.
         source: std::io::Error,
     },
-}
-
-/// Why a request to a group has no answer.
-#[derive(Debug, thiserror::Error)]
-pub enum AskError {
-    /// The command was refused.
-    #[error(transparent)]
-    Command(#[from] CommandError),
-    /// The query has no answer.
-    #[error(transparent)]
-    Query(#[from] QueryError),
-    /// A `cft` group has refused the request, or cannot answer now.
-    #[error(transparent)]
-    Service(#[from] quorate_replica::cft::api::Error),
-    /// This machine's clock is so wrong that producers would refuse every trx.
-    #[error("{0}")]
-    Clock(String),
-    /// Too many requests wait.
-    #[error("too many requests wait for this group")]
-    Busy,
-    /// The group has been stopped.
-    #[error("the group has been stopped")]
-    Stopped,
-}
-
-impl From<Busy> for AskError {
-    fn from(busy: Busy) -> Self {
-        match busy {
-            Busy::Full => Self::Busy,
-            Busy::Closed => Self::Stopped,
-        }
-    }
 }
 
 /// A block that has become final on this node.
@@ -353,7 +319,6 @@ pub struct Group {
     author: Arc<Author>,
     port: Arc<Port>,
     live: Arc<ArcSwap<Live>>,
-    thread: Mutex<Option<JoinHandle<()>>>,
 }
 
 /// A channel for [`Opening::events`].
@@ -411,9 +376,8 @@ impl Group {
             from_checkpoint: opening.from_checkpoint,
             snapshot_blocks: SNAPSHOT_BLOCKS,
         };
-        let clock = Clock::start();
-        let mut env = Env { now: clock.now(), rng: rng() };
-        let (driver, first) = GroupDriver::open(&mut env, config, recovered, store)
+        let mut timer = Timer::start();
+        let (driver, first) = GroupDriver::open(&mut timer.env, config, recovered, store)
             .map_err(|source| GroupError::Replica { group, source })?;
         let port = Arc::new(Port::new(group));
         // The first turn tells who leads.
@@ -422,30 +386,26 @@ impl Group {
         crate::clocks::check_block(group, live.status.last_update);
         let live = Arc::new(ArcSwap::from_pointee(live));
         let author = Arc::clone(driver.replica().author());
-        let mut host = Host {
+        let mut worker = BlockWorker {
             group,
             label: group.to_string(),
             driver,
-            env,
-            clock,
+            timer,
             port: Arc::clone(&port),
             live: Arc::clone(&live),
             network: opening.network,
             keeper,
             events: opening.events,
             drops: opening.drops,
-            waiting: BTreeMap::new(),
-            next_ticket: 0,
-            wake: None,
+            callers: Callers::new(),
             limit: limit::Limit::new(opening.max_ledger, opening.parallel, opening.archive),
         };
         waiting::opened(group);
         // The first outputs are dispatched before the caller has the handle, so that the first
         // answers are there at once.
-        host.dispatch(first);
-        let closing = Arc::clone(&port);
-        let ended = move || closing.queues.close();
-        let thread = host::start(group, opening.died, ended, move || host.run())
+        worker.dispatch(first);
+        port.host
+            .start(group, worker, opening.died)
             .map_err(|source| GroupError::Thread { group, source })?;
         Ok(Self {
             descriptor: opening.descriptor,
@@ -455,7 +415,6 @@ impl Group {
             author,
             port,
             live,
-            thread: Mutex::new(Some(thread)),
         })
     }
 
@@ -520,7 +479,7 @@ impl Group {
             return Err(AskError::Clock(why));
         }
         let (answer, wait) = oneshot::channel();
-        self.port.queues.command((command, answer))?;
+        self.port.host.commands([((command, answer), false)]).map_err(|(_, busy)| busy)?;
         let reply = wait.await.map_err(|_| AskError::Stopped)??;
         Ok(pick(reply).expect("each command has one kind of reply"))
     }
@@ -589,85 +548,68 @@ impl Group {
         &self,
         read: impl FnOnce(&Ledger<'_>) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<T, AskError> {
-        let (answer, wait) = oneshot::channel();
-        self.port.queues.query(Box::new(move |ledger| drop(answer.send(read(ledger)))))?;
-        Ok(wait.await.map_err(|_| AskError::Stopped)??)
+        Ok(self.port.host.read(|worker| read(&worker.driver.ledger())).await??)
     }
 
     /// Tells the group's peers that this member leaves, and ends the thread. Blocks until it has
     /// ended.
     pub fn stop(&self) {
-        self.port.queues.close();
-        if let Some(thread) = self.thread.lock().take() {
-            // The thread has already reported any panic.
-            let _ = thread.join();
+        if self.port.host.stop() {
             waiting::closed(self.id(), self.live().status.waiting_for.as_ref());
         }
     }
 }
 
 /// The state that the group's thread owns.
-struct Host {
+struct BlockWorker {
     group: GroupId,
     label: String,
     driver: GroupDriver,
-    env: Env,
-    clock: Clock,
+    timer: Timer,
     port: Arc<Port>,
     live: Arc<ArcSwap<Live>>,
     network: Network,
     keeper: Keeper,
     events: broadcast::Sender<Committed>,
     drops: Drops,
-    waiting: BTreeMap<Ticket, CommandAnswer>,
-    next_ticket: u64,
-    wake: Option<Time>,
+    callers: Callers<CommandAnswer>,
     limit: limit::Limit,
 }
 
-impl Host {
-    fn run(&mut self) {
-        loop {
-            let wait = self.wake.map(|time| self.clock.until(time));
-            let Some(work) = self.port.queues.take(Next { wait, ..Next::default() }) else { break };
-            self.turn(work);
-        }
-        let goodbye = vec![Input::Command(self.ticket(), Command::Leave)];
-        self.env.now = self.clock.now();
-        let turn = self.driver.turn(&mut self.env, goodbye);
-        self.dispatch(turn);
-        self.keeper.end(&self.driver);
-        self.waiting.clear();
-        tracing::info!(group = %self.group, "group stopped");
-    }
+impl Worker for BlockWorker {
+    type Input = Input<Message>;
+    type Command = (Command, CommandAnswer);
 
-    fn ticket(&mut self) -> Ticket {
-        self.next_ticket += 1;
-        Ticket(self.next_ticket)
-    }
-
-    fn turn(&mut self, work: Work) {
-        self.env.now = self.clock.now();
-        let mut inputs = work.inputs;
-        for (command, answer) in work.commands {
-            let ticket = self.ticket();
-            self.waiting.insert(ticket, answer);
-            inputs.push(Input::Command(ticket, command));
+    fn turn(&mut self, mut inputs: Vec<Self::Input>, commands: Vec<Self::Command>) {
+        for (command, caller) in commands {
+            inputs.push(Input::Command(self.callers.add(caller), command));
         }
-        let due = self.wake.is_some_and(|time| time <= self.env.now);
-        if due {
+        if self.timer.tick() {
             inputs.push(Input::Wake);
         }
         if !inputs.is_empty() {
-            let turn = self.driver.turn(&mut self.env, inputs);
+            let turn = self.driver.turn(&mut self.timer.env, inputs);
             self.dispatch(turn);
             self.limit_ledger();
         }
-        for read in work.queries {
-            read(&self.driver.ledger());
-        }
     }
 
+    fn next(&self) -> Next {
+        Next { wait: self.timer.wait(), ..Next::default() }
+    }
+
+    fn end(&mut self) {
+        self.timer.tick();
+        // No caller has this ticket.
+        let goodbye = vec![Input::Command(Ticket(0), Command::Leave)];
+        let turn = self.driver.turn(&mut self.timer.env, goodbye);
+        self.dispatch(turn);
+        self.keeper.end(&self.driver);
+        tracing::info!(group = %self.group, "group stopped");
+    }
+}
+
+impl BlockWorker {
     fn dispatch(&mut self, turn: Turn) {
         self.keeper.follow(&self.driver);
         // Before the outputs, so that a removed member's streams do not get the blocks of this turn.
@@ -678,26 +620,19 @@ impl Host {
         for output in turn.outputs {
             match output {
                 // Asking for the bytes signs the packet, so it is signed on this thread.
-                Output::Send { to, packet } => self.send(&to, Arc::clone(packet.bytes())),
+                Output::Send { to, packet } => {
+                    send(&self.network, self.group, &to, Arc::clone(packet.bytes()))
+                }
                 Output::Reply(ticket, reply) => {
-                    if let Some(answer) = self.waiting.remove(&ticket) {
+                    if let Some(answer) = self.callers.waiting.remove(&ticket) {
                         let _ = answer.send(reply);
                     }
                 }
                 Output::Notice(notice) => self.notice(notice),
             }
         }
-        self.wake = turn.wake;
+        self.timer.wake = turn.wake;
         self.publish(turn.stalled);
-    }
-
-    fn send(&self, to: &Address, packet: Arc<[u8]>) {
-        match to {
-            Address::Member(member) => self.network.send_to_member(self.group, member, packet),
-            Address::Peer(peer) => self.network.send_to_peer(self.group, peer, packet),
-            Address::Everybody => self.network.gossip(self.group, packet),
-            Address::Somebody => self.network.send_to_somebody(self.group, packet),
-        }
     }
 
     fn publish(&self, stalled: Option<String>) {
@@ -707,7 +642,8 @@ impl Host {
         let keeps_trxs = self.driver.replica().keeps_gossip();
         self.port.keeps_trxs.store(keeps_trxs, atomic::Ordering::Relaxed);
         let backlog = self.driver.replica().retry_ms();
-        let full_until = backlog.map_or(0, |retry_ms| self.env.now.0.saturating_add(retry_ms));
+        let full_until =
+            backlog.map_or(0, |retry_ms| self.timer.env.now.0.saturating_add(retry_ms));
         self.port.full_until.store(full_until, atomic::Ordering::Relaxed);
         let before = self.live.load();
         if before.status == status && before.stalled == stalled {
@@ -717,20 +653,14 @@ impl Host {
             let (head, epoch, behind) = (status.head, status.epoch, status.syncing);
             tracing::debug!(group = %self.group, %head, %epoch, behind, "head");
         }
-        match (&before.stalled, &stalled) {
-            (None, Some(reason)) => {
-                tracing::error!(group = %self.group, reason, "nothing can be written: stalled");
-            }
-            (Some(_), None) => tracing::info!(group = %self.group, "writing again"),
-            _ => {}
-        }
+        log_stall(self.group, before.stalled.as_deref(), stalled.as_deref());
         if let Some(led) = status.leadership
             && (before.status.leadership, before.status.view) != (status.leadership, status.view)
         {
             let (leader, regency) = (led.leader, led.regency);
             let producer = self.driver.replica().view().and_then(|view| view.producer(leader));
             if let Some(producer) = producer {
-                let (leader, since) = (producer.member, self.env.now.0);
+                let (leader, since) = (producer.member, self.timer.env.now.0);
                 self.port.note_leader(Led { view: status.view, regency, leader, since });
             }
             tracing::info!(group = %self.group, %leader, regency, "a producer leads");
@@ -749,16 +679,8 @@ impl Host {
         metrics::gauge!("quorate_block", "group" => label()).set(status.head.0 as f64);
         metrics::gauge!("quorate_pool_trxs", "group" => label()).set(status.pool as f64);
         metrics::gauge!("quorate_view", "group" => label()).set(status.view.0 as f64);
-        metrics::gauge!("quorate_stalled", "group" => label()).set(if stalled.is_some() {
-            1.0
-        } else {
-            0.0
-        });
-        metrics::gauge!("quorate_syncing", "group" => label()).set(if status.syncing {
-            1.0
-        } else {
-            0.0
-        });
+        metrics::gauge!("quorate_stalled", "group" => label()).set(f64::from(stalled.is_some()));
+        metrics::gauge!("quorate_syncing", "group" => label()).set(f64::from(status.syncing));
         self.live.store(Arc::new(Live { status, stalled }));
     }
 }

@@ -22,12 +22,13 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-pub use self::follower::{Finality, Follower, Located, Unanswered};
+pub use self::follower::{Finality, Follower};
 use self::main::Main;
 pub use self::main::{read_main, submit};
 pub use self::pruning::PruneError;
 use crate::config::ParallelConfig;
-use crate::group::{AskError, Committed};
+use crate::groups::AskError;
+use crate::groups::blocks::Committed;
 use crate::node::{End, Hosted, ends_node};
 
 /// Largest number of parallel chains that a node follows. The log names further ones.

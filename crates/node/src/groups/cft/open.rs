@@ -11,10 +11,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread::JoinHandle;
 
 use arc_swap::ArcSwap;
-use quorate_consensus::core::Env;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::sha256;
 use quorate_ledger::ccf::maps::GENESIS_BLOCK;
@@ -28,14 +26,13 @@ use quorate_storage::disk::{DiskError, RealDisk};
 use quorate_storage::error::{OpenError as LogError, StoreError};
 use tokio::sync::{mpsc, watch};
 
-use super::host::{self, Figures, Host};
 use super::identity::Identity;
 use super::keys::{KeyError, NodeKeys};
 use super::log;
-use super::seat::Seat;
+use super::worker::{self, CftWorker, Figures};
 use super::{Live, files, known};
 use crate::config::{Restart, ServiceConfig};
-use crate::host::{Clock, Died, rng, start as start_thread};
+use crate::groups::{Callers, Died, Host, Timer, rng};
 use crate::keystore::{GroupKeys, Keystore, KeystoreError, Membership, ServiceKeys};
 use crate::p2p::Network;
 
@@ -186,13 +183,11 @@ pub struct Opening {
 }
 
 /// A running member.
-pub struct Started {
-    /// The seat, which takes its work.
-    pub seat: Arc<Seat>,
+pub(super) struct Started {
+    /// The host, which takes its work.
+    pub host: Arc<Host<CftWorker>>,
     /// Its status, and whether it is stalled.
     pub live: Arc<ArcSwap<Live>>,
-    /// Its thread.
-    pub thread: JoinHandle<()>,
     /// Changes when the log has other PARALLEL trxs than before.
     pub parallel: watch::Receiver<u64>,
     /// The last committed transaction.
@@ -203,7 +198,7 @@ pub struct Started {
 ///
 /// # Errors
 /// [`ServiceError`].
-pub fn start(opening: Opening) -> Result<Started, ServiceError> {
+pub(super) fn start(opening: Opening) -> Result<Started, ServiceError> {
     let group = opening.descriptor.id;
     let identity = Identity::new(Arc::clone(&opening.keystore), group);
     end_recovery(&opening.keystore, group)?;
@@ -218,24 +213,22 @@ pub fn start(opening: Opening) -> Result<Started, ServiceError> {
         .map_err(|source| unreadable(group, source))?;
     log.write_snapshots_aside(RealDisk::existing(&opening.dir))
         .map_err(|source| ServiceError::Thread { group, source })?;
-    let clock = Clock::start();
-    let mut env = Env { now: clock.now(), rng: rng() };
-    let (keys, begin) = begin(&opening, &identity, kept_keys, &found, env.now.0)?;
+    let mut timer = Timer::start();
+    let (keys, begin) = begin(&opening, &identity, kept_keys, &found, timer.env.now.0)?;
     let recovered = log.recovered(&found).map_err(|source| ServiceError::Read { group, source })?;
     let peer = PeerRef(opening.network.peer_id().to_bytes().into());
     let config = opening.config.apply(Config::new(group, peer, opening.rpc_address));
-    let (driver, first) = CftDriver::open(&mut env, config, begin, keys, recovered, log)
+    let (driver, first) = CftDriver::open(&mut timer.env, config, begin, keys, recovered, log)
         .map_err(|source| ServiceError::Member { group, source })?;
-    let live = Arc::new(ArcSwap::from_pointee(host::first(&driver)));
+    let live = Arc::new(ArcSwap::from_pointee(worker::first(&driver)));
     let (answers, to_deliver) = mpsc::unbounded_channel();
-    tokio::spawn(host::deliver(to_deliver));
+    tokio::spawn(worker::deliver(to_deliver));
     let (changes, parallel) = watch::channel(0);
     let (committed, commits) = watch::channel(0);
-    let mut host = Host {
+    let mut worker = CftWorker {
         group,
         driver,
-        env,
-        clock,
+        timer,
         live: Arc::clone(&live),
         network: opening.network,
         identity,
@@ -243,9 +236,7 @@ pub fn start(opening: Opening) -> Result<Started, ServiceError> {
         known: opening.dir.join(known::FILE),
         answers,
         figures: Figures::new(group),
-        waiting: BTreeMap::new(),
-        next_ticket: 0,
-        wake: None,
+        callers: Callers::new(),
         stalled_at: None,
         unkept: None,
         parallel: changes,
@@ -255,12 +246,11 @@ pub fn start(opening: Opening) -> Result<Started, ServiceError> {
     };
     // The first outputs are dispatched before the caller has the handle, so that the first state is
     // there at once.
-    host.dispatch(first);
-    let seat = Arc::new(Seat::new(host));
-    let (closing, running) = (Arc::clone(&seat), Arc::clone(&seat));
-    let thread = start_thread(group, opening.died, move || closing.close(), move || running.run())
+    worker.dispatch(first);
+    let host = Host::new(worker::LIMITS);
+    host.start(group, worker, opening.died)
         .map_err(|source| ServiceError::Thread { group, source })?;
-    Ok(Started { seat, live, thread, parallel, commits })
+    Ok(Started { host, live, parallel, commits })
 }
 
 /// The error for a log that cannot be opened. An error of the disk does not mean that the log is

@@ -6,9 +6,9 @@ use quorate_ledger::proto::ChangeConsensusResultBundle;
 use quorate_replica::api::Notice;
 use quorate_replica::change::answers::answers;
 
-use super::{Committed, Host};
+use super::{BlockWorker, Committed};
 
-impl Host {
+impl BlockWorker {
     /// The participants that did not answer a consensus change in the ledger.
     fn unanswered(&self, req_id: &str) -> String {
         let proofs = self.driver.ledger().proofs().unwrap_or_default();
@@ -26,7 +26,7 @@ impl Host {
                 metrics::counter!("quorate_blocks_total", "group" => label()).increment(1);
                 metrics::counter!("quorate_trxs_total", "group" => label())
                     .increment(block.trxs.len() as u64);
-                let behind = self.env.now.0 as f64 - block.header.timestamp as f64 / 1e6;
+                let behind = self.timer.env.now.0 as f64 - block.header.timestamp as f64 / 1e6;
                 metrics::histogram!("quorate_commit_delay_seconds", "group" => label())
                     .record(behind.max(0.0) / 1e3);
                 // Copies of these trxs may still arrive by gossip. Their signatures need no second

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use tokio::runtime::Handle;
 
-use super::Host;
+use super::BlockWorker;
 use crate::archive::Archive;
-use crate::parallel::{Followers, PruneError};
+use crate::groups::parallel::{Followers, PruneError};
 
 /// How large the ledger may become.
 pub(super) struct Limit {
@@ -28,7 +28,7 @@ impl Limit {
     }
 }
 
-impl Host {
+impl BlockWorker {
     /// Removes old blocks if the ledger is larger than the operator allows, as soon as the archive has said that it has
     /// them.
     pub(super) fn limit_ledger(&mut self) {

@@ -1,10 +1,8 @@
 //! The turns of one member: takes inputs, runs the driver, and dispatches its outputs.
 //!
-//! The driver handles all waiting packets and commands in one turn, so one write to the disk covers
-//! them all. The answers of a turn go to the runtime in one batch, because waking the runtime takes
+//! The answers of a turn go to the runtime in one batch, because waking the runtime takes
 //! as long for one answer as for many.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
@@ -12,12 +10,10 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use metrics::{Counter, Gauge, Histogram};
-use quorate_consensus::core::{Env, Time};
+use quorate_consensus::core::Time;
 use quorate_consensus::raft::Role;
 use quorate_ledger::ids::GroupId;
-use quorate_replica::cft::api::{
-    Address, Admission, Code, Error, Input, Notice, Output, Reply, Ticket,
-};
+use quorate_replica::cft::api::{Admission, Code, Command, Error, Input, Notice, Output, Reply};
 use quorate_replica::cft::{CftDriver, CftLedger, Chores, Turn};
 use quorate_storage::background;
 use quorate_storage::cft::Reader;
@@ -30,9 +26,20 @@ use super::identity::Identity;
 use super::keys::NodeKeys;
 use super::known;
 use super::log::DiskLog;
-use super::seat::Jobs;
-use crate::host::{Clock, Next};
+use crate::groups::{AtOnce, Callers, Limits, Next, Timer, Worker, log_stall, send};
 use crate::p2p::Network;
+
+/// The limits of the waiting work. One turn takes all waiting commands.
+pub const LIMITS: Limits = Limits {
+    packets: 16_384,
+    packet_bytes: 64 * 1024 * 1024,
+    commands: 16_384,
+    queries: 4096,
+    turn_inputs: 32_768,
+    turn_queries: 64,
+    at_once: AtOnce { items: 8, bytes: 8 * 1024, turn: Duration::from_millis(1) },
+    look: Duration::from_micros(100),
+};
 
 /// How long a caller waits whose request was accepted before the disk failed, in milliseconds.
 /// Later requests are refused at once.
@@ -64,8 +71,6 @@ pub enum CommandAnswer {
 
 /// What callers can read of a member.
 pub type Ledger<'a> = CftLedger<'a, NodeKeys, DiskLog>;
-/// A read that sends its own answer.
-pub type Read = Box<dyn FnOnce(&Ledger<'_>) + Send>;
 /// The answers of one turn, each with its caller.
 pub type Answers = Vec<(CommandAnswer, Outcome)>;
 
@@ -109,11 +114,10 @@ impl Figures {
 }
 
 /// A member with everything that its turns need.
-pub struct Host {
+pub(super) struct CftWorker {
     pub group: GroupId,
     pub driver: Driver,
-    pub env: Env,
-    pub clock: Clock,
+    pub timer: Timer,
     pub live: Arc<ArcSwap<Live>>,
     pub network: Network,
     pub identity: Identity,
@@ -123,9 +127,7 @@ pub struct Host {
     pub known: PathBuf,
     pub answers: mpsc::UnboundedSender<Answers>,
     pub figures: Figures,
-    pub waiting: BTreeMap<Ticket, CommandAnswer>,
-    pub next_ticket: u64,
-    pub wake: Option<Time>,
+    pub callers: Callers<CommandAnswer>,
     /// When the disk began to refuse writes. `None` while it accepts them.
     pub stalled_at: Option<Time>,
     /// The secrets that the service has given this node, while the keystore cannot store them.
@@ -183,50 +185,43 @@ pub async fn deliver(mut answers: mpsc::UnboundedReceiver<Answers>) {
     }
 }
 
-impl Host {
-    /// What is known about the next turn.
-    pub fn next(&self) -> Next {
+impl Worker for CftWorker {
+    type Input = Input;
+    type Command = (Command, CommandAnswer);
+
+    fn next(&self) -> Next {
         let look = (!self.aside.is_empty()).then_some(ASIDE_LOOK);
         Next {
-            wait: self.wake.map(|time| self.clock.until(time)).into_iter().chain(look).min(),
+            wait: self.timer.wait().into_iter().chain(look).min(),
             holds: self.driver.holds_writes(),
             long: self.driver.may_take_long(),
         }
     }
 
-    /// How much postponed work there is for [`settle`](Self::settle).
-    pub fn chores(&self) -> Chores {
+    fn chores(&self) -> Chores {
         self.driver.chores()
     }
 
-    /// Does the work that turns have postponed because no caller waits for it
-    /// ([`CftDriver::settle`]).
-    pub fn settle(&mut self) {
-        if let Some(again) = self.driver.settle(self.clock.now()) {
-            self.wake = Some(self.wake.map_or(again, |wake| wake.min(again)));
+    fn settle(&mut self) {
+        if let Some(again) = self.driver.settle(self.timer.clock.now()) {
+            self.timer.wake = Some(self.timer.wake.map_or(again, |wake| wake.min(again)));
         }
     }
 
-    /// Takes one turn.
-    pub fn turn(&mut self, work: Jobs) {
+    fn turn(&mut self, mut inputs: Vec<Input>, commands: Vec<Self::Command>) {
         let start = Instant::now();
-        self.env.now = self.clock.now();
-        let mut inputs = work.inputs;
-        if !work.commands.is_empty() {
-            self.figures.batches.record(work.commands.len() as f64);
-            self.figures.commands.increment(work.commands.len() as u64);
+        if !commands.is_empty() {
+            self.figures.batches.record(commands.len() as f64);
+            self.figures.commands.increment(commands.len() as u64);
         }
-        inputs.reserve(work.commands.len() + 1);
-        for (command, answer) in work.commands {
-            self.next_ticket += 1;
-            let ticket = Ticket(self.next_ticket);
-            self.waiting.insert(ticket, answer);
-            inputs.push(Input::Command(ticket, command));
+        inputs.reserve(commands.len() + 1);
+        for (command, answer) in commands {
+            inputs.push(Input::Command(self.callers.add(answer), command));
         }
         // A thread that has panicked has already reported that. The member can do without its result.
         let ended = self.aside.extract_if(.., |thread| thread.is_finished());
         inputs.extend(ended.filter_map(|thread| thread.join().ok()));
-        if self.wake.is_some_and(|time| time <= self.env.now) {
+        if self.timer.tick() {
             inputs.push(Input::Wake);
         }
         if !inputs.is_empty() {
@@ -238,21 +233,20 @@ impl Host {
                     send(network, group, &to, packet);
                 }
             };
-            let turn = self.driver.turn(&mut self.env, inputs, Some(&mut send));
+            let turn = self.driver.turn(&mut self.timer.env, inputs, Some(&mut send));
             self.dispatch(turn);
             self.figures.turns.record(start.elapsed());
         }
-        for read in work.queries {
-            read(&self.driver.ledger());
-        }
     }
+}
 
+impl CftWorker {
     /// Dispatches the outputs of a turn.
     pub fn dispatch(&mut self, turn: Turn) {
         for trace in &turn.trace {
             tracing::trace!(group = %self.group, line = trace.line, "{}", trace.text);
         }
-        if let Some(unkept) = self.unkept.take_if(|unkept| unkept.again <= self.env.now) {
+        if let Some(unkept) = self.unkept.take_if(|unkept| unkept.again <= self.timer.env.now) {
             self.keep(unkept.admission);
         }
         let mut answers = Vec::new();
@@ -261,7 +255,7 @@ impl Host {
                 Output::Send { .. } if self.unkept.is_some() => {}
                 Output::Send { to, packet } => send(&self.network, self.group, &to, packet),
                 Output::Reply(ticket, reply) => {
-                    if let Some(answer) = self.waiting.remove(&ticket) {
+                    if let Some(answer) = self.callers.waiting.remove(&ticket) {
                         answers.push((answer, reply));
                     }
                 }
@@ -286,7 +280,7 @@ impl Host {
             let _ = self.answers.send(answers);
         }
         let again = self.unkept.as_ref().map(|unkept| unkept.again);
-        self.wake = turn.wake.into_iter().chain(again).min();
+        self.timer.wake = turn.wake.into_iter().chain(again).min();
         let unkept = self.unkept.as_ref().map(|unkept| unkept.reason.clone());
         self.publish(turn.stalled.or(unkept));
         if self.driver.log().inner().is_damaged() {
@@ -308,15 +302,15 @@ impl Host {
             self.stalled_at = None;
             return;
         };
-        let since = *self.stalled_at.get_or_insert(self.env.now);
-        if self.env.now < since.after(STALL_PATIENCE_MS) {
+        let since = *self.stalled_at.get_or_insert(self.timer.env.now);
+        if self.timer.env.now < since.after(STALL_PATIENCE_MS) {
             return;
         }
         let message = format!(
             "the node cannot write now: {reason}; the request may be carried out when it can again"
         );
         let error = Error::new(Code::TransactionReplicationFailed, message);
-        let waiting = std::mem::take(&mut self.waiting).into_values();
+        let waiting = std::mem::take(&mut self.callers.waiting).into_values();
         answers.extend(waiting.map(|answer| (answer, Err(error.clone()))));
     }
 
@@ -326,7 +320,7 @@ impl Host {
             Ok(()) => tracing::info!(group = %self.group, "admitted to the service"),
             Err(error) => {
                 let reason = format!("the secrets of the service cannot be kept: {error}");
-                let again = self.env.now.after(KEEP_AGAIN_MS);
+                let again = self.timer.env.now.after(KEEP_AGAIN_MS);
                 self.unkept = Some(Unkept { admission, reason, again });
             }
         }
@@ -338,13 +332,7 @@ impl Host {
         if before.status == status && before.stalled == stalled {
             return;
         }
-        match (&before.stalled, &stalled) {
-            (None, Some(reason)) => {
-                tracing::error!(group = %self.group, reason, "nothing can be written: stalled");
-            }
-            (Some(_), None) => tracing::info!(group = %self.group, "writing again"),
-            _ => {}
-        }
+        log_stall(self.group, before.stalled.as_deref(), stalled.as_deref());
         let (was, is) = (before.status.waiting_for.as_ref(), status.waiting_for.as_ref());
         crate::waiting::tell(self.group, was, is);
         let flag = |on: bool| if on { 1.0 } else { 0.0 };
@@ -354,7 +342,8 @@ impl Host {
         self.figures.leads.set(flag(status.role == Some(Role::Leader)));
         self.figures.stalled.set(flag(stalled.is_some()));
         let news = before.committed() != status.committed;
-        let now_ns = i64::try_from(self.env.now.0.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
+        let now_ns =
+            i64::try_from(self.timer.env.now.0.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
         let updated_ns = if news { now_ns } else { before.updated_ns };
         let nodes = Arc::clone(&before.nodes);
         self.live.store(Arc::new(Live { status, stalled, nodes, updated_ns }));
@@ -414,15 +403,6 @@ fn patiently(reader: &Reader<RealDisk>, from: u64) -> Result<Vec<Arc<[u8]>>, Sto
         }
     }
     reader.entries(from)
-}
-
-fn send(network: &Network, group: GroupId, to: &Address, packet: Arc<[u8]>) {
-    match to {
-        Address::Member(member) => network.send_to_member(group, member, packet),
-        Address::Peer(peer) => network.send_to_peer(group, peer, packet),
-        Address::Everybody => network.gossip(group, packet),
-        Address::Somebody => network.send_to_somebody(group, packet),
-    }
 }
 
 /// The state that is shown of a member before its first turn.

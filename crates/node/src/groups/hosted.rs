@@ -6,8 +6,8 @@ use std::sync::Arc;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
 
-use crate::cft::Service;
-use crate::group::Group;
+use crate::groups::blocks::Group;
+use crate::groups::cft::Service;
 use crate::keystore::GroupKeys;
 
 /// A group of any kind.
@@ -69,7 +69,7 @@ impl Hosted {
     }
 
     /// Whether the data with which a new group begins are durable.
-    pub(super) fn is_durable(&self) -> bool {
+    pub(crate) fn is_durable(&self) -> bool {
         match self {
             Self::Group(group) => group.live().status.ready,
             Self::Service(service) => service.live().status.last.seqno > 0,
@@ -77,7 +77,7 @@ impl Hosted {
     }
 
     /// Ends the group's thread. Blocks until it has ended.
-    pub(super) fn stop(&self) {
+    pub(crate) fn stop(&self) {
         match self {
             Self::Group(group) => group.stop(),
             Self::Service(service) => service.stop(),

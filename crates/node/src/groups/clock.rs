@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use quorate_consensus::core::Time;
+use quorate_consensus::core::{Env, Time};
 
 /// Nanoseconds in a millisecond.
 const MS: u64 = 1_000_000;
@@ -56,6 +56,35 @@ impl Clock {
         };
         self.last.set((own, elapsed.max(then)));
         own / MS
+    }
+}
+
+/// The time and randomness of a member's turns.
+pub struct Timer {
+    /// The source of `env.now`.
+    pub clock: Clock,
+    /// What the driver gets.
+    pub env: Env,
+    /// When the driver wants its next turn.
+    pub wake: Option<Time>,
+}
+
+impl Timer {
+    /// Starts at the wall clock's time, with no turn due.
+    pub fn start() -> Self {
+        let clock = Clock::start();
+        Self { env: Env { now: clock.now(), rng: super::rng() }, clock, wake: None }
+    }
+
+    /// Sets the time of a turn. Returns whether the driver has asked for a turn by then.
+    pub fn tick(&mut self) -> bool {
+        self.env.now = self.clock.now();
+        self.wake.is_some_and(|time| time <= self.env.now)
+    }
+
+    /// How long it is until the driver wants its next turn.
+    pub fn wait(&self) -> Option<Duration> {
+        self.wake.map(|time| self.clock.until(time))
     }
 }
 

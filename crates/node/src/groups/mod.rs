@@ -1,0 +1,109 @@
+//! Runs groups and parallel chains, each on a thread of its own.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | `host` | the thread, its turns and the reads between them, for all kinds |
+//! | `inbox` | the bounded queues in front of a host |
+//! | [`blocks`], [`cft`], [`parallel`] | for each kind: the handle that callers use, and the worker that dispatches the driver's outputs |
+//! | `hosted` | the handle of a group of any kind |
+//! | `clock`, `look` | the time of turns, and polling before a thread sleeps |
+
+pub mod blocks;
+pub mod cft;
+mod clock;
+mod host;
+mod hosted;
+mod inbox;
+mod look;
+pub mod parallel;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_ledger::ids::GroupId;
+use quorate_replica::api::{Address, CommandError, QueryError, Ticket};
+use rand_chacha::ChaCha20Rng;
+use rand_core::SeedableRng as _;
+
+use self::clock::{Clock, Timer};
+use self::host::{Host, Worker};
+pub use self::hosted::Hosted;
+use self::inbox::{AtOnce, Busy, Class, Limits, Next};
+use crate::p2p::Network;
+
+/// Called with the reason if a group's thread ends because of a mistake in the program.
+pub type Died = Box<dyn FnOnce(String) + Send>;
+
+/// Why a request to a group has no answer.
+#[derive(Debug, thiserror::Error)]
+pub enum AskError {
+    /// The command was refused.
+    #[error(transparent)]
+    Command(#[from] CommandError),
+    /// The query has no answer.
+    #[error(transparent)]
+    Query(#[from] QueryError),
+    /// A `cft` group has refused the request, or cannot answer now.
+    #[error(transparent)]
+    Service(#[from] quorate_replica::cft::api::Error),
+    /// This machine's clock is so wrong that producers would refuse every trx.
+    #[error("{0}")]
+    Clock(String),
+    /// Too many requests wait.
+    #[error("too many requests wait for this group")]
+    Busy,
+    /// The group has been stopped.
+    #[error("the group has been stopped")]
+    Stopped,
+}
+
+impl From<Busy> for AskError {
+    fn from(busy: Busy) -> Self {
+        match busy {
+            Busy::Full => Self::Busy,
+            Busy::Closed => Self::Stopped,
+        }
+    }
+}
+
+/// A random generator for one group.
+pub(crate) fn rng() -> ChaCha20Rng {
+    ChaCha20Rng::from_rng(&mut rand::rng())
+}
+
+/// The callers that wait for the replies to their commands.
+struct Callers<A> {
+    waiting: BTreeMap<Ticket, A>,
+    last: u64,
+}
+
+impl<A> Callers<A> {
+    const fn new() -> Self {
+        Self { waiting: BTreeMap::new(), last: 0 }
+    }
+
+    /// Returns the ticket for the caller's command. Tickets begin with 1.
+    fn add(&mut self, caller: A) -> Ticket {
+        self.last += 1;
+        self.waiting.insert(Ticket(self.last), caller);
+        Ticket(self.last)
+    }
+}
+
+fn send(network: &Network, group: GroupId, to: &Address, packet: Arc<[u8]>) {
+    match to {
+        Address::Member(member) => network.send_to_member(group, member, packet),
+        Address::Peer(peer) => network.send_to_peer(group, peer, packet),
+        Address::Everybody => network.gossip(group, packet),
+        Address::Somebody => network.send_to_somebody(group, packet),
+    }
+}
+
+/// Logs that a driver has stalled, or writes again.
+fn log_stall(group: GroupId, before: Option<&str>, now: Option<&str>) {
+    match (before, now) {
+        (None, Some(reason)) => tracing::error!(%group, reason, "nothing can be written: stalled"),
+        (Some(_), None) => tracing::info!(%group, "writing again"),
+        _ => {}
+    }
+}
