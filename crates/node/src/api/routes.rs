@@ -40,6 +40,7 @@ pub struct Field {
 }
 
 /// One path with one method.
+#[derive(Clone)]
 pub struct Endpoint {
     /// The path as axum writes it. A trailing slash is also accepted.
     pub path: Cow<'static, str>,
@@ -67,6 +68,7 @@ pub const fn may(name: &'static str, kind: &'static str) -> Field {
     Field { name, kind, required: false }
 }
 
+/// One line of a table of routes: method and path, access, handler, summary, fields, answer.
 macro_rules! endpoint {
     ($method:ident $path:literal, $access:ident, $handler:path, $summary:literal,
      [$($field:expr),*], $answer:literal) => {
@@ -75,6 +77,8 @@ macro_rules! endpoint {
     };
     (GET $($rest:tt)*) => { $crate::api::routes::endpoint!(@ Get, get, $($rest)*) };
     (POST $($rest:tt)*) => { $crate::api::routes::endpoint!(@ Post, post, $($rest)*) };
+    (PUT $($rest:tt)*) => { $crate::api::routes::endpoint!(@ Put, put, $($rest)*) };
+    (HEAD $($rest:tt)*) => { $crate::api::routes::endpoint!(@ Head, head, $($rest)*) };
     (DELETE $($rest:tt)*) => { $crate::api::routes::endpoint!(@ Delete, delete, $($rest)*) };
     (@ $method:ident, $route:ident, $path:literal, $access:ident, $handler:path, $summary:literal,
      $fields:expr, $answer:literal) => {
