@@ -5,6 +5,7 @@ pub mod stream;
 
 use std::time::Duration;
 
+use quorate_node::Cause;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -36,6 +37,8 @@ pub enum ApiError {
         message: String,
         /// The node's code, if it gave one.
         code: String,
+        /// Which of the errors with this code it is, if the node says so.
+        cause: Option<Cause>,
         /// What the node says to do, if it says something.
         hint: String,
     },
@@ -77,7 +80,9 @@ fn refusal(path: &str, status: reqwest::StatusCode, body: &[u8]) -> ApiError {
     };
     let part = |key| value.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
     let (code, hint) = (part("code"), part("hint"));
-    ApiError::Refused { status: status.as_u16(), message, code, hint }
+    // A newer node may name a cause that this release does not know.
+    let cause = Cause::deserialize(&value["cause"]).ok();
+    ApiError::Refused { status: status.as_u16(), message, code, cause, hint }
 }
 
 impl From<ApiError> for CliError {
@@ -94,10 +99,10 @@ impl From<ApiError> for CliError {
                 let advice = tls::advice(&reason, "SSL_CERT_FILE=FILE");
                 Self::new(Kind::Unreachable, message).hint(advice.as_deref().unwrap_or(usual))
             }
-            ApiError::Refused { status, code, hint, .. } => {
+            ApiError::Refused { status, code, cause, hint, .. } => {
                 let error = Self::new(Kind::Refused, message)
                     .with(json!({ "status": status, "reason": code }));
-                match hint_for(status, &error.message) {
+                match cause.map_or_else(|| hint_for_code(status, &code), hint_for_cause) {
                     Some(hint) => error.hint(hint),
                     // The node's usual hints name documents of the API, which do not help users of commands.
                     None if hint.is_empty()
@@ -117,61 +122,50 @@ impl From<ApiError> for CliError {
 }
 
 /// What to do next in words of the command line; the node's own hints are about its API.
-fn hint_for(status: u16, message: &str) -> Option<&'static str> {
-    let message = message.to_lowercase();
-    let of_services = [
-        (
-            "written by the service itself",
-            "choose a map whose name does not begin with public:ccf. or public:quorate.",
-        ),
-        (
-            "no main service",
-            "`quorate group create --name NAME --consensus cft` makes a group, `quorate group join SEED` \
-             joins one; if the node is in several, name one with --group",
-        ),
-        ("has the name or id", "`quorate token list` shows the tokens"),
-        ("names no node", "name nodes by their ids; `quorate member list` shows them"),
-        ("is no transaction id", "an id is VIEW.SEQNO, as `quorate kv put` prints it"),
-        ("no change of the members", "`quorate member list` shows the members"),
-        (
-            "a change of the consensus raises it",
-            "`quorate consensus change GROUP --producer KEY` with the producers that there are does it",
-        ),
-        (
-            "cft groups have no users",
-            "leave --private out, or choose --consensus poa or --consensus bft",
-        ),
-        ("the body is over", "a value may have 1 MiB: split it over several keys"),
-    ];
-    if let Some((_, hint)) = of_services.into_iter().find(|(part, _)| message.contains(part)) {
-        return Some(hint);
-    }
-    // The node's own hint is better for a token that lacks a right or is suspended.
-    if status == 401 && !message.contains("suspended jwt") {
-        return Some(
+fn hint_for_code(status: u16, code: &str) -> Option<&'static str> {
+    Some(match code {
+        "group_not_found" => "`quorate group list` shows the groups of the node",
+        "not_owner" => "name the owner's node with --api URL",
+        "already_joined" => "the node is in the group already; `quorate group list` shows it",
+        _ if status == 401 => {
             "give a token of that node with --token or QUORATE_TOKEN; `quorate token create \
-             --data-dir DIR` makes one on its machine",
-        );
-    }
-    if message.contains("not exist") || message.contains("group not found") {
-        return Some("`quorate group list` shows the groups of the node");
-    }
-    if message.contains("only group owner") {
-        return Some("name the owner's node with --api URL");
-    }
-    if message.starts_with("user ") && message.contains("is not announced") {
-        return Some("run `quorate announce GROUP --as user` on the node of that key first");
-    }
-    if message.starts_with("user ") && message.contains("is not approved") {
-        return Some("`quorate group user list GROUP` shows the approved users");
-    }
-    if message.contains("is not announced") {
-        return Some("run `quorate announce GROUP --as producer` on the node of that key first");
-    }
-    if message.contains("already exist") {
-        return Some("the node is in the group already; `quorate group list` shows it");
-    }
-    None
+             --data-dir DIR` makes one on its machine"
+        }
+        _ => return None,
+    })
+}
+
+/// Like [`hint_for_code`], for an error that names its cause.
+fn hint_for_cause(cause: Cause) -> Option<&'static str> {
+    Some(match cause {
+        Cause::ProducerNotAnnounced => {
+            "run `quorate announce GROUP --as producer` on the node of that key first"
+        }
+        Cause::UserNotAnnounced => {
+            "run `quorate announce GROUP --as user` on the node of that key first"
+        }
+        Cause::UserNotApproved => "`quorate group user list GROUP` shows the approved users",
+        Cause::PrivateService => {
+            "leave --private out, or choose --consensus poa or --consensus bft"
+        }
+        Cause::OldBlockFormat => {
+            "`quorate consensus change GROUP --producer KEY` with the producers that there are does it"
+        }
+        Cause::UnknownToken => "`quorate token list` shows the tokens",
+        // The node's own hint names the command.
+        Cause::SuspendedToken => return None,
+        Cause::BodyTooLarge => "a value may have 1 MiB: split it over several keys",
+        Cause::ReservedMap => {
+            "choose a map whose name does not begin with public:ccf. or public:quorate."
+        }
+        Cause::NoMainService => {
+            "`quorate group create --name NAME --consensus cft` makes a group, `quorate group join SEED` \
+             joins one; if the node is in several, name one with --group"
+        }
+        Cause::InvalidTransactionId => "an id is VIEW.SEQNO, as `quorate kv put` prints it",
+        Cause::EmptyChange => "name nodes by their ids; `quorate member list` shows them",
+        Cause::NoChange => "`quorate member list` shows the members",
+    })
 }
 
 /// A group as `groups` shows it.
@@ -742,7 +736,22 @@ pub(crate) fn innermost(error: &dyn std::error::Error) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::Api;
+    use super::*;
+
+    #[test]
+    fn hints_follow_code_and_cause_and_not_the_message() {
+        let hint = |status, code: &str, cause: &str| {
+            let message = "the key `group not found` does not exist";
+            let body = json!({ "message": message, "code": code, "cause": cause, "hint": "own" });
+            let status = reqwest::StatusCode::from_u16(status).expect("a status");
+            CliError::from(refusal("/", status, body.to_string().as_bytes())).hint.expect("a hint")
+        };
+        assert_eq!(hint(400, "invalid_request", ""), "own");
+        assert_eq!(hint(401, "unauthorized", "suspended_token"), "own");
+        assert!(hint(401, "unauthorized", "").contains("--token"));
+        assert!(hint(400, "not_owner", "of_a_later_release").contains("--api"));
+        assert!(hint(400, "invalid_request", "user_not_announced").contains("--as user"));
+    }
 
     #[test]
     fn a_node_is_named_by_its_url_or_address() {

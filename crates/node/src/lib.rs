@@ -43,5 +43,5 @@ pub mod telemetry;
 pub mod verify;
 pub mod waiting;
 
-pub use api::token;
+pub use api::{Cause, token};
 pub use node::{Node, NodeError, NodeKind};

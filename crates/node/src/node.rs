@@ -155,6 +155,12 @@ pub enum NodeError {
     /// This release does not support it.
     #[error("{0}")]
     Unsupported(String),
+    /// A `cft` group cannot be private.
+    #[error(
+        "cft groups have no users who could be approved: choose consensus_type poa or bft for a \
+         private group, or encryption_type public"
+    )]
+    PrivateService,
     /// The node hosts as many groups as it may.
     #[error("this node hosts {MAX_GROUPS} groups already; leave one first")]
     TooManyGroups,

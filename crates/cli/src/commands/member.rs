@@ -372,6 +372,7 @@ mod tests {
             status: 409,
             message: "no".to_owned(),
             code: code.to_owned(),
+            cause: None,
             hint: String::new(),
         };
         for code in ["LastQuorum", "UnknownNode", "ChangeInProgress", "TooLate"] {

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::announce::{announced, key_of};
 use super::content::to_json;
 use super::input::Input;
-use super::{Answer, ApiError, Context};
+use super::{Answer, ApiError, Cause, Context};
 use crate::groups::blocks::Group;
 
 /// Shortest agreement tick, in milliseconds.
@@ -122,8 +122,12 @@ async fn producers(group: &Group, names: &[String]) -> Result<Vec<MemberPublicKe
         .iter()
         .zip(keys)
         .map(|(name, key)| {
-            key.filter(|key| *key == owner || known.contains(key.to_string().as_str()))
-                .ok_or_else(|| ApiError::invalid(format!("producer <{name}> is not announced")))
+            key.filter(|key| *key == owner || known.contains(key.to_string().as_str())).ok_or_else(
+                || {
+                    ApiError::invalid(format!("producer <{name}> is not announced"))
+                        .cause(Cause::ProducerNotAnnounced)
+                },
+            )
         })
         .collect()
 }

@@ -18,13 +18,47 @@ use crate::p2p::NetworkError;
 pub const RECOVER: &str = "stop the node, run `quorate recover --data-dir DIR --group GROUP`, and start it again; do not \
                            clear the group, because this node may have the only copy of its ledger";
 
-/// An error answer: `{"message", "code", "hint"}`.
+/// The field `cause` of an error. It tells apart errors that share a `code`, so that clients need
+/// not read the message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    /// The key has not announced itself as a producer.
+    ProducerNotAnnounced,
+    /// The key has not announced itself as a user.
+    UserNotAnnounced,
+    /// The owner has not approved the user.
+    UserNotApproved,
+    /// A `cft` group cannot be private.
+    PrivateService,
+    /// The group's block format has no parallel chains.
+    OldBlockFormat,
+    /// No valid token has this name or id.
+    UnknownToken,
+    /// A restore has suspended the token.
+    SuspendedToken,
+    /// The body is over 1 MiB.
+    BodyTooLarge,
+    /// Only the service itself writes this map.
+    ReservedMap,
+    /// The path names no group, and the node has no main service.
+    NoMainService,
+    /// The text is not of the form `VIEW.SEQNO`.
+    InvalidTransactionId,
+    /// The change of the members names no node.
+    EmptyChange,
+    /// No change of the members is in progress.
+    NoChange,
+}
+
+/// An error answer: `{"message", "code", "hint", "cause"?}`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ApiError {
     status: StatusCode,
     code: &'static str,
     message: String,
     hint: &'static str,
+    pub(super) cause: Option<Cause>,
     retry_seconds: Option<u64>,
 }
 
@@ -50,7 +84,19 @@ fn usual_hint(code: &str) -> &'static str {
 
 impl ApiError {
     fn new(status: StatusCode, code: &'static str, message: impl Into<String>) -> Self {
-        Self { status, code, message: message.into(), hint: usual_hint(code), retry_seconds: None }
+        Self {
+            status,
+            code,
+            message: message.into(),
+            hint: usual_hint(code),
+            cause: None,
+            retry_seconds: None,
+        }
+    }
+
+    /// The same error with a cause.
+    pub fn cause(self, cause: impl Into<Option<Cause>>) -> Self {
+        Self { cause: cause.into(), ..self }
     }
 
     /// The same error with another hint.
@@ -73,6 +119,7 @@ impl ApiError {
     pub fn too_large() -> Self {
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", "the body is over 1 MiB")
             .hint("split the content")
+            .cause(Cause::BodyTooLarge)
     }
 
     /// This node is not a member of such a group.
@@ -201,7 +248,10 @@ impl ApiError {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let body = json!({ "message": self.message, "code": self.code, "hint": self.hint });
+        let mut body = json!({ "message": self.message, "code": self.code, "hint": self.hint });
+        if let Some(cause) = self.cause {
+            body["cause"] = json!(cause);
+        }
         let mut response = (self.status, Json(body)).into_response();
         if let Some(seconds) = self.retry_seconds {
             response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
@@ -295,11 +345,12 @@ impl From<TokenError> for ApiError {
             TokenError::MemberUnknown => Self::unavailable("not_ready", message)
                 .hint("ask again when the node has joined that group and caught up with it"),
             TokenError::Suspended(_) => Self::unauthorized(message)
-                .hint("the node's operator accepts it again with `quorate token resume`"),
+                .hint("the node's operator accepts it again with `quorate token resume`")
+                .cause(Cause::SuspendedToken),
             TokenError::Invalid(_) | TokenError::Ambiguous { .. } => Self::invalid(message),
-            TokenError::Unknown(_) => {
-                Self::missing(message).hint("GET /app/api/v1/token/list lists the tokens")
-            }
+            TokenError::Unknown(_) => Self::missing(message)
+                .hint("GET /app/api/v1/token/list lists the tokens")
+                .cause(Cause::UnknownToken),
             TokenError::Full(_) => {
                 Self::new(StatusCode::TOO_MANY_REQUESTS, "too_many_tokens", message)
                     .hint("revoke tokens that are not needed, and give new ones an earlier end")
@@ -335,6 +386,9 @@ impl From<NodeError> for ApiError {
             }
             NodeError::Unsupported(_) => {
                 Self::new(StatusCode::BAD_REQUEST, "not_supported", message)
+            }
+            NodeError::PrivateService => {
+                Self::from(NodeError::Unsupported(message)).cause(Cause::PrivateService)
             }
             NodeError::TooManyGroups => {
                 Self::new(StatusCode::TOO_MANY_REQUESTS, "too_many_groups", message)

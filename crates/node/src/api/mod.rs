@@ -67,7 +67,7 @@ use crate::node::{Hosted, Node, NodeKind};
 use crate::telemetry;
 use connections::Connections;
 use door::Door;
-pub use error::ApiError;
+pub use error::{ApiError, Cause};
 use feed::Feed;
 use front::Front;
 use limits::Limits;

@@ -8,6 +8,8 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::{Extension, Json};
 use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::ccf::maps::is_reserved;
+use quorate_ledger::format::Format;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::parallel::{Outcome, Title, key};
@@ -15,6 +17,8 @@ use quorate_ledger::proto::{
     MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart,
 };
 use quorate_ledger::state::Value as Bytes;
+use quorate_replica::api::CommandError;
+use quorate_replica::cft::api::Code;
 use quorate_replica::executor::parallel::assets::{self, ASSETS};
 use quorate_replica::executor::parallel::{self as records, Founded, commits, proposals};
 use quorate_replica::parallel::block::Block;
@@ -24,8 +28,9 @@ use serde_json::{Value, json};
 use super::access::Pass;
 use super::input::{Input, Params, texts};
 use super::routes::{Endpoint, endpoint, may, must};
-use super::{Answer, ApiError, Context};
-use crate::groups::parallel::{FollowError, Follower, chains_of, read_main, submit};
+use super::{Answer, ApiError, Cause, Context};
+use crate::groups::AskError;
+use crate::groups::parallel::{self, FollowError, Follower, chains_of, read_main};
 use crate::node::{Hosted, NodeError};
 use crate::stream::{Ledger, final_height};
 
@@ -153,6 +158,30 @@ pub async fn found(ctx: &Context, input: &Input) -> Answer {
     };
     let trx_id = submit(&group, item).await?;
     Ok(Json(json!({ "group_id": group.id(), "title": title.as_str(), "trx_id": trx_id })))
+}
+
+/// Lets the group order a PARALLEL trx. The group's refusals are texts, so this finds their cause.
+async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, ApiError> {
+    let own = item.parts.iter().filter(|part| part.title.is_empty());
+    let reserved = own
+        .flat_map(|part| &part.writes)
+        .flat_map(|own| &own.entries)
+        .any(|write| is_reserved(&write.map));
+    parallel::submit(group, item).await.map_err(|error| {
+        let cause = match (group, &error) {
+            (Hosted::Group(group), AskError::Command(CommandError::Invalid(_))) => {
+                let format = group.port().context().views.last().map(|view| view.format);
+                format
+                    .is_some_and(|format| format < Format::WITH_NEXT_VIEW)
+                    .then_some(Cause::OldBlockFormat)
+            }
+            (_, AskError::Service(error)) if reserved && error.code == Code::InvalidInput => {
+                Some(Cause::ReservedMap)
+            }
+            _ => None,
+        };
+        ApiError::from(error).cause(cause)
+    })
 }
 
 fn status_json(status: &Status) -> Value {

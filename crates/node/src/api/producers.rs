@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::announce::{announced, key_of};
 use super::input::Input;
 use super::routes::{Endpoint, endpoint, may, must};
-use super::{Answer, ApiError, Context};
+use super::{Answer, ApiError, Cause, Context};
 use crate::groups::blocks::Group;
 use crate::node::NodeError;
 
@@ -76,7 +76,9 @@ async fn declare(State(ctx): State<Context>, input: Input) -> Answer {
     let items = announced(&group, AnnounceType::AsProducer).await?;
     let key = text.parse::<MemberPublicKey>().ok().map(|key| key.to_string());
     let known = key.filter(|key| !add || items.iter().any(|item| key_of(item) == key));
-    let key = known.ok_or_else(|| ApiError::invalid("Producer is not announced"))?;
+    let key = known.ok_or_else(|| {
+        ApiError::invalid("Producer is not announced").cause(Cause::ProducerNotAnnounced)
+    })?;
     let info = group.read(|ledger| ledger.consensus()).await?;
     let mut producers: Vec<_> = info.producers.into_iter().map(|p| p.producer_pubkey).collect();
     producers.retain(|producer| *producer != key);

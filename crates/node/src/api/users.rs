@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::content::to_json;
 use super::input::Input;
 use super::routes::{Endpoint, endpoint, may, must};
-use super::{Answer, ApiError, Context};
+use super::{Answer, ApiError, Cause, Context};
 use crate::groups::blocks::Group;
 
 /// The paths of this module. Quorum has both spellings of the first one.
@@ -55,7 +55,11 @@ pub fn refused(error: &UserError) -> ApiError {
         UserError::NotApproved(_) => "GET /api/v1/group/{group_id}/users lists the approved users",
         UserError::Waits(_) => "try again when that transaction is in a block",
     };
-    ApiError::invalid(error.to_string()).hint(hint)
+    ApiError::invalid(error.to_string()).hint(hint).cause(match error {
+        UserError::NotAnnounced(_) => Some(Cause::UserNotAnnounced),
+        UserError::NotApproved(_) => Some(Cause::UserNotApproved),
+        _ => None,
+    })
 }
 
 /// `POST /api/v1/group/upduser` and `POST /api/v1/group/user`

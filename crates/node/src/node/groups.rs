@@ -292,9 +292,7 @@ fn supported(consensus: Protocol, encryption: Encryption) -> Result<(), NodeErro
         return Err(unsupported());
     }
     if consensus == Protocol::Cft && encryption == Encryption::Private {
-        let why = "cft groups have no users who could be approved: choose consensus_type poa or \
-                   bft for a private group, or encryption_type public";
-        return Err(NodeError::Unsupported(why.into()));
+        return Err(NodeError::PrivateService);
     }
     Ok(())
 }

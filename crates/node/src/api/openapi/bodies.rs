@@ -222,7 +222,8 @@ pub fn plain_text() -> Body {
 
 /// The body of a refusal.
 pub fn refusal(endpoint: &Endpoint) -> Body {
-    let error = object([("message", text()), ("code", text()), ("hint", text())]);
+    let error =
+        object([("message", text()), ("code", text()), ("hint", text())]).property("cause", text());
     let error =
         if is_of_service(endpoint) { object([("error", error.build().into())]) } else { error };
     (JSON, error.build().into())

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use super::kv::body_of;
 use super::{Refusal, Served, Target, json as to_json};
+use crate::api::Cause;
 use crate::groups::cft::{Change, Service, member_change};
 
 /// The map whose only row is the change of the members in progress.
@@ -254,7 +255,9 @@ async fn wanted(
         }
         Ok(ids)
     };
-    Ok((ids("add")?, ids("remove")?))
+    let (add, remove) = (ids("add")?, ids("remove")?);
+    member_change(&add, &remove).map_err(|error| Refusal::from(error).cause(Cause::EmptyChange))?;
+    Ok((add, remove))
 }
 
 fn unknown_node(refusal: Refusal) -> Refusal {
@@ -321,6 +324,7 @@ pub async fn abort(target: Target) -> Served {
         )),
         Some(Progress::Aborted) | None => {
             Err(Refusal::not_found("no change of the members is going on")
+                .cause(Cause::NoChange)
                 .hint("GET /node/members shows them"))
         }
     }

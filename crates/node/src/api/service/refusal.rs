@@ -7,15 +7,16 @@ use serde_json::{Value, json};
 
 use super::{TRANSACTION, tx_header};
 use crate::api::error::challenge;
-use crate::api::{ApiError, MAX_BODY};
+use crate::api::{ApiError, Cause, MAX_BODY};
 
-/// An error answer: `{"error": {"code", "message", "hint", "details"?}}`.
+/// An error answer: `{"error": {"code", "message", "hint", "cause"?, "details"?}}`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refusal {
     status: StatusCode,
     code: &'static str,
     message: String,
     hint: &'static str,
+    cause: Option<Cause>,
     details: Option<Value>,
     tx: Option<TxId>,
     no_cache: bool,
@@ -30,12 +31,17 @@ impl Refusal {
         hint: &'static str,
     ) -> Self {
         let message = message.into();
-        Self { status, code, message, hint, details: None, tx: None, no_cache: false }
+        Self { status, code, message, hint, cause: None, details: None, tx: None, no_cache: false }
     }
 
     /// Its code.
     pub const fn code(&self) -> &'static str {
         self.code
+    }
+
+    /// The same error with a cause.
+    pub fn cause(self, cause: impl Into<Option<Cause>>) -> Self {
+        Self { cause: cause.into(), ..self }
     }
 
     /// The same error with another hint.
@@ -63,9 +69,12 @@ impl Refusal {
         Self { tx: Some(tx), ..self }
     }
 
-    /// The JSON of the error: `{"code", "message", "hint", "details"?}`.
+    /// The JSON of the error: `{"code", "message", "hint", "cause"?, "details"?}`.
     pub fn to_json(&self) -> Value {
         let mut error = json!({ "code": self.code, "message": self.message, "hint": self.hint });
+        if let Some(cause) = self.cause {
+            error["cause"] = json!(cause);
+        }
         if let Some(details) = &self.details {
             error["details"] = details.clone();
         }
@@ -114,7 +123,9 @@ impl Refusal {
 
     /// The request is too large.
     pub fn too_large(limit: usize) -> Self {
-        Error::new(Code::RequestBodyTooLarge, format!("the body is over {limit} bytes")).into()
+        let error =
+            Error::new(Code::RequestBodyTooLarge, format!("the body is over {limit} bytes"));
+        Self::from(error).cause(Cause::BodyTooLarge)
     }
 
     /// Only the service itself may write to this map.
@@ -125,6 +136,7 @@ impl Refusal {
             format!("the map {map} is written by the service itself"),
             "use a map whose name does not begin with public:ccf. or public:quorate.",
         )
+        .cause(Cause::ReservedMap)
     }
 }
 
@@ -166,6 +178,7 @@ impl From<Error> for Refusal {
 
 /// An error from the check of a caller, in the form of this API.
 pub fn refusal_of(error: ApiError) -> Refusal {
+    let cause = error.cause;
     let (status, message, hint) = error.parts();
     let code = match status {
         StatusCode::BAD_REQUEST => return Refusal::input(message),
@@ -174,7 +187,7 @@ pub fn refusal_of(error: ApiError) -> Refusal {
         StatusCode::FORBIDDEN => "Forbidden",
         _ => Code::NodeCannotHandleRequest.name(),
     };
-    Refusal::new(status, code, message, hint)
+    Refusal::new(status, code, message, hint).cause(cause)
 }
 
 impl IntoResponse for Refusal {

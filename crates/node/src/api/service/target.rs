@@ -8,8 +8,8 @@ use axum::http::request::Parts;
 use quorate_ledger::ids::GroupId;
 
 use super::Refusal;
-use crate::api::Context;
 use crate::api::error::RECOVER;
+use crate::api::{Cause, Context};
 use crate::groups::cft::Service;
 use crate::node::{Hosted, Node};
 
@@ -31,7 +31,7 @@ pub struct Target {
 pub fn find(context: &Context, gid: Option<&str>) -> Result<Arc<Service>, Refusal> {
     let Some(gid) = gid else {
         return context.node.main_service().ok_or_else(|| {
-            Refusal::not_found(context.node.why_no_main_service()).hint(
+            Refusal::not_found(context.node.why_no_main_service()).cause(Cause::NoMainService).hint(
                 "create or join a cft group, name one with service.group, or use \
                  /api/v1/group/{group_id}/...",
             )

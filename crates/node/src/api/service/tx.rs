@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::kv::wait_of;
 use super::{Refusal, Served, TRANSACTION, Target, json as to_json, status_name, tx_header};
+use crate::api::Cause;
 use crate::api::input::Params;
 
 /// When a client should ask again for a receipt that does not exist yet.
@@ -55,7 +56,10 @@ fn transaction(params: &Params) -> Result<TxId, Refusal> {
     let text = params.get("transaction_id").ok_or_else(|| {
         Refusal::parameter("transaction_id is missing").hint("?transaction_id=VIEW.SEQNO")
     })?;
-    text.parse().map_err(|_| Refusal::parameter(format!("`{text}` is no transaction id")))
+    text.parse().map_err(|_| {
+        Refusal::parameter(format!("`{text}` is no transaction id"))
+            .cause(Cause::InvalidTransactionId)
+    })
 }
 
 /// `GET /node/tx`, `GET /app/tx`
