@@ -7,13 +7,14 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 use quorate_tests::root;
 
 /// What each crate of ours may name. Everything else is forbidden.
-const ARROWS: [(&str, &[&str]); 10] = [
+const ARROWS: [(&str, &[&str]); 11] = [
     ("crypto", &[]),
     ("ledger", &["crypto"]),
     ("consensus", &["crypto", "ledger"]),
     ("replica", &["crypto", "ledger", "consensus"]),
     ("storage", &["crypto", "ledger", "consensus"]),
-    ("simulator", &["crypto", "ledger", "consensus", "replica", "storage"]),
+    ("testbed", &["crypto", "ledger", "consensus"]),
+    ("simulator", &["crypto", "ledger", "consensus", "replica", "storage", "testbed"]),
     ("node", &["crypto", "ledger", "consensus", "replica", "storage"]),
     ("cli", &["crypto", "ledger", "consensus", "replica", "storage", "node"]),
     ("lab", &["crypto", "ledger", "consensus", "replica", "storage", "simulator", "node", "cli"]),
@@ -89,7 +90,14 @@ fn short(name: &str) -> Option<&str> {
 /// Names of the dependencies of a package that are there outside of its tests.
 fn dependencies(package: &Package) -> BTreeSet<String> {
     let real = |kind| matches!(kind, DependencyKind::Normal | DependencyKind::Build);
-    package.dependencies.iter().filter(|d| real(d.kind)).map(|d| d.name.clone()).collect()
+    let named = package.dependencies.iter().filter(|d| real(d.kind));
+    // Only tests turn the feature `mutants` on, and with it the dependencies that it alone names.
+    let is_for_mutants = |name: &String| {
+        let features = package.features.iter();
+        let users = features.filter(|(_, parts)| parts.contains(&format!("dep:{name}")));
+        users.map(|(feature, _)| feature.as_str()).eq(["mutants"])
+    };
+    named.map(|d| d.name.clone()).filter(|name| !is_for_mutants(name)).collect()
 }
 
 fn ours(metadata: &Metadata) -> BTreeMap<String, BTreeSet<String>> {
@@ -122,7 +130,7 @@ fn test_dependencies_follow_the_arrows_too() {
         for dependency in &package.dependencies {
             if let Some(other) = short(&dependency.name) {
                 assert!(
-                    allowed.contains(&other) || other == name,
+                    allowed.contains(&other) || other == name || other == "testbed",
                     "{name} names {other} in its tests"
                 );
             }

@@ -3,12 +3,10 @@
 
 #![allow(clippy::missing_panics_doc, reason = "for tests only")]
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 use std::sync::Arc;
 
-use quorate_consensus::core::{Durable, Env, Journal, Record, Recovered, Time, Topic};
+use quorate_consensus::core::{Env, Recovered, Time, Topic};
 use quorate_consensus::evidence::Evidence;
 use quorate_consensus::ordering::Ordering;
 use quorate_crypto::bls::BlsGeneration;
@@ -18,14 +16,15 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::change::Contract;
-use quorate_ledger::checkpoint::{SEGMENT, Segments};
-use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::genesis::GenesisBlock;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::ids::{BlockId, GroupId, TrxId};
+use quorate_ledger::ids::{GroupId, TrxId};
 use quorate_ledger::proto::{ActionType, AnnounceType};
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::{Protocol, View};
+pub use quorate_testbed::env;
+pub use quorate_testbed::journal::MemoryJournal;
+use quorate_testbed::network::{Flight, Network, Next};
 use rand_chacha::ChaCha20Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 
@@ -49,226 +48,6 @@ pub const UNREADABLE: &str = "(unreadable)";
 /// The virtual time at which all tests begin.
 pub const START: Time = Time(1_700_000_000_000);
 
-/// A note's place in the order of writing, and its bytes.
-type Note = (u64, Arc<[u8]>);
-/// A packet in the network: sender, receiver and bytes.
-type Wire = (usize, usize, Arc<[u8]>);
-
-#[derive(Clone, Default)]
-struct Disk {
-    /// How many blocks the ledger lacks at its beginning.
-    base: u64,
-    blocks: Vec<Arc<[u8]>>,
-    certificates: Vec<Arc<[u8]>>,
-    writes: BTreeMap<BlockId, Arc<[u8]>>,
-    trxs: BTreeMap<[u8; 16], (BlockId, u32)>,
-    notes: BTreeMap<(Topic, Vec<u8>), Note>,
-    order: u64,
-    secrets: BTreeMap<String, Vec<u8>>,
-    snapshot: Option<(BlockId, Arc<[u8]>)>,
-    /// The snapshot before the last one.
-    older: Option<(BlockId, Arc<[u8]>)>,
-    full: bool,
-    unreadable: bool,
-    appends: u64,
-}
-
-/// A disk that stays the same when its node is opened again.
-#[derive(Clone, Default)]
-pub struct MemoryJournal(Rc<RefCell<Disk>>);
-
-impl MemoryJournal {
-    /// An independent copy of this disk.
-    pub fn copy(&self) -> Self {
-        Self(Rc::new(RefCell::new(self.0.borrow().clone())))
-    }
-
-    /// Makes every write fail, or lets writes succeed again.
-    pub fn set_full(&self, full: bool) {
-        self.0.borrow_mut().full = full;
-    }
-
-    /// Makes every lookup of a trx fail, or lets lookups succeed again.
-    pub fn set_unreadable(&self, unreadable: bool) {
-        self.0.borrow_mut().unreadable = unreadable;
-    }
-
-    /// How many writes have succeeded.
-    pub fn appends(&self) -> u64 {
-        self.0.borrow().appends
-    }
-
-    /// Loses the last certificate, as a crash between block and certificate does.
-    pub fn drop_last_certificate(&self) {
-        self.0.borrow_mut().certificates.pop().expect("there is one");
-    }
-
-    /// Loses the last block with its certificate, as damage to the end of the ledger does.
-    pub fn drop_last_block(&self) {
-        let mut disk = self.0.borrow_mut();
-        disk.blocks.pop().expect("there is one");
-        let left = BlockId(disk.base + disk.blocks.len() as u64);
-        let blocks = disk.blocks.len();
-        disk.certificates.truncate(blocks);
-        disk.writes.retain(|id, _| *id <= left);
-        disk.trxs.retain(|_, (id, _)| *id <= left);
-    }
-
-    /// Loses the snapshot.
-    pub fn drop_snapshot(&self) {
-        let mut disk = self.0.borrow_mut();
-        (disk.snapshot, disk.older) = (None, None);
-    }
-
-    /// Names of the secrets.
-    pub fn secrets(&self) -> Vec<String> {
-        self.0.borrow().secrets.keys().cloned().collect()
-    }
-
-    pub fn secret(&self, name: &str) -> Option<Vec<u8>> {
-        self.0.borrow().secrets.get(name).cloned()
-    }
-
-    pub fn remove_secret(&self, name: &str) {
-        self.0.borrow_mut().secrets.remove(name);
-    }
-
-    /// How many notes a topic has.
-    pub fn notes(&self, topic: Topic) -> usize {
-        self.0.borrow().notes.keys().filter(|(of, _)| *of == topic).count()
-    }
-
-    /// Changes a byte of a block.
-    pub fn damage_block(&self, id: u64) {
-        let mut disk = self.0.borrow_mut();
-        let block = &mut disk.blocks[id as usize - 1];
-        let mut bytes = block.to_vec();
-        let last = bytes.len() - 1;
-        bytes[last] ^= 1;
-        *block = bytes.into();
-    }
-
-    pub fn recover(&self) -> Recovered {
-        let disk = self.0.borrow();
-        let mut notes: Vec<_> = disk.notes.iter().collect();
-        notes.sort_by_key(|(_, (order, _))| *order);
-        Recovered {
-            snapshot: disk.snapshot.clone(),
-            last_block: BlockId(disk.base + disk.blocks.len() as u64),
-            last_certificate: BlockId(disk.base + disk.certificates.len() as u64),
-            notes: notes
-                .into_iter()
-                .map(|((topic, key), (_, bytes))| (*topic, key.clone(), bytes.clone()))
-                .collect(),
-            secrets: disk.secrets.clone(),
-            amnesia: false,
-        }
-    }
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error("no space left on device")]
-pub struct DiskFull;
-
-impl Durable for MemoryJournal {
-    type Error = DiskFull;
-
-    fn append(&mut self, records: &[Record]) -> Result<(), DiskFull> {
-        let mut disk = self.0.borrow_mut();
-        if disk.full {
-            return Err(DiskFull);
-        }
-        disk.appends += 1;
-        for record in records {
-            match record.clone() {
-                Record::Block { id, bytes, trx_ids } => {
-                    if disk.blocks.is_empty() {
-                        disk.base = id.0 - 1;
-                    }
-                    disk.blocks.push(bytes);
-                    let last = disk.base + disk.blocks.len() as u64;
-                    assert_eq!(id.0, last, "block ids are consecutive");
-                    for (place, trx) in trx_ids.into_iter().enumerate() {
-                        let old = disk.trxs.insert(trx, (id, place as u32));
-                        assert_eq!(old, None, "a trx is on the ledger once");
-                    }
-                }
-                Record::Writes { id, bytes } => drop(disk.writes.insert(id, bytes)),
-                Record::Certificate { id, bytes } => {
-                    disk.certificates.push(bytes);
-                    let last = disk.base + disk.certificates.len() as u64;
-                    assert_eq!(id.0, last, "certificates too");
-                }
-                Record::Note { topic, key, bytes } if bytes.is_empty() => {
-                    disk.notes.remove(&(topic, key));
-                }
-                Record::Note { topic, key, bytes } => {
-                    disk.order += 1;
-                    let order = disk.order;
-                    let entry = disk.notes.entry((topic, key)).or_insert((order, Arc::from([])));
-                    entry.1 = bytes;
-                }
-                Record::Forget { topic, prefix } => {
-                    disk.notes.retain(|(of, key), _| *of != topic || !key.starts_with(&prefix));
-                }
-                Record::Secret { name, bytes: Some(bytes) } => {
-                    disk.secrets.insert(name, bytes);
-                }
-                Record::Secret { name, bytes: None } => {
-                    disk.secrets.remove(&name);
-                }
-                Record::Snapshot { id, state } => {
-                    let last = disk.snapshot.replace((id, state.to_bytes().into()));
-                    disk.older = last;
-                }
-                Record::Prune { before } => {
-                    let gone = before.0 - 1 - disk.base;
-                    disk.blocks.drain(..gone as usize);
-                    disk.certificates.drain(..gone as usize);
-                    disk.base += gone;
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-impl Journal for MemoryJournal {
-    fn block(&self, id: BlockId) -> Result<Option<Arc<[u8]>>, DiskFull> {
-        let disk = self.0.borrow();
-        let index = (id.0 as usize).wrapping_sub(1 + disk.base as usize);
-        Ok(disk.blocks.get(index).cloned())
-    }
-
-    fn certificate(&self, id: BlockId) -> Result<Option<Arc<[u8]>>, DiskFull> {
-        let disk = self.0.borrow();
-        let index = (id.0 as usize).wrapping_sub(1 + disk.base as usize);
-        Ok(disk.certificates.get(index).cloned())
-    }
-
-    fn writes(&self, id: BlockId) -> Result<Option<Arc<[u8]>>, DiskFull> {
-        Ok(self.0.borrow().writes.get(&id).cloned())
-    }
-
-    fn find_trx(&self, id: &[u8; 16]) -> Result<Option<(BlockId, u32)>, DiskFull> {
-        let disk = self.0.borrow();
-        if disk.unreadable { Err(DiskFull) } else { Ok(disk.trxs.get(id).copied()) }
-    }
-
-    fn checkpoints(&self) -> Result<Vec<(BlockId, Segments)>, DiskFull> {
-        let disk = self.0.borrow();
-        let stored = disk.older.iter().chain(&disk.snapshot);
-        Ok(stored.map(|(id, state)| (*id, Segments::of(state))).collect())
-    }
-
-    fn segment(&self, id: BlockId, index: usize) -> Result<Option<Arc<[u8]>>, DiskFull> {
-        let disk = self.0.borrow();
-        let state = disk.older.iter().chain(&disk.snapshot).find(|(of, _)| *of == id);
-        let segment = state.and_then(|(_, state)| state.chunks(SEGMENT).nth(index));
-        Ok(segment.map(Arc::from))
-    }
-}
-
 /// One node of the network.
 pub struct Node {
     pub config: GroupConfig,
@@ -283,8 +62,6 @@ pub struct Node {
     /// How far the node's clock is ahead of the network's time, in milliseconds.
     pub ahead_ms: i64,
     env: Env,
-    /// When the node has to be woken, in the network's time.
-    wake: Option<Time>,
 }
 
 pub fn member(seed: u64) -> MemberKey {
@@ -318,10 +95,6 @@ pub fn config(index: u64) -> GroupConfig {
     }
 }
 
-pub fn env(seed: u64, now: Time) -> Env {
-    Env { now, rng: ChaCha20Rng::seed_from_u64(seed) }
-}
-
 pub fn peer(index: usize) -> PeerRef {
     PeerRef(Arc::from((index as u64).to_be_bytes()))
 }
@@ -332,21 +105,18 @@ type Tapped = Vec<(usize, Arc<[u8]>)>;
 /// A whole network in one thread.
 pub struct Net {
     pub nodes: Vec<Node>,
-    pub now: Time,
-    wires: BTreeMap<(Time, u64), Wire>,
+    network: Network<usize, Arc<[u8]>>,
     /// The node whose incoming packets are kept, and these packets.
     tap: Option<(usize, Tapped)>,
-    sequence: u64,
     tickets: u64,
-    rng: ChaCha20Rng,
-    /// Nodes that receive nothing.
-    pub cut: BTreeSet<usize>,
     /// Nodes whose gossip is lost.
     pub muted: BTreeSet<usize>,
     /// The newest block format that the owner allows in a consensus change.
     pub format: Option<quorate_ledger::format::Format>,
     encryption: Encryption,
 }
+
+quorate_testbed::deref_to!(Net, network: Network<usize, Arc<[u8]>>);
 
 impl Net {
     /// A group of four producers. Node 1 has lost its record of what it has sent, and has then
@@ -382,13 +152,9 @@ impl Net {
     pub fn with_encryption(encryption: Encryption, size: usize, seed: u64) -> Self {
         let mut net = Self {
             nodes: Vec::new(),
-            now: START,
-            wires: BTreeMap::new(),
+            network: Network::new(seed, START, 1..=20),
             tap: None,
-            sequence: 0,
             tickets: 0,
-            rng: ChaCha20Rng::seed_from_u64(seed),
-            cut: BTreeSet::new(),
             muted: BTreeSet::new(),
             format: None,
             encryption,
@@ -449,8 +215,7 @@ impl Net {
             stalled: None,
             trace: Vec::new(),
             ahead_ms: 0,
-            env: env(seed, self.now),
-            wake: None,
+            env: env(seed, self.network.now),
         });
         self.start(index);
         index
@@ -486,7 +251,7 @@ impl Net {
     /// Ends a node's process. Everything that was not durable is lost.
     pub fn kill(&mut self, index: usize) {
         self.nodes[index].driver = None;
-        self.nodes[index].wake = None;
+        self.network.set_timer(index, None);
     }
 
     pub fn input(
@@ -495,7 +260,7 @@ impl Net {
         input: Input<<Core as quorate_consensus::core::Core>::Message>,
     ) {
         let node = &mut self.nodes[index];
-        node.env.now = node.clock(self.now);
+        node.env.now = node.clock(self.network.now);
         if let Some(driver) = &mut node.driver {
             let turn = driver.turn(&mut node.env, vec![input]);
             self.dispatch(index, turn);
@@ -572,7 +337,7 @@ impl Net {
     fn dispatch(&mut self, from: usize, turn: Turn) {
         let node = &mut self.nodes[from];
         let ahead = node.ahead_ms;
-        node.wake = turn.wake.map(|at| Time(at.0.saturating_add_signed(-ahead)));
+        self.network.set_timer(from, turn.wake.map(|at| Time(at.0.saturating_add_signed(-ahead))));
         node.stalled = turn.stalled;
         node.trace.extend(turn.trace.into_iter().map(|t| format!("{}: {}", t.line, t.text)));
         for output in turn.outputs {
@@ -603,12 +368,7 @@ impl Net {
             }
         };
         for target in targets {
-            if self.cut.contains(&from) || self.cut.contains(&target) {
-                continue;
-            }
-            let at = self.now.after(1 + self.rng.next_u64() % 20);
-            self.sequence += 1;
-            self.wires.insert((at, self.sequence), (from, target, Arc::clone(packet)));
+            self.network.send(from, target, Arc::clone(packet));
         }
     }
 
@@ -629,28 +389,14 @@ impl Net {
 
     /// Lets the next event happen.
     fn step(&mut self) {
-        let packet = self.wires.first_key_value().map(|((at, _), _)| *at);
-        let wake = self
-            .nodes
-            .iter()
-            .enumerate()
-            .filter(|(_, node)| node.driver.is_some())
-            .filter_map(|(index, node)| node.wake.map(|at| (at, index)))
-            .min();
-        match (packet, wake) {
-            (Some(at), wake) if wake.is_none_or(|(wake, _)| at <= wake) => {
-                let ((at, _), (from, to, packet)) = self.wires.pop_first().expect("seen");
-                self.now = self.now.max(at);
+        match self.network.advance(None).expect("a packet or a timer is pending") {
+            Next::Arrival(Flight { from, to, message: packet, .. }) => {
                 if let Some((_, kept)) = self.tap.as_mut().filter(|(of, _)| *of == to) {
                     kept.push((from, Arc::clone(&packet)));
                 }
                 self.deliver(from, to, &packet);
             }
-            (_, Some((at, index))) => {
-                self.now = self.now.max(at);
-                self.input(index, Input::Wake);
-            }
-            _ => panic!("nothing will ever happen"),
+            Next::Timer(index) => self.input(index, Input::Wake),
         }
     }
 

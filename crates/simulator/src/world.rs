@@ -20,7 +20,7 @@ mod nodes;
 pub mod play;
 pub mod poa;
 
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -31,6 +31,7 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::view::Protocol;
 use quorate_replica::api::PeerRef;
+use quorate_testbed::queue::EventQueue;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::{ChaCha8Rng, ChaCha20Rng};
 
@@ -39,7 +40,6 @@ use crate::faults::{Blow, Counts, Faults, Outage};
 use crate::properties::Violation;
 use crate::traitor::Treason;
 pub use cft::CftWorld;
-use clockwork::Scheduled;
 use play::Play;
 pub use poa::PoaWorld;
 
@@ -216,8 +216,7 @@ pub struct World<P: Play> {
     plan: Plan,
     rng: ChaCha8Rng,
     now: u64,
-    sequence: u64,
-    queue: BinaryHeap<Scheduled<P>>,
+    queue: EventQueue<Happening<P>>,
     /// Places with something in their inbox at this moment.
     due: BTreeSet<Place>,
     nodes: Vec<Machine<P>>,
@@ -268,8 +267,7 @@ impl<P: Play> World<P> {
             plan,
             rng,
             now: 0,
-            sequence: 0,
-            queue: BinaryHeap::new(),
+            queue: EventQueue::default(),
             due: BTreeSet::new(),
             nodes,
             clients: ChaCha8Rng::seed_from_u64(seed ^ 0x7265_6164),

@@ -3,9 +3,9 @@
 
 use quorate_ledger::view::Protocol;
 use quorate_simulator::faults::Faults;
-use quorate_simulator::keyed::KeyedGeneration;
 use quorate_simulator::traitor::PoaTraitor;
 use quorate_simulator::world::{Plan, PoaWorld};
+use quorate_testbed::keyed::KeyedGeneration;
 
 fn removed(producers: usize, seeds: std::ops::Range<u64>) {
     for seed in seeds.start..seeds.start + crate::share(seeds.end - seeds.start) {

@@ -2,9 +2,9 @@
 
 use quorate_ledger::view::Protocol;
 use quorate_simulator::faults::Faults;
-use quorate_simulator::keyed::KeyedGeneration;
 use quorate_simulator::traitor::PoaTraitor;
 use quorate_simulator::world::{Plan, PoaWorld};
+use quorate_testbed::keyed::KeyedGeneration;
 
 fn set_back(producers: usize, users: usize, seeds: std::ops::Range<u64>) {
     for seed in seeds.start..seeds.start + crate::share(seeds.end - seeds.start) {

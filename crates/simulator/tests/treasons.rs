@@ -2,10 +2,10 @@
 //! split a committee are seen.
 
 use quorate_simulator::faults::{self, Faults};
-use quorate_simulator::keyed::KeyedGeneration;
 use quorate_simulator::traitor::{BlockTraitor, PoaTraitor, Treason};
 use quorate_simulator::world::{Outcome, PoaWorld};
 use quorate_simulator::{Crypto, Options, Protocol, guarded, plan};
+use quorate_testbed::keyed::KeyedGeneration;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 

@@ -22,12 +22,12 @@ mod model;
 type AgreementStep = Step<AgreementMessage, bool>;
 
 /// How a BVAL is stored in a note.
-pub(super) const ESTIMATE: u8 = 1;
+pub const ESTIMATE: u8 = 1;
 const RELAY: u8 = 2;
 
 /// One member's side of the agreement on one proposer's proposal.
 #[derive(Clone)]
-pub(super) struct Agreement<K> {
+pub struct Agreement<K> {
     seat: Seat,
     coin: Coin<K>,
     /// The round in progress, once begun.
@@ -55,7 +55,7 @@ pub(super) struct Agreement<K> {
 impl<K: Threshold> Agreement<K> {
     /// Opens the agreement with what this member remembers, and says it again. Outputs the decision
     /// if it is remembered.
-    pub(super) fn open(seat: Seat, coin: Coin<K>, votes: &[Vote]) -> (Self, AgreementStep) {
+    pub fn open(seat: Seat, coin: Coin<K>, votes: &[Vote]) -> (Self, AgreementStep) {
         let mut this = Self {
             seat,
             coin,
@@ -115,7 +115,7 @@ impl<K: Threshold> Agreement<K> {
     }
 
     /// BA-1: the input becomes the estimate of round 0. Later inputs are ignored.
-    pub(super) fn input(&mut self, value: bool) -> AgreementStep {
+    pub fn input(&mut self, value: bool) -> AgreementStep {
         let mut step = Step::new();
         self.begin_if_idle(value, &mut step);
         self.progress(&mut step);
@@ -130,7 +130,7 @@ impl<K: Threshold> Agreement<K> {
     }
 
     /// A message of another member.
-    pub(super) fn receive(&mut self, from: NodeIndex, message: AgreementMessage) -> AgreementStep {
+    pub fn receive(&mut self, from: NodeIndex, message: AgreementMessage) -> AgreementStep {
         let mut step = Step::new();
         if self.halted {
             return step;
@@ -170,7 +170,7 @@ impl<K: Threshold> Agreement<K> {
     }
 
     /// Repeats to `to` what this member has said.
-    pub(super) fn repeat<O>(&self, to: NodeIndex, step: &mut Step<AgreementMessage, O>) {
+    pub fn repeat<O>(&self, to: NodeIndex, step: &mut Step<AgreementMessage, O>) {
         for message in &self.said {
             step.send(Target::One(to), message.clone());
         }

@@ -19,7 +19,7 @@ use crate::trace::Trace;
 
 /// The outcome of a broadcast, the same at every correct member.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Delivery {
+pub enum Delivery {
     /// The proposal.
     Value(Arc<[u8]>),
     /// The shards under the root are no proposal. The proposer is at fault, and its proposal counts
@@ -39,7 +39,7 @@ struct Echo {
 
 /// One member's side of the broadcast of one proposer.
 #[derive(Clone)]
-pub(super) struct Broadcast {
+pub struct Broadcast {
     seat: Seat,
     /// At the proposer: the fragments of all members.
     fragments: Vec<Fragment>,
@@ -53,7 +53,7 @@ pub(super) struct Broadcast {
 
 impl Broadcast {
     /// Opens the broadcast with what this member remembers, and says it again.
-    pub(super) fn open(seat: Seat, votes: &[Vote]) -> (Self, BroadcastStep) {
+    pub fn open(seat: Seat, votes: &[Vote]) -> (Self, BroadcastStep) {
         let mut this = Self {
             seat,
             fragments: Vec::new(),
@@ -88,7 +88,7 @@ impl Broadcast {
     ///
     /// # Panics
     /// If this member isn't the proposer or proposes twice: our own mistake.
-    pub(super) fn propose(&mut self, value: &[u8]) -> BroadcastStep {
+    pub fn propose(&mut self, value: &[u8]) -> BroadcastStep {
         assert_eq!(self.seat.me, self.seat.proposer, "only the proposer proposes");
         assert!(!self.proposed(), "a proposer proposes once");
         let mut step = Step::new();
@@ -109,7 +109,7 @@ impl Broadcast {
     }
 
     /// A message of another member.
-    pub(super) fn receive(&mut self, from: NodeIndex, message: BroadcastMessage) -> BroadcastStep {
+    pub fn receive(&mut self, from: NodeIndex, message: BroadcastMessage) -> BroadcastStep {
         let mut step = Step::new();
         match message {
             BroadcastMessage::Init(fragment) => self.on_init(from, fragment, &mut step),

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// The source of common coins. The coin of round 0 is always 1 and that of round 1 is 0, so the
 /// usual agreement, in which everybody estimates 1, ends in round 0 without cryptography.
 #[derive(Clone, Debug)]
-pub(super) enum Coin<K> {
+pub enum Coin<K> {
     /// From round 2 on the hash of a joint signature. Nobody knows it before `n - f` members have
     /// released their shares.
     Threshold {

@@ -192,15 +192,30 @@ use crate::footprint::Footprint;
 use crate::limits::{FUTURE_EPOCHS, PAST_EPOCHS, REPEAT_INTERVAL_MS};
 use crate::trace::Trace;
 
+/// Reliable broadcast and binary agreement, public only so that tests can run each alone.
+#[doc(hidden)]
+pub mod parts {
+    pub use super::Seat;
+    pub use super::agreement::{Agreement, ESTIMATE};
+    pub use super::broadcast::{Broadcast, Delivery};
+    pub use super::coin::Coin;
+    pub use super::votes::{Kind, Notes, Reading, Vote};
+}
+
 type OwnStep = Step<HoneyBadgerMessage>;
 
 /// What identifies the broadcast and the agreement of one proposer at one member.
 #[derive(Clone)]
-struct Seat {
-    committee: Committee,
-    me: NodeIndex,
-    proposer: NodeIndex,
-    notes: Notes,
+#[doc(hidden)]
+pub struct Seat {
+    /// The quorum sizes.
+    pub committee: Committee,
+    /// This member.
+    pub me: NodeIndex,
+    /// The member whose proposal it is.
+    pub proposer: NodeIndex,
+    /// Where this member records its votes.
+    pub notes: Notes,
 }
 
 impl Seat {

@@ -15,7 +15,7 @@ use crate::core::{Record, Topic};
 /// What was said.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[repr(u8)]
-pub(super) enum Kind {
+pub enum Kind {
     /// The own proposal, whole.
     Proposal = 1,
     /// ECHO: root, path, shard.
@@ -77,7 +77,7 @@ const STAMP: usize = 8;
 
 /// One remembered statement.
 #[derive(Clone, Debug)]
-pub(super) struct Vote {
+pub struct Vote {
     /// Whose broadcast or agreement.
     pub proposer: NodeIndex,
     /// What was said.
@@ -89,7 +89,7 @@ pub(super) struct Vote {
 }
 
 /// What a note of the journal turns out to be.
-pub(super) enum Reading {
+pub enum Reading {
     /// A vote.
     Vote(Vote),
     /// Under this prefix, but of an earlier view or agreement.
@@ -100,14 +100,15 @@ pub(super) enum Reading {
 
 /// Writes and reads the votes of one epoch or one agreement.
 #[derive(Clone, Debug)]
-pub(super) struct Notes {
+pub struct Notes {
     topic: Topic,
     prefix: Arc<[u8]>,
     stamp: [u8; STAMP],
 }
 
 impl Notes {
-    pub(super) fn new(topic: Topic, prefix: &[u8], stamp: [u8; STAMP]) -> Self {
+    /// Notes of `topic` whose keys begin with `prefix`. Those with another `stamp` are stale.
+    pub fn new(topic: Topic, prefix: &[u8], stamp: [u8; STAMP]) -> Self {
         Self { topic, prefix: Arc::from(prefix), stamp }
     }
 
@@ -136,7 +137,7 @@ impl Notes {
     }
 
     /// Reads a note.
-    pub(super) fn read(&self, key: &[u8], bytes: &[u8]) -> Reading {
+    pub fn read(&self, key: &[u8], bytes: &[u8]) -> Reading {
         let Some(suffix) = key.strip_prefix(&*self.prefix) else { return Reading::Foreign };
         if suffix.len() != SUFFIX {
             return Reading::Foreign;

@@ -633,6 +633,3 @@ fn is_possible(message: &RaftMessage) -> bool {
         RaftMessage::ProposeRequestVote(term) => views(&[*term]),
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -15,7 +15,7 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewSignature;
 use quorate_ledger::ids::Epoch;
 
-use super::keys::view;
+use super::net::view;
 
 fn regencies() -> impl Strategy<Value = Regency> {
     any::<u64>().prop_map(Regency)

@@ -14,9 +14,9 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::Epoch;
 use quorate_ledger::view::View;
+use quorate_testbed::cluster::{START, key};
 
-use super::keys::{START, key, view};
-use super::net::Net;
+use super::net::{Net, view};
 
 const FIRST: Regency = Regency(0);
 const SECOND: Regency = Regency(1);
@@ -72,7 +72,7 @@ fn stop_data(member: u16, epoch: Epoch, votes: Report, proof: Option<Proof>) -> 
 /// The leader of regency 1, cut off from all others, with the certificate of its regency.
 fn leader() -> Net {
     let mut net = Net::new(4, 1);
-    net.cut.extend(net.everybody());
+    net.network.cut = net.committee.members().collect();
     let view = Arc::clone(&net.view);
     let stops = signed(&[0, 2, 3], |me| sign_stop(&key(me), &view, START, SECOND));
     let body = Body::Installed { regency: SECOND, stops };

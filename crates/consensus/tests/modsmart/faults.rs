@@ -8,10 +8,10 @@ use quorate_consensus::modsmart::message::{Body, Report, Value};
 use quorate_consensus::modsmart::signatures::{sign_accept, sign_collect, sign_stop};
 use quorate_consensus::modsmart::{ModSmartMessage, Regency};
 use quorate_crypto::threshold::NodeIndex;
+use quorate_testbed::cluster::{Mangle, START, key};
 use rand::RngExt;
 
-use super::keys::{START, key, view};
-use super::net::{Mangle, Net};
+use super::net::{Net, view};
 
 const PATIENCE_MS: u64 = 2_000_000;
 
@@ -20,14 +20,14 @@ fn survive(net: &mut Net, trxs: u32, mut blow: impl FnMut(&mut Net, u32)) {
     for trx in 0..trxs {
         blow(net, trx);
         net.submit(trx);
-        let pause = net.rng.random_range(1..1_500);
+        let pause = net.network.rng.random_range(1..1_500);
         net.run_until(pause, |_| false);
     }
-    net.lost = 0;
-    net.delay = 20;
-    net.cut.clear();
+    net.network.loss = 0;
+    net.network.delay = 1..=20;
+    net.network.cut.clear();
     for me in net.everybody() {
-        if net.members[me.get()].core.is_none() {
+        if !net.is_up(me) {
             net.start(me);
         }
     }
@@ -44,8 +44,8 @@ fn survive(net: &mut Net, trxs: u32, mut blow: impl FnMut(&mut Net, u32)) {
 fn everything_is_ordered_though_messages_get_lost() {
     for seed in 0..20 {
         let mut net = Net::new([4, 4, 5, 7][seed as usize % 4], seed);
-        net.lost = 10 + seed as u32;
-        net.delay = 200;
+        net.network.loss = 10 + seed;
+        net.network.delay = 1..=200;
         survive(&mut net, 20, |_, _| {});
     }
 }
@@ -55,17 +55,17 @@ fn everything_is_ordered_though_members_crash_and_come_back() {
     for seed in 0..40 {
         let n = [4, 4, 3, 7][seed as usize % 4];
         let mut net = Net::new(n, seed);
-        net.lost = 5;
-        net.delay = 100;
+        net.network.loss = 5;
+        net.network.delay = 1..=100;
         survive(&mut net, 20, |net, _| {
-            let me = NodeIndex(net.rng.random_range(0..n as u16));
-            if net.members[me.get()].core.is_some() {
-                let lost = net.rng.random_range(0..3);
+            let me = NodeIndex(net.network.rng.random_range(0..n as u16));
+            if net.is_up(me) {
+                let lost = net.network.rng.random_range(0..3);
                 net.crash(me, lost);
             } else {
                 net.start(me);
             }
-            if net.rng.random_range(0..6) == 0 {
+            if net.network.rng.random_range(0..6) == 0 {
                 for me in net.everybody() {
                     net.crash(me, 1);
                     net.start(me);
@@ -80,10 +80,10 @@ fn everything_is_ordered_though_members_are_cut_off() {
     for seed in 0..20 {
         let mut net = Net::new(4, seed);
         survive(&mut net, 20, |net, _| {
-            net.cut.clear();
+            net.network.cut.clear();
             for me in net.everybody() {
-                if net.rng.random_range(0..3) == 0 {
-                    net.cut.insert(me);
+                if net.network.rng.random_range(0..3) == 0 {
+                    net.network.cut.insert(me);
                 }
             }
         });
@@ -98,9 +98,9 @@ fn the_next_leader_takes_over_from_a_silent_one() {
         net.settle(5_000);
         net.crash(NodeIndex(0), 0);
         net.submit(1);
-        let began = net.env.now;
+        let began = net.network.now;
         net.settle(10_000);
-        assert!(net.env.now < began.after(3_000), "{} ms", net.env.now.0 - began.0);
+        assert!(net.network.now < began.after(3_000), "{} ms", net.network.now.0 - began.0);
         let last = net.decided.values().next_back().expect("decisions");
         assert!(last.batches.keys().eq([&NodeIndex(1)]), "the second leader's");
         for trx in 2..10 {
@@ -127,17 +127,17 @@ fn a_new_leader_fetches_the_value_that_binds_it() {
         let (first, second) = (NodeIndex(0), NodeIndex(1));
         // With the second leader cut off, nothing is decided without an ACCEPT of the first.
         let mut net = betray(4, seed, first.0, || {
-            Box::new(|_, message, _| match message.body {
+            Box::new(|_, _, message, _| match message.body {
                 Body::Accept { .. } => Vec::new(),
                 _ => vec![message],
             })
         });
-        net.cut.insert(second);
+        net.network.cut.insert(second);
         net.submit(1);
         net.run_until(400, |_| false);
         assert!(net.decided.is_empty());
         net.crash(first, 0);
-        net.cut.clear();
+        net.network.cut.clear();
         net.settle(20_000);
         let decision = &net.decided[&START];
         assert!(decision.batches.keys().eq([&first]), "the batch stays the first leader's");
@@ -156,14 +156,14 @@ fn the_faults_of_these_tests_reach_every_rule() {
     let mut followed = BTreeSet::new();
     for seed in 0..30 {
         let mut net = Net::new(4, seed);
-        net.lost = 20;
-        net.delay = 300;
+        net.network.loss = 20;
+        net.network.delay = 1..=300;
         survive(&mut net, 15, |net, _| {
-            let me = NodeIndex(net.rng.random_range(0..4));
-            match net.rng.random_range(0..4) {
-                0 => net.cut.clear(),
+            let me = NodeIndex(net.network.rng.random_range(0..4));
+            match net.network.rng.random_range(0..4) {
+                0 => net.network.cut.clear(),
                 1 => {
-                    net.cut.insert(me);
+                    net.network.cut.insert(me);
                 }
                 _ => {
                     net.crash(me, 1);
@@ -178,16 +178,21 @@ fn the_faults_of_these_tests_reach_every_rule() {
 }
 
 /// A traitor that does this to its messages.
-fn betray(n: usize, seed: u64, traitor: u16, mangle: impl FnOnce() -> Mangle) -> Net {
+fn betray(
+    n: usize,
+    seed: u64,
+    traitor: u16,
+    mangle: impl FnOnce() -> Mangle<ModSmartMessage>,
+) -> Net {
     let mut net = Net::new(n, seed);
     net.traitors.insert(NodeIndex(traitor), mangle());
     net
 }
 
 /// Says one value to some members and another one to the rest, and votes for both.
-fn equivocates(me: NodeIndex, n: usize) -> Mangle {
+fn equivocates(me: NodeIndex, n: usize) -> Mangle<ModSmartMessage> {
     let view = view(n);
-    Box::new(move |to, message, _| {
+    Box::new(move |_, to, message, _| {
         let odd = to.0 % 2 == 1;
         let ModSmartMessage { epoch, body } = message;
         let other =
@@ -224,7 +229,7 @@ fn a_member_that_votes_for_everything_splits_nobody() {
         let mut net = betray(4, seed, traitor.0, || {
             let view = view(4);
             let mut seen = Vec::new();
-            Box::new(move |to, message, rng| {
+            Box::new(move |_, to, message, rng| {
                 let epoch = message.epoch;
                 if let Body::Write { hash, .. } | Body::Accept { hash, .. } = &message.body {
                     seen.push(*hash);
@@ -250,7 +255,7 @@ fn a_member_that_votes_for_everything_splits_nobody() {
                 said
             })
         });
-        net.delay = 150;
+        net.network.delay = 1..=150;
         survive(&mut net, 15, |_, _| {});
     }
 }
@@ -262,7 +267,7 @@ fn forged_reports_hide_no_decision() {
     for seed in 0..20 {
         let mut net = betray(4, seed, 2, || {
             let view = view(4);
-            Box::new(move |_, mut message, rng| {
+            Box::new(move |_, _, mut message, rng| {
                 if let Body::StopData { collect, .. } = &mut message.body {
                     let (epoch, regency) = (collect.epoch, collect.regency);
                     let signer = NodeIndex(rng.random_range(2..4));
@@ -271,12 +276,12 @@ fn forged_reports_hide_no_decision() {
                 vec![message]
             })
         });
-        net.delay = 150;
+        net.network.delay = 1..=150;
         // The first leader comes and goes, so that there are reports.
         survive(&mut net, 15, |net, trx| {
-            net.cut.clear();
+            net.network.cut.clear();
             if trx % 3 != 0 {
-                net.cut.insert(NodeIndex((trx % 2) as u16));
+                net.network.cut.insert(NodeIndex((trx % 2) as u16));
             }
         });
         refused += net.refused;
@@ -290,7 +295,7 @@ fn a_withheld_sync_leads_to_the_next_leader() {
     for seed in 0..10 {
         let one = seed % 2 == 1;
         let mut net = betray(4, seed, 1, || {
-            Box::new(move |to, message, _| {
+            Box::new(move |_, to, message, _| {
                 let sync = matches!(message.body, Body::Sync { .. } | Body::Propose { .. });
                 if sync && !(one && to == NodeIndex(2)) { Vec::new() } else { vec![message] }
             })
@@ -300,7 +305,7 @@ fn a_withheld_sync_leads_to_the_next_leader() {
         // The first leader stops leading, but still votes.
         net.traitors.insert(
             NodeIndex(0),
-            Box::new(|_, message, _| match message.body {
+            Box::new(|_, _, message, _| match message.body {
                 Body::Propose { .. } => Vec::new(),
                 _ => vec![message],
             }),
@@ -352,11 +357,11 @@ fn one_member_alone_cannot_replace_a_leader() {
 fn a_second_proposal_is_evidence() {
     let mut net = Net::new(4, 3);
     let (leader, epoch) = (NodeIndex(0), net.core(NodeIndex(1)).epoch());
-    net.traitors.insert(leader, Box::new(|_, message, _| vec![message]));
+    net.traitors.insert(leader, Box::new(|_, _, message, _| vec![message]));
     for batch in [[1], [2]] {
         let value = Value::new(Regency(0), batch.to_vec().into());
         let body = Body::Propose { regency: Regency(0), value };
-        net.fly(leader, NodeIndex(1), &ModSmartMessage { epoch, body });
+        net.network.send(leader, NodeIndex(1), ModSmartMessage { epoch, body });
     }
     net.run_until(100, |_| false);
     let faults: Vec<Fault> = net.evidence.iter().map(|(_, evidence)| evidence.fault).collect();

@@ -370,7 +370,7 @@ fn no_schedule_over_two_epochs_decides_two_values() {
     holds("two epochs", Table::new(2, 2));
 }
 
-/// Run with `cargo test --release --workspace --test modsmart -- --ignored --nocapture`.
+/// Run with `cargo test --release --workspace --test protocols modsmart -- --ignored --nocapture`.
 #[test]
 #[ignore = "minutes"]
 fn no_schedule_of_two_changes_over_two_epochs_decides_two_values() {

@@ -5,8 +5,8 @@ use quorate_consensus::footprint::Footprint;
 use quorate_consensus::modsmart::pacemaker::MAX_TIMEOUT_MS;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::Epoch;
+use quorate_testbed::cluster::START;
 
-use super::keys::START;
 use super::net::{Net, trxs};
 
 #[test]
@@ -63,10 +63,10 @@ fn a_member_may_stop_until_it_has_accepted() {
     let (leader, other) = (NodeIndex(0), NodeIndex(1));
     net.act(leader, Event::Propose(vec![2]));
     assert!(net.core(leader).may_stop(), "it has written only");
-    net.cut.insert(other);
+    net.network.cut.insert(other);
     net.run_until(100, |_| false);
     assert!(net.core(leader).may_stop());
-    net.cut.clear();
+    net.network.cut.clear();
     net.act(leader, Event::Resend { to: other, from: START });
     net.run_until(100, |net| !net.core(other).may_stop() || net.core(other).epoch() > START);
     assert!(!net.core(other).may_stop() || net.core(other).epoch() > START);
@@ -76,13 +76,13 @@ fn a_member_may_stop_until_it_has_accepted() {
 fn members_far_behind_enter_the_epoch_they_are_told() {
     let mut net = Net::new(4, 9);
     let late = NodeIndex(3);
-    net.cut.insert(late);
+    net.network.cut.insert(late);
     for trx in 0..20 {
         net.submit(trx);
         net.settle(5_000);
     }
     assert_eq!(net.core(late).epoch(), START);
-    net.cut.clear();
+    net.network.cut.clear();
     net.run_until(5_000, |_| false);
     for trx in 20..25 {
         net.submit(trx);

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use quorate_consensus::core::{Core, Event, Verified};
+use quorate_consensus::core::{Core, Durable as _, Event, Record, Topic, Verified};
 use quorate_consensus::modsmart::message::Body;
 use quorate_consensus::modsmart::signatures::sign_stop;
 use quorate_consensus::modsmart::{ModSmartMessage, Regency};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::Epoch;
+use quorate_testbed::cluster::{START, key};
 use rand::RngExt;
 
-use super::keys::{START, key};
 use super::net::Net;
 
 /// All members crash after each single message of a run, once with each of their last decisions lost to the
@@ -62,17 +62,17 @@ fn a_torn_step_is_taken_up_again() {
         let mut net = Net::new(4, seed);
         for trx in 0..12 {
             net.submit(trx);
-            let me = NodeIndex(net.rng.random_range(0..4));
-            net.tear = Some((me, net.rng.random_range(0..4)));
+            let me = NodeIndex(net.network.rng.random_range(0..4));
+            net.tear = Some((me, net.network.rng.random_range(0..4)));
             // The first leader is away now and then, so that regencies begin in between.
             if trx % 4 == 1 {
-                net.cut.insert(NodeIndex(trx as u16 / 4));
+                net.network.cut.insert(NodeIndex(trx as u16 / 4));
             }
-            let pause = net.rng.random_range(1..2_500);
+            let pause = net.network.rng.random_range(1..2_500);
             net.run_until(pause, |_| false);
             net.tear = None;
-            net.cut.clear();
-            if net.members[me.get()].core.is_none() {
+            net.network.cut.clear();
+            if !net.is_up(me) {
                 net.start(me);
             }
         }
@@ -123,14 +123,14 @@ fn decisions_that_the_replica_has_not_kept_are_handed_out_again() {
         net.settle(1_000);
     }
     let me = NodeIndex(3);
-    let before = net.members[3].ledger.clone();
+    let before = net.replicas[3].ledger.clone();
     assert!(before.len() >= 4);
-    net.cut.insert(me);
+    net.network.cut.insert(me);
     net.crash(me, 3);
-    assert_eq!(net.members[3].ledger.len(), before.len() - 3);
+    assert_eq!(net.replicas[3].ledger.len(), before.len() - 3);
     net.start(me);
-    assert_eq!(net.members[3].ledger, before, "from its own notes");
-    assert!(net.members[3].next_epoch() > START);
+    assert_eq!(net.replicas[3].ledger, before, "from its own notes");
+    assert!(net.replicas[3].next_epoch() > START);
 }
 
 #[test]
@@ -140,15 +140,16 @@ fn notes_of_an_earlier_view_bind_nobody() {
     net.settle(1_000);
     let me = NodeIndex(3);
     net.crash(me, 0);
-    for (_, note) in &mut net.members[3].disk.0 {
+    for (key, note) in net.members[3].disk.notes() {
         let mut other = note.to_vec();
         other[7] ^= 1;
-        *note = other.into();
+        let note = Record::Note { topic: Topic::Vote, key, bytes: other.into() };
+        let Ok(()) = net.members[3].disk.append(&[note]);
     }
-    net.members[3].ledger.clear();
+    net.replicas[3].ledger.clear();
     net.start(me);
     assert_eq!(net.core(me).epoch(), START);
-    assert!(net.members[3].disk.0.is_empty(), "they are removed");
+    assert!(net.members[3].disk.notes().is_empty(), "they are removed");
 }
 
 /// Member 0 has put the STOPs of three members together and crashed before it could say so; member 3 is down. The
@@ -157,7 +158,7 @@ fn notes_of_an_earlier_view_bind_nobody() {
 fn a_regency_that_only_a_restarted_member_knows_begins_for_all() {
     let mut net = Net::new(4, 9);
     net.crash(NodeIndex(3), 0);
-    net.cut.insert(NodeIndex(0));
+    net.network.cut.insert(NodeIndex(0));
     let (view, regency) = (Arc::clone(&net.view), Regency(1));
     for from in [1, 2].map(NodeIndex) {
         let signature = sign_stop(&key(from), &view, START, regency);
@@ -168,7 +169,7 @@ fn a_regency_that_only_a_restarted_member_knows_begins_for_all() {
     // No other member receives what member 0 says now.
     net.run_until(200, |_| false);
     net.crash(NodeIndex(0), 0);
-    net.cut.clear();
+    net.network.cut.clear();
     net.start(NodeIndex(0));
     net.submit(1);
     net.settle(60_000);

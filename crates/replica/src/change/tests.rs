@@ -1,6 +1,5 @@
 //! Tests of whole changes among several nodes, with events in random order; see [`world`].
 
-mod hashed;
 mod model;
 mod world;
 
@@ -16,10 +15,10 @@ use quorate_ledger::format::Format;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResult};
 use quorate_ledger::view::Protocol;
+use quorate_testbed::keyed::StrictGeneration as Hashed;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
-use self::hashed::Hashed;
 use self::world::{COUNT, Crash, Scheme, TICK, World};
 use super::{ChangeMessage, ChangeStep, limits, proof};
 use crate::api::CommandError;
@@ -120,7 +119,7 @@ fn the_list_decides_not_who_was_there() {
 fn an_absent_producer_times_the_change_out_and_nothing_else_happens() {
     for seed in 0..5 {
         let mut world = World::<Hashed>::new(seed, 4);
-        world.nodes[3].online = false;
+        world.cut.insert(3);
         let began = world.now;
         let (promised, req_id) = world.start(&all(4)).expect("started");
         while world.pending.is_empty() {
@@ -141,13 +140,13 @@ fn an_absent_producer_times_the_change_out_and_nothing_else_happens() {
 fn a_producer_that_comes_late_is_waited_for() {
     for seed in 0..10 {
         let mut world = World::<Hashed>::new(seed, 4);
-        world.nodes[2].online = false;
+        world.cut.insert(2);
         let (promised, req_id) = world.start(&all(4)).expect("started");
         while world.now.0 < 1_000_000 + 3 * TICK + 100 * seed {
             assert!(world.turn());
         }
         assert_eq!(world.result(&req_id), None);
-        world.nodes[2].online = true;
+        world.cut.clear();
         world.run();
         assert_eq!(world.result(&req_id), Some((promised, ChangeResult::Success)));
         world.assert_keys(1, &all(4));
@@ -159,7 +158,7 @@ fn a_producer_that_comes_late_is_waited_for() {
 fn attempts_grow_until_slow_participants_agree() {
     for (seed, n, delay) in [(1, 2, 700), (2, 4, 400), (3, 4, 1_000), (4, 7, 500)] {
         let mut world = World::<Hashed>::new(seed, n);
-        world.delay = delay;
+        world.delay = delay + 1..=delay + 20;
         let (promised, req_id) = world.start(&all(n)).expect("started");
         world.run();
         assert_eq!(world.result(&req_id), Some((promised, ChangeResult::Success)), "seed {seed}");
@@ -171,7 +170,7 @@ fn attempts_grow_until_slow_participants_agree() {
 #[test]
 fn slow_participants_follow_one_whose_attempts_were_shorter() {
     let mut world = World::<Hashed>::new(1, 4);
-    world.delay = 400;
+    world.delay = 401..=420;
     world.filter = Some(Box::new(|from, to, _| (from, to) != (3, 2)));
     let healed = world.now.after(6 * TICK);
     let (promised, req_id) = world.start(&all(4)).expect("started");
@@ -412,7 +411,7 @@ fn a_participant_may_be_killed_at_any_point() {
 #[test]
 fn an_owner_that_is_down_too_long_ends_with_a_timeout() {
     let mut world = World::<Hashed>::new(1, 4);
-    world.nodes[3].online = false;
+    world.cut.insert(3);
     let down = TICK * COUNT * 2;
     world.crash = Some(Crash { node: 0, step: 4, durable: true, down });
     let (promised, req_id) = world.start(&all(4)).expect("started");
@@ -429,7 +428,7 @@ fn lost_and_doubled_messages_are_healed() {
         for seed in 0..seeds {
             let mut world = World::<Hashed>::new(seed, n);
             world.loss = 25;
-            world.doubled = 25;
+            world.duplication = 25;
             let (promised, req_id) = world.start(&all(n)).expect("started");
             world.run();
             let result = world.result(&req_id);
@@ -523,9 +522,9 @@ fn is_ignored(world: &mut World<Hashed>, from: usize, message: ChangeMessage, wh
         let change = world.nodes[1].change.as_ref().expect("up");
         change.running().map(str::to_owned)
     };
-    let (sent, was) = (world.messages, running(world));
+    let (sent, was) = (world.sent, running(world));
     world.inject(from, 1, message);
-    assert_eq!(world.messages, sent, "{why}: nothing is said");
+    assert_eq!(world.sent, sent, "{why}: nothing is said");
     assert_eq!(running(world), was, "{why}");
     let after = (world.nodes[1].disk.notes(), world.nodes[1].disk.secrets.clone());
     assert!(before == after, "{why}: nothing is remembered");
@@ -717,7 +716,7 @@ fn whatever_happens_there_is_one_result_and_success_gives_keys() {
         let n = 1 + seed as usize % 5;
         let mut world = World::<Hashed>::new(seed, 6);
         world.loss = world.below(60);
-        world.doubled = world.below(60);
+        world.duplication = world.below(60);
         let (node, step) = (world.below(6) as usize, world.below(60));
         let (durable, down) = (world.below(2) == 0, world.below(4 * TICK));
         world.crash = Some(Crash { node, step, durable, down });
@@ -758,7 +757,7 @@ fn the_same_seed_gives_the_same_run() {
         world.loss = 20;
         world.start(&all(4)).expect("started");
         world.run();
-        (world.trace, world.messages)
+        (world.sent, world.trace)
     };
     assert!(run() == run());
 }

@@ -3,8 +3,6 @@
 //! Real keys are those of a node: ECDSA on P-256, X.509 certificates, COSE. They must be made in a
 //! thread that signs the same way every time ([`quorate_crypto::made::repeat`]).
 
-mod hashed;
-
 use quorate_crypto::ec::{EcKey, EcPublic};
 use quorate_crypto::hash::{Digest, sha256, sha256_concat};
 use quorate_ledger::ccf::notary::NodeNotary;
@@ -12,8 +10,7 @@ use quorate_ledger::ccf::receipt::Receipt;
 use quorate_ledger::ccf::signature::{Identities, NotaryError, ServiceSecrets};
 use quorate_ledger::ccf::{Notary, Signed, TxId, snapshot};
 use quorate_replica::cft::keys::Keys;
-
-use self::hashed::HashedKeys;
+use quorate_testbed::notary::{self, HashKeys, Proven};
 
 /// Which keys the nodes of a seed have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,13 +25,14 @@ pub enum Kind {
 #[derive(Debug)]
 pub enum NodeKeys {
     /// Keyed hashes.
-    Hashed(HashedKeys),
+    Hashed(HashKeys),
     /// Those of a node.
     Real(Box<NodeNotary>),
 }
 
-/// What a receipt proves: the digest of the entry, if it is no signature, and of the claims.
-pub type Proven = (Option<Digest>, Digest);
+fn hashed(node: u64) -> HashKeys {
+    HashKeys::new([b"simulated node ".as_slice(), &node.to_be_bytes()].concat())
+}
 
 /// The same key for the same name.
 fn named(name: &Digest) -> EcKey {
@@ -55,7 +53,7 @@ impl Kind {
     #[must_use]
     pub fn keys(self, node: u64) -> NodeKeys {
         match self {
-            Self::Hashed => NodeKeys::Hashed(HashedKeys::new(node)),
+            Self::Hashed => NodeKeys::Hashed(hashed(node)),
             Self::Real => NodeKeys::Real(Box::new(NodeNotary::new(numbered(node)))),
         }
     }
@@ -67,7 +65,7 @@ impl Kind {
     #[must_use]
     pub fn found(self, node: u64, name: &[u8], at_ms: u64) -> ServiceSecrets {
         match self {
-            Self::Hashed => HashedKeys::new(node).found(name),
+            Self::Hashed => hashed(node).found(name),
             Self::Real => {
                 let founded =
                     NodeNotary::found(numbered(node), named(&sha256(name)), "founder", at_ms);
@@ -84,7 +82,7 @@ impl Kind {
     pub fn check_receipt(self, json: &[u8], service: &str) -> Result<Proven, String> {
         let receipt = Receipt::from_json(json).map_err(|error| error.to_string())?;
         match self {
-            Self::Hashed => hashed::check_receipt(&receipt, service),
+            Self::Hashed => notary::check_receipt(&receipt, service),
             Self::Real => {
                 let proven = receipt.verify(service).map_err(|error| error.to_string())?;
                 Ok((proven.write_set, proven.claims))
@@ -111,7 +109,7 @@ impl NodeKeys {
         match self {
             Self::Hashed(keys) => {
                 let by = keys.service_certificate();
-                (hashed::endorsed(&earlier.service_certificate, by), None)
+                (notary::endorsed(&earlier.service_certificate, by), None)
             }
             Self::Real(keys) => {
                 let linked = keys.link(&earlier.service_key, at_ms);
@@ -170,14 +168,14 @@ impl Notary for NodeKeys {
 impl Keys for NodeKeys {
     fn prove(&self, statement: &Digest) -> Vec<u8> {
         match self {
-            Self::Hashed(keys) => keys.prove(statement),
+            Self::Hashed(keys) => keys.proof(statement),
             Self::Real(keys) => keys.key().sign_digest(statement),
         }
     }
 
     fn check(&self, public_key: &[u8], statement: &Digest, proof: &[u8]) -> bool {
         match self {
-            Self::Hashed(_) => hashed::proves(public_key, statement, proof),
+            Self::Hashed(_) => notary::proves(public_key, statement, proof),
             Self::Real(_) => {
                 EcPublic::from_spki(public_key).is_ok_and(|key| key.verify_digest(statement, proof))
             }

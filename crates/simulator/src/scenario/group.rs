@@ -1,17 +1,17 @@
 //! A group in memory: nodes, what they have written, what they want to send, and the links.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Durable, Env, Time, Verified};
 use quorate_consensus::raft::{
-    Config, Entry, Event, Kept, Kind, LogRecord, NewEntry, NodeId, Output, Raft, RaftMessage,
-    RaftStep, Refusal, RestartError, Role, Seqno, View,
+    Config, Entry, Event, Kind, NewEntry, NodeId, Output, Raft, RaftMessage, RaftStep, Refusal,
+    RestartError, Role, Seqno, View,
 };
+use quorate_testbed::raft::RaftDisk;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
-use rand_chacha::{ChaCha8Rng, ChaCha20Rng};
+use rand_chacha::ChaCha8Rng;
 
 use super::{ELECTION_TIMEOUT_MS, MESSAGE_TIMEOUT_MS};
 
@@ -19,42 +19,13 @@ use super::{ELECTION_TIMEOUT_MS, MESSAGE_TIMEOUT_MS};
 /// while nothing at all is committed: a new leader does not roll back then.
 pub const INCONSISTENT: &str = "inconsistent";
 
-/// What a node has written: a disk that never fails.
-#[derive(Clone, Debug, Default)]
-pub struct Written {
-    /// The log, from entry 1.
-    pub log: Vec<Entry>,
-    /// The last vote record.
-    pub vote: (View, Option<NodeId>),
-    /// The last commit that ended a configuration.
-    pub commit: Seqno,
-}
-
-impl Durable<LogRecord> for Written {
-    type Error = Infallible;
-
-    fn append(&mut self, records: &[LogRecord]) -> Result<(), Infallible> {
-        for record in records {
-            match record {
-                LogRecord::Vote { view, voted_for } => self.vote = (*view, *voted_for),
-                LogRecord::Append(entry) => self.log.push(entry.clone()),
-                LogRecord::Truncate { after } => {
-                    self.log.truncate(usize::try_from(*after).unwrap_or(usize::MAX));
-                }
-                LogRecord::Commit(seqno) => self.commit = *seqno,
-            }
-        }
-        Ok(())
-    }
-}
-
 /// A node of the group.
 #[derive(Debug)]
 pub struct Node {
     /// Its protocol.
     pub raft: Raft,
     /// What it has written.
-    pub written: Written,
+    pub written: RaftDisk,
     /// Messages that it has said and nobody has got.
     pub outbox: VecDeque<(NodeId, RaftMessage)>,
     config: Config,
@@ -129,10 +100,10 @@ impl Group {
             max_uncommitted: 0,
             ..Config::new(id)
         };
-        let env = Env { now: Time(0), rng: ChaCha20Rng::seed_from_u64(self.rng.random()) };
+        let env = quorate_testbed::env(self.rng.random(), Time(0));
         let node = Node {
             raft: Raft::new(config.clone()),
-            written: Written::default(),
+            written: RaftDisk::default(),
             outbox: VecDeque::new(),
             config,
             env,
@@ -241,16 +212,8 @@ impl Group {
         if !self.links.contains(&(from, to)) || !self.nodes.contains_key(&to) {
             return Ok(false);
         }
-        if let RaftMessage::AppendEntries(append) = &mut message {
-            let log = self.node(from)?.log();
-            if append.idx > log.len() as u64 {
-                return Ok(false);
-            }
-            let range = |seqno: Seqno| usize::try_from(seqno).unwrap_or(usize::MAX).min(log.len());
-            let entries = log[range(append.prev_idx)..range(append.idx)].iter().cloned();
-            if !append.fill(entries) {
-                return Ok(false);
-            }
+        if !self.node(from)?.written.fill(&mut message) {
+            return Ok(false);
         }
         self.step(to, Event::Receive(from, Verified::assume(message)))?;
         Ok(true)
@@ -305,11 +268,8 @@ impl Group {
         let Some(node) = self.nodes.get_mut(&id) else {
             return Err(format!("there is no node {id}"));
         };
-        let (view, voted_for) = node.written.vote;
-        let entries = node.written.log.iter().map(|e| (e.view, e.kind.clone())).collect();
-        let commit_idx = commit_idx.max(node.written.commit);
         let ended = node.raft.configurations().first().map(|first| first.idx);
-        let kept = Kept { view, voted_for, entries, commit_idx, ..Kept::default() };
+        let kept = node.written.kept(commit_idx);
         let resumed = Raft::resume(node.config.clone(), &mut node.env, kept);
         let (raft, step) = resumed.map_err(|error: RestartError| error.to_string())?;
         if let Some(first) = raft.configurations().first().filter(|first| Some(first.idx) < ended) {

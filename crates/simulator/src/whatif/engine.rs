@@ -6,8 +6,7 @@
 //! API, some that verify, one for its group, which waits while its disk syncs.
 
 use std::cell::Cell;
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -22,6 +21,8 @@ use quorate_replica::api::{Command, CommandError, Input, Notice, Output, PeerRef
 use quorate_replica::blocks::BlockDriver;
 use quorate_replica::driver::Turn;
 use quorate_storage::store::GroupStore;
+use quorate_testbed::keyed::KeyedKeys;
+use quorate_testbed::queue::EventQueue;
 use rand::SeedableRng;
 use rand_chacha::{ChaCha8Rng, ChaCha20Rng};
 
@@ -34,7 +35,6 @@ use super::processor::{Done, Processor};
 use super::stage::Stage;
 use super::{Core, Message};
 use crate::disk::FaultyDisk;
-use crate::keyed::KeyedKeys;
 use crate::properties::{Ledger, Violation};
 
 /// Virtual time at which everything begins, in ms since the epoch.
@@ -135,38 +135,6 @@ pub(super) enum Event {
     Look,
 }
 
-struct Scheduled {
-    time: u64,
-    sequence: u64,
-    event: Event,
-}
-
-impl Scheduled {
-    fn rank(&self) -> Reverse<(u64, u64)> {
-        Reverse((self.time, self.sequence))
-    }
-}
-
-impl PartialEq for Scheduled {
-    fn eq(&self, other: &Self) -> bool {
-        self.rank() == other.rank()
-    }
-}
-
-impl Eq for Scheduled {}
-
-impl PartialOrd for Scheduled {
-    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Scheduled {
-    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
-        self.rank().cmp(&other.rank())
-    }
-}
-
 /// One node.
 pub(super) struct Node {
     pub member: MemberKey,
@@ -210,8 +178,7 @@ pub(super) struct Engine {
     pub committee: CommitteeCosts,
     pub rng: ChaCha8Rng,
     pub now: u64,
-    sequence: u64,
-    queue: BinaryHeap<Scheduled>,
+    queue: EventQueue<Event>,
     pub nodes: Vec<Node>,
     pub by_member: BTreeMap<MemberPublicKey, usize>,
     pub processors: Vec<Processor<Job>>,
@@ -303,8 +270,7 @@ impl Engine {
             costs,
             rng: ChaCha8Rng::seed_from_u64(seed),
             now: 0,
-            sequence: 0,
-            queue: BinaryHeap::new(),
+            queue: EventQueue::default(),
             nodes: nodes.collect(),
             by_member,
             processors,
@@ -326,19 +292,18 @@ impl Engine {
     }
 
     pub fn at(&mut self, time: u64, event: Event) {
-        self.sequence += 1;
-        self.queue.push(Scheduled { time: time.max(self.now), sequence: self.sequence, event });
+        self.queue.push(time.max(self.now), event);
     }
 
     /// Lets things happen until `end` or until `done` says so; whether it said so.
     pub fn run_until(&mut self, end: u64, mut done: impl FnMut(&Self) -> bool) -> bool {
-        while let Some(next) = self.queue.peek() {
-            if next.time > end || self.violation.is_some() {
+        while let Some(next) = self.queue.next_time() {
+            if next > end || self.violation.is_some() {
                 break;
             }
-            self.now = next.time;
-            let next = self.queue.pop().expect("just looked at");
-            self.happen(next.event);
+            self.now = next;
+            let event = self.queue.pop(next).expect("just looked at");
+            self.happen(event);
             if done(self) {
                 return self.violation.is_none();
             }

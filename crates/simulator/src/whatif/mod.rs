@@ -47,12 +47,12 @@ use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
 use quorate_storage::store::{GroupStore, Options};
+use quorate_testbed::keyed::KeyedGeneration;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha20Rng;
 use serde::Serialize;
 
 use crate::disk::FaultyDisk;
-use crate::keyed::KeyedGeneration;
 use conditions::{Conditions, ConditionsError};
 use costs::{Costs, CostsError};
 use engine::{BEGIN_MS, Engine, Parts};

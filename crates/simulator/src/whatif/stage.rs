@@ -22,11 +22,11 @@ use quorate_replica::Assumed;
 use quorate_replica::api::GroupConfig;
 use quorate_replica::blocks::BlockDriver;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
+use quorate_testbed::keyed::{KeyedGeneration, KeyedKeys};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha20Rng;
 
 use crate::disk::FaultyDisk;
-use crate::keyed::{KeyedGeneration, KeyedKeys};
 use crate::whatif::{Core, open_store};
 
 /// A note of a journal.

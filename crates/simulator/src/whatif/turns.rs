@@ -7,12 +7,12 @@ use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_replica::api::{Address, Input, Notice, Output};
 use quorate_replica::driver::Turn;
 use quorate_replica::wire::{Inbound, Packet};
+use quorate_testbed::keyed;
 
 use super::Message;
 use super::costs::Costs;
 use super::engine::{Engine, Threads};
 use crate::disk::Wear;
-use crate::keyed;
 
 /// Inputs a group's thread takes in one turn, as in the node.
 const TURN_INPUTS: usize = 4_096;

@@ -1,6 +1,5 @@
 //! Virtual time: what happens when, and to whom.
 
-use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeSet;
 
 use quorate_consensus::core::Time;
@@ -11,39 +10,6 @@ use super::{BEGIN, Happening, MS, Place, World, peer};
 /// Rounds of turns that one moment may have. A message takes time, so only a member that asks again and again
 /// for its next turn at once has more.
 const ROUNDS_OF_A_MOMENT: u32 = 10_000;
-
-/// Something in the queue. The earliest is the greatest; of one moment, the first scheduled.
-pub(super) struct Scheduled<P: Play> {
-    time: u64,
-    sequence: u64,
-    happening: Happening<P>,
-}
-
-impl<P: Play> Scheduled<P> {
-    fn rank(&self) -> Reverse<(u64, u64)> {
-        Reverse((self.time, self.sequence))
-    }
-}
-
-impl<P: Play> PartialEq for Scheduled<P> {
-    fn eq(&self, other: &Self) -> bool {
-        self.rank() == other.rank()
-    }
-}
-
-impl<P: Play> Eq for Scheduled<P> {}
-
-impl<P: Play> PartialOrd for Scheduled<P> {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl<P: Play> Ord for Scheduled<P> {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.rank().cmp(&other.rank())
-    }
-}
 
 /// A machine's clock against the world's: `shown = now + ahead + (now - since) * ppm / 10^6`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -81,8 +47,7 @@ impl Clock {
 
 impl<P: Play> World<P> {
     pub(super) fn at(&mut self, time: u64, happening: Happening<P>) {
-        self.sequence += 1;
-        self.queue.push(Scheduled { time, sequence: self.sequence, happening });
+        self.queue.push(time, happening);
     }
 
     pub(super) fn in_ms(&mut self, ms: u64, happening: Happening<P>) {
@@ -92,19 +57,18 @@ impl<P: Play> World<P> {
     /// Lets things happen until `end` or until `done` says so; whether it said so.
     pub(super) fn run_until(&mut self, end: u64, mut done: impl FnMut(&mut Self) -> bool) -> bool {
         let mut rounds = 0;
-        while let Some(next) = self.queue.peek() {
-            if next.time > end || self.violation.is_some() {
+        while let Some(next) = self.queue.next_time() {
+            if next > end || self.violation.is_some() {
                 break;
             }
-            rounds = if next.time > self.now { 0 } else { rounds + 1 };
-            self.now = self.now.max(next.time);
+            rounds = if next > self.now { 0 } else { rounds + 1 };
+            self.now = self.now.max(next);
             if rounds > ROUNDS_OF_A_MOMENT {
                 self.fail("time_passes", format!("turns without end at {} us", self.now));
                 break;
             }
-            while self.queue.peek().is_some_and(|next| next.time <= self.now) {
-                let next = self.queue.pop().expect("just looked at");
-                self.happen(next.happening);
+            while let Some(happening) = self.queue.pop(self.now) {
+                self.happen(happening);
             }
             for place in std::mem::take(&mut self.due) {
                 self.feed(place);

@@ -7,10 +7,10 @@ use std::time::Instant;
 
 use quorate_ledger::mutants::{Mutant, activate};
 use quorate_simulator::faults::{self, Faults};
-use quorate_simulator::keyed::{self, KeyedGeneration};
 use quorate_simulator::traitor::{Actor, BlockTraitor, PoaTraitor, Treason};
 use quorate_simulator::world::{Outcome, Plan, PoaWorld};
 use quorate_simulator::{Crypto, Options, Protocol, guarded, plan};
+use quorate_testbed::keyed::{self, KeyedGeneration};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 

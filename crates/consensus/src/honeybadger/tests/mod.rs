@@ -1,14 +1,4 @@
-//! Tests of the protocol: a small deterministic network of members without bodies.
+//! Tests that need no network. The others are in `crates/consensus/tests/honeybadger`.
 
-mod agreement;
-mod awaited;
-mod broadcast;
-mod byzantine;
 mod codec;
-mod crash;
-mod epochs;
 mod future;
-mod golden;
-mod keyed;
-mod net;
-mod proofs;

@@ -131,7 +131,7 @@ fn a_change_that_cannot_finish_is_aborted() {
 #[test]
 fn all_three_nodes_are_replaced_under_load() {
     let mut world = World::three(24, |config| config.snapshot_tx_count = 300);
-    world.delay = 3;
+    world.network.delay = 1..=3;
     let mut tickets = Vec::new();
     let mut n = 0;
     let load = |world: &mut World, n: &mut u32, tickets: &mut Vec<_>, ms: u64| {
@@ -374,13 +374,12 @@ fn only_who_the_service_has_endorsed_is_introduced() {
     let stranger = HashKeys::new("x");
     let statement =
         Introduction::statement(world.config("x").group, &stranger.public_key(), &peer("x"));
-    let service = world.hosts["a"].keys.service_certificate().to_owned();
     let introduction = |certificate: &str, proof: Vec<u8>| {
         let certificate = certificate.to_owned();
         let public_key = stranger.public_key();
         Packet::Introduction(Box::new(Introduction { public_key, certificate, proof }))
     };
-    let endorsed = format!("node {} by {service}", stranger.node());
+    let endorsed = world.hosts["a"].keys.endorse(&stranger.public_key(), "x", 0).expect("issued");
     let good = introduction(&endorsed, stranger.prove(&statement));
     let give = |world: &mut World, from: &str, packet: &Packet| {
         let host = world.hosts.get_mut("a").expect("a host");
@@ -480,11 +479,11 @@ fn an_offer_that_cannot_be_met_makes_no_storm() {
     // snapshot again and again.
     world.driver("c").log().full.set(true);
     world.run(2_000);
-    let before = world.packets;
+    let before = world.network.sent;
     world.run(1_000);
     // Expected are a heartbeat every 50 ms to two nodes with its answer, and the attempts with the
     // member that is behind.
-    assert!(world.packets - before < 400, "{} packets", world.packets - before);
+    assert!(world.network.sent - before < 400, "{} packets", world.network.sent - before);
     assert!(world.driver("c").member().is_none_or(|member| member.raft_state().commit_idx() < 100));
     world.driver("c").log().full.set(false);
     world.run(3_000);

@@ -178,8 +178,8 @@ fn nothing_committed_is_lost_under_faults() {
             config.snapshot_tx_count = 100;
             config.chunk_size = 20_000;
         });
-        world.loss = 30;
-        world.delay = 20;
+        world.network.loss = 3;
+        world.network.delay = 1..=20;
         let mut tickets: BTreeMap<Ticket, u32> = BTreeMap::new();
         let mut n = 0;
         for round in 0..60 {
@@ -208,7 +208,7 @@ fn nothing_committed_is_lost_under_faults() {
             }
         }
         world.heal();
-        (world.loss, world.delay) = (0, 1);
+        (world.network.loss, world.network.delay) = (0, 1..=1);
         for name in ["a", "b", "c"] {
             if world.hosts[name].driver.is_none() {
                 world.resume(name);
@@ -314,7 +314,7 @@ fn a_refusal_is_believed_only_of_a_write_that_was_sent_once() {
     assert_eq!(refusal.code, Code::PreconditionFailed);
     // The leader receives the request, but nobody receives the leader any more.
     for other in ["a", "b", "c"].into_iter().filter(|other| *other != leader) {
-        world.cut.insert((leader.clone(), other.to_owned()));
+        world.network.cut_links.insert((leader.clone(), other.to_owned()));
     }
     let twice = world.command(follower, from_to("2", "4"));
     world.run(20_000);

@@ -177,7 +177,7 @@ fn a_chain_goes_back_with_the_log_of_a_lost_leader() {
     }
     // The leader is disconnected, and writes something that nobody else receives.
     for (from, to) in [("a", "b"), ("a", "c"), ("b", "a"), ("c", "a")] {
-        play.world.cut.insert((from.to_owned(), to.to_owned()));
+        play.world.network.cut_links.insert((from.to_owned(), to.to_owned()));
     }
     play.put("a", "2", Wait::Response);
     play.run(100);

@@ -80,12 +80,12 @@ fn a_write_whose_first_copy_may_come_back_with_its_leader_is_done_once() {
         // The leader receives the request, but nobody receives the leader. So only its disk has the
         // first copy.
         for name in NAMES.into_iter().filter(|name| *name != leader) {
-            world.cut.insert((leader.clone(), name.to_owned()));
+            world.network.cut_links.insert((leader.clone(), name.to_owned()));
         }
         let first = world.command(other_than(&leader), compare(9, "1", "2"));
         world.run(2 + seed);
         world.kill(&leader);
-        world.cut.clear();
+        world.network.cut_links.clear();
         // In some runs the leader returns in time to lead on, in others another one has led for
         // long.
         world.run(seed * 700);

@@ -29,7 +29,7 @@ fn reports(world: &World, name: &str, members: &BTreeSet<NodeId>) -> bool {
 fn loses_its_founder(seed: u64, after_ms: u64, asked: &str) {
     let mut world = World::lone(seed, |_| {});
     world.put("a", "k", "1");
-    (world.delay, world.loss) = (1 + seed % 20, 30 * (seed % 3) as u32);
+    (world.network.delay, world.network.loss) = (1..=1 + seed % 20, 3 * (seed % 3));
     for name in ["b", "c"] {
         world.join(name, seed.is_multiple_of(2));
     }
@@ -47,7 +47,7 @@ fn loses_its_founder(seed: u64, after_ms: u64, asked: &str) {
     world.kill("a");
     world.run_until(20_000, |world| world.leader().is_some());
     let leader = world.leader().expect("one of the others leads");
-    world.loss = 0;
+    world.network.loss = 0;
     world.put(&leader, "k", "2");
 }
 
@@ -65,7 +65,7 @@ fn a_member_that_takes_over_is_alone_responsible_once_that_is_reported() {
     // Nodes report that the leader has retired only when the new member can go on without it.
     for seed in 0..40 {
         let mut world = World::lone(seed, |_| {});
-        world.delay = 1 + seed % 10;
+        world.network.delay = 1..=1 + seed % 10;
         world.join("b", false);
         world.run(1_500);
         let (joins, leaves) = (vec![world.id("b")], vec![world.id("a")]);

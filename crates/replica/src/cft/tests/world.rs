@@ -1,24 +1,24 @@
 //! A deterministic network of members, each with its log in memory.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Durable, Env, Time};
 use quorate_consensus::raft::{LogRecord, NodeId, Phase, RaftMessage, Role, Seqno};
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_crypto::hash::{Digest, Hasher, sha256};
+use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::EncryptKey;
-use quorate_ledger::ccf::maps::{GENESIS_BLOCK, NodeId as LedgerNodeId};
-use quorate_ledger::ccf::signature::{Identities, NotaryError, ServiceSecrets, Signed};
+use quorate_ledger::ccf::maps::GENESIS_BLOCK;
 use quorate_ledger::ccf::{Head, LedgerSecret, Notary, TxId, snapshot};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::genesis::GenesisBlock;
 use quorate_ledger::ids::GroupId;
-use rand_chacha::ChaCha20Rng;
-use rand_core::{Rng as _, SeedableRng as _};
+use quorate_testbed::network::{Flight, Network};
+pub use quorate_testbed::notary::HashKeys;
+use quorate_testbed::notary::proves;
 
 use crate::cft::api::{
     Address, Begin, Command, Config, Error, Input, MemberChange, Notice, Op, Output, PeerRef,
@@ -30,104 +30,13 @@ use crate::cft::wire::Packet;
 use crate::cft::{CftDriver, Chores};
 use quorate_consensus::raft::durable::{Log, Recovered, SnapshotFile};
 
-/// Keys that are hashes, so that everything is deterministic.
-#[derive(Clone, Debug)]
-pub struct HashKeys {
-    public_key: Vec<u8>,
-    service_key: Vec<u8>,
-    certificate: String,
-    service_certificate: String,
-}
-
-impl HashKeys {
-    pub fn new(name: &str) -> Self {
-        let public_key = format!("public key of {name}").into_bytes();
-        let (service_key, none) = (Vec::new(), String::new());
-        Self { public_key, service_key, certificate: none.clone(), service_certificate: none }
-    }
-
-    /// The keys of a node that founds a service.
-    pub fn founder(name: &str, service_key: &[u8]) -> Self {
-        let mut keys = Self::new(name);
-        let service_certificate = format!("service {}", sha256(service_key));
-        let node_certificate = format!("node {} by {service_certificate}", keys.node());
-        let service_key = service_key.to_vec();
-        keys.enter(&ServiceSecrets { service_key, service_certificate, node_certificate })
-            .expect("they belong together");
-        keys
-    }
-}
-
-fn tag(what: &str, certificate: &str, root: &Digest, id: TxId) -> Vec<u8> {
-    let hash = Hasher::new(what).field(certificate.as_bytes()).field(&root.0);
-    hash.u64(id.view).u64(id.seqno).finish().0.to_vec()
-}
-
-impl Notary for HashKeys {
-    fn node(&self) -> LedgerNodeId {
-        sha256(&self.public_key)
-    }
-
-    fn public_key(&self) -> Vec<u8> {
-        self.public_key.clone()
-    }
-
-    fn certificate(&self) -> &str {
-        &self.certificate
-    }
-
-    fn service_certificate(&self) -> &str {
-        &self.service_certificate
-    }
-
-    fn sign(&self, root: &Digest, id: TxId, _at_ms: u64) -> Signed {
-        assert!(!self.certificate.is_empty(), "part of a service");
-        Signed {
-            node: tag("node", &self.certificate, root, id),
-            service: tag("service", &self.service_certificate, root, id),
-        }
-    }
-
-    fn verify(&self, root: &Digest, id: TxId, signed: &Signed, by: Identities<'_>) -> bool {
-        signed.node == tag("node", by.node, root, id)
-            && signed.service == tag("service", by.service, root, id)
-    }
-
-    fn is_endorsed(&self, node: &LedgerNodeId, certificate: &str, service: &str) -> bool {
-        certificate == format!("node {node} by {service}")
-    }
-
-    fn endorse(&self, public_key: &[u8], _: &str, _: u64) -> Result<String, NotaryError> {
-        self.service_key()?;
-        Ok(format!("node {} by {}", sha256(public_key), self.service_certificate))
-    }
-
-    fn service_key(&self) -> Result<Vec<u8>, NotaryError> {
-        if self.service_key.is_empty() {
-            return Err(NotaryError::NoService);
-        }
-        Ok(self.service_key.clone())
-    }
-
-    fn enter(&mut self, secrets: &ServiceSecrets) -> Result<(), NotaryError> {
-        let service = format!("service {}", sha256(&secrets.service_key));
-        let node = format!("node {} by {service}", self.node());
-        if (&service, &node) != (&secrets.service_certificate, &secrets.node_certificate) {
-            return Err(NotaryError::Identity("they do not belong together".into()));
-        }
-        self.service_key.clone_from(&secrets.service_key);
-        (self.service_certificate, self.certificate) = (service, node);
-        Ok(())
-    }
-}
-
 impl Keys for HashKeys {
     fn prove(&self, statement: &Digest) -> Vec<u8> {
-        Hasher::new("proof").field(&self.public_key).field(&statement.0).finish().0.to_vec()
+        self.proof(statement)
     }
 
     fn check(&self, public_key: &[u8], statement: &Digest, proof: &[u8]) -> bool {
-        Hasher::new("proof").field(public_key).field(&statement.0).finish().0 == proof
+        proves(public_key, statement, proof)
     }
 
     fn check_snapshot<'a>(&self, file: &'a [u8], _: &str) -> Result<&'a [u8], String> {
@@ -294,8 +203,6 @@ pub struct Done {
     pub result: Result<Reply, Error>,
 }
 
-/// A packet on its way: sender, receiver and bytes.
-type Flight = (String, String, Arc<[u8]>);
 /// The state of a node: name, last transaction, committed transaction, digest of the state, root,
 /// last entries.
 type Seen = (String, TxId, TxId, Digest, Digest, Vec<Arc<[u8]>>);
@@ -303,21 +210,14 @@ type Seen = (String, TxId, TxId, Digest, Digest, Vec<Arc<[u8]>>);
 pub struct World {
     pub env: Env,
     pub hosts: BTreeMap<String, Host>,
-    queue: BTreeMap<(u64, u64), Flight>,
-    next: u64,
-    pub cut: BTreeSet<(String, String)>,
+    pub network: Network<String, Arc<[u8]>>,
     /// This node takes no turns. Everything that it receives waits, and is one turn afterwards.
     pub paused: Option<String>,
-    /// How many of a thousand packets are lost.
-    pub loss: u32,
-    /// Longest delay in ms; the shortest is 1.
-    pub delay: u64,
     pub replies: BTreeMap<Ticket, Done>,
     next_ticket: u64,
     /// Every transaction that was reported as final, with its status.
     pub finals: BTreeMap<TxId, TxStatus>,
     pub settings: fn(&mut Config),
-    pub packets: u64,
 }
 
 pub const GROUP: [u8; 16] = [9; 16];
@@ -349,20 +249,16 @@ pub fn write(ops: Vec<Op>, wait: Wait) -> Command {
 
 impl World {
     pub fn new(seed: u64) -> Self {
+        let now = Time(1_000_000);
         Self {
-            env: Env { now: Time(1_000_000), rng: ChaCha20Rng::seed_from_u64(seed) },
+            env: quorate_testbed::env(seed ^ 0x5eed, now),
             hosts: BTreeMap::new(),
-            queue: BTreeMap::new(),
-            next: 0,
-            cut: BTreeSet::new(),
+            network: Network::new(seed, now, 1..=1),
             paused: None,
-            loss: 0,
-            delay: 1,
             replies: BTreeMap::new(),
             next_ticket: 0,
             finals: BTreeMap::new(),
             settings: |_| {},
-            packets: 0,
         }
     }
 
@@ -463,7 +359,7 @@ impl World {
     }
 
     pub fn id(&self, name: &str) -> NodeId {
-        NodeId(sha256(&HashKeys::new(name).public_key).0)
+        NodeId(HashKeys::new(name).node().0)
     }
 
     pub fn driver(&self, name: &str) -> &TestDriver {
@@ -522,13 +418,13 @@ impl World {
 
     pub fn isolate(&mut self, name: &str) {
         for other in self.hosts.keys().filter(|other| *other != name) {
-            self.cut.insert((name.to_owned(), other.clone()));
-            self.cut.insert((other.clone(), name.to_owned()));
+            self.network.cut_links.insert((name.to_owned(), other.clone()));
+            self.network.cut_links.insert((other.clone(), name.to_owned()));
         }
     }
 
     pub fn heal(&mut self) {
-        self.cut.clear();
+        self.network.cut_links.clear();
     }
 
     pub fn run_until(&mut self, ms: u64, done: impl Fn(&Self) -> bool) {
@@ -547,13 +443,13 @@ impl World {
             let now = self.env.now.0;
             let awake = self.hosts.iter().filter(|(name, _)| self.paused.as_ref() != Some(name));
             let wakes = awake.filter_map(|(_, host)| host.wake).map(|wake| wake.0);
-            let arrivals = self.queue.first_key_value().map(|((at, _), _)| *at);
+            let arrivals = self.network.next_arrival().map(|at| at.0);
             let next = wakes.chain(arrivals).filter(|at| *at > now).min().unwrap_or(end);
+            self.network.now = Time(next.min(end));
+            self.env.now = self.network.now;
             if next > end {
-                self.env.now = Time(end);
                 return;
             }
-            self.env.now = Time(next);
             if next == end {
                 self.take_turns();
                 return;
@@ -563,10 +459,8 @@ impl World {
 
     fn take_turns(&mut self) {
         let now = self.env.now.0;
-        let later = self.queue.split_off(&(now + 1, 0));
-        for (_, (from, to, packet)) in std::mem::replace(&mut self.queue, later) {
-            let alive = self.hosts.get(&from).is_some_and(|host| host.driver.is_some());
-            if !alive || self.cut.contains(&(from.clone(), to.clone())) {
+        while let Some(Flight { from, to, message: packet, .. }) = self.network.receive() {
+            if self.hosts.get(&from).is_none_or(|host| host.driver.is_none()) {
                 continue;
             }
             let Some(host) = self.hosts.get_mut(&to) else { continue };
@@ -607,7 +501,7 @@ impl World {
                     let others = self.running().into_iter().filter(|other| other != name);
                     let others: Vec<_> = others.filter(|o| self.member(o).is_some()).collect();
                     if !others.is_empty() {
-                        let at = self.env.rng.next_u64() % others.len() as u64;
+                        let at = self.network.below(others.len() as u64);
                         let to = others[usize::try_from(at).expect("few")].clone();
                         self.post(name, to, packet);
                     }
@@ -658,14 +552,8 @@ impl World {
     }
 
     fn post(&mut self, from: &str, to: String, packet: Arc<[u8]>) {
-        self.packets += 1;
         assert_entries_are_theirs(&packet);
-        if self.env.rng.next_u64() % 1_000 < u64::from(self.loss) {
-            return;
-        }
-        self.next += 1;
-        let at = self.env.now.0 + 1 + self.env.rng.next_u64() % self.delay;
-        self.queue.insert((at, self.next), (from.to_owned(), to, packet));
+        self.network.send(from.to_owned(), to, packet);
     }
 
     /// Checks that all members except the named ones have the same ledger, state and tree, and that

@@ -41,7 +41,7 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher as StdHasher};
 use std::sync::Arc;
 
-use quorate_consensus::core::{Durable as _, Env, Message as _, Released, Time, Verified};
+use quorate_consensus::core::{Durable as _, Env, Message as _, Released, Time, Topic, Verified};
 use quorate_consensus::honeybadger::message::{
     AgreementMessage, BroadcastMessage, ProofMessage, SlotMessage,
 };
@@ -49,20 +49,22 @@ use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::keygen::KeyGeneration as _;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::EncryptKey;
+use quorate_crypto::threshold::{Purpose, Threshold as _};
 use quorate_ledger::change::{ChangeResult, Contract, verify_bundle};
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{GroupId, TrxId};
 use quorate_ledger::proto::{ChangeConsensusResult, ChangeConsensusResultBundle};
 use quorate_ledger::state::State as LedgerState;
+use quorate_testbed::journal::MemoryDisk;
+use quorate_testbed::keyed::StrictGeneration as Hashed;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use self::rules::{Findings, RULES, SIGHTS};
 use super::super::{Change, ChangeContext, ChangeMessage, ChangeOutput, ChangeStep};
-use super::hashed::Hashed;
-use super::world::{COUNT, Disk, TICK, World, new_view, write_result};
+use super::world::{COUNT, TICK, World, new_view, write_result};
 
 /// Participants: the owner and two more.
 const SIZE: usize = 3;
@@ -100,7 +102,7 @@ type Subject = (Digest, u64, u16, u8, u64);
 #[derive(Clone)]
 struct Node {
     change: Change<Hashed>,
-    disk: Disk,
+    disk: MemoryDisk,
     ledger: Arc<LedgerState>,
     last_nonce: u64,
     /// How many results it has learned of.
@@ -285,7 +287,7 @@ impl Cast {
             assert!(step.is_empty(), "there is nothing to take up");
             Arc::new(Node {
                 change,
-                disk: Disk::default(),
+                disk: MemoryDisk::only(Topic::Change),
                 ledger: Arc::clone(&self.ledger),
                 last_nonce: 0,
                 cursor: 0,
@@ -370,7 +372,9 @@ impl Cast {
                 let mut step = node.change.on_result(env, &ctx, &outcome.1);
                 let keys = view.as_ref().and_then(|view| node.change.take_keys(view));
                 if let (Some(view), Some((_, keys))) = (&view, keys) {
-                    if Hashed::public(&keys) != view.key_material || keys.share.is_none() {
+                    if Hashed::public(&keys) != view.key_material
+                        || keys.sign_share(Purpose::Coin, b"").is_none()
+                    {
                         net.wrong = Some(format!("{who} has other keys than all"));
                     }
                     node.keys.insert(nonce(&outcome), Hashed::public(&keys));

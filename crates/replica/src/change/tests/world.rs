@@ -2,19 +2,15 @@
 //! takes results one by one. Time is virtual, and the seed determines everything.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_consensus::core::{
-    Durable, Env, Message as _, Record, Released, Time, Topic, Verified,
-};
-use quorate_crypto::bls::{BlsGeneration, BlsKeys};
+use quorate_consensus::core::{Durable, Env, Message as _, Released, Time, Topic, Verified};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::EncryptKey;
-use quorate_crypto::threshold::{NodeIndex, Purpose, Threshold as _};
+use quorate_crypto::threshold::{NodeIndex, Purpose, Threshold};
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::announce;
 use quorate_ledger::change::{ChangeResult, Contract, verify_bundle};
@@ -28,85 +24,24 @@ use quorate_ledger::proto::{
 };
 use quorate_ledger::state::{State, WriteSet};
 use quorate_ledger::view::{Producer, Protocol, View};
-use rand_chacha::ChaCha20Rng;
-use rand_core::{Rng as _, SeedableRng as _};
+use quorate_testbed::journal::MemoryDisk;
+use quorate_testbed::network::{Flight, Network, Next, Order};
 
 use super::super::{Change, ChangeContext, ChangeMessage, ChangeOutput, ChangeStep};
-use super::hashed::{Hashed, HashedKeys};
 use crate::api::CommandError;
 
-/// What the tests need from a key generation besides its interface.
-pub trait Scheme: KeyGeneration {
-    /// Whether the keys of the members work together.
-    fn work(keys: &BTreeMap<NodeIndex, Self::Keys>) -> bool;
-}
+/// A key generation whose keys the tests can sign with.
+pub trait Scheme: KeyGeneration<Keys: Threshold> {}
 
-impl Scheme for Hashed {
-    fn work(keys: &BTreeMap<NodeIndex, HashedKeys>) -> bool {
-        keys.values().all(|keys| keys.share.is_some())
-    }
-}
+impl<G: KeyGeneration<Keys: Threshold>> Scheme for G {}
 
-impl Scheme for BlsGeneration {
-    fn work(keys: &BTreeMap<NodeIndex, BlsKeys>) -> bool {
-        let share = |keys: &BlsKeys| keys.sign_share(Purpose::Coin, b"test").expect("a share");
-        let shares = keys.iter().map(|(index, keys)| (*index, share(keys))).collect();
-        let one = keys.values().next().expect("a member");
-        let joint = one.combine(Purpose::Coin, b"test", &shares);
-        joint.is_ok_and(|joint| one.verify(Purpose::Coin, b"test", &joint))
-    }
-}
-
-/// A journal of notes and secrets in memory.
-#[derive(Clone, Default)]
-pub struct Disk {
-    notes: BTreeMap<Vec<u8>, (u64, Arc<[u8]>)>,
-    pub secrets: BTreeMap<String, Vec<u8>>,
-    written: u64,
-}
-
-impl Disk {
-    pub fn notes(&self) -> Vec<(Vec<u8>, Arc<[u8]>)> {
-        let mut notes: Vec<_> = self.notes.iter().collect();
-        notes.sort_by_key(|(_, (order, _))| *order);
-        notes.into_iter().map(|(key, (_, bytes))| (key.clone(), bytes.clone())).collect()
-    }
-
-    fn write(&mut self, record: &Record) {
-        match record {
-            Record::Note { topic: Topic::Change, key, bytes } if bytes.is_empty() => {
-                self.notes.remove(key);
-            }
-            Record::Note { topic: Topic::Change, key, bytes } => {
-                self.written += 1;
-                let order = self.notes.get(key).map_or(self.written, |(order, _)| *order);
-                self.notes.insert(key.clone(), (order, bytes.clone()));
-            }
-            Record::Forget { topic: Topic::Change, prefix } => {
-                self.notes.retain(|key, _| !key.starts_with(prefix));
-            }
-            Record::Secret { name, bytes } => {
-                let letters = name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-.".contains(&b));
-                assert!(letters && name.len() <= 100, "a secret's name: {name}");
-                match bytes {
-                    Some(bytes) => self.secrets.insert(name.clone(), bytes.clone()),
-                    None => self.secrets.remove(name),
-                };
-            }
-            other => panic!("not a record of a change: {other:?}"),
-        }
-    }
-}
-
-impl Durable for Disk {
-    type Error = std::convert::Infallible;
-
-    fn append(&mut self, records: &[Record]) -> Result<(), Self::Error> {
-        for record in records {
-            self.write(record);
-        }
-        Ok(())
-    }
+/// Whether the members can make a joint signature.
+fn work_together<K: Threshold>(keys: &BTreeMap<NodeIndex, K>) -> bool {
+    let share = |keys: &K| keys.sign_share(Purpose::Coin, b"test").expect("a share");
+    let shares = keys.iter().map(|(index, keys)| (*index, share(keys))).collect();
+    let one = keys.values().next().expect("a member");
+    let joint = one.combine(Purpose::Coin, b"test", &shares);
+    joint.is_ok_and(|joint| one.verify(Purpose::Coin, b"test", &joint))
 }
 
 /// What has happened to a step.
@@ -140,11 +75,8 @@ pub struct Node<G: Scheme> {
     /// The newest block format that its release knows.
     pub knows: Format,
     env: Env,
-    pub disk: Disk,
+    pub disk: MemoryDisk,
     pub change: Option<Change<G>>,
-    pub online: bool,
-    wake: Option<Time>,
-    up_at: Option<Time>,
     pub state: State,
     last_nonce: u64,
     cursor: usize,
@@ -154,42 +86,29 @@ pub struct Node<G: Scheme> {
     pub views: BTreeMap<u64, (View, ViewKey, G::Keys)>,
 }
 
-pub struct Flight {
-    pub from: usize,
-    pub to: usize,
-    pub message: ChangeMessage,
-    due: Time,
-}
-
 type Filter = Box<dyn Fn(usize, usize, &ChangeMessage) -> bool>;
 
 pub struct World<G: Scheme> {
     pub group: GroupId,
     pub descriptor: GroupDescriptor,
     pub nodes: Vec<Node<G>>,
-    pub now: Time,
-    rng: ChaCha20Rng,
-    flight: Vec<Flight>,
+    network: Network<usize, ChangeMessage>,
     /// Results in the order of the ledger.
     pub chain: Vec<(TrxId, ChangeConsensusResultBundle)>,
     /// Results that are published and not on the ledger yet.
     pub pending: Vec<(TrxId, ChangeConsensusResultBundle)>,
     /// Whether the ledger takes published results.
     pub ordering: bool,
-    /// Messages that are lost and messages that arrive twice, in percent.
-    pub loss: u64,
-    pub doubled: u64,
-    /// Additional time that every message takes, in milliseconds.
-    pub delay: u64,
     /// Decides which messages arrive at all.
     pub filter: Option<Filter>,
     pub crash: Option<Crash>,
     pub crashed: bool,
-    pub messages: u64,
     pub trace: Vec<String>,
     /// The requests that the owner has sent, each once.
     pub requests: Vec<ChangeConsensusReq>,
 }
+
+quorate_testbed::deref_to!(World<G: Scheme>, network: Network<usize, ChangeMessage>);
 
 pub const TICK: u64 = 1_000;
 pub const COUNT: u64 = 10;
@@ -197,10 +116,12 @@ pub const COUNT: u64 = 10;
 impl<G: Scheme> World<G> {
     /// `size` members, all announced; 0 is the owner.
     pub fn new(seed: u64, size: usize) -> Self {
-        let mut rng = ChaCha20Rng::seed_from_u64(seed);
+        let mut network = Network::new(seed, Time(1_000_000), 1..=20);
+        network.order = Order::Random;
+        let rng = &mut network.rng;
         let group = GroupId(uuid::Uuid::from_u128(7));
-        let keys: Vec<MemberKey> = (0..size).map(|_| MemberKey::generate(&mut rng)).collect();
-        let encrypt: Vec<EncryptKey> = (0..size).map(|_| EncryptKey::generate(&mut rng)).collect();
+        let keys: Vec<MemberKey> = (0..size).map(|_| MemberKey::generate(rng)).collect();
+        let encrypt: Vec<EncryptKey> = (0..size).map(|_| EncryptKey::generate(rng)).collect();
         let mut writes = WriteSet::new();
         for (key, encrypt) in keys.iter().zip(&encrypt) {
             let announcement = announce::Announcement {
@@ -231,15 +152,9 @@ impl<G: Scheme> World<G> {
             false_key: None,
             encrypt: encrypt.clone(),
             knows: Format::NEWEST,
-            env: Env {
-                now: Time(0),
-                rng: ChaCha20Rng::seed_from_u64(seed ^ ((index as u64 + 1) << 40)),
-            },
-            disk: Disk::default(),
+            env: quorate_testbed::env(seed ^ ((index as u64 + 1) << 40), Time(0)),
+            disk: MemoryDisk::only(Topic::Change),
             change: None,
-            online: true,
-            wake: None,
-            up_at: None,
             state: state.clone(),
             last_nonce: 0,
             cursor: 0,
@@ -252,19 +167,13 @@ impl<G: Scheme> World<G> {
             group,
             descriptor,
             nodes,
-            now: Time(1_000_000),
-            rng,
-            flight: Vec::new(),
+            network,
             chain: Vec::new(),
             pending: Vec::new(),
             ordering: true,
-            loss: 0,
-            doubled: 0,
-            delay: 0,
             filter: None,
             crash: None,
             crashed: false,
-            messages: 0,
             trace: Vec::new(),
             requests: Vec::new(),
         };
@@ -275,10 +184,6 @@ impl<G: Scheme> World<G> {
             node.steps = 0;
         }
         world
-    }
-
-    pub fn below(&mut self, bound: u64) -> u64 {
-        self.rng.next_u64() % bound
     }
 
     pub fn key(&self, index: usize) -> MemberPublicKey {
@@ -337,7 +242,7 @@ impl<G: Scheme> World<G> {
             let Released { outputs, wake, trace, sends, .. } = released;
             assert!(sends.is_empty());
             if crash.is_none() {
-                node.wake = wake;
+                self.network.set_timer(index, wake);
                 let lines =
                     trace.iter().map(|t| format!("{} {index} {} {}", now.0, t.line, t.text));
                 self.trace.extend(lines);
@@ -350,8 +255,7 @@ impl<G: Scheme> World<G> {
         let crash = crash.expect("only a crash gets here");
         self.crashed = true;
         node.change = None;
-        node.wake = None;
-        node.up_at = Some(self.now.after(crash.down));
+        self.network.set_timer(index, Some(now.after(crash.down)));
         self.trace.push(format!("{} {index} crashes", now.0));
         if crash.durable { Fate::Durable } else { Fate::Lost }
     }
@@ -382,7 +286,6 @@ impl<G: Scheme> World<G> {
     }
 
     pub fn post(&mut self, from: usize, to: usize, message: ChangeMessage) {
-        self.messages += 1;
         if let ChangeMessage::Request(request) = &message
             && !self.requests.contains(request)
         {
@@ -390,16 +293,8 @@ impl<G: Scheme> World<G> {
         }
         // Encodes and decodes the message, as a real network does.
         let message = ChangeMessage::decode(&message.encode()).expect("its own encoding");
-        if self.filter.as_ref().is_some_and(|keep| !keep(from, to, &message)) {
-            return;
-        }
-        if self.below(100) < self.loss {
-            return;
-        }
-        let copies = 1 + u64::from(self.below(100) < self.doubled);
-        for _ in 0..copies {
-            let due = self.now.after(self.delay + 1 + self.below(20));
-            self.flight.push(Flight { from, to, message: message.clone(), due });
+        if self.filter.as_ref().is_none_or(|keep| keep(from, to, &message)) {
+            self.network.send(from, to, message);
         }
     }
 
@@ -424,7 +319,6 @@ impl<G: Scheme> World<G> {
         let (group, now) = (self.group, self.now);
         let node = &mut self.nodes[index];
         node.env.now = now;
-        node.up_at = None;
         let ctx = ChangeContext {
             group,
             descriptor: &self.descriptor,
@@ -471,43 +365,16 @@ impl<G: Scheme> World<G> {
         if self.order() {
             return true;
         }
-        let later = Time(u64::MAX);
-        let flight = self.flight.iter().map(|flight| flight.due).min().unwrap_or(later);
-        let wake = |node: &Node<G>| {
-            let wake = node.wake.filter(|_| node.change.is_some() && node.online);
-            wake.unwrap_or(later).min(node.up_at.unwrap_or(later))
-        };
-        let next = self.nodes.iter().map(wake).min().unwrap_or(later);
-        let at = flight.min(next);
-        if at == later {
-            return false;
-        }
-        self.now = self.now.max(at);
-        if flight <= next {
-            self.deliver();
-            return true;
-        }
-        let due = self.nodes.iter().position(|node| wake(node) == next).expect("just found");
-        if self.nodes[due].up_at.is_some() {
-            self.restart(due);
-        } else {
-            self.nodes[due].wake = None;
-            self.step(due, |change, env, ctx| ((), change.wake(env, ctx)));
+        match self.network.advance(None) {
+            None => return false,
+            Some(Next::Arrival(Flight { to, .. })) if self.nodes[to].change.is_none() => {}
+            Some(Next::Arrival(Flight { from, to, message, .. })) => self.inject(from, to, message),
+            Some(Next::Timer(node)) if self.nodes[node].change.is_none() => self.restart(node),
+            Some(Next::Timer(node)) => {
+                self.step(node, |change, env, ctx| ((), change.wake(env, ctx)));
+            }
         }
         true
-    }
-
-    fn deliver(&mut self) {
-        let due: Vec<usize> =
-            (0..self.flight.len()).filter(|index| self.flight[*index].due <= self.now).collect();
-        let pick = due[self.below(due.len() as u64) as usize];
-        let Flight { from, to, message, .. } = self.flight.swap_remove(pick);
-        if self.nodes[to].change.is_none() || !self.nodes[to].online || !self.nodes[from].online {
-            return;
-        }
-        let from = self.key(from);
-        let message = Verified::assume(message);
-        self.step(to, |change, env, ctx| ((), change.receive(env, ctx, from, message)));
     }
 
     /// Lets the ledger take a result, or a node learn of one.
@@ -590,7 +457,7 @@ impl<G: Scheme> World<G> {
             assert_eq!(G::public(own), observed.key_material, "the key material of {index}");
             keys.insert(NodeIndex(place as u16), own.clone());
         }
-        assert!(G::work(&keys), "the keys do not work together");
+        assert!(work_together(&keys), "the keys do not work together");
         let with_keys: BTreeSet<usize> =
             (0..self.nodes.len()).filter(|i| self.nodes[*i].views.contains_key(&nonce)).collect();
         assert_eq!(with_keys, listed.iter().copied().collect(), "who has keys");

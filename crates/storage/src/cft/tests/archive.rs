@@ -1,71 +1,26 @@
 //! Committed chunks in read-only directories.
 
-use quorate_crypto::hash::{Digest, sha256_concat};
 use quorate_ledger::ccf::entry::leaf_of;
-use quorate_ledger::ccf::signature::{self, Identities, NotaryError, ServiceSecrets};
-use quorate_ledger::ccf::{Flags, LedgerSecret, NodeId, Notary, Signed, Transaction, Tree, TxId};
+use quorate_ledger::ccf::signature;
+use quorate_ledger::ccf::{Flags, LedgerSecret, Transaction, Tree, TxId};
 use quorate_ledger::state::WriteSet;
+use quorate_testbed::notary::HashKeys;
 
 use super::*;
 use crate::disk::Disk as _;
 
 const SIZE: usize = 60;
 
-/// Signs with hashes. Nobody here asks whose signature it is.
-struct Signer;
-
-impl Notary for Signer {
-    fn node(&self) -> NodeId {
-        Digest([1; 32])
-    }
-
-    fn public_key(&self) -> Vec<u8> {
-        vec![1]
-    }
-
-    fn certificate(&self) -> &str {
-        "certificate"
-    }
-
-    fn service_certificate(&self) -> &str {
-        "service"
-    }
-
-    fn sign(&self, root: &Digest, _: TxId, _: u64) -> Signed {
-        let signed = sha256_concat(&[&root.0]).0.to_vec();
-        Signed { node: signed.clone(), service: signed }
-    }
-
-    fn verify(&self, _: &Digest, _: TxId, _: &Signed, _: Identities<'_>) -> bool {
-        true
-    }
-
-    fn is_endorsed(&self, _: &NodeId, _: &str, _: &str) -> bool {
-        true
-    }
-
-    fn endorse(&self, _: &[u8], _: &str, _: u64) -> Result<String, NotaryError> {
-        Err(NotaryError::NoService)
-    }
-
-    fn service_key(&self) -> Result<Vec<u8>, NotaryError> {
-        Err(NotaryError::NoService)
-    }
-
-    fn enter(&mut self, _: &ServiceSecrets) -> Result<(), NotaryError> {
-        Err(NotaryError::NoService)
-    }
-}
-
 /// 12 entries in chunks of 4: every second one is a signature.
 fn ledger() -> Vec<LogRecord> {
     let secret = LedgerSecret::new(SymmetricKey([3; 32]));
+    let keys = HashKeys::founder("node", b"service key");
     let mut tree = Tree::new();
     let entries = (1..=12u64).map(|seqno| {
         let id = TxId::new(1, seqno);
         let signs = seqno % 2 == 0;
         let writes = if signs {
-            signature::make(&tree, seqno - 2, id, 0, (&Signer, "certificate")).expect("signed")
+            signature::make(&tree, seqno - 2, id, 0, (&keys, "certificate")).expect("signed")
         } else {
             let mut writes = WriteSet::new();
             writes.put("public:map", *b"key", seqno.to_be_bytes()).expect("small");

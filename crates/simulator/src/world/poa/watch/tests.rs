@@ -4,9 +4,9 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::ids::ViewNumber;
 use quorate_ledger::view::Link;
 use quorate_replica::api::QueryError;
+use quorate_testbed::keyed::KeyedGeneration;
 
 use super::*;
-use crate::keyed::KeyedGeneration;
 use crate::traitor::PoaTraitor;
 use crate::world::Outcome;
 use crate::{Crypto, Options, Protocol};

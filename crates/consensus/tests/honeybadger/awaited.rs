@@ -2,17 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use quorate_consensus::core::Core;
 use quorate_crypto::threshold::NodeIndex;
 use rand::RngExt;
 
-use super::keyed::KeyedGeneration;
 use super::net::Net;
-use crate::core::Core;
-
-type TestNet = Net<KeyedGeneration>;
 
 /// Delivers and repeats messages until the running members can do no more without the others.
-fn exhaust(net: &mut TestNet) {
+fn exhaust(net: &mut Net) {
     for _ in 0..4 {
         for me in net.everybody() {
             net.propose(me);
@@ -21,10 +18,6 @@ fn exhaust(net: &mut TestNet) {
         net.ask_again();
         while net.deliver() {}
     }
-}
-
-fn awaited(net: &TestNet, me: NodeIndex) -> BTreeSet<NodeIndex> {
-    net.members[me.get()].core.as_ref().expect("it runs").awaited()
 }
 
 /// At any moment of an epoch, more members stop than the committee tolerates. The others must name only
@@ -37,16 +30,16 @@ fn only_members_that_have_stopped_are_awaited() {
             for me in net.everybody() {
                 net.propose(me);
             }
-            for _ in 0..net.wires.rng.random_range(0..40 * n) {
+            for _ in 0..net.network.rng.random_range(0..40 * n) {
                 net.deliver();
             }
-            let tolerated = net.wires.committee.faulty();
+            let tolerated = net.committee.faulty();
             let down: BTreeSet<NodeIndex> =
                 net.everybody().into_iter().rev().take(tolerated + 1).collect();
             down.iter().for_each(|member| net.crash(*member));
             exhaust(&mut net);
             for me in net.everybody().into_iter().filter(|me| !down.contains(me)) {
-                let named = awaited(&net, me);
+                let named = net.core(me).awaited();
                 assert!(named.is_subset(&down), "n {n}, seed {seed}: {me} names {named:?}");
                 assert!(named.len() > tolerated, "n {n}, seed {seed}: {me} names {named:?}");
             }
@@ -60,6 +53,6 @@ fn a_member_that_does_not_propose_awaits_itself() {
     let mut net = Net::of(2, 1_000, 1);
     net.propose(NodeIndex(1));
     while net.deliver() {}
-    assert_eq!(awaited(&net, NodeIndex(0)), [NodeIndex(0)].into());
-    assert_eq!(awaited(&net, NodeIndex(1)), [NodeIndex(0)].into());
+    assert_eq!(net.core(NodeIndex(0)).awaited(), [NodeIndex(0)].into());
+    assert_eq!(net.core(NodeIndex(1)).awaited(), [NodeIndex(0)].into());
 }

@@ -1,11 +1,8 @@
-//! Threshold cryptography, key generation and signatures by keyed hashes: cheap stand-ins for
-//! thousands of seeds.
+//! Threshold keys and their generation by keyed hashes, fast enough for thousands of seeds.
 //!
-//! They live in this crate alone, so a node cannot select them. They keep the *interface* of the
-//! real scheme honest (thresholds, wrong shares, targets, purposes; whose signature of what in
-//! which domain), not its secrecy: the joint secret is a hash of the players' logs, and a signature
-//! one of what anybody knows. Traitors play by the rules: none makes a signature without the key.
-//! A fixed part of all seeds runs the real schemes.
+//! They follow the rules of the real scheme (thresholds, wrong shares, targets, purposes), but keep
+//! nothing secret: the joint secret is a hash of the players' logs. The digests of the simulator's
+//! seeds depend on every byte that [`KeyedGeneration`] and [`KeyedKeys`] make.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -75,6 +72,13 @@ pub struct KeyedKeys {
 }
 
 impl KeyedKeys {
+    /// The keys of all members of a committee of `n`, without a round of key generation.
+    #[must_use]
+    pub fn committee(n: usize) -> Vec<Self> {
+        let n = n as u16;
+        (0..n).map(|me| Self { secret: Digest([1; 32]), n, me: Some(NodeIndex(me)) }).collect()
+    }
+
     fn needed(&self) -> usize {
         let n = usize::from(self.n);
         n - (n - 1) / 3
@@ -172,9 +176,17 @@ impl Threshold for KeyedKeys {
     }
 }
 
-/// One player's side of a simulated round.
+/// Key generation whose logs say nothing of acknowledgements, so every player gets its share.
+pub type KeyedGeneration = Generation<false>;
+
+/// Key generation with the real scheme's rules for lost dealings. A log reveals the dealings that
+/// players have not acknowledged, and is valid with at most `f` of them. A player gets its share
+/// only if each dealing has reached it or was revealed.
+pub type StrictGeneration = Generation<true>;
+
+/// One player's side of a round of [`KeyedGeneration`] or [`StrictGeneration`].
 #[derive(Clone)]
-pub struct KeyedGeneration {
+pub struct Generation<const STRICT: bool> {
     context: Vec<u8>,
     players: Vec<ViewPublicKey>,
     me: NodeIndex,
@@ -184,26 +196,32 @@ pub struct KeyedGeneration {
     acks: BTreeMap<NodeIndex, Vec<u8>>,
 }
 
-impl KeyedGeneration {
+impl<const STRICT: bool> Generation<STRICT> {
     fn commitment(seed: &[u8; 32], context: &[u8]) -> Digest {
         Hasher::new("quorate.simulated-commitment.v1").field(seed).field(context).finish()
     }
 
-    fn ack(commitment: &[u8], from: NodeIndex) -> Vec<u8> {
+    /// A strict acknowledgement is valid only among players that know the same view keys.
+    fn ack(&self, commitment: &[u8], from: NodeIndex) -> Vec<u8> {
+        let round = Self::log_digest(&self.context, &self.players, commitment);
+        Self::evaluation(if STRICT { &round.0 } else { commitment }, from)
+    }
+
+    fn evaluation(commitment: &[u8], player: NodeIndex) -> Vec<u8> {
         let hasher = Hasher::new("quorate.simulated-ack.v1");
-        hasher.field(commitment).u64(u64::from(from.0)).finish().as_bytes().to_vec()
+        hasher.field(commitment).u64(u64::from(player.0)).finish().as_bytes().to_vec()
     }
 
     /// What a dealer signs. As in the real scheme, logs of players that were told different keys of one of them
     /// do not go together.
-    fn log_digest(context: &[u8], players: &[ViewPublicKey], commitment: &[u8]) -> Digest {
+    fn log_digest(context: &[u8], players: &[ViewPublicKey], body: &[u8]) -> Digest {
         let hasher = Hasher::new("quorate.simulated-log.v1").field(context);
         let hasher = players.iter().fold(hasher, |hasher, player| hasher.field(&player.0));
-        hasher.field(commitment).finish()
+        hasher.field(body).finish()
     }
 }
 
-impl KeyGeneration for KeyedGeneration {
+impl<const STRICT: bool> KeyGeneration for Generation<STRICT> {
     type Keys = KeyedKeys;
 
     fn open(
@@ -230,7 +248,7 @@ impl KeyGeneration for KeyedGeneration {
     fn dealing(&self, to: NodeIndex) -> Option<Dealing> {
         (to.get() < self.players.len()).then(|| {
             let commitment = Self::commitment(&self.seed, &self.context).as_bytes().to_vec();
-            let evaluation = Self::ack(&commitment, to);
+            let evaluation = Self::evaluation(&commitment, to);
             Dealing { commitment, evaluation }
         })
     }
@@ -244,19 +262,19 @@ impl KeyGeneration for KeyedGeneration {
         if from.get() >= self.players.len() || dealing.commitment.len() != 32 {
             return Err(wrong("malformed"));
         }
-        if dealing.evaluation != Self::ack(&dealing.commitment, self.me) {
+        if dealing.evaluation != Self::evaluation(&dealing.commitment, self.me) {
             return Err(wrong("the evaluation does not fit the commitment"));
         }
         if self.dealings.get(&from).is_some_and(|known| known != dealing) {
             return Err(wrong("a second, different dealing"));
         }
         self.dealings.insert(from, dealing.clone());
-        Ok(Self::ack(&dealing.commitment, self.me))
+        Ok(self.ack(&dealing.commitment, self.me))
     }
 
     fn receive_ack(&mut self, from: NodeIndex, ack: &[u8]) -> Result<(), KeygenError> {
         let commitment = Self::commitment(&self.seed, &self.context);
-        if from.get() >= self.players.len() || ack != Self::ack(commitment.as_bytes(), from) {
+        if from.get() >= self.players.len() || ack != self.ack(commitment.as_bytes(), from) {
             let why = "it is for something else".into();
             return Err(KeygenError::Peer { from, what: "acknowledgement", why });
         }
@@ -268,15 +286,25 @@ impl KeyGeneration for KeyedGeneration {
         self.acks.len() == self.players.len()
     }
 
+    /// The commitment; if strict, a byte for each player, 1 if its dealing is revealed; a signature.
     fn log(&self) -> Vec<u8> {
-        let commitment = Self::commitment(&self.seed, &self.context);
-        let digest = Self::log_digest(&self.context, &self.players, commitment.as_bytes());
-        let signature = self.key.sign(LOG_DOMAIN, &digest);
-        [commitment.as_bytes().as_slice(), &signature.0].concat()
+        let mut body = Self::commitment(&self.seed, &self.context).0.to_vec();
+        if STRICT {
+            let players = (0..self.players.len() as u16).map(NodeIndex);
+            body.extend(players.map(|player| u8::from(!self.acks.contains_key(&player))));
+        }
+        let digest = Self::log_digest(&self.context, &self.players, &body);
+        body.extend(self.key.sign(LOG_DOMAIN, &digest).0);
+        body
     }
 
     fn finish(&self, logs: &BTreeMap<NodeIndex, Vec<u8>>) -> Result<Self::Keys, KeygenError> {
         let observed = Self::observe(&self.context, &self.players, logs)?;
+        for (from, log) in logs {
+            if STRICT && !self.dealings.contains_key(from) && log[32 + self.me.get()] == 0 {
+                return Err(KeygenError::Failed(format!("the dealing of {from} is missing")));
+            }
+        }
         Ok(KeyedKeys { me: Some(self.me), ..observed })
     }
 
@@ -285,17 +313,25 @@ impl KeyGeneration for KeyedGeneration {
         players: &[ViewPublicKey],
         logs: &BTreeMap<NodeIndex, Vec<u8>>,
     ) -> Result<Self::Keys, KeygenError> {
+        if STRICT && logs.len() != players.len() {
+            return Err(KeygenError::Failed("expected one log for each player".into()));
+        }
+        let length = 32 + if STRICT { players.len() } else { 0 };
         let mut hasher = Hasher::new("quorate.simulated-secret.v1").field(context);
         for (index, player) in players.iter().enumerate() {
             let from = NodeIndex(index as u16);
             let wrong = |why: &str| KeygenError::Peer { from, what: "log", why: why.into() };
             let log = logs.get(&from).ok_or_else(|| wrong("missing"))?;
-            let (commitment, signature) =
-                log.split_at_checked(32).ok_or_else(|| wrong("malformed"))?;
+            let (body, signature) =
+                log.split_at_checked(length).ok_or_else(|| wrong("malformed"))?;
             let signature: [u8; 64] = signature.try_into().map_err(|_| wrong("malformed"))?;
-            let digest = Self::log_digest(context, players, commitment);
+            let digest = Self::log_digest(context, players, body);
             if !player.verify(LOG_DOMAIN, &digest, &ViewSignature(signature)) {
                 return Err(wrong("signature"));
+            }
+            let (commitment, revealed) = body.split_at(32);
+            if revealed.iter().filter(|flag| **flag != 0).count() > (players.len() - 1) / 3 {
+                return Err(wrong("too few acknowledgements"));
             }
             hasher = hasher.field(commitment);
         }

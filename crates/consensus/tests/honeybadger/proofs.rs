@@ -2,27 +2,26 @@
 
 use std::collections::BTreeMap;
 
-use quorate_crypto::hash::Digest;
-use quorate_crypto::threshold::NodeIndex;
-use rand::RngExt;
-
-use super::net::{Disk, Wires, env};
-use crate::core::{Durable as _, Env, Step, Topic, Verified};
-use crate::honeybadger::message::{
+use quorate_consensus::committee::Committee;
+use quorate_consensus::core::{Topic, Verified};
+use quorate_consensus::honeybadger::message::{
     AgreementMessage, BroadcastMessage, ProofMessage, SlotMessage, Values,
 };
-use crate::honeybadger::{ProofAgreement, ProofOutcome, shards};
+use quorate_consensus::honeybadger::{ProofAgreement, ProofOutcome, shards};
+use quorate_crypto::hash::Digest;
+use quorate_crypto::threshold::NodeIndex;
+use quorate_testbed::cluster::Cluster;
+use quorate_testbed::network::Flight;
+use rand::RngExt;
 
 const INSTANCE: Digest = Digest([4; 32]);
 const PREFIX: &[u8] = b"change/7/";
 
 struct Table {
-    agreements: Vec<Option<ProofAgreement>>,
-    disks: Vec<Disk>,
-    outcomes: Vec<Option<ProofOutcome>>,
-    wires: Wires<ProofMessage>,
-    env: Env,
+    cluster: Cluster<ProofAgreement, ProofMessage, ProofOutcome>,
 }
+
+quorate_testbed::deref_to!(Table, cluster: Cluster<ProofAgreement, ProofMessage, ProofOutcome>);
 
 fn proof(me: NodeIndex) -> Vec<u8> {
     vec![me.0 as u8 + 1; 700]
@@ -30,85 +29,42 @@ fn proof(me: NodeIndex) -> Vec<u8> {
 
 impl Table {
     fn new(n: usize, seed: u64) -> Self {
-        let mut table = Self {
-            agreements: (0..n).map(|_| None).collect(),
-            disks: vec![Disk::default(); n],
-            outcomes: vec![None; n],
-            wires: Wires::new(n, seed),
-            env: env(seed),
-        };
+        let mut table = Self { cluster: Cluster::asynchronous(n, seed, Topic::Change) };
         for me in table.everybody() {
             table.start(me, INSTANCE);
         }
         table
     }
 
-    fn everybody(&self) -> Vec<NodeIndex> {
-        self.wires.committee.members().collect()
-    }
-
-    fn correct(&self) -> Vec<NodeIndex> {
-        let traitors = &self.wires.traitors;
-        self.everybody().into_iter().filter(|me| !traitors.contains_key(me)).collect()
-    }
-
     fn start(&mut self, me: NodeIndex, instance: Digest) {
-        let votes = self.disks[me.get()].votes(Topic::Change);
-        let n = self.wires.committee.size();
-        let (agreement, step) =
-            ProofAgreement::open(&mut self.env, n, me, instance, Topic::Change, PREFIX, &votes);
-        self.agreements[me.get()] = Some(agreement);
-        self.apply(me, step);
-    }
-
-    fn apply(&mut self, me: NodeIndex, step: Step<ProofMessage, ProofOutcome>) {
-        let Ok(released) = self.disks[me.get()].persist(step);
-        for (target, message) in released.sends {
-            self.wires.send(me, target, &message);
-        }
-        for outcome in released.outputs {
-            let earlier = self.outcomes[me.get()].replace(outcome.clone());
-            assert!(earlier.is_none_or(|earlier| earlier == outcome), "{me} ends once");
-        }
-    }
-
-    fn act(
-        &mut self,
-        me: NodeIndex,
-        action: impl FnOnce(&mut ProofAgreement, &mut Env) -> Step<ProofMessage, ProofOutcome>,
-    ) {
-        let Some(agreement) = self.agreements[me.get()].as_mut() else { return };
-        let step = action(agreement, &mut self.env);
-        self.apply(me, step);
+        let n = self.committee.size();
+        self.open(me, |env, votes| {
+            ProofAgreement::open(env, n, me, instance, Topic::Change, PREFIX, &votes)
+        });
     }
 
     fn propose(&mut self, me: NodeIndex) {
-        self.act(me, |agreement, env| agreement.propose(env, &proof(me)));
+        self.step(me, |agreement, env| agreement.propose(env, &proof(me)));
     }
 
     fn deliver(&mut self) -> bool {
-        let Some((from, to, message)) = self.wires.next() else { return false };
-        self.act(to, |agreement, env| agreement.receive(env, from, Verified::assume(message)));
+        let Some(Flight { from, to, message, .. }) = self.network.receive() else { return false };
+        self.step(to, |agreement, env| agreement.receive(env, from, Verified::assume(message)));
         true
     }
 
     fn ask_again(&mut self) {
         for to in self.everybody() {
             for other in self.everybody() {
-                self.act(other, |agreement, _| agreement.resend(to));
+                self.step(other, |agreement, _| agreement.resend(to));
             }
         }
-    }
-
-    fn crash(&mut self, me: NodeIndex) {
-        self.agreements[me.get()] = None;
-        self.wires.flying.retain(|(_, to, _)| *to != me);
     }
 
     /// The common outcome of the correct, if they have one.
     fn outcome(&self) -> Option<ProofOutcome> {
         let outcomes: Vec<Option<&ProofOutcome>> =
-            self.correct().iter().map(|me| self.outcomes[me.get()].as_ref()).collect();
+            self.correct().iter().map(|me| self.decision(*me)).collect();
         let known = outcomes.iter().flatten().next().copied();
         assert!(outcomes.iter().flatten().all(|o| Some(*o) == known), "all end the same");
         if outcomes.iter().all(Option::is_some) { known.cloned() } else { None }
@@ -154,14 +110,14 @@ fn a_silent_participant_is_missing_after_the_tick() {
         for seed in 0..40 {
             let mut table = Table::new(n, seed);
             let silent = NodeIndex((seed as usize % n) as u16);
-            table.wires.traitors.insert(silent, Box::new(|_, _, _, _| Vec::new()));
+            table.silence(silent);
             for me in table.everybody() {
                 table.propose(me);
             }
             while table.deliver() {}
             assert_eq!(table.outcome(), None);
             for me in table.everybody() {
-                table.act(me, ProofAgreement::give_up);
+                table.step(me, ProofAgreement::give_up);
             }
             while table.deliver() {}
             assert_eq!(table.outcome(), Some(ProofOutcome::Missing(vec![silent])));
@@ -177,10 +133,10 @@ fn early_ticks_and_liars_split_nobody() {
         let mut table = Table::new(4, seed);
         let liar = NodeIndex((seed % 4) as u16);
         if seed % 3 == 0 {
-            table.wires.traitors.insert(
+            table.traitors.insert(
                 liar,
                 Box::new(|from, to, mut message, rng| {
-                    let committee = crate::committee::Committee::new(4);
+                    let committee = Committee::new(4);
                     let lie = rng.random_bool(0.5);
                     match &mut message.body {
                         SlotMessage::Broadcast(BroadcastMessage::Init(fragment))
@@ -209,10 +165,10 @@ fn early_ticks_and_liars_split_nobody() {
             }
         }
         for me in table.everybody() {
-            for _ in 0..table.wires.rng.random_range(0..150_u8) {
+            for _ in 0..table.network.rng.random_range(0..150_u8) {
                 table.deliver();
             }
-            table.act(me, ProofAgreement::give_up);
+            table.step(me, ProofAgreement::give_up);
         }
         while table.deliver() {}
         match table.outcome() {
@@ -236,7 +192,7 @@ fn a_proof_that_is_no_value_is_missing() {
         let shards: Vec<Vec<u8>> = (0..4).map(shard).collect();
         (quorate_ledger::merkle::MerkleTree::from_leaves(&shards), shards)
     };
-    table.wires.traitors.insert(
+    table.traitors.insert(
         liar,
         Box::new(move |from, to, mut message, _| {
             if let SlotMessage::Broadcast(
@@ -258,7 +214,7 @@ fn a_proof_that_is_no_value_is_missing() {
     }
     while table.deliver() {}
     for me in table.everybody() {
-        table.act(me, ProofAgreement::give_up);
+        table.step(me, ProofAgreement::give_up);
     }
     while table.deliver() {}
     assert_eq!(table.outcome(), Some(ProofOutcome::Missing(vec![liar])));
@@ -273,16 +229,16 @@ fn restarts_change_nothing() {
                 for me in table.everybody() {
                     table.propose(me);
                 }
-                for _ in 0..table.wires.rng.random_range(0..40 * n) {
+                for _ in 0..table.network.rng.random_range(0..40 * n) {
                     table.deliver();
                 }
                 for me in table.everybody() {
-                    if round % 2 == 0 || table.wires.chance(8) {
+                    if round % 2 == 0 || table.network.chance(50) {
                         table.crash(me);
                     }
                 }
                 for me in table.everybody() {
-                    if table.agreements[me.get()].is_none() {
+                    if !table.is_up(me) {
                         table.start(me, INSTANCE);
                     }
                 }
@@ -312,11 +268,11 @@ fn attempts_are_separate() {
     let next = Digest([5; 32]);
     for me in table.everybody() {
         table.start(me, next);
-        let old = table.disks[me.get()].votes(Topic::Change);
+        let old = table.members[me.get()].disk.notes();
         assert!(old.iter().all(|(_, bytes)| bytes.starts_with(&next.0[..8])), "old notes go");
         table.propose(me);
     }
     while table.deliver() {}
     assert_eq!(table.outcome(), Some(all(4)));
-    assert!(table.agreements.iter().flatten().all(|agreement| agreement.instance() == next));
+    assert!(table.everybody().iter().all(|me| table.core(*me).instance() == next));
 }

@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
-use quorate_ledger::merkle::MerkleTree;
-use rand::RngExt;
-use rand_chacha::ChaCha20Rng;
-
-use super::keyed::KeyedGeneration;
-use super::net::{Mangle, Net};
-use crate::committee::Committee;
-use crate::evidence::Fault;
-use crate::honeybadger::message::{
+use quorate_consensus::committee::Committee;
+use quorate_consensus::evidence::Fault;
+use quorate_consensus::honeybadger::message::{
     AgreementMessage, BroadcastMessage, EpochMessage, Fragment, HoneyBadgerMessage, SlotMessage,
     Values,
 };
-use crate::honeybadger::shards;
-use crate::limits::MAX_CLEAR;
+use quorate_consensus::honeybadger::shards;
+use quorate_consensus::limits::MAX_CLEAR;
+use quorate_crypto::threshold::NodeIndex;
+use quorate_ledger::ids::Epoch;
+use quorate_ledger::merkle::MerkleTree;
+use quorate_testbed::cluster::Mangle;
+use rand::RngExt;
+use rand_chacha::ChaCha20Rng;
+
+use super::net::Net;
 
 type TestMangle = Mangle<HoneyBadgerMessage>;
 
@@ -91,18 +91,14 @@ fn liar() -> TestMangle {
 }
 
 /// Runs committees with f traitors, made anew for each seed.
-fn run(
-    n: usize,
-    seeds: u64,
-    traitor: impl Fn(Committee) -> TestMangle,
-) -> Vec<Net<KeyedGeneration>> {
+fn run(n: usize, seeds: u64, traitor: impl Fn(Committee) -> TestMangle) -> Vec<Net> {
     let f = Committee::new(n).faulty();
     let mut nets = Vec::new();
     for seed in 0..seeds {
         let mut net = Net::of(n, 3, seed);
         for i in 0..f {
             let who = NodeIndex(((seed as usize + 2 * i) % n) as u16);
-            net.wires.traitors.insert(who, traitor(net.wires.committee));
+            net.traitors.insert(who, traitor(Committee::new(n)));
         }
         net.run();
         net.check();
@@ -111,8 +107,8 @@ fn run(
     nets
 }
 
-fn accusations(nets: &[Net<KeyedGeneration>], fault: Fault) -> usize {
-    let accused = |net: &&Net<_>| net.wires.traitors.keys().any(|who| net.accused(*who, fault));
+fn accusations(nets: &[Net], fault: Fault) -> usize {
+    let accused = |net: &&Net| net.traitors.keys().any(|who| net.accused(*who, fault));
     nets.iter().filter(accused).count()
 }
 
@@ -205,8 +201,8 @@ fn shards_of_no_proposal() {
                 let found: Vec<_> = net.evidence.iter().map(|(_, e)| e.fault).collect();
                 assert!(!found.contains(&Fault::BadProposal), "nobody takes it for a proposal");
                 let correct = net.correct()[0];
-                for decision in &net.members[correct.get()].decisions {
-                    for who in net.wires.traitors.keys() {
+                for decision in &net.members[correct.get()].outputs {
+                    for who in net.traitors.keys() {
                         let batch = decision.batches.get(who);
                         assert!(batch.is_none_or(Vec::is_empty), "counts as EMPTY");
                     }

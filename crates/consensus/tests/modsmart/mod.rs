@@ -1,4 +1,4 @@
-//! Tests of Mod-SMaRt through its public interface: a small deterministic network with a clock of its own.
+//! Tests of Mod-SMaRt.
 //!
 //! | file | what it shows |
 //! |---|---|
@@ -13,7 +13,6 @@
 mod codec;
 mod defects;
 mod faults;
-mod keys;
 mod model;
 mod net;
 mod ordering;

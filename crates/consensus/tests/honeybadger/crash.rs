@@ -1,31 +1,29 @@
 //! Crashes of any and of all members at any point: what was said stays said, and the epochs end as
 //! they would have.
 
+use quorate_consensus::core::{Core, Event, Verified};
+use quorate_consensus::honeybadger::message::{EpochMessage, HoneyBadgerMessage};
+use quorate_consensus::limits::REPEAT_INTERVAL_MS;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::Epoch;
+use quorate_testbed::network::Flight;
 use rand::RngExt;
 
-use super::keyed::KeyedGeneration;
 use super::net::Net;
-use crate::core::{Core, Event, Topic, Verified};
-use crate::honeybadger::message::{EpochMessage, HoneyBadgerMessage};
-use crate::limits::REPEAT_INTERVAL_MS;
-
-type TestNet = Net<KeyedGeneration>;
 
 /// Crashes members at random points, tearing the records of their last step, and restarts them.
-fn storm(net: &mut TestNet, crashes: usize, together: bool) {
+fn storm(net: &mut Net, crashes: usize, together: bool) {
     let n = net.members.len();
     for _ in 0..crashes {
         for me in net.everybody() {
             net.propose(me);
         }
-        for _ in 0..net.wires.rng.random_range(0..60 * n) {
+        for _ in 0..net.network.rng.random_range(0..60 * n) {
             net.deliver();
         }
-        if net.wires.chance(8) {
-            let who = NodeIndex(net.wires.rng.random_range(0..n) as u16);
-            net.tear = Some((who, net.wires.rng.random_range(0..5)));
+        if net.network.chance(50) {
+            let who = NodeIndex(net.network.rng.random_range(0..n) as u16);
+            net.tear = Some((who, net.network.rng.random_range(0..5)));
             for _ in 0..10 * n {
                 net.deliver();
             }
@@ -33,17 +31,17 @@ fn storm(net: &mut TestNet, crashes: usize, together: bool) {
         }
         let mut down: Vec<NodeIndex> = net.everybody();
         if !together {
-            let keep = net.wires.rng.random_range(0..n);
+            let keep = net.network.rng.random_range(0..n);
             down.retain(|member| member.get() != keep && member.get() % 2 == keep % 2);
         }
         for me in &down {
             net.crash(*me);
         }
-        if net.wires.chance(8) {
-            net.wires.flying.clear();
+        if net.network.chance(50) {
+            net.network.flying.clear();
         }
         for me in net.everybody() {
-            if net.members[me.get()].core.is_none() {
+            if !net.is_up(me) {
                 net.start(me);
             }
         }
@@ -81,7 +79,7 @@ fn a_crash_of_all_after_every_message() {
         let mut points = 0;
         for point in 0.. {
             let mut net = Net::of(n, 1, 77);
-            net.wires.twice = 0;
+            net.network.duplication = 0;
             for me in net.everybody() {
                 net.propose(me);
             }
@@ -94,7 +92,7 @@ fn a_crash_of_all_after_every_message() {
             for me in net.everybody() {
                 net.crash(me);
             }
-            net.wires.flying.clear();
+            net.network.flying.clear();
             for me in net.everybody() {
                 net.start(me);
             }
@@ -116,7 +114,7 @@ fn what_one_member_decided_all_decide() {
     let mut early = 0;
     for seed in 0..150 {
         let mut net = Net::of(4, 1, seed);
-        net.wires.traitors.insert(
+        net.traitors.insert(
             NodeIndex(3),
             Box::new(|_, to, message, _| {
                 // A traitor that helps one member only.
@@ -126,13 +124,13 @@ fn what_one_member_decided_all_decide() {
         for me in net.everybody() {
             net.propose(me);
         }
-        while net.members[0].decisions.is_empty() && net.deliver() {}
-        early += usize::from(net.members[1].decisions.is_empty());
+        while net.members[0].outputs.is_empty() && net.deliver() {}
+        early += usize::from(net.members[1].outputs.is_empty());
         for me in net.everybody() {
             net.crash(me);
         }
-        net.wires.flying.clear();
-        net.wires.traitors.insert(NodeIndex(3), Box::new(|_, _, _, _| Vec::new()));
+        net.network.flying.clear();
+        net.silence(NodeIndex(3));
         for me in net.everybody() {
             net.start(me);
         }
@@ -152,12 +150,12 @@ fn a_restart_goes_back_no_further_than_the_notes() {
         net.crash(me);
     }
     let voted = |key: &[u8]| Epoch(u64::from_be_bytes(*key.first_chunk().unwrap()));
-    let votes = net.members[2].disk.votes(Topic::Vote);
+    let votes = net.members[2].disk.notes();
     let last = votes.iter().map(|(key, _)| voted(key)).max().unwrap();
-    let decisions = std::mem::take(&mut net.member(NodeIndex(2)).decisions);
+    let decisions = std::mem::take(&mut net.members[2].outputs);
     net.start(NodeIndex(2));
-    let oldest = Epoch(last.0.saturating_sub(crate::limits::PAST_EPOCHS));
-    assert_eq!(net.members[2].core.as_ref().unwrap().epoch(), oldest.max(Epoch(10)));
+    let oldest = Epoch(last.0.saturating_sub(quorate_consensus::limits::PAST_EPOCHS));
+    assert_eq!(net.core(NodeIndex(2)).epoch(), oldest.max(Epoch(10)));
     assert!(decisions.len() >= 6);
 }
 
@@ -171,11 +169,11 @@ fn votes_of_an_earlier_view_are_removed() {
     let view = quorate_ledger::ids::ViewNumber(4);
     net.view =
         std::sync::Arc::new(quorate_ledger::view::View { number: view, ..(*net.view).clone() });
-    assert!(!net.members[1].disk.votes(Topic::Vote).is_empty());
-    net.member(me).decisions.clear();
+    assert!(!net.members[1].disk.notes().is_empty());
+    net.members[me.get()].outputs.clear();
     net.start(me);
-    assert_eq!(net.members[1].core.as_ref().unwrap().epoch(), Epoch(10));
-    assert!(net.members[1].disk.votes(Topic::Vote).is_empty());
+    assert_eq!(net.core(NodeIndex(1)).epoch(), Epoch(10));
+    assert!(net.members[1].disk.notes().is_empty());
 }
 
 /// A member that went past an epoch, restarted and so lost the votes of others in it, asks a member
@@ -186,26 +184,26 @@ fn laggards_are_asked_back() {
     net.run();
     let (past, behind) = (NodeIndex(0), NodeIndex(1));
     net.crash(past);
-    net.wires.flying.clear();
+    net.network.flying.clear();
     net.start(past);
-    net.wires.flying.clear();
+    net.network.flying.clear();
     let ask = Event::Resend { to: behind, from: Epoch(10) };
-    let asked_back = |net: &TestNet| {
-        net.wires.flying.iter().any(|(from, to, message)| {
+    let asked_back = |net: &Net| {
+        net.network.flying.iter().any(|Flight { from, to, message, .. }| {
             (*from, *to, &message.body) == (past, behind, &EpochMessage::Again)
         })
     };
     net.act(past, ask.clone());
     assert!(asked_back(&net));
-    assert!(net.wires.flying.len() > 20, "and it says all it said");
-    net.wires.flying.clear();
+    assert!(net.network.flying.len() > 20, "and it says all it said");
+    net.network.flying.clear();
     let again = HoneyBadgerMessage { epoch: Epoch(10), body: EpochMessage::Again };
     for (wait, answered) in [(0, true), (REPEAT_INTERVAL_MS - 1, false), (1, true)] {
-        net.wires.flying.clear();
-        net.env.now = net.env.now.after(wait);
+        net.network.flying.clear();
+        net.network.now = net.network.now.after(wait);
         net.act(behind, Event::Receive(past, Verified::assume(again.clone())));
-        assert_eq!(!net.wires.flying.is_empty(), answered, "after {wait} ms");
-        assert!(net.wires.flying.iter().all(|(_, to, _)| *to == past));
+        assert_eq!(!net.network.flying.is_empty(), answered, "after {wait} ms");
+        assert!(net.network.flying.iter().all(|Flight { to, .. }| *to == past));
     }
     for other in [2, 3] {
         net.act(NodeIndex(other), Event::Receive(past, Verified::assume(again.clone())));
@@ -228,26 +226,26 @@ fn lost_decisions_are_made_again() {
             for me in net.everybody() {
                 net.propose(me);
             }
-            for _ in 0..net.wires.rng.random_range(0..100 * n) {
+            for _ in 0..net.network.rng.random_range(0..100 * n) {
                 net.deliver();
             }
             let mut before = Vec::new();
             for me in net.everybody() {
                 net.crash(me);
-                let lost = net.wires.rng.random_range(0..=2);
-                let known = net.members[me.get()].decisions.len();
-                before.push(net.members[me.get()].decisions.clone());
-                net.member(me).decisions.truncate(known - lost);
+                let lost = net.network.rng.random_range(0..=2);
+                let known = net.members[me.get()].outputs.len();
+                before.push(net.members[me.get()].outputs.clone());
+                net.members[me.get()].outputs.truncate(known - lost);
             }
-            net.wires.flying.clear();
+            net.network.flying.clear();
             for me in net.everybody() {
                 net.start(me);
             }
             net.run();
             net.check();
             for (member, before) in net.members.iter().zip(before) {
-                let common = before.len().min(member.decisions.len());
-                assert_eq!(member.decisions[..common], before[..common], "n {n} seed {seed}");
+                let common = before.len().min(member.outputs.len());
+                assert_eq!(member.outputs[..common], before[..common], "n {n} seed {seed}");
             }
         }
     }

@@ -1,14 +1,16 @@
 //! Whatever arrives, a node neither panics nor loses what it has committed.
 
+use std::sync::Arc;
+
 use proptest::collection::vec;
 use proptest::prelude::*;
-
-use super::network::{Network, id};
-use crate::limits::{MAX_RAFT_SEQNO, MAX_RAFT_VIEW};
-use crate::raft::message::{
+use quorate_consensus::limits::{MAX_RAFT_SEQNO, MAX_RAFT_VIEW};
+use quorate_consensus::raft::message::{
     AppendEntries, AppendEntriesResponse, Entry, VoteRequest, VoteResponse,
 };
-use crate::raft::*;
+use quorate_consensus::raft::*;
+
+use super::net::{Net, id};
 
 fn view() -> impl Strategy<Value = View> {
     prop_oneof![8 => 0..6u64, 1 => Just(MAX_RAFT_VIEW), 1 => Just(u64::MAX)]
@@ -103,7 +105,7 @@ proptest! {
 
     #[test]
     fn lies_neither_panic_nor_take_back_what_is_committed(acts in vec(act(), 0..40)) {
-        let mut net = Network::new();
+        let mut net = Net::new();
         net.start("a");
         net.sign("a");
         net.configure("a", &["a", "b", "c"]);

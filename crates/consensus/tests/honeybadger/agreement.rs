@@ -1,22 +1,20 @@
 //! Binary agreement alone: mixed inputs, adversarial order, liars, crashes, and the coin's secrecy.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
+use quorate_consensus::committee::Committee;
+use quorate_consensus::core::{Step, Target, Topic};
+use quorate_consensus::honeybadger::message::{AgreementMessage, Values};
+use quorate_consensus::honeybadger::parts::{
+    Agreement, Coin, ESTIMATE, Kind, Notes, Reading, Seat, Vote,
+};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
+use quorate_testbed::cluster::{Cluster, Sent};
+use quorate_testbed::journal::Note;
+use quorate_testbed::keyed::KeyedKeys;
+use quorate_testbed::network::Flight;
 use rand::RngExt;
-
-use super::keyed::KeyedKeys;
-use super::net::{Disk, Wires, keyed};
-use crate::committee::Committee;
-use crate::core::{Durable as _, Step, Target, Topic};
-use crate::evidence::Evidence;
-use crate::honeybadger::Seat;
-use crate::honeybadger::agreement::{Agreement, ESTIMATE};
-use crate::honeybadger::coin::Coin;
-use crate::honeybadger::message::{AgreementMessage, Values};
-use crate::honeybadger::votes::{Kind, Notes, Reading, Vote};
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Source {
@@ -32,10 +30,7 @@ struct Table {
     source: Source,
     /// Makes the coins of each seed different.
     name: u64,
-    agreements: Vec<Option<Agreement<KeyedKeys>>>,
-    disks: Vec<Disk>,
-    wires: Wires<AgreementMessage>,
-    decided: Vec<Option<bool>>,
+    cluster: Cluster<Agreement<KeyedKeys>, AgreementMessage, bool>,
     /// An adversary that shows each member the value of its own parity first.
     splits: bool,
     /// Who said CONF (or a TERM that stands for it) to whom: receiver, round.
@@ -44,25 +39,22 @@ struct Table {
     released: BTreeSet<(NodeIndex, u64)>,
     last_round: u64,
     shares: usize,
-    evidence: Vec<(NodeIndex, Evidence)>,
 }
+
+quorate_testbed::deref_to!(Table, cluster: Cluster<Agreement<KeyedKeys>, AgreementMessage, bool>);
 
 impl Table {
     fn new(n: usize, seed: u64, source: Source) -> Self {
         let mut table = Self {
             source,
             name: seed,
-            agreements: (0..n).map(|_| None).collect(),
-            disks: vec![Disk::default(); n],
-            wires: Wires::new(n, seed),
-            decided: vec![None; n],
+            cluster: Cluster::asynchronous(n, seed, Topic::Vote),
             splits: seed.is_multiple_of(2),
             confirmed: BTreeMap::new(),
             terms: BTreeMap::new(),
             released: BTreeSet::new(),
             last_round: 0,
             shares: 0,
-            evidence: Vec::new(),
         };
         for me in table.everybody() {
             table.start(me);
@@ -70,37 +62,27 @@ impl Table {
         table
     }
 
-    fn everybody(&self) -> Vec<NodeIndex> {
-        self.wires.committee.members().collect()
-    }
-
-    fn correct(&self) -> Vec<NodeIndex> {
-        let traitors = &self.wires.traitors;
-        self.everybody().into_iter().filter(|me| !traitors.contains_key(me)).collect()
-    }
-
     fn start(&mut self, me: NodeIndex) {
-        let committee = self.wires.committee;
+        let committee = self.committee;
         let notes = notes();
         let votes = self.votes(me);
         let proposer = NodeIndex(0);
         let coin = match self.source {
             Source::Threshold => {
-                let keys = keyed(committee.size()).swap_remove(me.get());
+                let keys = KeyedKeys::committee(committee.size()).swap_remove(me.get());
                 Coin::Threshold { keys, name: self.name.to_be_bytes().to_vec() }
             }
             Source::Public => Coin::Public { seed: Digest([7; 32]), proposer },
         };
         let seat = Seat { committee, me, proposer, notes };
-        let (agreement, step) = Agreement::open(seat, coin, &votes);
-        self.agreements[me.get()] = Some(agreement);
-        self.apply(me, step);
+        let sent = self.open(me, |_, _| Agreement::open(seat, coin, &votes));
+        self.audit(me, &sent);
     }
 
     /// What a member remembers.
     fn votes(&self, me: NodeIndex) -> Vec<Vote> {
-        let stored = self.disks[me.get()].votes(Topic::Vote);
-        let read = |(key, bytes): &(Vec<u8>, Arc<[u8]>)| match notes().read(key, bytes) {
+        let stored = self.members[me.get()].disk.notes();
+        let read = |(key, bytes): &Note| match notes().read(key, bytes) {
             Reading::Vote(vote) => Some(vote),
             Reading::Stale | Reading::Foreign => None,
         };
@@ -121,23 +103,25 @@ impl Table {
     }
 
     fn input(&mut self, me: NodeIndex, value: bool) {
-        if let Some(agreement) = self.agreements[me.get()].as_mut() {
-            let step = agreement.input(value);
-            self.apply(me, step);
-        }
+        let sent = self.step(me, |agreement, _| agreement.input(value));
+        self.audit(me, &sent);
     }
 
-    fn apply(&mut self, me: NodeIndex, step: Step<AgreementMessage, bool>) {
-        let Ok(released) = self.disks[me.get()].persist(step);
-        for (target, message) in &released.sends {
-            self.observe(me, message);
-            self.wires.send(me, *target, message);
-        }
-        for value in released.outputs {
-            let earlier = self.decided[me.get()].replace(value);
-            assert!(earlier.is_none_or(|earlier| earlier == value), "{me} decides once");
-        }
-        self.evidence.extend(released.evidence.into_iter().map(|e| (me, e)));
+    fn hear(&mut self, me: NodeIndex, from: NodeIndex, message: AgreementMessage) {
+        let sent = self.step(me, |agreement, _| agreement.receive(from, message));
+        self.audit(me, &sent);
+    }
+
+    fn repeat(&mut self, me: NodeIndex, to: NodeIndex) -> Sent<AgreementMessage> {
+        self.step(me, |agreement, _| {
+            let mut step = Step::new();
+            agreement.repeat(to, &mut step);
+            step
+        })
+    }
+
+    fn audit(&mut self, me: NodeIndex, sent: &[(Target, AgreementMessage)]) {
+        sent.iter().for_each(|(_, message)| self.observe(me, message));
     }
 
     /// The coin must not be known before `n - f` members are bound by their CONF.
@@ -160,14 +144,14 @@ impl Table {
                 let terms = self.terms.get(&me).into_iter().flatten();
                 bound.extend(terms.filter(|(_, from)| from <= round).map(|(who, _)| *who));
                 assert!(bound.contains(&me), "{me} releases a share before its own CONF");
-                assert!(bound.len() >= self.wires.committee.correct(), "{me} releases too early");
+                assert!(bound.len() >= self.committee.correct(), "{me} releases too early");
             }
             _ => {}
         }
     }
 
     fn deliver(&mut self) -> bool {
-        let favoured = |(_, to, message): &(NodeIndex, NodeIndex, AgreementMessage)| {
+        let favoured = |Flight { to, message, .. }: &Flight<NodeIndex, AgreementMessage>| {
             let own = to.0 % 2 == 1;
             match message {
                 AgreementMessage::BVal { value, .. }
@@ -177,11 +161,11 @@ impl Table {
                 AgreementMessage::Share { .. } | AgreementMessage::Coin { .. } => true,
             }
         };
-        let next = match self.wires.flying.iter().position(favoured) {
-            Some(at) if self.splits && !self.wires.chance(1) => Some(self.wires.flying.remove(at)),
-            _ => self.wires.next(),
+        let next = match self.network.flying.iter().position(favoured) {
+            Some(at) if self.splits && !self.network.chance(6) => self.network.flying.remove(at),
+            _ => self.network.receive(),
         };
-        let Some((from, to, message)) = next else { return false };
+        let Some(Flight { from, to, message, .. }) = next else { return false };
         match &message {
             AgreementMessage::Conf { round, .. } => {
                 self.confirmed.entry((to, *round)).or_default().insert(from);
@@ -191,27 +175,21 @@ impl Table {
             }
             _ => {}
         }
-        if let Some(agreement) = self.agreements[to.get()].as_mut() {
-            let step = agreement.receive(from, message);
-            self.apply(to, step);
-        }
+        self.hear(to, from, message);
         true
     }
 
     fn ask_again(&mut self) {
         for to in self.everybody() {
             for other in self.everybody().into_iter().filter(|other| *other != to) {
-                let mut step = Step::new();
-                if let Some(agreement) = &self.agreements[other.get()] {
-                    agreement.repeat(to, &mut step);
-                }
-                self.apply(other, step);
+                let sent = self.repeat(other, to);
+                self.audit(other, &sent);
             }
         }
     }
 
     fn finished(&self) -> bool {
-        self.correct().iter().all(|me| self.decided[me.get()].is_some())
+        self.correct().iter().all(|me| self.decision(*me).is_some())
     }
 
     /// Runs to the end and returns the common decision.
@@ -230,18 +208,14 @@ impl Table {
         self.check_estimates();
         let correct = self.correct();
         let decided: BTreeSet<bool> =
-            correct.iter().map(|me| self.decided[me.get()].expect("all decide")).collect();
+            correct.iter().map(|me| *self.decision(*me).expect("all decide")).collect();
         assert_eq!(decided.len(), 1, "all decide the same");
-        for (observer, evidence) in &self.evidence {
-            let honest = correct.contains(observer) && correct.contains(&evidence.member);
-            assert!(!honest, "a correct member is accused: {evidence:?}");
-        }
+        self.assert_no_false_evidence();
         decided.contains(&true)
     }
 
     fn crash(&mut self, me: NodeIndex) {
-        self.agreements[me.get()] = None;
-        self.wires.flying.retain(|(_, to, _)| *to != me);
+        self.cluster.crash(me);
         self.confirmed.retain(|(who, _), _| *who != me);
         self.terms.remove(&me);
     }
@@ -249,7 +223,7 @@ impl Table {
 
 fn mixed(table: &mut Table) {
     for me in table.everybody() {
-        let value = table.wires.rng.random_bool(0.5);
+        let value = table.network.rng.random_bool(0.5);
         table.input(me, value);
     }
 }
@@ -296,7 +270,7 @@ fn liars_cannot_split_it() {
             let mut table = Table::new(n, seed, Source::Threshold);
             for i in 0..Committee::new(n).faulty() {
                 let who = NodeIndex(((seed as usize + i) % n) as u16);
-                table.wires.traitors.insert(
+                table.traitors.insert(
                     who,
                     Box::new(|_, to, message, rng| {
                         let own = to.0 % 2 == 1;
@@ -339,12 +313,12 @@ fn crashes_change_no_decision() {
             let mut table = Table::new(n, seed, Source::Threshold);
             mixed(&mut table);
             for _ in 0..4 {
-                for _ in 0..table.wires.rng.random_range(0..20 * n) {
+                for _ in 0..table.network.rng.random_range(0..20 * n) {
                     table.deliver();
                 }
-                let all = table.wires.chance(8);
+                let all = table.network.chance(50);
                 for me in table.everybody() {
-                    if all || table.wires.chance(6) {
+                    if all || table.network.chance(38) {
                         table.crash(me);
                         table.start(me);
                     }
@@ -362,16 +336,14 @@ fn term_of_one_correct_member_decides() {
     let term = AgreementMessage::Term { value: false, from: 5 };
     let me = NodeIndex(0);
     let mut hear = |from| {
-        let agreement = table.agreements[0].as_mut().unwrap();
-        let step = agreement.receive(NodeIndex(from), term.clone());
-        table.apply(me, step);
-        table.decided[0]
+        table.hear(me, NodeIndex(from), term.clone());
+        table.decision(me).copied()
     };
     assert_eq!(hear(1), None);
     assert_eq!(hear(1), None, "one vote for each sender");
     assert_eq!(hear(2), Some(false));
     let said: Vec<AgreementMessage> =
-        table.wires.flying.iter().map(|(_, _, message)| message.clone()).collect();
+        table.network.flying.iter().map(|Flight { message, .. }| message.clone()).collect();
     assert!(said.contains(&term), "its own TERM counts from the same round on");
     assert!(said.contains(&AgreementMessage::BVal { round: 0, value: false }));
 }
@@ -396,9 +368,7 @@ fn a_second_vote_is_evidence() {
     for (first, second) in pairs {
         let mut table = Table::new(4, 0, Source::Threshold);
         for (message, accused) in [(&first, 0), (&first, 0), (&second, 1)] {
-            let agreement = table.agreements[0].as_mut().unwrap();
-            let step = agreement.receive(NodeIndex(1), message.clone());
-            table.apply(NodeIndex(0), step);
+            table.hear(NodeIndex(0), NodeIndex(1), message.clone());
             assert_eq!(table.evidence.len(), accused, "{message:?}");
         }
     }
@@ -409,7 +379,7 @@ fn a_second_vote_is_evidence() {
 fn far_rounds_cost_nothing() {
     let mut table = Table::new(4, 0, Source::Threshold);
     for round in [9, 10, 1 << 40, u64::MAX] {
-        let agreement = table.agreements[0].as_mut().unwrap();
+        let agreement = table.members[0].core.as_mut().unwrap();
         for message in [
             AgreementMessage::BVal { round, value: true },
             AgreementMessage::Aux { round, value: true },
@@ -428,12 +398,12 @@ fn laggards_get_the_coin() {
     for seed in 0..400 {
         let mut table = Table::new(4, seed, Source::Threshold);
         mixed(&mut table);
-        let coin = |(_, _, m): &(NodeIndex, NodeIndex, AgreementMessage)| {
+        let coin = |Flight { message: m, .. }: &Flight<NodeIndex, AgreementMessage>| {
             matches!(m, AgreementMessage::Coin { .. })
         };
         let mut seen = false;
         while !table.finished() && table.deliver() {
-            seen |= table.wires.flying.iter().any(coin);
+            seen |= table.network.flying.iter().any(coin);
         }
         served += usize::from(seen);
         table.run();
@@ -447,11 +417,9 @@ fn repeats_go_to_one() {
     let mut table = Table::new(4, 1, Source::Threshold);
     mixed(&mut table);
     table.run();
-    let mut step: Step<AgreementMessage, bool> = Step::new();
-    table.agreements[2].as_ref().unwrap().repeat(NodeIndex(1), &mut step);
-    let Ok(released) = table.disks[2].persist(step);
-    assert!(!released.sends.is_empty());
-    assert!(released.sends.iter().all(|(to, _)| *to == Target::One(NodeIndex(1))));
+    let sent = table.repeat(NodeIndex(2), NodeIndex(1));
+    assert!(!sent.is_empty());
+    assert!(sent.iter().all(|(to, _)| *to == Target::One(NodeIndex(1))));
 }
 
 /// A member that has passed a round still relays BVAL in it: with a silent traitor, the last one in
@@ -461,9 +429,9 @@ fn who_has_passed_a_round_still_relays_in_it() {
     for restarts in [false, true] {
         let mut table = Table::new(4, 1, Source::Public);
         let [a, b, c, traitor] = [0, 1, 2, 3].map(NodeIndex);
-        table.wires.traitors.insert(traitor, Box::new(|_, _, _, _| Vec::new()));
-        table.wires.twice = 0;
-        table.agreements[traitor.get()] = None;
+        table.silence(traitor);
+        table.network.duplication = 0;
+        table.stop(traitor);
         for (me, value) in [(a, false), (b, false), (c, true)] {
             table.input(me, value);
         }
@@ -484,19 +452,23 @@ fn who_has_passed_a_round_still_relays_in_it() {
             (c, a, conf.clone()),
             (traitor, a, conf),
         ];
+        let find = |table: &Table, from, to, message: &AgreementMessage| {
+            table
+                .network
+                .flying
+                .iter()
+                .position(|f| (f.from, f.to, &f.message) == (from, to, message))
+        };
         for (from, to, message) in script {
-            let flight = (from, to, message.clone());
-            match table.wires.flying.iter().position(|flying| *flying == flight) {
-                Some(at) => drop(table.wires.flying.remove(at)),
+            match find(&table, from, to, &message) {
+                Some(at) => drop(table.network.flying.remove(at)),
                 None => assert_eq!(from, traitor, "{from} has not said {message:?}"),
             }
-            let agreement = table.agreements[to.get()].as_mut().expect("up");
-            let step = agreement.receive(from, message);
-            table.apply(to, step);
+            table.hear(to, from, message);
         }
         let next = AgreementMessage::BVal { round: 1, value: false };
-        assert!(table.wires.flying.contains(&(a, c, next)), "the first has passed round 0");
-        assert!(!table.wires.flying.contains(&(a, c, bval(true))), "before it heard of a 1");
+        assert!(find(&table, a, c, &next).is_some(), "the first has passed round 0");
+        assert!(find(&table, a, c, &bval(true)).is_none(), "before it heard of a 1");
         if restarts {
             table.crash(a);
             table.start(a);

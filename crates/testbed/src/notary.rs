@@ -1,4 +1,4 @@
-//! Keys of nodes and services by keyed hashes: the same signature every time, in no time.
+//! Keys of `cft` nodes and services by keyed hashes: fast, and the same signature every time.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -7,7 +7,8 @@ use quorate_ledger::ccf::receipt::{ProofStep, Receipt};
 use quorate_ledger::ccf::signature::{Identities, NotaryError, ServiceSecrets};
 use quorate_ledger::ccf::{Notary, Signed, TxId};
 
-use super::Proven;
+/// What a receipt proves: the digest of the entry, unless it is a signature, and of the claims.
+pub type Proven = (Option<Digest>, Digest);
 
 /// Begins and ends a certificate, with its subject between.
 const BEGIN: &str = "-----BEGIN SIMULATED CERTIFICATE-----\n";
@@ -20,7 +21,7 @@ const PROOF: &str = "quorate.simulated-proof.v1";
 
 /// The keys of one node.
 #[derive(Clone, Debug)]
-pub struct HashedKeys {
+pub struct HashKeys {
     public: Vec<u8>,
     service: Option<ServiceSecrets>,
 }
@@ -42,15 +43,25 @@ fn service_certificate(key: &[u8]) -> String {
     certificate(&format!("service {}", sha256(key)))
 }
 
-impl HashedKeys {
-    /// Of the node with this number.
-    pub(super) fn new(node: u64) -> Self {
-        let public = [b"simulated node ".as_slice(), &node.to_be_bytes()].concat();
-        Self { public, service: None }
+impl HashKeys {
+    /// The keys of a node that belongs to no service yet. Any bytes serve as its public key.
+    pub fn new(public: impl Into<Vec<u8>>) -> Self {
+        Self { public: public.into(), service: None }
     }
 
-    /// What the first node of a service with this key enters with.
-    pub(super) fn found(&self, key: &[u8]) -> ServiceSecrets {
+    /// The keys of a node that has founded a service.
+    pub fn founder(public: &str, service_key: &[u8]) -> Self {
+        let keys = Self::new(public);
+        Self { service: Some(keys.found(service_key)), ..keys }
+    }
+
+    /// Signs a statement with the node's key; [`proves`] checks the result.
+    pub fn proof(&self, statement: &Digest) -> Vec<u8> {
+        keyed(PROOF, &self.public, statement)
+    }
+
+    /// The secrets with which this node enters a new service that has this key.
+    pub fn found(&self, key: &[u8]) -> ServiceSecrets {
         let service_certificate = service_certificate(key);
         let node_certificate = issued(&self.node(), &service_certificate);
         ServiceSecrets { service_key: key.to_vec(), service_certificate, node_certificate }
@@ -58,7 +69,7 @@ impl HashedKeys {
 }
 
 /// The certificate of an earlier service's key by the one that followed.
-pub(super) fn endorsed(earlier: &str, by: &str) -> String {
+pub fn endorsed(earlier: &str, by: &str) -> String {
     let (earlier, by) = (subject(earlier).unwrap_or_default(), subject(by).unwrap_or_default());
     certificate(&format!("{earlier} by {by}"))
 }
@@ -76,7 +87,10 @@ fn earlier(link: &str, service: &str) -> Option<String> {
 }
 
 /// What a receipt proves, if it holds for this service.
-pub(super) fn check_receipt(receipt: &Receipt, service: &str) -> Result<Proven, String> {
+///
+/// # Errors
+/// The reason why the receipt is not valid.
+pub fn check_receipt(receipt: &Receipt, service: &str) -> Result<Proven, String> {
     // The first link is the oldest.
     let links = receipt.service_endorsements.as_deref().unwrap_or_default();
     let issuer =
@@ -104,7 +118,7 @@ pub(super) fn check_receipt(receipt: &Receipt, service: &str) -> Result<Proven, 
     Ok(proven)
 }
 
-impl Notary for HashedKeys {
+impl Notary for HashKeys {
     fn node(&self) -> Digest {
         sha256(&self.public)
     }
@@ -171,12 +185,7 @@ fn rooted(root: &Digest, id: TxId) -> Digest {
     hasher.u64(id.view).u64(id.seqno).finish()
 }
 
-impl HashedKeys {
-    pub(super) fn prove(&self, statement: &Digest) -> Vec<u8> {
-        keyed(PROOF, &self.public, statement)
-    }
-}
-
-pub(super) fn proves(public_key: &[u8], statement: &Digest, proof: &[u8]) -> bool {
+/// Whether the node with this public key has signed the statement.
+pub fn proves(public_key: &[u8], statement: &Digest, proof: &[u8]) -> bool {
     proof == keyed(PROOF, public_key, statement)
 }

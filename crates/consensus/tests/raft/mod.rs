@@ -2,16 +2,19 @@
 //! time and hostile messages.
 
 mod hostile;
-mod network;
+mod net;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use self::network::{Network, id};
-use super::*;
-use crate::core::Step;
+use quorate_consensus::core::{Step, Verified};
+use quorate_consensus::limits::{MAX_RAFT_ENTRY, MAX_RAFT_VIEW};
+use quorate_consensus::raft::*;
 
-fn trio() -> Network {
-    let mut net = Network::new();
+use self::net::{Net, id};
+
+fn trio() -> Net {
+    let mut net = Net::new();
     net.start("a");
     net.sign("a");
     net.configure("a", &["a", "b", "c"]);
@@ -51,7 +54,7 @@ fn only_the_entries_of_a_leader_leave_while_the_disk_is_written() {
     let receive = Event::Receive(id("a"), Verified::assume(message));
     assert_eq!(net.ahead(&to, receive), 0, "an acknowledgement is a promise");
 
-    let mut alone = Network::new();
+    let mut alone = Net::new();
     alone.start("a");
     alone.sign("a");
     alone.event("a", Event::Learners(BTreeSet::from([id("b")])));
@@ -75,7 +78,7 @@ fn a_step_that_is_held_lets_nothing_leave_ahead() {
 
 #[test]
 fn a_node_ticks_once_a_signature_follows_its_configuration() {
-    let mut net = Network::new();
+    let mut net = Net::new();
     net.start("a");
     net.sign("a");
     net.configure("a", &["a", "b"]);
@@ -192,7 +195,7 @@ fn a_new_leader_reads_after_its_first_commit() {
 
 #[test]
 fn a_leader_alone_reads_at_once() {
-    let mut net = Network::new();
+    let mut net = Net::new();
     net.start("a");
     net.sign("a");
     net.event("a", Event::Read(1));
@@ -244,7 +247,7 @@ fn users_are_refused_while_the_leader_retires() {
 #[test]
 fn entries_that_are_too_large_are_refused() {
     let net = trio();
-    let bytes = vec![0; crate::limits::MAX_RAFT_ENTRY + 1].into();
+    let bytes = vec![0; MAX_RAFT_ENTRY + 1].into();
     let entry = NewEntry { kind: Kind::Raw, bytes, weight: 1, user: true };
     assert_eq!(net.raft("a").admits(&entry), Err(Refusal::TooLarge));
     let kind = Kind::Configuration(BTreeSet::new());
@@ -309,7 +312,7 @@ fn a_leader_that_stored_no_commit_index_drops_its_unsigned_suffix() {
 /// No other node can lead this group, so the node need not wait for one.
 #[test]
 fn the_only_node_leads_at_once_also_without_a_signature() {
-    let mut net = Network::new();
+    let mut net = Net::new();
     net.start("a");
     net.restart("a", 0);
     assert_eq!(net.raft("a").last_idx(), 1);
@@ -359,7 +362,7 @@ fn what_is_no_log_is_refused() {
     let back = [(3, Kind::Raw), (2, Kind::Raw)];
     assert_eq!(net.resume(kept(&back, 0)), Err(RestartError::ViewGoesBack(2)));
     assert_eq!(net.resume(kept(&[(0, Kind::Raw)], 0)), Err(RestartError::ViewGoesBack(1)));
-    let high = [(crate::limits::MAX_RAFT_VIEW + 1, Kind::Raw)];
+    let high = [(MAX_RAFT_VIEW + 1, Kind::Raw)];
     assert_eq!(net.resume(kept(&high, 0)), Err(RestartError::Limit));
 }
 

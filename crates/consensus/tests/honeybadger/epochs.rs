@@ -1,17 +1,17 @@
 //! Whole epochs with correct and silent members, and the rhythm.
 
+use quorate_consensus::core::{Appetite, Core, Event, Record, Time};
+use quorate_consensus::honeybadger::HoneyBadger;
+use quorate_consensus::honeybadger::message::{EpochMessage, HoneyBadgerMessage};
+use quorate_consensus::limits::{MAX_CLEAR, PAST_EPOCHS};
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::ids::Epoch;
+use quorate_testbed::network::{Flight, Order};
 
-use super::keyed::KeyedGeneration;
-use super::net::{Net, Order};
-use crate::core::{Appetite, Core, Event, Record};
-use crate::honeybadger::HoneyBadger;
-use crate::honeybadger::message::{EpochMessage, HoneyBadgerMessage};
-use crate::limits::{MAX_CLEAR, PAST_EPOCHS};
+use super::net::Net;
 
 #[test]
 fn committees_of_every_size_agree() {
@@ -32,7 +32,7 @@ fn up_to_f_silent_members_stop_nobody() {
             let mut net = Net::of(n, 3, seed);
             for i in 0..silent {
                 let who = NodeIndex(((seed as usize + i * 3) % n) as u16);
-                net.wires.traitors.insert(who, Box::new(|_, _, _, _| Vec::new()));
+                net.silence(who);
             }
             net.run();
             net.check();
@@ -44,13 +44,13 @@ fn up_to_f_silent_members_stop_nobody() {
 fn one_more_silent_member_stops_all() {
     let mut net = Net::of(4, 1, 5);
     for i in 0..2 {
-        net.wires.traitors.insert(NodeIndex(i), Box::new(|_, _, _, _| Vec::new()));
+        net.silence(NodeIndex(i));
     }
     for me in net.everybody() {
         net.propose(me);
     }
     while net.deliver() {}
-    assert!(net.members.iter().all(|member| member.decisions.is_empty()));
+    assert!(net.members.iter().all(|member| member.outputs.is_empty()));
 }
 
 #[test]
@@ -59,12 +59,12 @@ fn a_single_member_decides_in_one_step() {
     for epoch in 10..15 {
         let me = NodeIndex(0);
         net.act(me, Event::Propose(vec![epoch as u8; 40]));
-        let decision = net.members[0].decisions.last().unwrap();
+        let decision = net.members[0].outputs.last().unwrap();
         assert_eq!(
             (decision.epoch, &decision.batches[&me]),
             (Epoch(epoch), &vec![epoch as u8; 40])
         );
-        assert_eq!(net.members[0].core.as_ref().unwrap().appetite(), Appetite::Ready);
+        assert_eq!(net.core(NodeIndex(0)).appetite(), Appetite::Ready);
     }
 }
 
@@ -83,7 +83,7 @@ fn lost_messages_are_asked_for_again() {
     for n in [2, 4, 7] {
         for seed in 0..30 {
             let mut net = Net::of(n, 3, seed);
-            net.wires.lost = 4;
+            net.network.loss = 25;
             net.run();
             net.check();
         }
@@ -94,19 +94,21 @@ fn lost_messages_are_asked_for_again() {
 #[test]
 fn others_make_hungry() {
     let mut net = Net::of(4, 2, 0);
-    net.wires.order = Order::Fifo;
-    let appetite = |net: &Net<_>| net.members[3].core.as_ref().map(HoneyBadger::appetite);
+    net.network.order = Order::Fifo;
+    let appetite = |net: &Net| net.members[3].core.as_ref().map(HoneyBadger::appetite);
     assert_eq!(appetite(&net), Some(Appetite::Ready));
     net.propose(NodeIndex(0));
-    net.wires.flying.retain(|(from, _, _)| *from == NodeIndex(0));
-    net.wires.twice = 0;
-    let (_, to, _) = net.wires.flying[2].clone();
+    net.network.flying.retain(|Flight { from, .. }| *from == NodeIndex(0));
+    net.network.duplication = 0;
+    let Flight { to, .. } = net.network.flying[2].clone();
     assert_eq!(to, NodeIndex(3));
-    net.wires.flying.drain(..2);
+    net.network.flying.drain(..2);
     assert!(net.deliver());
     assert_eq!(appetite(&net), Some(Appetite::Ready), "one member may be a traitor");
     net.propose(NodeIndex(1));
-    net.wires.flying.retain(|(from, to, _)| *from == NodeIndex(1) && *to == NodeIndex(3));
+    net.network
+        .flying
+        .retain(|Flight { from, to, .. }| *from == NodeIndex(1) && *to == NodeIndex(3));
     while net.deliver() {}
     assert_eq!(appetite(&net), Some(Appetite::Hungry));
     net.propose(NodeIndex(3));
@@ -117,9 +119,9 @@ fn others_make_hungry() {
 fn a_second_proposal_changes_nothing() {
     let mut net = Net::of(4, 1, 0);
     net.act(NodeIndex(0), Event::Propose(vec![1; 10]));
-    let flying = net.wires.flying.len();
+    let flying = net.network.flying.len();
     net.act(NodeIndex(0), Event::Propose(vec![2; 10]));
-    assert_eq!(net.wires.flying.len(), flying);
+    assert_eq!(net.network.flying.len(), flying);
 }
 
 /// A member that is told that epochs are over goes on with the one named, and takes the messages
@@ -129,22 +131,22 @@ fn advance_skips_epochs() {
     let mut net = Net::of(4, 3, 11);
     let slow = NodeIndex(3);
     net.crash(slow);
-    net.wires.traitors.insert(slow, Box::new(|_, _, m, _| vec![m]));
+    net.traitors.insert(slow, Box::new(|_, _, m, _| vec![m]));
     net.run();
-    net.wires.flying.clear();
+    net.network.flying.clear();
     net.start(slow);
     net.act(slow, Event::Advance(Epoch(13)));
-    assert_eq!(net.members[3].core.as_ref().unwrap().epoch(), Epoch(13));
+    assert_eq!(net.core(NodeIndex(3)).epoch(), Epoch(13));
     net.act(slow, Event::Advance(Epoch(12)));
-    assert_eq!(net.members[3].core.as_ref().unwrap().epoch(), Epoch(13), "never back");
-    net.wires.traitors.clear();
+    assert_eq!(net.core(NodeIndex(3)).epoch(), Epoch(13), "never back");
+    net.traitors.clear();
     net.epochs = 5;
     for member in &mut net.members[3..] {
-        let known = member.decisions.len();
+        let known = member.outputs.len();
         assert_eq!(known, 0);
     }
-    let common = net.members[0].decisions.clone();
-    net.member(slow).decisions = common;
+    let common = net.members[0].outputs.clone();
+    net.members[slow.get()].outputs = common;
     net.run();
     net.check();
 }
@@ -156,7 +158,7 @@ fn old_notes_are_forgotten() {
     net.run();
     for member in &net.members {
         let oldest = member.core.as_ref().unwrap().epoch().0 - PAST_EPOCHS;
-        for (key, _) in member.disk.votes(crate::core::Topic::Vote) {
+        for (key, _) in member.disk.notes() {
             let epoch = u64::from_be_bytes(*key.first_chunk().unwrap());
             assert!(epoch >= oldest, "epoch {epoch} is older than {oldest}");
         }
@@ -168,9 +170,9 @@ fn old_notes_are_forgotten() {
 fn strangers_and_far_epochs_are_ignored() {
     let mut net = Net::of(4, 1, 0);
     net.propose(NodeIndex(1));
-    let (_, _, message) = net.wires.flying[0].clone();
-    net.wires.flying.clear();
-    let verified = crate::core::Verified::assume;
+    let Flight { message, .. } = net.network.flying[0].clone();
+    net.network.flying.clear();
+    let verified = quorate_consensus::core::Verified::assume;
     net.act(NodeIndex(0), Event::Receive(NodeIndex(9), verified(message.clone())));
     net.act(NodeIndex(0), Event::Receive(NodeIndex(0), verified(message.clone())));
     for epoch in [0, 9, 15, u64::MAX] {
@@ -180,7 +182,7 @@ fn strangers_and_far_epochs_are_ignored() {
     }
     net.act(NodeIndex(0), Event::Resend { to: NodeIndex(9), from: Epoch(0) });
     net.act(NodeIndex(0), Event::Resend { to: NodeIndex(0), from: Epoch(0) });
-    assert!(net.wires.flying.is_empty());
+    assert!(net.network.flying.is_empty());
     assert!(net.evidence.is_empty());
 }
 
@@ -189,7 +191,7 @@ fn strangers_and_far_epochs_are_ignored() {
 fn votes_are_recorded_with_their_message() {
     let mut net = Net::of(4, 1, 0);
     let core = net.members[0].core.as_mut().unwrap();
-    let step = core.step(&mut net.env, Event::Propose(vec![7; 100]));
+    let step = core.step(&mut quorate_testbed::env(0, Time(1)), Event::Propose(vec![7; 100]));
     let notes = step.records().iter().filter(|r| matches!(r, Record::Note { .. })).count();
     assert_eq!(notes, 1, "the proposal; its own ECHO follows from it");
     let proposal = step.records().iter().find_map(|record| match record {
@@ -240,7 +242,7 @@ fn the_real_threshold_scheme_survives_crashes() {
         for me in net.everybody() {
             net.crash(me);
         }
-        net.wires.flying.clear();
+        net.network.flying.clear();
         for me in net.everybody() {
             net.start(me);
         }
@@ -250,11 +252,11 @@ fn the_real_threshold_scheme_survives_crashes() {
     }
 }
 
-fn shares_said(net: &Net<KeyedGeneration>) -> bool {
-    let share = |(_, _, message): &(NodeIndex, NodeIndex, HoneyBadgerMessage)| {
+fn shares_said(net: &Net) -> bool {
+    let share = |Flight { message, .. }: &Flight<NodeIndex, HoneyBadgerMessage>| {
         matches!(message.body, EpochMessage::Share(..))
     };
-    net.wires.flying.iter().any(share)
+    net.network.flying.iter().any(share)
 }
 
 /// Batches too short for a trx go in clear: an idle epoch costs no threshold cryptography.
@@ -264,7 +266,7 @@ fn short_batches_are_not_sealed() {
         let mut net = Net::of(4, 1, 0);
         for me in net.everybody() {
             let batch = vec![me.0 as u8; length];
-            net.member(me).batches.insert(Epoch(10), batch.clone());
+            net.batches.insert((me, Epoch(10)), batch.clone());
             net.act(me, Event::Propose(batch));
         }
         let mut shares = shares_said(&net);
@@ -281,20 +283,18 @@ fn short_batches_are_not_sealed() {
 fn stopping_is_allowed_before_the_share() {
     for seed in 0..20 {
         let mut net = Net::of(2, 1, seed);
-        let may_stop = |net: &Net<KeyedGeneration>| {
-            net.members[0].core.as_ref().is_some_and(HoneyBadger::may_stop)
-        };
+        let may_stop = |net: &Net| net.members[0].core.as_ref().is_some_and(HoneyBadger::may_stop);
         for me in net.everybody() {
             net.act(me, Event::Propose(vec![1; 100]));
         }
         let mut released = false;
-        while net.members[0].decisions.is_empty() {
+        while net.members[0].outputs.is_empty() {
             assert_eq!(may_stop(&net), !released, "exactly until its share is out");
             assert!(net.deliver());
-            let own = |(from, _, message): &(NodeIndex, NodeIndex, HoneyBadgerMessage)| {
+            let own = |Flight { from, message, .. }: &Flight<NodeIndex, HoneyBadgerMessage>| {
                 *from == NodeIndex(0) && matches!(message.body, EpochMessage::Share(..))
             };
-            released |= net.wires.flying.iter().any(own);
+            released |= net.network.flying.iter().any(own);
         }
         assert!(released);
         assert!(may_stop(&net), "nothing of the next epoch is opened yet");

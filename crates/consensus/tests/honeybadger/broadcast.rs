@@ -2,69 +2,49 @@
 
 use std::collections::BTreeSet;
 
+use quorate_consensus::committee::Committee;
+use quorate_consensus::core::Topic;
+use quorate_consensus::evidence::Fault;
+use quorate_consensus::honeybadger::message::{BroadcastMessage, Fragment};
+use quorate_consensus::honeybadger::parts::{Broadcast, Delivery, Notes, Seat};
+use quorate_consensus::honeybadger::shards;
+use quorate_consensus::limits::MAX_PROPOSAL;
 use quorate_crypto::threshold::NodeIndex;
+use quorate_testbed::cluster::Cluster;
+use quorate_testbed::network::Flight;
 use rand::RngExt;
-
-use super::net::{Disk, Wires};
-use crate::committee::Committee;
-use crate::core::{Durable as _, Step, Topic};
-use crate::evidence::{Evidence, Fault};
-use crate::honeybadger::Seat;
-use crate::honeybadger::broadcast::{Broadcast, Delivery};
-use crate::honeybadger::message::{BroadcastMessage, Fragment};
-use crate::honeybadger::shards;
-use crate::honeybadger::votes::Notes;
-use crate::limits::MAX_PROPOSAL;
 
 const PROPOSER: NodeIndex = NodeIndex(0);
 
 struct Table {
-    broadcasts: Vec<Broadcast>,
-    wires: Wires<BroadcastMessage>,
-    delivered: Vec<Vec<Delivery>>,
-    evidence: Vec<Evidence>,
+    cluster: Cluster<Broadcast, BroadcastMessage, Delivery>,
 }
 
-fn open(committee: Committee, me: NodeIndex) -> Broadcast {
-    let notes = Notes::new(Topic::Vote, b"test", [1; 8]);
-    let (broadcast, step) = Broadcast::open(Seat { committee, me, proposer: PROPOSER, notes }, &[]);
-    assert!(step.is_empty());
-    broadcast
-}
+quorate_testbed::deref_to!(Table, cluster: Cluster<Broadcast, BroadcastMessage, Delivery>);
 
 impl Table {
     fn new(n: usize, seed: u64) -> Self {
-        let wires = Wires::new(n, seed);
-        let committee = wires.committee;
-        Self {
-            broadcasts: committee.members().map(|me| open(committee, me)).collect(),
-            wires,
-            delivered: vec![Vec::new(); n],
-            evidence: Vec::new(),
+        let mut cluster = Cluster::asynchronous(n, seed, Topic::Vote);
+        for me in cluster.everybody() {
+            let notes = Notes::new(Topic::Vote, b"test", [1; 8]);
+            let seat = Seat { committee: cluster.committee, me, proposer: PROPOSER, notes };
+            let (broadcast, step) = Broadcast::open(seat, &[]);
+            assert!(step.is_empty());
+            cluster.open(me, |_, _| (broadcast, step));
         }
-    }
-
-    fn apply(&mut self, me: NodeIndex, step: Step<BroadcastMessage, Delivery>) {
-        let Ok(released) = Disk::default().persist(step);
-        for (target, message) in released.sends {
-            self.wires.send(me, target, &message);
-        }
-        self.delivered[me.get()].extend(released.outputs);
-        self.evidence.extend(released.evidence);
+        Self { cluster }
     }
 
     fn propose(&mut self, value: &[u8]) {
-        let step = self.broadcasts[PROPOSER.get()].propose(value);
-        self.apply(PROPOSER, step);
+        self.step(PROPOSER, |broadcast, _| broadcast.propose(value));
     }
 
     fn hear(&mut self, me: u16, from: u16, message: BroadcastMessage) {
-        let step = self.broadcasts[usize::from(me)].receive(NodeIndex(from), message);
-        self.apply(NodeIndex(me), step);
+        self.step(NodeIndex(me), |broadcast, _| broadcast.receive(NodeIndex(from), message));
     }
 
     fn run(&mut self) {
-        while let Some((from, to, message)) = self.wires.next() {
+        while let Some(Flight { from, to, message, .. }) = self.network.receive() {
             self.hear(to.0, from.0, message);
         }
     }
@@ -82,8 +62,8 @@ fn all_deliver_what_was_proposed() {
                 let mut table = Table::new(n, seed);
                 table.propose(&vec![n as u8; length]);
                 table.run();
-                for delivered in &table.delivered {
-                    assert_eq!(*delivered, [value(n, length)], "n {n} length {length}");
+                for member in &table.members {
+                    assert_eq!(member.outputs, [value(n, length)], "n {n} length {length}");
                 }
                 assert_eq!(table.evidence, []);
             }
@@ -96,12 +76,12 @@ fn the_largest_proposal_fits() {
     let mut table = Table::new(4, 0);
     table.propose(&vec![4; MAX_PROPOSAL]);
     table.run();
-    assert!(table.delivered.iter().all(|d| *d == [value(4, MAX_PROPOSAL)]));
+    assert!(table.members.iter().all(|member| member.outputs == [value(4, MAX_PROPOSAL)]));
     // A byte more is nobody's proposal: its shards are refused.
     let fragments = shards::split(Committee::new(4), &vec![4; MAX_PROPOSAL + 8]);
     let mut table = Table::new(4, 0);
     table.hear(1, 0, BroadcastMessage::Init(fragments[1].clone()));
-    assert_eq!(table.evidence[0].fault, Fault::BadShard);
+    assert_eq!(table.evidence[0].1.fault, Fault::BadShard);
 }
 
 /// All or nobody: a proposer that gives some members nothing, or another proposal.
@@ -111,11 +91,11 @@ fn either_all_deliver_or_nobody() {
     for n in [4, 7, 10] {
         for seed in 0..200 {
             let mut table = Table::new(n, seed);
-            let committee = table.wires.committee;
+            let committee = table.committee;
             let first = shards::split(committee, b"first");
             let second = shards::split(committee, b"the second one");
             for to in committee.members().skip(1) {
-                let fragments = match table.wires.rng.random_range(0..10_u8) {
+                let fragments = match table.network.rng.random_range(0..10_u8) {
                     0..=6 => &first,
                     7..=8 => &second,
                     _ => continue,
@@ -125,15 +105,15 @@ fn either_all_deliver_or_nobody() {
                     BroadcastMessage::Echo(fragments[0].clone()),
                     BroadcastMessage::Ready(fragments[0].root),
                 );
-                table.wires.flying.push((PROPOSER, to, init));
-                table.wires.flying.push((PROPOSER, to, echo));
-                if table.wires.chance(8) {
-                    table.wires.flying.push((PROPOSER, to, ready));
+                table.network.send(PROPOSER, to, init);
+                table.network.send(PROPOSER, to, echo);
+                if table.network.chance(50) {
+                    table.network.send(PROPOSER, to, ready);
                 }
             }
-            table.wires.traitors.insert(PROPOSER, Box::new(|_, _, _, _| Vec::new()));
+            table.silence(PROPOSER);
             table.run();
-            let delivered: Vec<&Vec<Delivery>> = table.delivered[1..].iter().collect();
+            let delivered: Vec<_> = table.members[1..].iter().map(|m| &m.outputs).collect();
             let distinct: BTreeSet<String> = delivered.iter().map(|d| format!("{d:?}")).collect();
             assert_eq!(distinct.len(), 1, "n {n} seed {seed}: {distinct:?}");
             if delivered[0].is_empty() { none += 1 } else { some += 1 }
@@ -147,10 +127,10 @@ fn fragments() -> Vec<Fragment> {
 }
 
 fn ready_said(table: &Table) -> bool {
-    let ready = |(_, _, m): &(NodeIndex, NodeIndex, BroadcastMessage)| {
+    let ready = |Flight { message: m, .. }: &Flight<NodeIndex, BroadcastMessage>| {
         matches!(m, BroadcastMessage::Ready(_))
     };
-    table.wires.flying.iter().any(ready)
+    table.network.flying.iter().any(ready)
 }
 
 #[test]
@@ -163,11 +143,11 @@ fn ready_needs_n_minus_f_echo() {
     assert!(!ready_said(&table), "two senders are not three");
     table.hear(1, 0, BroadcastMessage::Init(fragments[1].clone()));
     assert!(ready_said(&table), "the own ECHO is the third");
-    assert_eq!(table.delivered[1], []);
+    assert_eq!(table.members[1].outputs, []);
     table.hear(1, 2, BroadcastMessage::Ready(fragments[0].root));
-    assert_eq!(table.delivered[1], []);
+    assert_eq!(table.members[1].outputs, []);
     table.hear(1, 3, BroadcastMessage::Ready(fragments[0].root));
-    assert_eq!(table.delivered[1].len(), 1, "its own READY is the third");
+    assert_eq!(table.members[1].outputs.len(), 1, "its own READY is the third");
 }
 
 #[test]
@@ -179,11 +159,11 @@ fn ready_of_one_correct_member_is_amplified() {
     assert!(!ready_said(&table));
     table.hear(1, 3, BroadcastMessage::Ready(root));
     assert!(ready_said(&table));
-    assert_eq!(table.delivered[1], [], "n - 2f shards are needed");
+    assert_eq!(table.members[1].outputs, [], "n - 2f shards are needed");
     table.hear(1, 2, BroadcastMessage::Echo(fragments()[2].clone()));
-    assert_eq!(table.delivered[1], []);
+    assert_eq!(table.members[1].outputs, []);
     table.hear(1, 3, BroadcastMessage::Echo(fragments()[3].clone()));
-    assert_eq!(table.delivered[1].len(), 1);
+    assert_eq!(table.members[1].outputs.len(), 1);
 }
 
 #[test]
@@ -203,9 +183,9 @@ fn a_shard_counts_only_at_its_senders_position() {
     for (from, message, fault) in cases {
         let mut table = Table::new(4, 0);
         table.hear(1, from, message);
-        assert_eq!(table.evidence[0].fault, fault);
-        assert_eq!(table.evidence[0].member, NodeIndex(from));
-        assert!(table.wires.flying.is_empty());
+        assert_eq!(table.evidence[0].1.fault, fault);
+        assert_eq!(table.evidence[0].1.member, NodeIndex(from));
+        assert!(table.network.flying.is_empty());
     }
 }
 
@@ -222,7 +202,7 @@ fn a_second_vote_is_evidence() {
         table.hear(1, 2, one);
         assert_eq!(table.evidence, []);
         table.hear(1, 2, other);
-        assert_eq!(table.evidence[0].fault, Fault::Equivocation);
+        assert_eq!(table.evidence[0].1.fault, Fault::Equivocation);
     }
 }
 

@@ -1,58 +1,29 @@
-//! A few nodes and the messages between them, delivered in order.
+//! Raft nodes whose messages arrive in order. Each node has its own clock, which the test moves.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::convert::Infallible;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rand_chacha::ChaCha20Rng;
-use rand_chacha::rand_core::SeedableRng as _;
-
-use crate::core::{Durable, Env, Time, Verified};
-use crate::raft::*;
+use quorate_consensus::core::{Durable, Env, Time, Verified};
+use quorate_consensus::raft::*;
+use quorate_testbed::network::{Flight, Network};
+use quorate_testbed::raft::RaftDisk;
 
 /// Node of this name.
 pub fn id(name: &str) -> NodeId {
     NodeId::named(name).expect("a short name")
 }
 
-#[derive(Default)]
-struct Disk {
-    first: usize,
-    log: Vec<Entry>,
-    vote: (View, Option<NodeId>),
-    /// The last commit that ended a configuration.
-    commit: Seqno,
-    snapshot: Option<Snapshot>,
-}
-
-impl Durable<LogRecord> for Disk {
-    type Error = Infallible;
-
-    fn append(&mut self, records: &[LogRecord]) -> Result<(), Infallible> {
-        for record in records {
-            match record {
-                LogRecord::Vote { view, voted_for } => self.vote = (*view, *voted_for),
-                LogRecord::Append(entry) => self.log.push(entry.clone()),
-                LogRecord::Truncate { after } => self.log.truncate(*after as usize - self.first),
-                LogRecord::Commit(seqno) => self.commit = *seqno,
-            }
-        }
-        Ok(())
-    }
-}
-
 struct Node {
     raft: Raft,
     env: Env,
-    disk: Disk,
+    disk: RaftDisk,
     wake: Option<Time>,
 }
 
 /// Nodes by name; messages wait in one queue.
-pub struct Network {
+pub struct Net {
     nodes: BTreeMap<NodeId, Node>,
-    queue: VecDeque<(NodeId, NodeId, RaftMessage)>,
-    cut: BTreeSet<NodeId>,
+    network: Network<NodeId, RaftMessage>,
     /// What nodes told their process.
     pub outputs: Vec<(NodeId, Output)>,
     /// What they did, line by line.
@@ -61,12 +32,11 @@ pub struct Network {
     pub limit: u64,
 }
 
-impl Network {
+impl Net {
     pub fn new() -> Self {
         Self {
             nodes: BTreeMap::new(),
-            queue: VecDeque::new(),
-            cut: BTreeSet::new(),
+            network: Network::new(0, Time(0), 0..=0),
             outputs: Vec::new(),
             trace: Vec::new(),
             limit: 10,
@@ -78,13 +48,12 @@ impl Network {
     }
 
     fn env(&self) -> Env {
-        let rng = ChaCha20Rng::seed_from_u64(self.nodes.len() as u64);
-        Env { now: Time(1_000_000), rng }
+        quorate_testbed::env(self.nodes.len() as u64, Time(1_000_000))
     }
 
     pub fn add(&mut self, name: &str) {
         let raft = Raft::new(self.config(name));
-        let node = Node { raft, env: self.env(), disk: Disk::default(), wake: None };
+        let node = Node { raft, env: self.env(), disk: RaftDisk::default(), wake: None };
         self.nodes.insert(id(name), node);
     }
 
@@ -135,7 +104,7 @@ impl Network {
         let Ok(released) = node.disk.persist(step);
         node.wake = released.wake;
         let sent = released.sends.len();
-        self.queue.extend(released.sends.into_iter().map(|(to, m)| (me, to, m)));
+        released.sends.into_iter().for_each(|(to, message)| self.network.send(me, to, message));
         self.outputs.extend(released.outputs.into_iter().map(|output| (me, output)));
         let lines = released.trace.into_iter();
         self.trace.extend(lines.map(|t| format!("{me} {} {}", t.line, t.text)));
@@ -172,31 +141,18 @@ impl Network {
     /// Delivers everything, and what follows from it.
     pub fn deliver_all(&mut self) {
         for _ in 0..10_000 {
-            let Some((from, to, mut message)) = self.queue.pop_front() else { return };
-            if self.cut.contains(&from) || self.cut.contains(&to) || !self.nodes.contains_key(&to) {
-                continue;
+            let Some(Flight { from, to, mut message, .. }) = self.network.receive() else { return };
+            if self.nodes.contains_key(&to) && self.nodes[&from].disk.fill(&mut message) {
+                self.receive(&from.to_string(), &to.to_string(), message);
             }
-            if let RaftMessage::AppendEntries(append) = &mut message {
-                let disk = &self.nodes[&from].disk;
-                let skip = append.prev_idx as usize - disk.first;
-                if !append.fill(disk.log.iter().skip(skip).cloned()) {
-                    continue;
-                }
-            }
-            let (from, to) = (from.to_string(), to.to_string());
-            self.receive(&from, &to, message);
         }
         panic!("messages never end");
     }
 
     /// The next message, with its entries, and who it is for.
     pub fn take_message(&mut self) -> (String, RaftMessage) {
-        let (from, to, mut message) = self.queue.pop_front().expect("a message");
-        if let RaftMessage::AppendEntries(append) = &mut message {
-            let disk = &self.nodes[&from].disk;
-            let skip = append.prev_idx as usize - disk.first;
-            assert!(append.fill(disk.log.iter().skip(skip).cloned()), "the entries are there");
-        }
+        let Flight { from, to, mut message, .. } = self.network.receive().expect("a message");
+        assert!(self.nodes[&from].disk.fill(&mut message), "the entries are there");
         (to.to_string(), message)
     }
 
@@ -221,11 +177,11 @@ impl Network {
     }
 
     pub fn cut(&mut self, name: &str) {
-        self.cut.insert(id(name));
+        self.network.cut.insert(id(name));
     }
 
     pub fn join(&mut self, name: &str) {
-        self.cut.remove(&id(name));
+        self.network.cut.remove(&id(name));
     }
 
     /// The leader of the highest view.
@@ -238,15 +194,7 @@ impl Network {
     pub fn restart(&mut self, name: &str, commit_idx: Seqno) {
         let config = self.config(name);
         let node = self.nodes.get_mut(&id(name)).expect("the node is there");
-        let disk = &node.disk;
-        let kept = Kept {
-            view: disk.vote.0,
-            voted_for: disk.vote.1,
-            snapshot: disk.snapshot.clone(),
-            entries: disk.log.iter().map(|e| (e.view, e.kind.clone())).collect(),
-            commit_idx: commit_idx.max(disk.commit),
-            ..Kept::default()
-        };
+        let kept = node.disk.kept(commit_idx);
         let (raft, step) = Raft::resume(config, &mut node.env, kept).expect("a good log");
         node.raft = raft;
         self.absorb(name, step);
@@ -267,10 +215,9 @@ impl Network {
             configuration: source.configurations().first().cloned(),
         };
         let mut env = self.env();
-        let first = snapshot.seqno as usize;
         let joined = Raft::join(self.config(name), &mut env, snapshot.clone());
         let (raft, step) = joined.expect("a good snapshot");
-        let disk = Disk { first, snapshot: Some(snapshot), ..Disk::default() };
+        let disk = RaftDisk { snapshot: Some(snapshot), ..RaftDisk::default() };
         self.nodes.insert(id(name), Node { raft, env, disk, wake: None });
         self.absorb(name, step);
     }
