@@ -8,7 +8,7 @@ use quorate_ledger::mutants::{Mutant, activate};
 use quorate_simulator::scenario::random::CommandMix;
 use quorate_simulator::scenario::{self, Options};
 
-use crate::raft_play::{Play, play};
+use crate::raft_play::{RandomScenario, play};
 
 /// The scenario that catches each mutant; `None` stands for random scenarios.
 const CATCHERS: [(Mutant, Option<&str>); 23] = [
@@ -52,7 +52,7 @@ fn scenario_fails(name: &str) -> Option<String> {
 fn random_fails() -> Option<String> {
     let taste = CommandMix { shuffle: true, sync: true };
     (0..300).find_map(|seed| {
-        let plan = Play { seed, jitter: seed, taste, restarts: true, commands: 300 };
+        let plan = RandomScenario { seed, jitter: seed, taste, restarts: true, commands: 300 };
         match catch_unwind(|| play(plan, |_, _| Ok(()))) {
             Ok(result) => result.err(),
             Err(_) => Some("an assertion of the protocol failed".into()),
