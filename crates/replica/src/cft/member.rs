@@ -5,7 +5,10 @@
 //! |---|---|
 //! | `open` | opens a member, with what its log has |
 //! | `commands` | writes, reads, waits, and the leader's answers to forwarded commands |
-//! | `entries` | the log: checks, appends, commits and rolls back entries; makes signatures |
+//! | `protocol` | gives Raft its events and handles its outputs, one step at a time |
+//! | `log_state` | everything that follows from the log: checks, appends, commits and rolls back entries |
+//! | `entries` | the leader's own entries and signatures |
+//! | `reads`, `replies` | linearizable reads that wait; answers on their way |
 //! | `keyed` | idempotency keys |
 //! | `packets` | packets of other nodes, forwarded commands, the way to the leader |
 //! | `operators`, `settling` | changes of the members, and when they are complete |
@@ -25,57 +28,55 @@ mod examined;
 mod introductions;
 mod joiners;
 mod keyed;
+mod log_state;
 mod open;
 mod operators;
 mod packets;
+mod protocol;
 mod queries;
+mod reads;
+mod replies;
 mod settling;
 mod snapshots;
 mod stalled;
 mod waiting;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use quorate_consensus::core::{Env, Step, Time};
 use quorate_consensus::footprint::Footprint;
-use quorate_consensus::limits::MAX_RAFT_READS;
 use quorate_consensus::raft::{
-    Entry, Event, Kind, LogRecord, NewEntry, NodeId, Output as RaftOutput, Phase, Raft,
-    RaftMessage, Refusal, Role, Seqno, View,
+    Event, Kind, LogRecord, NewEntry, NodeId, Phase, Raft, RaftMessage, Refusal, Role, Seqno,
 };
-use quorate_ledger::ccf::maps::{SERVICE_ENDORSEMENTS, ServiceInfo, node_key};
-use quorate_ledger::ccf::signature::is_signature;
-use quorate_ledger::ccf::{Transaction, TxId};
-use quorate_ledger::state::WriteSet;
+use quorate_ledger::ccf::TxId;
+use quorate_ledger::ccf::maps::{SERVICE_ENDORSEMENTS, node_key};
 
-use self::address::Telling;
-use self::applicants::Applicants;
-use self::behind::Behind;
-pub(in crate::cft) use self::behind::Remains;
-use self::commands::PendingRead;
-use self::examined::Known;
-use self::introductions::Acquaintances;
-pub(in crate::cft) use self::joiners::SEAL_CONTEXT;
-use self::keyed::Keyed;
-use self::packets::in_doubt;
-use self::settling::Sole;
-use self::snapshots::Snapshots;
-pub(in crate::cft) use self::stalled::cannot_write;
 use super::api::{
-    Address, Code, Command, Config, Error, Input, Notice, Output, PeerRef, Reply, ServiceStatus,
-    Ticket, TxStatus,
+    Address, Code, Command, Config, Error, Input, Notice, Output, PeerRef, Reply, TxStatus,
 };
 use super::chain::Chain;
-use super::forward::{Forwards, Taken};
+use super::forward::Forwards;
 use super::keys::Keys;
 use super::kv::Store;
-use super::limits::{
-    HAND_OVER_TIMEOUTS, MAX_FORWARDS, MAX_INTRODUCED, MAX_QUEUED, MAX_READS, MAX_REFUSALS,
-    MAX_WAITERS, RECENT_BYTES,
-};
-use super::nodes::{Nodes, digest};
+use super::limits::{HAND_OVER_TIMEOUTS, MAX_FORWARDS, MAX_QUEUED, MAX_WAITERS};
+use super::nodes::digest;
 use super::waits::{Answer, Origin, Waiter, Waits};
-use super::wire::{Forwarded, Packet};
+use super::wire::Packet;
+use address::Telling;
+use applicants::Applicants;
+use behind::Behind;
+use examined::Known;
+use introductions::Acquaintances;
+use log_state::{LogState, Touched};
+use reads::Reads;
+use replies::Replies;
+use settling::Sole;
+use snapshots::Snapshots;
+
+pub(in crate::cft) use self::behind::Remains;
+pub(in crate::cft) use self::joiners::SEAL_CONTEXT;
+pub use self::log_state::recent::Recent;
+pub(in crate::cft) use self::stalled::cannot_write;
 
 /// The step that a turn of a member returns.
 pub type MemberStep = Step<RaftMessage, Output, NodeId, LogRecord>;
@@ -83,95 +84,33 @@ pub type MemberStep = Step<RaftMessage, Output, NodeId, LogRecord>;
 /// Committing so many transactions takes hardly any time.
 const FEW: usize = 16;
 
-/// The newest entries, kept in memory for followers that are a little behind.
-#[derive(Debug)]
-pub struct Recent {
-    entries: VecDeque<Entry>,
-    bytes: usize,
-    /// Largest number of entries.
-    most: usize,
-}
-
-impl Recent {
-    const fn new(most: usize) -> Self {
-        Self { entries: VecDeque::new(), bytes: 0, most }
-    }
-
-    /// The entry at `seqno`, if it is kept.
-    pub fn get(&self, seqno: Seqno) -> Option<&Entry> {
-        let first = self.entries.front()?.seqno;
-        self.entries.get(usize::try_from(seqno.checked_sub(first)?).ok()?)
-    }
-
-    fn push(&mut self, entry: Entry) {
-        self.bytes += entry.bytes.len();
-        self.entries.push_back(entry);
-        while self.entries.len() > self.most || self.bytes > RECENT_BYTES {
-            let Some(oldest) = self.entries.pop_front() else { break };
-            self.bytes -= oldest.bytes.len();
-        }
-    }
-
-    fn roll_back(&mut self, after: Seqno) {
-        while self.entries.back().is_some_and(|entry| entry.seqno > after) {
-            let Some(newest) = self.entries.pop_back() else { break };
-            self.bytes -= newest.bytes.len();
-        }
-    }
-}
-
 /// A member of a `cft` group.
 #[derive(Debug)]
 pub struct Member<K> {
     config: Config,
     keys: K,
     raft: Raft,
-    store: Store,
-    chain: Chain,
-    recent: Recent,
-    /// The kinds of entries that mean something to the protocol and are no signatures. There are
-    /// few of them.
-    kinds: BTreeMap<Seqno, Kind>,
-    nodes: Nodes,
+    log: LogState,
     acquaintances: Acquaintances,
     applicants: Applicants,
     sole: Sole,
     behind: Behind,
-    keyed: Keyed,
-    /// The service's row after the last appended transaction.
-    service: Option<ServiceInfo>,
     waits: Waits,
     /// Writes that wait at this leader for the next batch.
     queued: VecDeque<(Origin, Command)>,
     forwards: Forwards,
-    /// Commands of other nodes.
-    taken: Taken,
-    /// Callers whose write a leader may have carried out, although its answer is missing.
-    doubtful: BTreeSet<Ticket>,
-    reads: BTreeMap<u64, PendingRead>,
-    next_read: u64,
-    /// Reads that wait for the first commit of this leader.
-    early_reads: Vec<PendingRead>,
+    replies: Replies,
+    reads: Reads,
     snapshots: Snapshots,
     known: Known,
     /// Learners that have received the whole log, as far as this leader knows.
     caught_up: BTreeSet<NodeId>,
     clean_up: bool,
-    /// The last view in which this member has verified a signature with keys.
-    verified_view: View,
-    /// The writes of the entry that this leader is appending.
-    own: Option<WriteSet>,
-    /// Whether the member is appending the entry with which a service begins, or begins again after
-    /// a recovery. That entry ends a change of the members that the ledger still has.
-    starts: bool,
     step: MemberStep,
-    /// Answers to commands of other nodes. Those for one node are sent together.
-    answers: BTreeMap<PeerRef, Vec<Forwarded>>,
-    decided: BTreeMap<PeerRef, Vec<(u64, TxId, TxStatus)>>,
     raft_wake: Option<Time>,
     known_leader: Option<NodeId>,
-    nodes_changed: bool,
-    parallel_changed: bool,
+    /// What the node has to be told at the end of the turn.
+    touched: Touched,
     role_changed: bool,
     stopped: Option<String>,
     /// When this leader last asked another node to become the leader.
@@ -187,7 +126,7 @@ impl<K: Keys> Member<K> {
     /// Takes all inputs as one turn.
     pub fn turn(&mut self, env: &mut Env, inputs: Vec<Input>) -> MemberStep {
         self.now = env.now;
-        self.store.begin_turn(self.raft.last_idx());
+        self.log.begin_turn();
         let was_stopped = self.stopped.is_some();
         for input in inputs {
             if self.stopped.is_some() {
@@ -248,16 +187,18 @@ impl<K: Keys> Member<K> {
         for (ticket, error) in self.forwards.expire(env.now) {
             self.reply(&Origin::Local(ticket), Err(error));
         }
-        self.send_answers();
+        for (peer, packet) in self.replies.take_packets() {
+            self.send(peer, &packet);
+        }
         if std::mem::take(&mut self.role_changed) {
             let (role, view, leader) = (self.raft.role(), self.raft.view(), self.raft.leader());
             self.notice(Notice::Role { role, view, leader });
         }
-        if std::mem::take(&mut self.nodes_changed) {
+        if std::mem::take(&mut self.touched.nodes) {
             let nodes = self.node_infos();
             self.notice(Notice::Nodes(nodes));
         }
-        if std::mem::take(&mut self.parallel_changed) {
+        if std::mem::take(&mut self.touched.parallel) {
             self.notice(Notice::Parallel);
         }
     }
@@ -265,7 +206,7 @@ impl<K: Keys> Member<K> {
     /// Whether the next turn may take long, even with few inputs, because many transactions may be
     /// committed, or a snapshot is made or written.
     pub(in crate::cft) fn may_take_long(&self) -> bool {
-        self.store.pending() > FEW || self.may_change_snapshot()
+        self.log.store().pending() > FEW || self.may_change_snapshot()
     }
 
     /// When the next turn is needed at the latest.
@@ -273,7 +214,7 @@ impl<K: Keys> Member<K> {
         if self.stopped.is_some() {
             return None;
         }
-        let signing = self.chain.unsigned_since().filter(|_| self.leads());
+        let signing = self.log.chain().unsigned_since().filter(|_| self.leads());
         let signing = signing.map(|at| at.after(self.config.signature_delay_ms));
         let others = [self.applicants_wake(), self.telling.wake()];
         [self.raft_wake, signing, self.waits.wake(), self.forwards.wake()]
@@ -281,92 +222,6 @@ impl<K: Keys> Member<K> {
             .chain(others)
             .flatten()
             .min()
-    }
-
-    /// Gives the protocol an event, and handles what follows from it.
-    fn feed(&mut self, env: &mut Env, event: Event) {
-        if self.stopped.is_some() {
-            return;
-        }
-        let step = self.raft.step(env, event);
-        self.raft_wake = step.wake();
-        let (step, outputs) = step.adopt(|message| message);
-        self.step.extend(step);
-        for output in outputs {
-            self.on_output(env, output);
-        }
-    }
-
-    fn on_output(&mut self, env: &mut Env, output: RaftOutput) {
-        if self.stopped.is_some() {
-            return;
-        }
-        match output {
-            RaftOutput::Appended(entry) => {
-                if let Err(reason) = self.appended(entry) {
-                    self.stop(reason);
-                }
-            }
-            RaftOutput::RolledBack { after } => {
-                if let Err(reason) = self.rolled_back(after) {
-                    self.stop(reason);
-                }
-            }
-            RaftOutput::Committed(seqno) => {
-                if let Err(reason) = self.committed(seqno) {
-                    return self.stop(reason);
-                }
-                for read in std::mem::take(&mut self.early_reads) {
-                    self.read_index(env, read);
-                }
-            }
-            RaftOutput::Refused(refusal) => {
-                unreachable!("only what is admitted is appended, but: {refusal}")
-            }
-            RaftOutput::Role { role, .. } => self.on_role(env, role),
-            RaftOutput::CleanUp => self.clean_up = true,
-            RaftOutput::CaughtUp(node) => {
-                self.caught_up.insert(node);
-            }
-            RaftOutput::Retired => {
-                self.role_changed = true;
-                self.notice(Notice::Retired);
-            }
-            RaftOutput::Inconsistent(what) => self.notice(Notice::Inconsistent(what.to_owned())),
-            RaftOutput::ReadReady { token, seqno } => {
-                assert!(seqno <= self.store.commit_idx(), "what is committed has been executed");
-                if let Some(read) = self.reads.remove(&token) {
-                    self.finish_read(read);
-                }
-            }
-            RaftOutput::ReadRefused { token, reason } => {
-                if let Some(read) = self.reads.remove(&token) {
-                    self.read_refused(env, read, reason);
-                }
-            }
-        }
-    }
-
-    fn on_role(&mut self, env: &mut Env, role: Role) {
-        self.role_changed = true;
-        self.caught_up.clear();
-        if role == Role::Leader {
-            self.clean_up = true;
-            self.applicants.lead(self.now);
-            if !self.starts {
-                self.set_learners(env);
-            }
-            return;
-        }
-        for read in std::mem::take(&mut self.early_reads) {
-            self.read_refused(env, read, Refusal::NotLeader);
-        }
-    }
-
-    /// Whether this peer is a node that the operator has admitted, now or earlier.
-    fn is_admitted(&self, peer: &PeerRef) -> bool {
-        let learners = self.committed_change().map(|change| change.learners()).unwrap_or_default();
-        self.nodes.is_admitted(peer, &learners)
     }
 
     /// Whether this node leads. False if its retirement is complete.
@@ -377,10 +232,6 @@ impl<K: Keys> Member<K> {
     /// Whether this leader is retiring and accepts no transactions of users any more.
     fn retires(&self) -> bool {
         self.raft.phase() >= Some(Phase::Signed)
-    }
-
-    fn is_open(&self) -> bool {
-        self.service.as_ref().is_some_and(|service| service.status == ServiceStatus::Open)
     }
 
     /// The status of a transaction, as far as this node knows.
@@ -407,18 +258,18 @@ impl<K: Keys> Member<K> {
 
     /// The key-value state, for tests and the simulator's checks.
     pub const fn store(&self) -> &Store {
-        &self.store
+        self.log.store()
     }
 
     /// The entries and their Merkle tree, for tests and the simulator's checks.
     pub const fn chain(&self) -> &Chain {
-        &self.chain
+        self.log.chain()
     }
 
     /// Certificates that link the service key in use at `seqno` to the present one.
     pub fn endorsements_since(&self, seqno: Seqno) -> Vec<String> {
         let from = (seqno + 1).to_be_bytes();
-        let rows = self.store.committed().iter_from(SERVICE_ENDORSEMENTS, &from);
+        let rows = self.log.store().committed().iter_from(SERVICE_ENDORSEMENTS, &from);
         rows.map(|(_, pem)| String::from_utf8_lossy(pem).into_owned()).collect()
     }
 
@@ -434,22 +285,17 @@ impl<K: Keys> Member<K> {
 
     /// The newest entries.
     pub const fn recent(&self) -> &Recent {
-        &self.recent
+        self.log.recent()
     }
 
     /// The network identity of a node.
     pub fn peer_of(&self, node: &NodeId) -> Option<PeerRef> {
-        self.nodes.peer(node)
+        self.log.nodes().peer(node)
     }
 
     /// The kind that an entry of this log has for the protocol.
     pub fn kind_at(&self, seqno: Seqno, bytes: &[u8]) -> Kind {
-        if let Some(kind) = self.kinds.get(&seqno) {
-            return kind.clone();
-        }
-        let transaction = Transaction::decode_public(bytes);
-        let signs = transaction.is_ok_and(|transaction| is_signature(&transaction.writes));
-        if signs { Kind::Signature } else { Kind::Raw }
+        self.log.kind_at(seqno, bytes)
     }
 
     /// Why the member has stopped, if it has.
@@ -460,17 +306,11 @@ impl<K: Keys> Member<K> {
     /// Reports how full the buffers are.
     pub fn footprint(&self, into: &mut Footprint) {
         into.add("cft_waiters", self.waits.len(), MAX_WAITERS);
-        into.add("cft_introduced", self.nodes.introduced(), MAX_INTRODUCED);
-        into.add("cft_refusals", self.taken.len(), MAX_REFUSALS);
         into.add("cft_queued", self.queued.len(), MAX_QUEUED);
         into.add("cft_forwards", self.forwards.len(), MAX_FORWARDS);
-        into.add(
-            "cft_reads",
-            self.reads.len() + self.early_reads.len(),
-            MAX_READS + MAX_RAFT_READS,
-        );
-        into.add("cft_recent_entries", self.recent.entries.len(), self.recent.most);
-        into.add("cft_recent_bytes", self.recent.bytes, RECENT_BYTES);
+        self.replies.footprint(into);
+        self.reads.footprint(into);
+        self.log.footprint(into);
     }
 
     fn notice(&mut self, notice: Notice) {
@@ -483,22 +323,7 @@ impl<K: Keys> Member<K> {
     }
 
     fn reply(&mut self, origin: &Origin, result: Result<Reply, Error>) {
-        match origin {
-            Origin::Local(ticket) => {
-                let result = match result {
-                    Err(error) if self.doubtful.remove(ticket) => Err(in_doubt(&error)),
-                    result => {
-                        self.doubtful.remove(ticket);
-                        result
-                    }
-                };
-                self.step.output(Output::Reply(*ticket, result));
-            }
-            Origin::Remote(peer, id) => {
-                self.taken.answered(peer, *id, result.as_ref().err());
-                self.answers.entry(peer.clone()).or_default().push((*id, result));
-            }
-        }
+        self.replies.reply(origin, result, &mut self.step);
     }
 
     fn answer_waiter(&mut self, waiter: Waiter, status: TxStatus) {
@@ -513,8 +338,8 @@ impl<K: Keys> Member<K> {
                 Answer::Refusal(error) if status == TxStatus::Committed => {
                     self.reply(&Origin::Remote(peer, id), Err(error));
                 }
-                Answer::Refusal(_) => self.taken.answered(&peer, id, None),
-                _ if is_final => self.decided.entry(peer).or_default().push((id, tx, status)),
+                Answer::Refusal(_) => self.replies.forget(&peer, id),
+                _ if is_final => self.replies.decide(peer, id, tx, status),
                 _ => {}
             }
             return;

@@ -44,11 +44,11 @@ impl<K: Keys> Member<K> {
     /// leader if they differ.
     pub(super) fn tell_address(&mut self, env: &mut Env) {
         let due = self.telling.differs && self.telling.next <= env.now;
-        if !(due || self.nodes_changed || self.role_changed) {
+        if !(due || self.touched.nodes || self.role_changed) {
             return;
         }
         let (me, address) = (self.raft.me(), &self.config.rpc_address);
-        let row = self.nodes.head.get(&me);
+        let row = self.log.nodes().head.get(&me);
         let row =
             row.filter(|row| row.status != NodeStatus::Retired && row.rpc_address != *address);
         self.telling.differs = row.is_some();
@@ -70,7 +70,7 @@ impl<K: Keys> Member<K> {
             return;
         }
         let leader = self.raft.leader().filter(|leader| *leader != me);
-        let Some(peer) = leader.and_then(|leader| self.nodes.peer(&leader)) else { return };
+        let Some(peer) = leader.and_then(|leader| self.log.nodes().peer(&leader)) else { return };
         let startup = self.raft.startup_seqno();
         let request = JoinRequest::signed(&self.config, &self.keys, row.encryption_key, startup);
         self.send(peer, &Packet::Join(Box::new(request)));
@@ -84,8 +84,8 @@ impl<K: Keys> Member<K> {
         request: &JoinRequest,
     ) -> Result<bool, Error> {
         let node = NodeId(sha256(&request.public_key).0);
-        let learns = self.change().is_some_and(|change| change.learners().contains(&node));
-        let row = self.nodes.head.get(&node).filter(|row| {
+        let learns = self.log.change().is_some_and(|change| change.learners().contains(&node));
+        let row = self.log.nodes().head.get(&node).filter(|row| {
             (row.status == NodeStatus::Trusted || learns)
                 && row.peer == peer_text(&request.peer)
                 && row.rpc_address != request.rpc_address

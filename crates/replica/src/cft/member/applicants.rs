@@ -66,7 +66,7 @@ impl<K: Keys> Member<K> {
     pub(super) fn hear_applicant(&mut self, node: NodeId) {
         let heard = &mut self.applicants.heard;
         if heard.len() >= 2 * MAX_PENDING_NODES {
-            let nodes = &self.nodes;
+            let nodes = self.log.nodes();
             heard.retain(|node, _| nodes.is_pending(node));
         }
         heard.insert(node, self.now);
@@ -78,7 +78,7 @@ impl<K: Keys> Member<K> {
         let is_it = |(node, row): (&NodeId, &quorate_ledger::ccf::maps::NodeInfo)| {
             (row.status == NodeStatus::Pending && row.peer == text).then_some(*node)
         };
-        let found: Vec<NodeId> = self.nodes.head.iter().filter_map(is_it).collect();
+        let found: Vec<NodeId> = self.log.nodes().head.iter().filter_map(is_it).collect();
         found.into_iter().for_each(|node| self.hear_applicant(node));
     }
 
@@ -131,15 +131,15 @@ impl<K: Keys> Member<K> {
     }
 
     fn is_applicant(&self) -> bool {
-        self.nodes.is_pending(&self.raft.me())
+        self.log.nodes().is_pending(&self.raft.me())
     }
 
     fn forget_silent(&mut self, env: &mut Env) {
-        let learners = self.change().map(|change| change.learners()).unwrap_or_default();
+        let learners = self.log.change().map(|change| change.learners()).unwrap_or_default();
         let is_over = |node: &NodeId| {
             !learners.contains(node) && self.silence(node) >= Some(PENDING_SILENT_MS)
         };
-        let silent: Vec<NodeId> = self.nodes.pending().filter(is_over).collect();
+        let silent: Vec<NodeId> = self.log.nodes().pending().filter(is_over).collect();
         if silent.is_empty() {
             return;
         }
@@ -159,7 +159,7 @@ impl<K: Keys> Member<K> {
         writes: &mut WriteSet,
     ) -> Result<(), WriteError> {
         writes.delete(NODES_INFO, row_key(node))?;
-        if self.store.head(ENDORSED_CERTIFICATES, &row_key(node)).is_some() {
+        if self.log.store().head(ENDORSED_CERTIFICATES, &row_key(node)).is_some() {
             writes.delete(ENDORSED_CERTIFICATES, row_key(node))?;
         }
         Ok(())
@@ -168,9 +168,9 @@ impl<K: Keys> Member<K> {
     /// The pending node that has been silent longest, and for at least [`ANSWER_MS`]. A new node
     /// may replace it.
     pub(super) fn most_silent(&self) -> Option<NodeId> {
-        let learners = self.change().map(|change| change.learners()).unwrap_or_default();
+        let learners = self.log.change().map(|change| change.learners()).unwrap_or_default();
         let silence = |node: NodeId| Some((self.silence(&node)?, node));
-        let silent = self.nodes.pending().filter(|node| !learners.contains(node));
+        let silent = self.log.nodes().pending().filter(|node| !learners.contains(node));
         let longest = silent.filter_map(silence).filter(|(ms, _)| *ms >= ANSWER_MS).max();
         longest.map(|(_, node)| node)
     }
@@ -179,12 +179,12 @@ impl<K: Keys> Member<K> {
     /// ignores the answer.
     fn show_presence(&mut self) {
         let me = self.raft.me();
-        let Some(row) = self.nodes.head.get(&me) else { return };
+        let Some(row) = self.log.nodes().head.get(&me) else { return };
         let encryption_key = row.encryption_key.clone();
         let startup = self.raft.startup_seqno();
         let request = JoinRequest::signed(&self.config, &self.keys, encryption_key, startup);
         let packet = Packet::Join(Box::new(request)).encode(self.config.group);
-        let leader = self.raft.leader().and_then(|leader| self.nodes.peer(&leader));
+        let leader = self.raft.leader().and_then(|leader| self.log.nodes().peer(&leader));
         let to = leader.map_or(Address::Somebody, Address::Peer);
         self.step.output(Output::Send { to, packet });
     }

@@ -72,7 +72,7 @@ impl<K: Keys> Member<K> {
     /// Handles the leader's offer of a snapshot. The leader repeats it as long as the member needs
     /// it.
     pub(super) fn offered(&mut self, peer: PeerRef, tx: TxId) {
-        if self.leads() || !self.nodes.is_node(&peer) || !self.lacks(tx) {
+        if self.leads() || !self.log.nodes().is_node(&peer) || !self.lacks(tx) {
             return;
         }
         let known = self.behind.download.as_ref();
@@ -128,7 +128,8 @@ impl<K: Keys> Member<K> {
 
     fn check_offered(&self, file: &SnapshotFile, tx: TxId) -> Result<(), String> {
         let bytes = self.keys.check_snapshot(&file.bytes, self.keys.service_certificate())?;
-        let snapshot = Snapshot::decode(bytes, self.chain.secret()).map_err(|e| e.to_string())?;
+        let snapshot =
+            Snapshot::decode(bytes, self.log.chain().secret()).map_err(|e| e.to_string())?;
         snapshot.tree().map_err(|e| e.to_string())?;
         if snapshot.id == tx {
             Ok(())
@@ -154,8 +155,8 @@ impl<K: Keys> Member<K> {
         let replies = callers.into_iter().map(|ticket| Output::Reply(ticket, Err(error.clone())));
         Remains {
             outputs: replies.collect(),
-            told: self.nodes.hearsay(),
-            secret: self.chain.secret().clone(),
+            told: self.log.nodes().hearsay(),
+            secret: self.log.chain().secret().clone(),
             view: self.raft.view(),
             voted_for: self.raft.voted_for(),
             config: self.config,
@@ -168,9 +169,7 @@ impl<K: Keys> Member<K> {
         use super::Origin;
         let mut origins = Vec::new();
         origins.extend(self.waits.expire(Time(u64::MAX)).into_iter().map(|waiter| waiter.origin));
-        let reads = std::mem::take(&mut self.reads).into_values();
-        let reads = reads.chain(std::mem::take(&mut self.early_reads));
-        origins.extend(reads.map(|read| read.origin));
+        origins.extend(self.reads.give_up());
         origins.extend(std::mem::take(&mut self.queued).into_iter().map(|(origin, _)| origin));
         let tickets = origins.into_iter().filter_map(|origin| match origin {
             Origin::Local(ticket) => Some(ticket),

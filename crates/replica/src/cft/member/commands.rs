@@ -11,33 +11,20 @@ use quorate_ledger::state::WriteSet;
 use rand_core::Rng as _;
 
 use super::keyed::KeyedRow;
+use super::reads::{PendingRead, Then};
 use super::{Member, refused};
-use crate::cft::api::{Code, Command, Consistency, Error, Op, OpResult, Reply, TxStatus, Wait};
+use crate::cft::api::{
+    Code, Command, Consistency, Error, Op, OpResult, Reply, Ticket, TxStatus, Wait,
+};
 use crate::cft::execute::{Outcome, View, check, execute};
 use crate::cft::keys::Keys;
 use crate::cft::limits::{
-    IDEMPOTENCY_FORGET, IDEMPOTENCY_MS, MAX_FORWARDS, MAX_IDEMPOTENCY, MAX_QUEUED, MAX_READS,
-    MAX_WAIT_MS, MAX_WAITERS,
+    IDEMPOTENCY_FORGET, IDEMPOTENCY_MS, MAX_FORWARDS, MAX_IDEMPOTENCY, MAX_QUEUED, MAX_WAIT_MS,
+    MAX_WAITERS,
 };
 use crate::cft::parallel;
 use crate::cft::waits::{Answer, Origin, Waiter};
 use crate::cft::wire::codec::write_ops;
-
-/// What to do for a linearizable read when this node knows that it has led since the read arrived.
-#[derive(Debug)]
-pub(super) enum Then {
-    /// Read the committed state.
-    Read { ops: Vec<Op>, session: Option<TxId> },
-    /// Send this answer, which was found before.
-    Answer(Result<Reply, Error>),
-}
-
-/// A linearizable read that waits.
-#[derive(Debug)]
-pub(super) struct PendingRead {
-    pub(super) origin: Origin,
-    pub(super) then: Then,
-}
 
 /// Approximate length of a result in a packet, in bytes.
 pub(super) fn weight(result: &OpResult) -> usize {
@@ -95,30 +82,41 @@ impl<K: Keys> Member<K> {
         }
     }
 
-    /// Keeps a command for the leader. A command that another node has forwarded is returned to
-    /// that node, which looks for the leader itself.
+    /// Keeps a command for the leader. A write gets an idempotency key, so that it can be sent again.
     fn forward(&mut self, env: &mut Env, origin: Origin, mut command: Command) {
-        let Origin::Local(ticket) = origin else {
-            let error = Error::new(Code::PrimaryNotFound, "this node does not lead");
-            return self.reply(&origin, Err(error));
+        let Some(ticket) = self.admit_forward(&origin) else { return };
+        if let Command::Write { idempotency: idempotency @ None, .. } = &mut command
+            && !mutated(Mutant::CftForwardUnkeyed)
+        {
+            let mut key = vec![0; 16];
+            env.rng.fill_bytes(&mut key);
+            *idempotency = Some(key);
+        }
+        self.keep_for_leader(ticket, command);
+    }
+
+    /// The caller whose command may wait for the leader; otherwise this refuses the command. A node
+    /// that has forwarded a command gets it back, and looks for the leader itself.
+    fn admit_forward(&mut self, origin: &Origin) -> Option<Ticket> {
+        let error = match origin {
+            Origin::Local(ticket) if self.forwards.len() < MAX_FORWARDS => return Some(*ticket),
+            Origin::Local(_) => {
+                Error::new(Code::TooManyPendingTransactions, "too many requests wait for a leader")
+            }
+            Origin::Remote(..) => Error::new(Code::PrimaryNotFound, "this node does not lead"),
         };
-        if self.forwards.len() >= MAX_FORWARDS {
-            let message = "too many requests wait for a leader";
-            let error = Error::new(Code::TooManyPendingTransactions, message);
-            return self.reply(&origin, Err(error));
-        }
-        let mut patience = self.config.election_timeout_ms.saturating_mul(2).saturating_add(1_000);
-        if let Command::Write { idempotency, wait, .. } = &mut command {
-            if idempotency.is_none() && !mutated(Mutant::CftForwardUnkeyed) {
-                let mut key = vec![0; 16];
-                env.rng.fill_bytes(&mut key);
-                *idempotency = Some(key);
+        self.reply(origin, Err(error));
+        None
+    }
+
+    fn keep_for_leader(&mut self, ticket: Ticket, command: Command) {
+        let patience = match command {
+            Command::Write { wait: Wait::Committed { timeout_ms }, .. } => {
+                timeout_ms.min(MAX_WAIT_MS)
             }
-            if let Wait::Committed { timeout_ms } = wait {
-                patience = (*timeout_ms).min(MAX_WAIT_MS);
-            }
-        }
-        self.forwards.add(ticket, command, env.now.after(patience));
+            _ => self.config.election_timeout_ms.saturating_mul(2).saturating_add(1_000),
+        };
+        self.forwards.add(ticket, command, self.now.after(patience));
     }
 
     /// Whether this write should wait for the signatures in progress. All writes that arrive in
@@ -175,7 +173,8 @@ impl<K: Keys> Member<K> {
         };
         let keyed = idempotency.as_ref().map(|key| (key.as_slice(), request_digest(ops)));
         if let Some((key, request)) = keyed
-            && let Some(row) = self.store.head(IDEMPOTENCY, key).and_then(|row| KeyedRow::read(row))
+            && let Some(row) =
+                self.log.store().head(IDEMPOTENCY, key).and_then(|row| KeyedRow::read(row))
             && (row.tx.view == self.raft.view() || !mutated(Mutant::CftKeysOfOwnView))
         {
             return self.written_before(origin, &row, request, deadline);
@@ -183,10 +182,10 @@ impl<K: Keys> Member<K> {
         let at = TxId::new(self.raft.view(), self.raft.last_idx() + 1);
         let outcome = match ops.as_slice() {
             [Op::Parallel(trx)] => {
-                parallel::execute(&self.store, self.config.group, (env.now, at), trx)
+                parallel::execute(self.log.store(), self.config.group, (env.now, at), trx)
                     .map(|writes| Outcome { writes, results: vec![OpResult::Done] })
             }
-            ops => execute(View::Head(&self.store), ops),
+            ops => execute(View::Head(self.log.store()), ops),
         };
         let outcome = match outcome {
             Ok(outcome) => outcome,
@@ -211,7 +210,7 @@ impl<K: Keys> Member<K> {
     }
 
     fn may_write(&self, session: Option<TxId>, wait: Wait) -> Result<(), Error> {
-        if !self.is_open() {
+        if !self.log.is_open() {
             return Err(Error::new(Code::FrontendNotOpen, "the service is not open"));
         }
         self.raft.admits(&self.probe).map_err(refused)?;
@@ -266,8 +265,8 @@ impl<K: Keys> Member<K> {
         let tx = TxId::new(self.raft.view(), self.raft.last_idx() + 1);
         let row = KeyedRow { tx, at_ms: now.0, request };
         writes.put(IDEMPOTENCY, key, row.to_value()).map_err(too_large)?;
-        let known = self.keyed.0.len();
-        for (at, (old, at_ms)) in self.keyed.0.values().take(IDEMPOTENCY_FORGET).enumerate() {
+        let known = self.log.keyed().0.len();
+        for (at, (old, at_ms)) in self.log.keyed().0.values().take(IDEMPOTENCY_FORGET).enumerate() {
             let expired = at_ms.saturating_add(IDEMPOTENCY_MS) <= now.0;
             if expired || known + 1 - at > MAX_IDEMPOTENCY {
                 writes.delete(IDEMPOTENCY, old.as_slice()).map_err(too_large)?;
@@ -379,24 +378,23 @@ impl<K: Keys> Member<K> {
         self.check_session(session)?;
         let (view, tx) = match consistency {
             Consistency::Linearizable if mutated(Mutant::CftReadUncommitted) => {
-                (View::Head(&self.store), self.last_tx())
+                (View::Head(self.log.store()), self.last_tx())
             }
-            Consistency::Local => (View::Head(&self.store), self.last_tx()),
-            _ => (View::Committed(self.store.committed()), self.committed_tx()),
+            Consistency::Local => (View::Head(self.log.store()), self.last_tx()),
+            _ => (View::Committed(self.log.store().committed()), self.committed_tx()),
         };
         let results = execute(view, ops)?.results;
         Ok(Reply::Read { tx, results })
     }
 
     /// Asks the protocol to confirm that this node still leads.
-    pub(super) fn read_index(&mut self, env: &mut Env, read: PendingRead) {
-        if self.reads.len() + self.early_reads.len() >= MAX_READS {
+    fn read_index(&mut self, env: &mut Env, read: PendingRead) {
+        if self.reads.is_full() {
             let error = refused(Refusal::TooManyPendingReads);
             return self.reply(&read.origin, Err(error));
         }
-        self.next_read += 1;
-        self.reads.insert(self.next_read, read);
-        self.feed(env, Event::Read(self.next_read));
+        let token = self.reads.add(read);
+        self.feed(env, Event::Read(token));
     }
 
     pub(super) fn finish_read(&mut self, read: PendingRead) {
@@ -407,15 +405,17 @@ impl<K: Keys> Member<K> {
         self.reply(&read.origin, result);
     }
 
-    pub(super) fn read_refused(&mut self, env: &mut Env, read: PendingRead, reason: Refusal) {
+    pub(super) fn read_refused(&mut self, read: PendingRead, reason: Refusal) {
         match (reason, read.then) {
             (Refusal::NothingCommittedYet, then) if self.leads() => {
-                self.early_reads.push(PendingRead { origin: read.origin, then });
+                self.reads.keep_early(PendingRead { origin: read.origin, then });
             }
             (Refusal::TooManyPendingReads, _) => self.reply(&read.origin, Err(refused(reason))),
             (_, Then::Read { ops, session }) => {
                 let consistency = Consistency::Linearizable;
-                self.forward(env, read.origin, Command::Read { ops, consistency, session });
+                if let Some(ticket) = self.admit_forward(&read.origin) {
+                    self.keep_for_leader(ticket, Command::Read { ops, consistency, session });
+                }
             }
             (_, Then::Answer(_)) => {
                 let message = "this node does not lead any more; nothing was written";
@@ -433,7 +433,7 @@ impl<K: Keys> Member<K> {
         let Some(forward) = self.forwards.take(id) else { return };
         let origin = Origin::Local(forward.ticket);
         if forward.is_doubtful(1) {
-            self.doubtful.insert(forward.ticket);
+            self.replies.doubt(forward.ticket);
         }
         let waits = matches!(forward.command, Command::Write { wait: Wait::Committed { .. }, .. });
         let (tx, results, repeated) = match result {

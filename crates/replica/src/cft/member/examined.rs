@@ -49,8 +49,8 @@ impl<K: Keys> Member<K> {
     pub(super) fn examined(&mut self, examined: Examined) {
         let Examined { base, result } = examined;
         match result {
-            Ok(mut kinds) => {
-                self.kinds.append(&mut kinds);
+            Ok(kinds) => {
+                self.log.add_earlier_kinds(kinds);
                 self.known = Known { after: base, examines: false };
             }
             Err(why) => self.stop(format!("{why}; replace this node by one on a good disk")),

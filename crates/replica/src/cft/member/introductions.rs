@@ -31,17 +31,17 @@ pub(super) struct Acquaintances {
 impl<K: Keys> Member<K> {
     /// Notes that a node has sent something, so that it knows this node.
     pub(super) fn heard(&mut self, node: NodeId) {
-        if self.nodes.head.contains_key(&node) {
+        if self.log.nodes().head.contains_key(&node) {
             self.acquaintances.last.insert(node, self.now);
         }
-        if self.nodes.is_pending(&node) {
+        if self.log.nodes().is_pending(&node) {
             self.hear_applicant(node);
         }
     }
 
     /// Handles a new connection to a peer, which may have been restarted and forgotten this node.
     pub(super) fn connected(&mut self, peer: &PeerRef) {
-        let nodes = &self.nodes;
+        let nodes = self.log.nodes();
         self.acquaintances.last.retain(|node, _| nodes.peer(node).as_ref() != Some(peer));
     }
 
@@ -50,12 +50,12 @@ impl<K: Keys> Member<K> {
         let now = self.now;
         let last = self.acquaintances.last.get(to);
         if last.is_some_and(|last| now < last.after(INTRODUCE_MS))
-            || !self.nodes.head.contains_key(to)
+            || !self.log.nodes().head.contains_key(to)
         {
             return None;
         }
         self.acquaintances.last.insert(*to, now);
-        let nodes = &self.nodes;
+        let nodes = self.log.nodes();
         self.acquaintances.last.retain(|node, _| nodes.head.contains_key(node));
         if self.acquaintances.own.is_none() {
             let public_key = self.keys.public_key();
@@ -74,18 +74,18 @@ impl<K: Keys> Member<K> {
     pub(super) fn introduced(&mut self, peer: PeerRef, introduction: &Introduction) {
         let Introduction { public_key, certificate, proof } = introduction;
         let node = NodeId(sha256(public_key).0);
-        if self.nodes.peer(&node).as_ref() == Some(&peer)
-            || self.nodes.head.contains_key(&node)
-            || self.store.head(REMOVED, &row_key(&node)).is_some()
+        if self.log.nodes().peer(&node).as_ref() == Some(&peer)
+            || self.log.nodes().head.contains_key(&node)
+            || self.log.store().head(REMOVED, &row_key(&node)).is_some()
         {
             return;
         }
-        let Some(service) = self.service.as_ref() else { return };
+        let Some(service) = self.log.service() else { return };
         let statement = Introduction::statement(self.config.group, public_key, &peer);
         if self.keys.check(public_key, &statement, proof)
             && self.keys.is_endorsed(&digest(&node), certificate, &service.cert)
         {
-            self.nodes.introduce(node, peer);
+            self.log.introduce(node, peer);
         }
     }
 }

@@ -29,7 +29,7 @@ impl<K: Keys> Member<K> {
         via: Option<PeerRef>,
     ) {
         if !self.leads() {
-            let leader = self.raft.leader().and_then(|leader| self.nodes.peer(&leader));
+            let leader = self.raft.leader().and_then(|leader| self.log.nodes().peer(&leader));
             if let (Some(leader), None) = (leader, via) {
                 self.send(leader, &Packet::RelayJoin(joiner, request));
             }
@@ -62,7 +62,7 @@ impl<K: Keys> Member<K> {
             .map_err(|_| invalid("the encryption key is no age recipient"))?;
         let node = NodeId(sha256(&request.public_key).0);
         let removed = Error::new(Code::NodeRemoved, format!("node {node} has been removed"));
-        if self.store.head(REMOVED, &row_key(&node)).is_some() {
+        if self.log.store().head(REMOVED, &row_key(&node)).is_some() {
             return Err(removed);
         }
         let row = NodeInfo {
@@ -73,10 +73,10 @@ impl<K: Keys> Member<K> {
             ..NodeInfo::new(NodeStatus::Pending)
         };
         self.hear_applicant(node);
-        let learns = self.committed_change().is_some_and(|c| c.learners().contains(&node));
+        let learns = self.log.committed_change().is_some_and(|c| c.learners().contains(&node));
         let mut writes = WriteSet::new();
         let too_large = |e: WriteError| Error::new(Code::RequestBodyTooLarge, e.to_string());
-        match self.nodes.head.get(&node) {
+        match self.log.nodes().head.get(&node) {
             Some(known) if known.status == NodeStatus::Retired => return Err(removed),
             Some(known) if known.status == NodeStatus::Trusted || learns => {
                 if (&known.peer, &known.encryption_key) != (&row.peer, &row.encryption_key) {
@@ -87,7 +87,7 @@ impl<K: Keys> Member<K> {
             Some(known) if *known == row => return Ok(JoinAnswer::Pending),
             Some(_) => {}
             None => {
-                if self.nodes.pending().count() >= MAX_PENDING_NODES {
+                if self.log.nodes().pending().count() >= MAX_PENDING_NODES {
                     let silent = self.most_silent();
                     let silent =
                         silent.ok_or_else(|| invalid("too many nodes wait for the operator"))?;
@@ -114,15 +114,15 @@ impl<K: Keys> Member<K> {
             let message = format!("the ledger here begins after {oldest}");
             return Err(Error::new(Code::StartupSeqnoIsOld, message));
         }
-        let certificate = self.store.head(ENDORSED_CERTIFICATES, &row_key(node));
+        let certificate = self.log.store().head(ENDORSED_CERTIFICATES, &row_key(node));
         let certificate = certificate.and_then(|pem| std::str::from_utf8(pem).ok());
         let certificate = certificate.ok_or_else(|| internal("it has no certificate".into()))?;
         let service_key = self.keys.service_key().map_err(|e| internal(e.to_string()))?;
-        let mut secrets = self.chain.secret().key().as_bytes().to_vec();
+        let mut secrets = self.log.chain().secret().key().as_bytes().to_vec();
         secrets.extend_from_slice(&service_key);
         let sealed = seal_to(&mut env.rng, recipient, SEAL_CONTEXT, &secrets);
-        let nodes = self.nodes.head.keys();
-        let nodes = nodes.filter_map(|node| Some((*node, self.nodes.peer(node)?))).collect();
+        let nodes = self.log.nodes().head.keys();
+        let nodes = nodes.filter_map(|node| Some((*node, self.log.nodes().peer(node)?))).collect();
         Ok(JoinAnswer::Admitted {
             node_certificate: certificate.to_owned(),
             service_certificate: self.keys.service_certificate().to_owned(),

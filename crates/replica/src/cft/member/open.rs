@@ -5,71 +5,30 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Env, Time};
-use quorate_consensus::raft::{
-    Config as RaftConfig, Configuration, Entry, Event, Kept, Kind, NewEntry, NodeId, Raft, Seqno,
-    Snapshot, View,
-};
+use quorate_consensus::raft::durable::{Log, Recovered};
+use quorate_consensus::raft::{Config as RaftConfig, Event, Kept, Kind, NewEntry, NodeId, Raft};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::maps::{
     self, ENDORSED_CERTIFICATES, GENESIS, NodeInfo, NodeStatus, SERVICE_ENDORSEMENTS,
     SERVICE_HANDOVERS, SERVICE_INFO, SINGLE, ServiceInfo, ServiceStatus, read_row,
 };
-use quorate_ledger::ccf::signature::{Identities, Signature, is_signature};
-use quorate_ledger::ccf::{Head, LedgerSecret, Transaction, TxId};
-use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::ccf::{LedgerSecret, TxId};
 use quorate_ledger::state::{WriteError, WriteSet};
 use rand_core::Rng as _;
 
-use super::keyed::Keyed;
-use super::settling::settled_at;
-use super::{Member, MemberStep, Recent, me, row_key};
+use super::log_state::replay::Start;
+use super::log_state::{LogState, Touched};
+use super::reads::Reads;
+use super::replies::Replies;
+use super::{Member, MemberStep, me, row_key};
 use crate::cft::api::{Begin, Config, Output, PeerRef};
-use crate::cft::chain::Chain;
 use crate::cft::driver::OpenError;
-use crate::cft::forward::{Forwards, Taken};
+use crate::cft::forward::Forwards;
 use crate::cft::history::History;
 use crate::cft::keys::Keys;
-use crate::cft::kv::Store;
-use crate::cft::limits::REPLAY_BYTES;
-use crate::cft::nodes::{MEMBER_CHANGE, Nodes, SETTLED, digest, peer_text};
+use crate::cft::nodes::{MEMBER_CHANGE, digest, peer_text};
+use crate::cft::parallel;
 use crate::cft::waits::Waits;
-use quorate_consensus::raft::durable::{Log, Recovered};
-
-/// The last signature of a log that is replayed, with what the ledger had before it.
-struct LastSignature {
-    seqno: Seqno,
-    bytes: Arc<[u8]>,
-    signature: Signature,
-    /// The signature before it.
-    previous: Seqno,
-    /// The certificates of the node that signed, and of the service.
-    node: String,
-    service: String,
-}
-
-/// What a member knew before the first entry that it has executed.
-struct Start {
-    /// The root of the Merkle tree.
-    root: Digest,
-    /// Whether the node was a member.
-    is_member: bool,
-}
-
-/// What the replay of a log has found.
-#[derive(Default)]
-struct Found {
-    last: Option<LastSignature>,
-    /// The last entry with which a recovery began. 0 if there is none.
-    recovery: Seqno,
-}
-
-impl Found {
-    /// The last recovery that a signature covers. Its first entry is committed.
-    fn recovered_at(&self) -> Seqno {
-        let signed = self.last.as_ref().map_or(0, |last| last.seqno);
-        if self.recovery < signed { self.recovery } else { 0 }
-    }
-}
 
 /// The view that the first node of a service leads, and the place of its first entry (RAFT-37).
 const FIRST: TxId = TxId::new(2, 1);
@@ -130,42 +89,27 @@ impl<K: Keys> Member<K> {
         let raft = Raft::new(raft_config(&config, id));
         let probe = NewEntry { kind: Kind::Raw, bytes: Arc::default(), weight: 0, user: true };
         Self {
-            chain: Chain::new(secret, config.chunk_size),
-            recent: Recent::new(config.recent_entries),
+            log: LogState::new(&config, secret),
             config,
             keys,
             raft,
-            store: Store::default(),
-            kinds: BTreeMap::new(),
-            nodes: Nodes::default(),
             acquaintances: super::Acquaintances::default(),
             applicants: super::Applicants::new(env.now),
             sole: super::Sole::new(env.now),
             behind: super::Behind::default(),
-            keyed: Keyed::default(),
-            service: None,
             waits: Waits::default(),
             queued: std::collections::VecDeque::new(),
             forwards: Forwards::new(env.rng.next_u64()),
-            taken: Taken::default(),
-            doubtful: std::collections::BTreeSet::new(),
-            reads: BTreeMap::new(),
-            next_read: 0,
-            early_reads: Vec::new(),
+            replies: Replies::default(),
+            reads: Reads::default(),
             snapshots: super::Snapshots::new(env.now),
             known: super::Known::default(),
             caught_up: std::collections::BTreeSet::new(),
             clean_up: false,
-            verified_view: 0,
-            own: None,
-            starts: false,
             step: MemberStep::new(),
-            answers: BTreeMap::new(),
-            decided: BTreeMap::new(),
             raft_wake: None,
             known_leader: None,
-            nodes_changed: true,
-            parallel_changed: false,
+            touched: Touched { nodes: true, parallel: false },
             role_changed: true,
             stopped: None,
             handed_over: None,
@@ -207,7 +151,7 @@ impl<K: Keys> Member<K> {
                     let history = History { before, last, root, secret };
                     member.begins_after_snapshot(Some(&history));
                     member.step.output(Output::Examine(Box::new(history)));
-                    member.nodes.tell(told);
+                    member.log.tell(told);
                     return Ok(member.opened(env));
                 }
                 Err(error @ OpenError::Log(_)) => return Err((error, member.keys)),
@@ -223,7 +167,7 @@ impl<K: Keys> Member<K> {
             return Err((error, member.keys));
         }
         member.begins_after_snapshot(None);
-        member.nodes.tell(told);
+        member.log.tell(told);
         Ok(member.opened(env))
     }
 
@@ -285,7 +229,7 @@ impl<K: Keys> Member<K> {
         member.raft = raft;
         member.step.extend(step.adopt(|message| message).0);
         let wrong = |what| OpenError::Entry(signed, what);
-        member.rolled_back(signed).map_err(wrong)?;
+        member.touched |= member.log.roll_back(env.now, signed).map_err(wrong)?;
         member.commit_known().map_err(wrong)?;
         member.begins_after_snapshot(None);
         member.role_changed = true;
@@ -298,12 +242,7 @@ impl<K: Keys> Member<K> {
 
     /// Applies the commits that the protocol knows of after a log was replayed.
     fn commit_known(&mut self) -> Result<(), String> {
-        let seqno = self.raft.commit_idx();
-        while let Some((at, writes)) = self.store.commit_next(seqno) {
-            self.nodes.commit(at, &writes).map_err(|e| e.to_string())?;
-        }
-        self.chain.commit(seqno.max(self.raft.startup_seqno()));
-        Ok(())
+        self.log.commit(self.raft.commit_idx().max(self.raft.startup_seqno()))
     }
 
     fn opened(mut self, env: &mut Env) -> (Self, MemberStep) {
@@ -312,115 +251,29 @@ impl<K: Keys> Member<K> {
         (self, step)
     }
 
-    /// Executes the log again, with the checks that a follower makes.
-    fn replay<L: Log>(&mut self, recovered: &Recovered, log: &L) -> Result<(Kept, Start), OpenError>
-    where
-        L::Error: Display,
-    {
-        let snapshot = match &recovered.snapshot {
-            Some(file) => Some(self.install_snapshot(file)?),
-            None => None,
-        };
-        let root = self.chain.tree().root();
-        let start = Start { root, is_member: self.nodes.trusted().contains(&me(&self.keys)) };
-        let mut kinds: Vec<(View, Kind)> = Vec::new();
-        let mut found = Found::default();
-        let mut next = self.chain.last_idx() + 1;
-        while next <= recovered.last_idx {
-            let read = log.entries(next, recovered.last_idx, REPLAY_BYTES);
-            let read = read.map_err(|error| OpenError::Log(error.to_string()))?;
-            if read.is_empty() {
-                return Err(OpenError::Log(format!("entry {next} is missing")));
-            }
-            for bytes in read {
-                kinds.push(self.replay_entry(next, bytes, &mut found)?);
-                next += 1;
-            }
-        }
-        if let Some(last) = &found.last {
-            self.check_last(last).map_err(|what| OpenError::Entry(last.seqno, what))?;
-        }
-        let settled = settled_at(self.store.head(SETTLED, &SINGLE));
-        let kept = Kept {
-            view: recovered.view,
-            voted_for: recovered.voted_for.filter(|_| !mutated(Mutant::CftVoteForgotten)),
-            snapshot,
-            entries: kinds,
-            commit_idx: recovered.commit_idx.max(self.store.commit_idx()).max(settled),
-            missing: recovered.beyond.unwrap_or_default(),
-            recovered_at: found.recovered_at(),
-        };
-        Ok((kept, start))
-    }
-
-    fn replay_entry(
+    fn replay<L: Log<Error: Display>>(
         &mut self,
-        seqno: Seqno,
-        bytes: Arc<[u8]>,
-        found: &mut Found,
-    ) -> Result<(View, Kind), OpenError> {
-        let wrong = |what: String| OpenError::Entry(seqno, what);
-        let head = Head::read(&bytes).map_err(|e| wrong(e.to_string()))?;
-        let secret = self.chain.secret();
-        let transaction = Transaction::decode(&bytes, secret);
-        let transaction = transaction.map_err(|e| wrong(e.to_string()))?;
-        let signs = is_signature(&transaction.writes);
-        let kind = self.nodes.kind_of(&transaction.writes, signs);
-        let kind = kind.map_err(|e| wrong(e.to_string()))?;
-        if head.id.seqno != seqno || transaction.evidence != secret.evidence_digest(head.id) {
-            return Err(wrong("it is another entry, or made with another ledger secret".into()));
-        }
-        if signs {
-            let signature = self.check_signature(&transaction).map_err(wrong)?;
-            let by = self.identities(&signature).map_err(wrong)?;
-            let (node, service) = (by.node.to_owned(), by.service.to_owned());
-            let (bytes, previous) = (bytes.clone(), self.chain.last_signature());
-            found.last = Some(LastSignature { seqno, bytes, signature, previous, node, service });
-        }
-        if transaction.writes.iter().any(|(map, ..)| map == SERVICE_ENDORSEMENTS) {
-            found.recovery = seqno;
-        }
-        let entry = Entry { view: head.id.view, seqno, kind, bytes };
-        self.take_entry(&entry, transaction.writes).map_err(wrong)?;
-        Ok((entry.view, entry.kind))
-    }
-
-    /// Checks the last signature of a log. No later root covers it, so it must be exactly what its
-    /// leader has made, byte for byte, and both of its signatures must be valid.
-    fn check_last(&self, last: &LastSignature) -> Result<(), String> {
-        let secret = self.chain.secret();
-        let flags = Head::read(&last.bytes).map_err(|e| e.to_string())?.flags;
-        if flags.starts_chunk() {
-            return Err("the last signature has flags that no leader sets".to_owned());
-        }
-        let (signature, tree) = (&last.signature, self.chain.tree());
-        let by = Identities { node: &last.node, service: &last.service };
-        if signature.certificate.as_deref().is_some_and(|certificate| certificate != by.node) {
-            return Err("the last signature has another certificate than the ledger".to_owned());
-        }
-        signature.verify(tree, by, &self.keys).map_err(|e| format!("the last {e}"))?;
-        let rows = signature.rows(tree, last.previous).map_err(|e| e.to_string())?;
-        let made = Transaction::new(signature.id, rows, secret).encode(flags, secret);
-        if made.map_err(|e| e.to_string())? != last.bytes {
-            return Err("the last signature is not as its leader made it".to_owned());
-        }
-        Ok(())
+        recovered: &Recovered,
+        log: &L,
+    ) -> Result<(Kept, Start), OpenError> {
+        let replayed = self.log.replay(self.now, &self.config, &self.keys, recovered, log)?;
+        self.snapshots.begin_after(recovered.snapshot.as_ref().map_or(0, |file| file.seqno));
+        self.touched.parallel = parallel::exists(self.log.store());
+        Ok(replayed)
     }
 
     /// Appends the first entry of a service, or of a recovered one, and the entry that opens the
     /// service.
     fn start(&mut self, env: &mut Env, writes: WriteSet, id: TxId) -> Result<(), OpenError> {
         let wrong = |what: String| OpenError::Entry(id.seqno, what);
-        let kind = self.nodes.kind_of(&writes, false).map_err(|e| wrong(e.to_string()))?;
+        let kind = self.log.nodes().kind_of(&writes, false).map_err(|e| wrong(e.to_string()))?;
         assert_eq!(kind, Kind::Configuration([me(&self.keys)].into()), "this node alone");
-        let encoded = self.chain.encode(id, writes, Digest::default());
+        let encoded = self.log.chain().encode(id, writes, Digest::default());
         let (bytes, writes) = encoded.map_err(|e| wrong(e.to_string()))?;
         let weight = bytes.len() as u64;
-        self.own = Some(writes);
-        self.starts = true;
-        self.feed(env, Event::Start { bytes, weight });
-        self.starts = false;
-        let mut service = self.service.clone().unwrap_or_else(|| unreachable!("just written"));
+        self.feed_entry(env, Event::Start { bytes, weight }, writes);
+        let mut service =
+            self.log.service().cloned().unwrap_or_else(|| unreachable!("just written"));
         service.status = ServiceStatus::Open;
         let mut writes = WriteSet::new();
         maps::put_service(&mut writes, &service).map_err(too_large)?;
@@ -483,12 +336,12 @@ impl<K: Keys> Member<K> {
         handover: Option<&[u8]>,
     ) -> Result<WriteSet, WriteError> {
         let mut writes = WriteSet::new();
-        for (node, row) in &self.nodes.head {
+        for (node, row) in &self.log.nodes().head {
             let retired_committed = row.retired_committed || row.status == NodeStatus::Pending;
             let gone = NodeInfo { status: NodeStatus::Retired, retired_committed, ..row.clone() };
             maps::put_node(&mut writes, &digest(node), &gone)?;
         }
-        let before = self.store.head(SERVICE_INFO, &SINGLE);
+        let before = self.log.store().head(SERVICE_INFO, &SINGLE);
         let before = before.and_then(|row| read_row::<ServiceInfo>(SERVICE_INFO, row).ok());
         let count = before.map_or(0, |service| service.recovery_count) + 1;
         let id = TxId::new(self.raft.view(), self.raft.last_idx() + 1);
@@ -498,7 +351,7 @@ impl<K: Keys> Member<K> {
         if let Some(handover) = handover {
             writes.put(SERVICE_HANDOVERS, key, handover)?;
         }
-        if self.store.head(MEMBER_CHANGE, &SINGLE).is_some() {
+        if self.log.store().head(MEMBER_CHANGE, &SINGLE).is_some() {
             writes.delete(MEMBER_CHANGE, SINGLE)?;
         }
         Ok(writes)
@@ -520,17 +373,6 @@ fn raft_config(config: &Config, me: NodeId) -> RaftConfig {
 
 fn too_large(error: WriteError) -> OpenError {
     OpenError::Entry(0, error.to_string())
-}
-
-/// The protocol's part of a snapshot at `seqno`.
-pub(super) fn raft_snapshot(
-    seqno: Seqno,
-    starts: Vec<(View, Seqno)>,
-    configuration: Configuration,
-) -> Option<Snapshot> {
-    let views = quorate_consensus::raft::log::ViewHistory::from_starts(starts)?;
-    let view = views.view_at(seqno);
-    Some(Snapshot { seqno, view, views, configuration: Some(configuration) })
 }
 
 /// The Base64 text of a public key, as rows have it.

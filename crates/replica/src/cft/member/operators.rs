@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use quorate_consensus::core::Env;
-use quorate_consensus::raft::{Event, NodeId, Phase};
+use quorate_consensus::raft::{NodeId, Phase};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::maps::{
@@ -17,7 +17,7 @@ use super::{Member, row_key};
 use crate::cft::api::{Code, Error, MemberChange, Plan};
 use crate::cft::keys::Keys;
 use crate::cft::limits::ANSWER_MS;
-use crate::cft::nodes::{Change, MEMBER_CHANGE, REMOVED, change_of, digest};
+use crate::cft::nodes::{Change, MEMBER_CHANGE, REMOVED, digest};
 
 fn too_large(error: WriteError) -> Error {
     Error::new(Code::RequestBodyTooLarge, error.to_string())
@@ -33,24 +33,6 @@ fn invalid(message: String) -> Error {
 }
 
 impl<K: Keys> Member<K> {
-    /// The change that waits for learners.
-    pub(super) fn change(&self) -> Option<Change> {
-        change_of(self.store.head(MEMBER_CHANGE, &SINGLE)).ok().flatten()
-    }
-
-    /// The same change, if it is committed.
-    pub(super) fn committed_change(&self) -> Option<Change> {
-        change_of(self.store.committed().get(MEMBER_CHANGE, &SINGLE)).ok().flatten()
-    }
-
-    /// Tells the protocol which nodes are learners.
-    pub(super) fn set_learners(&mut self, env: &mut Env) {
-        let learners = self.change().map(|change| change.learners()).unwrap_or_default();
-        self.caught_up.clear();
-        self.feed(env, Event::Learners(learners));
-        self.nodes_changed = true;
-    }
-
     /// Carries out an operator's change of the members.
     pub(super) fn change_members(
         &mut self,
@@ -58,7 +40,7 @@ impl<K: Keys> Member<K> {
         change: &MemberChange,
     ) -> Result<TxId, Error> {
         let (joins, leaves) = match change {
-            MemberChange::Remove(node) if self.nodes.is_pending(node) => {
+            MemberChange::Remove(node) if self.log.nodes().is_pending(node) => {
                 return self.refuse_joiner(env, *node);
             }
             MemberChange::Add(node) => (BTreeSet::from([*node]), BTreeSet::new()),
@@ -83,7 +65,8 @@ impl<K: Keys> Member<K> {
         let mut writes = WriteSet::new();
         writes.put(MEMBER_CHANGE, SINGLE, maps::row(&change)).map_err(too_large)?;
         for node in &joins {
-            let row = self.nodes.head.get(node).ok_or_else(|| invalid("no such node".into()))?;
+            let row =
+                self.log.nodes().head.get(node).ok_or_else(|| invalid("no such node".into()))?;
             let key = base64_to(&row.public_key)
                 .ok_or_else(|| invalid(format!("the public key of node {node} is none")))?;
             let certificate = self.keys.endorse(&key, &row.rpc_address, env.now.0);
@@ -107,7 +90,7 @@ impl<K: Keys> Member<K> {
         let mut writes = WriteSet::new();
         let changes = joins.iter().map(|node| (node, NodeStatus::Trusted));
         for (node, status) in changes.chain(leaves.iter().map(|node| (node, NodeStatus::Retired))) {
-            if let Some(row) = self.nodes.head.get(node) {
+            if let Some(row) = self.log.nodes().head.get(node) {
                 maps::put_node(&mut writes, &digest(node), &NodeInfo { status, ..row.clone() })?;
             }
         }
@@ -118,7 +101,7 @@ impl<K: Keys> Member<K> {
     }
 
     fn abort(&mut self, env: &mut Env) -> Result<TxId, Error> {
-        let Some(change) = self.change() else {
+        let Some(change) = self.log.change() else {
             return Err(Error::new(Code::ResourceNotFound, "no member change is going on"));
         };
         let mut writes = WriteSet::new();
@@ -145,7 +128,7 @@ impl<K: Keys> Member<K> {
     }
 
     fn why_not_refuse(&self, node: &NodeId) -> Option<Error> {
-        let learns = self.change().is_some_and(|change| change.learners().contains(node));
+        let learns = self.log.change().is_some_and(|change| change.learners().contains(node));
         let message = format!("node {node} is being added; give that change up first");
         learns.then(|| Error::new(Code::ChangeInProgress, message))
     }
@@ -153,12 +136,12 @@ impl<K: Keys> Member<K> {
     /// Removes the row of a node (`DELETE /node/network/nodes/{id}`).
     fn forget(&mut self, env: &mut Env, node: NodeId) -> Result<TxId, Error> {
         let missing = || Error::new(Code::ResourceNotFound, format!("there is no node {node}"));
-        let head = self.nodes.head.get(&node).ok_or_else(missing)?;
-        let learns = self.change().is_some_and(|change| change.learners().contains(&node));
+        let head = self.log.nodes().head.get(&node).ok_or_else(missing)?;
+        let learns = self.log.change().is_some_and(|change| change.learners().contains(&node));
         let mut writes = WriteSet::new();
         match head.status {
             NodeStatus::Pending if !learns => {}
-            NodeStatus::Retired if self.is_removable(&node) => {
+            NodeStatus::Retired if self.log.is_removable(&node) => {
                 writes.put(REMOVED, row_key(&node), [1]).map_err(too_large)?;
             }
             _ => {
@@ -171,17 +154,11 @@ impl<K: Keys> Member<K> {
         self.append(env, writes, false)
     }
 
-    /// Whether the retirement of a node is complete according to the committed state.
-    pub(super) fn is_removable(&self, node: &NodeId) -> bool {
-        let row = self.nodes.committed.get(node);
-        row.is_some_and(|(row, _)| row.status == NodeStatus::Retired && row.retired_committed)
-    }
-
     /// Continues changes of the members as the leader: learners that have received the log become
     /// members, and the ledger states which retirements are complete.
     pub(super) fn drive_members(&mut self, env: &mut Env) {
-        if let Some(change) = self.change()
-            && self.committed_change().as_ref() == Some(&change)
+        if let Some(change) = self.log.change()
+            && self.log.committed_change().as_ref() == Some(&change)
             && self.raft.configurations().len() == 1
         {
             let joins = change.learners();
@@ -242,10 +219,10 @@ impl<K: Keys> Member<K> {
 
     fn state_retirements(&self, writes: &mut WriteSet) -> Result<(), WriteError> {
         let me = self.raft.me();
-        let due = self.nodes.to_clean_up().into_iter();
+        let due = self.log.nodes().to_clean_up().into_iter();
         let due = due.filter(|node| *node != me || self.raft.phase() == Some(Phase::Completed));
         for node in due {
-            let Some(row) = self.nodes.head.get(&node) else { continue };
+            let Some(row) = self.log.nodes().head.get(&node) else { continue };
             let row = NodeInfo { retired_committed: true, ..row.clone() };
             maps::put_node(writes, &digest(&node), &row)?;
         }
@@ -271,11 +248,11 @@ impl<K: Keys> Member<K> {
         if joins.is_empty() && leaves.is_empty() {
             return Some(invalid("a change needs a node".into()));
         }
-        if self.change().is_some() || self.raft.configurations().len() != 1 {
+        if self.log.change().is_some() || self.raft.configurations().len() != 1 {
             return Some(Error::new(Code::ChangeInProgress, "a member change is going on"));
         }
         for node in joins {
-            match self.nodes.head.get(node).map(|row| row.status) {
+            match self.log.nodes().head.get(node).map(|row| row.status) {
                 Some(NodeStatus::Pending) => {}
                 Some(NodeStatus::Trusted) => {
                     return Some(invalid(format!("node {node} is a member")));
@@ -290,7 +267,7 @@ impl<K: Keys> Member<K> {
                 }
             }
         }
-        let members = self.nodes.trusted();
+        let members = self.log.nodes().trusted();
         if let Some(node) = leaves.iter().find(|node| !members.contains(node)) {
             let message = format!("node {node} is no member");
             return Some(Error::new(Code::ResourceNotFound, message));
@@ -320,7 +297,7 @@ impl<K: Keys> Member<K> {
         }
         let heard = |node: &NodeId| {
             *node == self.raft.me()
-                || (self.nodes.is_pending(node)
+                || (self.log.nodes().is_pending(node)
                     && self.silence(node).is_some_and(|ms| ms < ANSWER_MS))
                 || self.raft.peers().get(node).is_some_and(|peer| {
                     let ago = self.now.0.saturating_sub(peer.acked_at.0);
@@ -334,14 +311,14 @@ impl<K: Keys> Member<K> {
     pub(in crate::cft) fn plan(&self, change: &MemberChange) -> Plan {
         let (joins, leaves): (BTreeSet<_>, BTreeSet<_>) = match change {
             MemberChange::Add(node) => ([*node].into(), BTreeSet::new()),
-            MemberChange::Remove(node) if self.nodes.is_pending(node) => Default::default(),
+            MemberChange::Remove(node) if self.log.nodes().is_pending(node) => Default::default(),
             MemberChange::Remove(node) => (BTreeSet::new(), [*node].into()),
             MemberChange::Replace { joins, leaves } => {
                 (joins.iter().copied().collect(), leaves.iter().copied().collect())
             }
             MemberChange::Abort | MemberChange::Forget(_) => Default::default(),
         };
-        let before = self.nodes.trusted();
+        let before = self.log.nodes().trusted();
         let after: BTreeSet<_> = before.difference(&leaves).chain(&joins).copied().collect();
         let quorum = after.len() / 2 + 1;
         let tolerates = after.len().saturating_sub(quorum);
@@ -368,15 +345,16 @@ impl<K: Keys> Member<K> {
             }
         }
         let refused = match change {
-            MemberChange::Remove(node) if self.nodes.is_pending(node) => {
+            MemberChange::Remove(node) if self.log.nodes().is_pending(node) => {
                 warnings.push(format!("node {node} is no member: it will not be asked to be one"));
                 self.why_not_refuse(node)
             }
             MemberChange::Abort => self
+                .log
                 .change()
                 .is_none()
                 .then(|| Error::new(Code::ResourceNotFound, "no member change is going on")),
-            MemberChange::Forget(node) => (!self.is_removable(node)).then(|| {
+            MemberChange::Forget(node) => (!self.log.is_removable(node)).then(|| {
                 Error::new(Code::NodeNotRetiredCommitted, "its retirement is not complete")
             }),
             _ => self.why_not(&joins, &leaves),

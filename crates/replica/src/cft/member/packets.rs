@@ -3,19 +3,20 @@
 use quorate_consensus::core::{Env, Verified};
 use quorate_consensus::raft::Event;
 
-use super::{Member, commands};
-use crate::cft::api::{Code, Command, Error, PeerRef, Reply};
+use super::Member;
+use super::commands::{self};
+use crate::cft::api::{Command, PeerRef};
 use crate::cft::forward::Take;
 use crate::cft::keys::Keys;
 use crate::cft::limits::{MAX_FORWARDS, PACKET_BYTES};
 use crate::cft::waits::Origin;
-use crate::cft::wire::{Forwarded, Packet};
+use crate::cft::wire::Packet;
 
 impl<K: Keys> Member<K> {
     pub(super) fn packet(&mut self, env: &mut Env, peer: PeerRef, packet: Packet) {
         match packet {
             Packet::Raft { from, to, messages } => {
-                if to != self.raft.me() || self.nodes.peer(&from).as_ref() != Some(&peer) {
+                if to != self.raft.me() || self.log.nodes().peer(&from).as_ref() != Some(&peer) {
                     return;
                 }
                 self.heard(from);
@@ -25,19 +26,19 @@ impl<K: Keys> Member<K> {
                 }
             }
             Packet::Forward(commands) => {
-                if !self.is_admitted(&peer) {
+                if !self.log.is_admitted(&peer) {
                     return;
                 }
                 for (id, command) in commands {
                     self.take_forwarded(env, &peer, id, command);
                 }
             }
-            Packet::Forwarded(answers) if self.nodes.is_node(&peer) => {
+            Packet::Forwarded(answers) if self.log.nodes().is_node(&peer) => {
                 for (id, result) in answers {
                     self.forwarded(env, id, result);
                 }
             }
-            Packet::Decided(decided) if self.nodes.is_node(&peer) => {
+            Packet::Decided(decided) if self.log.nodes().is_node(&peer) => {
                 for (id, tx, status) in decided {
                     let waiter = self.forwards.decided(id).and_then(|id| self.waits.take(id));
                     if let Some(waiter) = waiter.filter(|waiter| waiter.tx == tx) {
@@ -52,12 +53,12 @@ impl<K: Keys> Member<K> {
                 }
             }
             Packet::RelayJoin(joiner, request) => {
-                if request.peer == joiner && self.nodes.is_node(&peer) {
+                if request.peer == joiner && self.log.nodes().is_node(&peer) {
                     self.join_request(env, joiner, request, Some(peer));
                 }
             }
             Packet::RelayJoinAnswer(joiner, answer) => {
-                if self.nodes.is_node(&peer) {
+                if self.log.nodes().is_node(&peer) {
                     self.send(joiner, &Packet::JoinAnswer(answer));
                 }
             }
@@ -87,29 +88,10 @@ impl<K: Keys> Member<K> {
         if !matches!(command, Command::Write { .. } | Command::Member(_)) {
             return self.command(env, origin, command);
         }
-        match self.taken.take(peer, id) {
+        match self.replies.take(peer, id) {
             Take::New => self.command(env, origin, command),
             Take::Open => {}
             Take::Refused(error) => self.reply(&origin, Err(error)),
-        }
-    }
-
-    pub(super) fn send_answers(&mut self) {
-        for (peer, answers) in std::mem::take(&mut self.answers) {
-            let weight = |answer: &Forwarded| match &answer.1 {
-                Ok(Reply::Written { results, .. } | Reply::Read { results, .. }) => {
-                    128 + results.iter().map(commands::weight).sum::<usize>()
-                }
-                _ => 128,
-            };
-            for part in split(answers, weight) {
-                self.send(peer.clone(), &Packet::Forwarded(part));
-            }
-        }
-        for (peer, decided) in std::mem::take(&mut self.decided) {
-            for part in split(decided, |_| 32) {
-                self.send(peer.clone(), &Packet::Decided(part));
-            }
         }
     }
 
@@ -133,14 +115,14 @@ impl<K: Keys> Member<K> {
             if !self.retires() {
                 for forward in self.forwards.take_unsent() {
                     if forward.is_doubtful(0) {
-                        self.doubtful.insert(forward.ticket);
+                        self.replies.doubt(forward.ticket);
                     }
                     self.command(env, Origin::Local(forward.ticket), forward.command);
                 }
             }
             return;
         }
-        let Some(peer) = leader.and_then(|leader| self.nodes.peer(&leader)) else { return };
+        let Some(peer) = leader.and_then(|leader| self.log.nodes().peer(&leader)) else { return };
         let commands = self.forwards.send(env.now);
         for part in split(commands, |(_, command)| commands::command_weight(command)) {
             self.send(peer.clone(), &Packet::Forward(part));
@@ -149,7 +131,7 @@ impl<K: Keys> Member<K> {
 }
 
 /// Splits a list into parts that fit into a packet. Each part has at least one item.
-fn split<T>(items: Vec<T>, weight: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
+pub(super) fn split<T>(items: Vec<T>, weight: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
     let mut parts: Vec<Vec<T>> = Vec::new();
     let mut room = 0;
     for item in items {
@@ -164,13 +146,4 @@ fn split<T>(items: Vec<T>, weight: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
         room = room.saturating_sub(weight);
     }
     parts
-}
-
-/// The error for a write that one leader has refused, while another one may have carried it out.
-pub(super) fn in_doubt(error: &Error) -> Error {
-    if error.code == Code::TransactionReplicationFailed {
-        return error.clone();
-    }
-    let message = format!("it was sent to more than one leader and may be done; one said: {error}");
-    Error::new(Code::TransactionReplicationFailed, message)
 }

@@ -17,8 +17,8 @@ use crate::cft::nodes::peer_of;
 
 impl<K: Keys> Member<K> {
     pub(in crate::cft) fn committed_service(&self) -> Result<ServiceInfo, Error> {
-        let row = self.store.committed().get(SERVICE_INFO, &SINGLE);
-        let row = row.or_else(|| self.store.head(SERVICE_INFO, &SINGLE));
+        let row = self.log.store().committed().get(SERVICE_INFO, &SINGLE);
+        let row = row.or_else(|| self.log.store().head(SERVICE_INFO, &SINGLE));
         let missing = || Error::new(Code::ResourceNotFound, "the service is not known yet");
         let info = read_row(SERVICE_INFO, row.ok_or_else(missing)?);
         info.map_err(|e| Error::new(Code::InternalError, e.to_string()))
@@ -26,7 +26,7 @@ impl<K: Keys> Member<K> {
 
     pub(in crate::cft) fn consensus(&self) -> ConsensusInfo {
         let raft = &self.raft;
-        let address = |node| self.nodes.head.get(node).map(|row| row.rpc_address.clone());
+        let address = |node| self.log.nodes().head.get(node).map(|row| row.rpc_address.clone());
         let acks = raft.peers().iter().filter(|_| self.leads()).map(|(node, peer)| {
             (*node, (peer.matched, self.now.0.saturating_sub(peer.acked_at.0)))
         });
@@ -49,13 +49,18 @@ impl<K: Keys> Member<K> {
             ticking: raft.ticking(),
             learners: raft.learners().iter().copied().collect(),
             settled: self.is_settled(),
-            silence: self.nodes.pending().filter_map(|n| Some((n, self.silence(&n)?))).collect(),
+            silence: self
+                .log
+                .nodes()
+                .pending()
+                .filter_map(|n| Some((n, self.silence(&n)?)))
+                .collect(),
         }
     }
 
     pub(in crate::cft) fn network(&self) -> Result<NetworkInfo, Error> {
         let service = self.committed_service()?;
-        let endorsements = self.store.committed().iter(SERVICE_ENDORSEMENTS).rev();
+        let endorsements = self.log.store().committed().iter(SERVICE_ENDORSEMENTS).rev();
         let endorsements = endorsements.map(|(_, pem)| String::from_utf8_lossy(pem).into_owned());
         Ok(NetworkInfo {
             service_status: service.status,
@@ -70,11 +75,11 @@ impl<K: Keys> Member<K> {
 
     /// All nodes of the committed state.
     pub(in crate::cft) fn node_infos(&self) -> Vec<NodeInfo> {
-        let change = self.committed_change();
+        let change = self.log.committed_change();
         let learners = change.map(|change| change.learners()).unwrap_or_default();
         let leader = self.raft.leader();
         let none = || PeerRef([].into());
-        let infos = self.nodes.committed.iter().map(|(node, (row, last_written))| NodeInfo {
+        let infos = self.log.nodes().committed.iter().map(|(node, (row, last_written))| NodeInfo {
             node_id: *node,
             status: row.status,
             retired_committed: row.retired_committed,
@@ -99,18 +104,13 @@ impl<K: Keys> Member<K> {
                 reason: "the leader has not stated yet that its retirement is complete".into(),
             })
             .collect();
-        for (node, row) in &self.nodes.head {
-            let committed = self.nodes.committed.get(node).map(|(row, _)| row.status);
+        for (node, row) in &self.log.nodes().head {
+            let committed = self.log.nodes().committed.get(node).map(|(row, _)| row.status);
             if row.status != NodeStatus::Retired || committed == Some(NodeStatus::Retired) {
                 continue;
             }
-            let rtx = self.kinds.iter().rev().find_map(|(seqno, kind)| match kind {
-                quorate_consensus::raft::Kind::Configuration(nodes) if !nodes.contains(node) => {
-                    Some(*seqno)
-                }
-                _ => None,
-            });
-            let signed = rtx.is_some_and(|seqno| self.chain.last_signature() > seqno);
+            let rtx = self.log.last_configuration_without(node);
+            let signed = rtx.is_some_and(|seqno| self.log.chain().last_signature() > seqno);
             let (phase, reason) = if signed {
                 (Phase::Signed, "its retirement is signed and not committed")
             } else {
@@ -143,7 +143,7 @@ impl<K: Keys> Member<K> {
         StateInfo {
             node_id: self.raft.me(),
             state: if self.stopped.is_some() { "Stopped" } else { "PartOfNetwork" },
-            last_signed_seqno: self.chain.last_signature(),
+            last_signed_seqno: self.log.chain().last_signature(),
             startup_seqno: self.raft.startup_seqno(),
             stop_notice: self.raft.phase() == Some(Phase::RetiredCommitted),
         }

@@ -45,7 +45,7 @@ impl<K: Keys> Member<K> {
     /// The entry that began the only configuration in force, if the group had others before it.
     fn successor(&self) -> Option<Seqno> {
         let [only] = self.raft.configurations() else { return None };
-        let created = self.service.as_ref().and_then(|s| s.current_service_create_txid);
+        let created = self.log.service().and_then(|s| s.current_service_create_txid);
         let is_first = created.is_some_and(|tx| tx.seqno == only.idx);
         (!is_first && only.idx <= self.raft.commit_idx()).then_some(only.idx)
     }
@@ -61,7 +61,7 @@ impl<K: Keys> Member<K> {
 
     /// The leader records in the ledger that the configurations before the present one have ended.
     pub(super) fn settle_members(&self, writes: &mut WriteSet) -> Result<(), WriteError> {
-        let told = settled_at(self.store.head(SETTLED, &SINGLE));
+        let told = settled_at(self.log.store().head(SETTLED, &SINGLE));
         if self.successor().is_some_and(|began| told < began) {
             writes.put(SETTLED, SINGLE, maps::row(&self.raft.commit_idx()))?;
         }
@@ -77,8 +77,8 @@ impl<K: Keys> Member<K> {
             return false;
         }
         let Some(began) = self.successor() else { return true };
-        let written = settled_at(self.store.head(SETTLED, &SINGLE)) >= began;
-        let committed = settled_at(self.store.committed().get(SETTLED, &SINGLE)) >= began;
+        let written = settled_at(self.log.store().head(SETTLED, &SINGLE)) >= began;
+        let committed = settled_at(self.log.store().committed().get(SETTLED, &SINGLE)) >= began;
         let heartbeats = self.config.election_timeout_ms.saturating_mul(2);
         let is_old = !written && !self.leads() && self.now >= self.sole.since.after(heartbeats);
         // A snapshot does not contain the entry that began its configuration.

@@ -19,11 +19,10 @@
 use std::sync::Arc;
 
 use quorate_consensus::core::{Env, Time};
-use quorate_consensus::raft::{Configuration, Seqno, Snapshot as RaftSnapshot};
+use quorate_consensus::raft::Seqno;
+use quorate_consensus::raft::durable::SnapshotFile;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::maps::{
-    SERVICE_INFO, SINGLE, SNAPSHOT_EVIDENCE, ServiceInfo, SnapshotEvidence, read_row,
-};
+use quorate_ledger::ccf::maps::{SINGLE, SNAPSHOT_EVIDENCE, SnapshotEvidence, read_row};
 use quorate_ledger::ccf::receipt::Covering;
 use quorate_ledger::ccf::signature::is_signature;
 use quorate_ledger::ccf::snapshot::{self, Snapshot};
@@ -31,15 +30,10 @@ use quorate_ledger::ccf::{Head, Transaction, TxId};
 use quorate_ledger::state::WriteSet;
 
 use super::Member;
-use super::open::raft_snapshot;
 use crate::cft::api::{Encoded, Encoding, Notice, Output, PeerRef};
-use crate::cft::chain::Chain;
-use crate::cft::driver::OpenError;
 use crate::cft::keys::Keys;
-use crate::cft::kv::Store;
 use crate::cft::limits::SNAPSHOT_PART;
 use crate::cft::wire::Packet;
-use quorate_consensus::raft::durable::SnapshotFile;
 
 /// If a snapshot is not encoded after this time, the member drops it. It has lost the result while
 /// its disk failed.
@@ -74,6 +68,11 @@ impl Snapshots {
     pub(super) const fn new(now: Time) -> Self {
         Self { last: 0, last_at: now, taken: None, complete: Vec::new(), latest: None }
     }
+
+    /// Counts towards the next snapshot from the one at `seqno`, with which the member is opened.
+    pub(super) const fn begin_after(&mut self, seqno: Seqno) {
+        self.last = seqno;
+    }
 }
 
 impl<K: Keys> Member<K> {
@@ -85,7 +84,7 @@ impl<K: Keys> Member<K> {
     /// Sets the latest snapshot that the log has stored. One from before a recovery belongs to
     /// another service and does not count.
     pub(in crate::cft) fn set_latest_snapshot(&mut self, file: Option<Arc<SnapshotFile>>) {
-        let created = self.service.as_ref().and_then(|s| s.current_service_create_txid);
+        let created = self.log.service().and_then(|s| s.current_service_create_txid);
         let created = created.map_or(0, |tx| tx.seqno);
         self.snapshots.latest = file.filter(|file| file.evidence >= created);
     }
@@ -117,7 +116,7 @@ impl<K: Keys> Member<K> {
     /// so it needs about as many. They are fewer than the keys: a state that gets a new key with each
     /// transaction would never have so many.
     fn least_txs(&self) -> u64 {
-        self.store.committed().entries() as u64 / 4 * 3
+        self.log.store().committed().entries() as u64 / 4 * 3
     }
 
     /// Whether the member takes a snapshot at a transaction: because there are `tx_count` and `least`
@@ -141,14 +140,14 @@ impl<K: Keys> Member<K> {
     /// Whether the next turn may make or write a snapshot.
     pub(super) fn may_change_snapshot(&self) -> bool {
         let interval = self.config.snapshot_interval_ms.div_ceil(2);
-        self.is_behind() || self.is_due(self.chain.last_idx() + 1, interval, self.least_txs())
+        self.is_behind() || self.is_due(self.log.chain().last_idx() + 1, interval, self.least_txs())
     }
 
     /// Whether the next signature has to end a chunk, because a snapshot is due there. The state grows
     /// until that signature is committed, so the leader waits for some more transactions.
     pub(super) fn cuts_for_snapshot(&self) -> bool {
         let least = self.least_txs() / 6 * 7;
-        self.is_due(self.chain.last_idx() + 1, self.config.snapshot_interval_ms, least)
+        self.is_due(self.log.chain().last_idx() + 1, self.config.snapshot_interval_ms, least)
     }
 
     /// Takes a snapshot if one is due at transaction `at`. The committed state must have this
@@ -166,7 +165,7 @@ impl<K: Keys> Member<K> {
             return Ok(());
         }
         self.complete_snapshot(at, writes);
-        let ends = self.recent.get(at).and_then(|entry| Head::read(&entry.bytes).ok());
+        let ends = self.log.recent().get(at).and_then(|entry| Head::read(&entry.bytes).ok());
         let interval = self.config.snapshot_interval_ms.div_ceil(2);
         let due = self.is_due(at, interval, self.least_txs());
         if !due || !ends.is_some_and(|head| head.flags.ends_chunk()) {
@@ -174,12 +173,13 @@ impl<K: Keys> Member<K> {
         }
         (self.snapshots.last, self.snapshots.last_at) = (at, self.now);
         let id = TxId::new(self.raft.view_at(at), at);
-        let leaf = self.chain.tree().leaf(at).ok_or("the leaf of a signature is not there")?;
+        let leaf =
+            self.log.chain().tree().leaf(at).ok_or("the leaf of a signature is not there")?;
         let views = views(self.raft.view_history().starts(), at);
-        let snapshot = Snapshot { id, leaf, views, state: self.store.committed().clone() };
+        let snapshot = Snapshot { id, leaf, views, state: self.log.store().committed().clone() };
         let (encoded, evidence, receipt) = (None, None, None);
         self.snapshots.taken = Some(Taken { seqno: at, encoded, evidence, receipt });
-        let secret = self.chain.secret().clone();
+        let secret = self.log.chain().secret().clone();
         self.step.output(Output::Encode(Box::new(Encoding { snapshot, secret })));
         Ok(())
     }
@@ -245,12 +245,12 @@ impl<K: Keys> Member<K> {
     fn complete_snapshot(&mut self, at: Seqno, writes: &WriteSet) {
         let taken = self.snapshots.taken.as_ref().filter(|taken| taken.receipt.is_none());
         let Some((evidence, _)) = taken.and_then(|taken| taken.evidence) else { return };
-        let Some(entry) = self.recent.get(evidence) else { return };
+        let Some(entry) = self.log.recent().get(evidence) else { return };
         let id = TxId::new(self.raft.view_at(at), at);
         let (claims, none) = (Digest::default(), Digest::default());
         let signature = Transaction { id, claims, evidence: none, writes: writes.clone() };
         let receipt = Covering::new(&signature)
-            .and_then(|covering| covering.receipt(&entry.bytes, self.chain.secret()));
+            .and_then(|covering| covering.receipt(&entry.bytes, self.log.chain().secret()));
         match (receipt, &mut self.snapshots.taken) {
             (Ok(receipt), Some(taken)) => {
                 taken.receipt = Some(receipt.to_json());
@@ -267,7 +267,7 @@ impl<K: Keys> Member<K> {
         let Some(Taken { seqno, encoded: Some((digest, _)), .. }) = &self.snapshots.taken else {
             return;
         };
-        let row = self.store.head(SNAPSHOT_EVIDENCE, &SINGLE);
+        let row = self.log.store().head(SNAPSHOT_EVIDENCE, &SINGLE);
         let row = row.and_then(|row| read_row::<SnapshotEvidence>(SNAPSHOT_EVIDENCE, row).ok());
         if row.is_some_and(|row| row.version >= *seqno) {
             return;
@@ -280,7 +280,7 @@ impl<K: Keys> Member<K> {
 
     /// Sends a part of a snapshot to a joiner.
     pub(super) fn serve_snapshot(&mut self, peer: PeerRef, seqno: Seqno, offset: u64) {
-        if !self.is_admitted(&peer) {
+        if !self.log.is_admitted(&peer) {
             return;
         }
         let file = self.snapshots.latest.as_ref();
@@ -299,41 +299,6 @@ impl<K: Keys> Member<K> {
         let none = Packet::SnapshotPart { seqno: 0, evidence: 0, offset, total: 0, bytes: vec![] };
         self.send(peer, &part.unwrap_or(none));
     }
-
-    /// Begins the log after this snapshot. Whoever fetched the snapshot has checked that it belongs
-    /// to the service. This only checks that it is complete, because a snapshot from before a
-    /// recovery was certified by the service as it was then.
-    pub(super) fn install_snapshot(
-        &mut self,
-        file: &SnapshotFile,
-    ) -> Result<RaftSnapshot, OpenError> {
-        let wrong = |what: String| OpenError::Entry(file.seqno, what);
-        let secret = self.chain.secret().clone();
-        let (bytes, _) = snapshot::split(&file.bytes).map_err(|e| wrong(e.to_string()))?;
-        let snapshot = Snapshot::decode(bytes, &secret).map_err(|e| wrong(e.to_string()))?;
-        let seqno = snapshot.id.seqno;
-        if seqno != file.seqno {
-            return Err(wrong(format!("the snapshot is of transaction {}", snapshot.id)));
-        }
-        let service = snapshot.state.get(SERVICE_INFO, &SINGLE).ok_or("it names no service");
-        let service = service.map_err(|what| wrong(what.to_owned()))?;
-        let service: ServiceInfo =
-            read_row(SERVICE_INFO, service).map_err(|e| wrong(e.to_string()))?;
-        self.keys.check_snapshot(&file.bytes, &service.cert).map_err(wrong)?;
-        let tree = snapshot.tree().map_err(|e| wrong(e.to_string()))?;
-        self.chain = Chain::after_snapshot(secret, self.config.chunk_size, tree, seqno);
-        self.store = Store::from_snapshot(snapshot.state, seqno);
-        self.nodes.reload(&self.store).map_err(|e| wrong(e.to_string()))?;
-        self.nodes.commit_all(seqno);
-        self.keyed.reload(&self.store);
-        self.reload_service().map_err(wrong)?;
-        (self.snapshots.last, self.snapshots.last_at) = (seqno, self.now);
-        self.verified_view = 0;
-        let configuration = Configuration { idx: seqno, nodes: self.nodes.trusted() };
-        let starts = starts(&snapshot.views, seqno);
-        raft_snapshot(seqno, starts, configuration)
-            .ok_or_else(|| wrong("the views of the snapshot go back".to_owned()))
-    }
 }
 
 /// The first entries of all views from 1 on, up to `last`. A view without entries gets the first
@@ -349,7 +314,7 @@ fn views(starts: &[(u64, Seqno)], last: Seqno) -> Vec<Seqno> {
 }
 
 /// The inverse of [`views`].
-fn starts(views: &[Seqno], last: Seqno) -> Vec<(u64, Seqno)> {
+pub(super) fn starts(views: &[Seqno], last: Seqno) -> Vec<(u64, Seqno)> {
     let numbered = (1u64..).zip(views.iter().copied());
     let next = views.iter().skip(1).copied().map(Some).chain([None]);
     let filled = numbered.zip(next).filter(|((_, first), next)| Some(*first) != *next);

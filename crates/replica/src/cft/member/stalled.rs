@@ -29,7 +29,7 @@ pub(in crate::cft) fn cannot_write(reason: &str) -> Error {
 impl<K: Keys> Member<K> {
     /// The last transaction that is committed and durable.
     pub(in crate::cft) fn settled_tx(&self) -> TxId {
-        let seqno = self.store.settled_idx();
+        let seqno = self.log.store().settled_idx();
         TxId::new(self.raft.view_at(seqno), seqno)
     }
 
@@ -95,7 +95,7 @@ impl<K: Keys> Member<K> {
                 return Err(Error::new(Code::NodeCannotHandleRequest, message));
             }
         }
-        let results = execute(View::Settled(&self.store), ops)?.results;
+        let results = execute(View::Settled(self.log.store()), ops)?.results;
         Ok(Reply::Read { tx: self.settled_tx(), results })
     }
 
@@ -111,11 +111,13 @@ impl<K: Keys> Member<K> {
 
     /// The status of a transaction, as far as it is durable.
     pub(in crate::cft) fn status_stalled(&self, tx: TxId) -> TxStatus {
-        if tx.seqno <= self.store.settled_idx() {
+        if tx.seqno <= self.log.store().settled_idx() {
             return self.status(tx);
         }
         match self.status(tx) {
-            TxStatus::Committed | TxStatus::Pending if tx.seqno <= self.store.durable_idx() => {
+            TxStatus::Committed | TxStatus::Pending
+                if tx.seqno <= self.log.store().durable_idx() =>
+            {
                 TxStatus::Pending
             }
             _ => TxStatus::Unknown,
@@ -124,6 +126,6 @@ impl<K: Keys> Member<K> {
 
     /// Whether the rows of nodes and certificates are durable.
     pub(in crate::cft) fn has_settled_membership(&self) -> bool {
-        OF_THE_GROUP.iter().all(|map| self.store.is_settled(map))
+        OF_THE_GROUP.iter().all(|map| self.log.store().is_settled(map))
     }
 }
