@@ -34,6 +34,7 @@ pub mod dropped;
 pub mod executor;
 pub mod limits;
 pub mod machine;
+mod packing;
 pub mod parallel;
 pub mod pool;
 pub mod proposal;

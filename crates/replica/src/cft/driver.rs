@@ -34,6 +34,7 @@ use super::limits::{
 use super::member::{Member, MemberStep, Remains, cannot_write};
 use super::wire::{Packet, weight};
 use crate::limits::STALL_RETRY_MS;
+use crate::packing::Capacity;
 use quorate_consensus::raft::durable::{Log, Recovered, SnapshotFile};
 
 /// The result of one turn.
@@ -583,9 +584,8 @@ where
                 let (to, packet) = (Address::Peer(peer.clone()), introduction.encode(group));
                 outputs.push(Output::Send { to, packet });
             }
-            let (mut room, mut part) = (LOG_PACKET_BYTES, Vec::new());
             let mut read_back = READ_BACK_BYTES;
-            let mut parts = Vec::new();
+            let mut filled = Vec::with_capacity(messages.len());
             // If entries of one message are left out, later entries are of no use to the receiver.
             let mut left_out = false;
             for message in messages {
@@ -615,18 +615,10 @@ where
                     }
                     other => other,
                 };
-                let weight = weight(&message);
-                if (weight > room || part.len() >= MAX_PACKET_MESSAGES) && !part.is_empty() {
-                    parts.push(std::mem::take(&mut part));
-                    room = LOG_PACKET_BYTES;
-                }
-                room = room.saturating_sub(weight);
-                part.push(message);
+                filled.push(message);
             }
-            if !part.is_empty() {
-                parts.push(part);
-            }
-            for messages in parts {
+            let capacity = Capacity { items: MAX_PACKET_MESSAGES, bytes: LOG_PACKET_BYTES };
+            for messages in capacity.split(filled, weight) {
                 let packet = Packet::Raft { from, to: node, messages }.encode(group);
                 outputs.push(Output::Send { to: Address::Peer(peer.clone()), packet });
             }

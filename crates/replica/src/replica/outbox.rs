@@ -12,6 +12,7 @@ use super::{Out, Replica, send};
 use crate::api::Address;
 use crate::executor::Refusal;
 use crate::limits::{BUNDLE_BYTES, MAX_BUNDLE_TRXS, RESEND_TRXS};
+use crate::packing::Capacity;
 use crate::pool::{Due, Way};
 use crate::wire::{self, CheckedTrx};
 
@@ -50,10 +51,10 @@ impl<C: Core> Replica<C> {
     /// Sends the own trxs collected in this turn.
     pub(super) fn flush_trxs(&mut self, env: &mut Env, out: &mut Out) {
         let gossip = self.pool.take_unsent(Way::Gossip);
-        self.send_trxs(&gossip, &[Address::Everybody], out);
+        self.send_trxs(gossip, &[Address::Everybody], out);
         let resent = self.pool.take_unsent(Way::Producers);
         if !resent.is_empty() {
-            self.send_trxs(&resent, &self.some_producers(env), out);
+            self.send_trxs(resent, &self.some_producers(env), out);
         }
     }
 
@@ -74,20 +75,10 @@ impl<C: Core> Replica<C> {
     }
 
     /// Sends trxs to each of these addresses, in bundles.
-    fn send_trxs(&self, trxs: &[Arc<[u8]>], to: &[Address], out: &mut Out) {
-        let mut rest = trxs;
-        while !rest.is_empty() {
-            let (mut count, mut bytes) = (0, 0);
-            for trx in rest {
-                if count > 0 && (count == MAX_BUNDLE_TRXS || bytes + trx.len() > BUNDLE_BYTES) {
-                    break;
-                }
-                count += 1;
-                bytes += trx.len();
-            }
-            let (bundle, left) = rest.split_at(count);
-            rest = left;
-            let packet = wire::encode_trxs(&self.group(), bundle);
+    fn send_trxs(&self, trxs: Vec<Arc<[u8]>>, to: &[Address], out: &mut Out) {
+        let capacity = Capacity { items: MAX_BUNDLE_TRXS, bytes: BUNDLE_BYTES };
+        for bundle in capacity.split(trxs, |trx| trx.len()) {
+            let packet = wire::encode_trxs(&self.group(), &bundle);
             for to in to {
                 send(to.clone(), packet.clone(), out);
             }

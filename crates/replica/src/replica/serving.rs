@@ -17,6 +17,7 @@ use super::{Out, Replica, send};
 use crate::api::{Address, PeerRef};
 use crate::executor;
 use crate::limits::{FETCH_BYTES, MAX_FETCH_BLOCKS};
+use crate::packing::Capacity;
 use crate::wire::{self, CertifiedBytes};
 
 impl<C: Core> Replica<C> {
@@ -104,17 +105,10 @@ impl<C: Core> Replica<C> {
         out: &mut Out,
     ) {
         let Some(chain) = self.ledger.chain() else { return };
-        let (mut links, mut bytes) = (Vec::new(), 0);
-        for link in self.view_links(journal, chain, view) {
-            let Ok(link) = link else { break };
-            let link: Arc<[u8]> = link.to_bytes().into();
-            bytes += link.len();
-            if links.len() == MAX_FETCH_BLOCKS || (!links.is_empty() && bytes > FETCH_BYTES) {
-                break;
-            }
-            links.push(link);
-        }
-        if !links.is_empty() {
+        let links = self.view_links(journal, chain, view).map_while(Result::ok);
+        let links = links.map(|link| Arc::<[u8]>::from(link.to_bytes()));
+        let capacity = Capacity { items: MAX_FETCH_BLOCKS, bytes: FETCH_BYTES };
+        if let Some(links) = capacity.split(links, |link| link.len()).next() {
             let packet = wire::encode_links(&self.group(), view, &links);
             send(Address::Peer(peer.clone()), packet, out);
         }

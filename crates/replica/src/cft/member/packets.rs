@@ -11,6 +11,10 @@ use crate::cft::keys::Keys;
 use crate::cft::limits::{MAX_FORWARDS, PACKET_BYTES};
 use crate::cft::waits::Origin;
 use crate::cft::wire::Packet;
+use crate::packing::Capacity;
+
+/// How many commands, or answers to them, one packet takes.
+pub(super) const FORWARDS: Capacity = Capacity { items: MAX_FORWARDS, bytes: PACKET_BYTES };
 
 impl<K: Keys> Member<K> {
     pub(super) fn packet(&mut self, env: &mut Env, peer: PeerRef, packet: Packet) {
@@ -124,26 +128,8 @@ impl<K: Keys> Member<K> {
         }
         let Some(peer) = leader.and_then(|leader| self.log.nodes().peer(&leader)) else { return };
         let commands = self.forwards.send(env.now);
-        for part in split(commands, |(_, command)| commands::command_weight(command)) {
+        for part in FORWARDS.split(commands, |(_, command)| commands::command_weight(command)) {
             self.send(peer.clone(), &Packet::Forward(part));
         }
     }
-}
-
-/// Splits a list into parts that fit into a packet. Each part has at least one item.
-pub(super) fn split<T>(items: Vec<T>, weight: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
-    let mut parts: Vec<Vec<T>> = Vec::new();
-    let mut room = 0;
-    for item in items {
-        let weight = weight(&item);
-        match parts.last_mut() {
-            Some(part) if weight <= room && part.len() < MAX_FORWARDS => part.push(item),
-            _ => {
-                parts.push(vec![item]);
-                room = PACKET_BYTES;
-            }
-        }
-        room = room.saturating_sub(weight);
-    }
-    parts
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_consensus::footprint::Footprint;
 use quorate_ledger::ccf::TxId;
 
-use super::packets::split;
+use super::packets::FORWARDS;
 use super::{MemberStep, commands};
 use crate::cft::api::{Code, Error, Output, PeerRef, Reply, Ticket, TxStatus};
 use crate::cft::forward::{Take, Taken};
@@ -85,12 +85,12 @@ impl Replies {
                 }
                 _ => 128,
             };
-            for part in split(answers, weight) {
+            for part in FORWARDS.split(answers, weight) {
                 packets.push((peer.clone(), Packet::Forwarded(part)));
             }
         }
         for (peer, decided) in std::mem::take(&mut self.decided) {
-            for part in split(decided, |_| 32) {
+            for part in FORWARDS.split(decided, |_| 32) {
                 packets.push((peer.clone(), Packet::Decided(part)));
             }
         }

@@ -20,6 +20,7 @@ use super::{JointKey, Memory, Ordering};
 use crate::api::{Address, Output};
 use crate::change::limits::MIN_EPOCH_TICK;
 use crate::limits::{FRAME_BYTES, MAX_FRAME_PAYLOADS, STATUS_LATEST_MS, STATUS_MS};
+use crate::packing::Capacity;
 use crate::pool::{Lot, Pool};
 use crate::proposal::Proposal;
 use crate::replica::ledger::Chain;
@@ -357,12 +358,12 @@ impl<C: Core> Ordering<C> {
                 Target::All => Some(payload),
                 Target::One(index) => (Some(*index) == to).then_some(payload),
             });
-            let payloads: Vec<&(u8, Vec<u8>)> = payloads.collect();
             let frame = |part: &[&(u8, Vec<u8>)]| {
                 let (view, me) = (producing.view.number, producing.me);
                 wire::encode_committee(&group, view, me, &producing.key, part)
             };
-            split(&payloads).into_iter().map(frame).collect()
+            let capacity = Capacity { items: MAX_FRAME_PAYLOADS, bytes: FRAME_BYTES };
+            capacity.split(payloads, |(_, bytes)| bytes.len()).map(|part| frame(&part)).collect()
         };
         let mut common: Option<Vec<Packet>> = None;
         for index in producing.committee.members().filter(|index| *index != producing.me) {
@@ -378,22 +379,4 @@ impl<C: Core> Ordering<C> {
             }
         }
     }
-}
-
-/// Splits payloads into parts that fit into one frame each.
-fn split<'a, 'b>(payloads: &'b [&'a (u8, Vec<u8>)]) -> Vec<&'b [&'a (u8, Vec<u8>)]> {
-    let mut parts = Vec::new();
-    let (mut start, mut bytes) = (0, 0);
-    for (index, (_, payload)) in payloads.iter().enumerate() {
-        let full = index - start == MAX_FRAME_PAYLOADS || bytes + payload.len() > FRAME_BYTES;
-        if full && index > start {
-            parts.push(&payloads[start..index]);
-            (start, bytes) = (index, 0);
-        }
-        bytes += payload.len();
-    }
-    if start < payloads.len() {
-        parts.push(&payloads[start..]);
-    }
-    parts
 }
