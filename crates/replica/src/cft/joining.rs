@@ -1,8 +1,6 @@
 //! A joiner before its admission. It asks to join, fetches a snapshot if it begins with one, and
 //! opens the secrets that are sealed to it.
 
-use std::sync::Arc;
-
 use quorate_consensus::core::{Env, Time};
 use quorate_consensus::raft::{NodeId, Seqno};
 use quorate_crypto::cipher::SymmetricKey;
@@ -12,25 +10,14 @@ use super::api::{
     Address, Admission, Code, Config, Error, Input, LedgerSecret, Notice, Output, PeerRef,
     ServiceSecrets,
 };
+use super::download::{Arrived, Part, SnapshotDownload};
 use super::keys::Keys;
-use super::limits::{JOIN_ATTEMPTS, JOIN_MS, MAX_SNAPSHOT, PART_ATTEMPTS};
+use super::limits::{JOIN_ATTEMPTS, JOIN_MS, PART_ATTEMPTS};
 use super::member::SEAL_CONTEXT;
 use super::wire::{JoinAnswer, JoinRequest, Packet};
 use crate::api::{Awaited, WaitingFor};
 use crate::limits::STANDSTILL_MS;
 use quorate_consensus::raft::durable::SnapshotFile;
-
-/// A snapshot that this node is fetching.
-#[derive(Debug)]
-struct Download {
-    from: PeerRef,
-    seqno: Seqno,
-    evidence: Seqno,
-    total: u64,
-    bytes: Vec<u8>,
-    /// How often this node has asked for the next part.
-    asked: u32,
-}
 
 /// A node that asks to join.
 #[derive(Debug)]
@@ -44,7 +31,8 @@ pub(super) struct Joining<K> {
     last_idx: Seqno,
     admitted: Option<(LedgerSecret, Vec<(NodeId, PeerRef)>)>,
     wanted: Option<Seqno>,
-    download: Option<Download>,
+    /// The snapshot that this node is fetching, and how often it has asked for the next part.
+    download: Option<(SnapshotDownload, u32)>,
     attempts: u32,
     /// The member that answered the last request.
     member: Option<PeerRef>,
@@ -156,9 +144,9 @@ impl<K: Keys> Joining<K> {
                 let packet = self.request().encode(self.config.group);
                 outputs.push(Output::Send { to: self.somebody(), packet });
             }
-            if let Some(download) = &mut self.download {
-                download.asked += 1;
-                if download.asked > PART_ATTEMPTS {
+            if let Some((_, asked)) = &mut self.download {
+                *asked += 1;
+                if *asked > PART_ATTEMPTS {
                     // The member that serves the snapshot may have died: fetch all of it again, from another
                     // member.
                     self.download = None;
@@ -183,11 +171,9 @@ impl<K: Keys> Joining<K> {
 
     fn ask(&mut self, outputs: &mut Vec<Output>) {
         let packet = match (&self.download, self.wanted) {
-            (Some(download), _) => {
-                let offset = download.bytes.len() as u64;
-                let packet = Packet::FetchSnapshot { seqno: download.seqno, offset };
-                let to = Address::Peer(download.from.clone());
-                let packet = packet.encode(self.config.group);
+            (Some((download, _)), _) => {
+                let to = Address::Peer(download.source().clone());
+                let packet = download.request().encode(self.config.group);
                 return outputs.push(Output::Send { to, packet });
             }
             (None, Some(_)) => Packet::FetchSnapshot { seqno: 0, offset: 0 },
@@ -214,7 +200,7 @@ impl<K: Keys> Joining<K> {
                 self.answer(*answer, outputs)
             }
             Packet::SnapshotPart { seqno, evidence, offset, total, bytes } => {
-                self.part(peer, (seqno, evidence), offset, total, &bytes, outputs)
+                self.part(&peer, &Part { seqno, evidence, offset, total, bytes: &bytes }, outputs)
             }
             _ => Ok(Progress::Waits),
         }
@@ -293,54 +279,42 @@ impl<K: Keys> Joining<K> {
         Ok((service, LedgerSecret::new(secret)))
     }
 
-    #[expect(clippy::too_many_arguments, reason = "the fields of one packet")]
     fn part(
         &mut self,
-        peer: PeerRef,
-        (seqno, evidence): (Seqno, Seqno),
-        offset: u64,
-        total: u64,
-        bytes: &[u8],
+        peer: &PeerRef,
+        part: &Part<'_>,
         outputs: &mut Vec<Output>,
     ) -> Result<Progress, String> {
         if self.wanted.is_none() {
             return Ok(Progress::Waits);
         }
-        if seqno == 0 || total == 0 || total > MAX_SNAPSHOT {
+        if !part.names_snapshot() {
             // This node has no snapshot, or none any more. The next one that is asked may have one.
             return Ok(self.without_snapshot());
         }
-        let download = self.download.get_or_insert_with(|| Download {
-            from: peer.clone(),
-            seqno,
-            evidence,
-            total,
-            bytes: Vec::new(),
-            asked: 0,
-        });
-        let expected = (download.seqno, download.evidence, download.total);
-        let fits = (seqno, evidence, total) == expected && download.from == peer;
-        if !fits || offset != download.bytes.len() as u64 || bytes.is_empty() {
-            return Ok(Progress::Waits);
-        }
-        download.bytes.extend_from_slice(bytes);
-        download.asked = 0;
-        if (download.bytes.len() as u64) < total {
-            self.ask(outputs);
-            return Ok(Progress::Waits);
-        }
-        let bytes = Arc::new(std::mem::take(&mut download.bytes));
+        let seqno = part.seqno;
+        let (download, asked) =
+            self.download.get_or_insert_with(|| (SnapshotDownload::new(peer.clone(), seqno), 0));
+        let file = match download.receive(peer, part) {
+            Arrived::Ignored => return Ok(Progress::Waits),
+            Arrived::More => {
+                *asked = 0;
+                self.ask(outputs);
+                return Ok(Progress::Waits);
+            }
+            Arrived::Whole(file) => file,
+        };
         self.download = None;
         self.wanted = None;
         if self.admitted.is_some() {
-            let checked = self.keys.check_snapshot(&bytes, self.keys.service_certificate());
+            let checked = self.keys.check_snapshot(&file.bytes, self.keys.service_certificate());
             if let Err(why) = checked {
                 self.wanted = Some(seqno);
                 let message = format!("the snapshot of {peer:?} is of no use: {why}");
                 outputs.push(Output::Notice(Notice::Inconsistent(message)));
                 return Ok(self.without_snapshot());
             }
-            return Ok(self.ready(Some(SnapshotFile { seqno, evidence, bytes })));
+            return Ok(self.ready(Some(file)));
         }
         // The leader has refused this node because its log begins too early. With the snapshot it
         // no longer does.

@@ -17,11 +17,13 @@
 //! | `parallel` | parallel chains of the group |
 //! | [`history`] | examines entries that a resumed member has not executed |
 //! | `joining` | a node that asks to join, before its admission |
+//! | `download` | fetches a snapshot |
 //! | [`member`] | the state machine of one turn |
 //! | [`driver`] | step, persist, release |
 //! | [`limits`] | all limits |
 pub mod api;
 mod chain;
+mod download;
 pub mod driver;
 mod execute;
 mod forward;

@@ -9,31 +9,22 @@
 //! vote.
 
 use quorate_consensus::core::Time;
-use quorate_consensus::raft::{NodeId, Seqno, View};
+use quorate_consensus::raft::{NodeId, View};
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::snapshot::Snapshot;
 
 use super::Member;
 use crate::cft::api::{Code, Config, Error, LedgerSecret, Notice, Output, PeerRef};
+use crate::cft::download::{Arrived, Part, SnapshotDownload};
 use crate::cft::keys::Keys;
-use crate::cft::limits::MAX_SNAPSHOT;
 use crate::cft::wire::Packet;
 use quorate_consensus::raft::durable::SnapshotFile;
-
-/// An offered snapshot that this member is fetching.
-#[derive(Debug)]
-struct Download {
-    from: PeerRef,
-    tx: TxId,
-    evidence: Seqno,
-    total: u64,
-    bytes: Vec<u8>,
-}
 
 /// The snapshot that a member which is far behind fetches.
 #[derive(Debug, Default)]
 pub(super) struct Behind {
-    download: Option<Download>,
+    /// The offered snapshot, while it arrives.
+    download: Option<(TxId, SnapshotDownload)>,
     /// A snapshot that has been verified, so that the log can begin after it.
     ready: Option<(TxId, SnapshotFile)>,
 }
@@ -76,50 +67,34 @@ impl<K: Keys> Member<K> {
             return;
         }
         let known = self.behind.download.as_ref();
-        if known.is_none_or(|download| (&download.from, download.tx) != (&peer, tx)) {
-            let (from, bytes) = (peer, Vec::new());
-            self.behind.download = Some(Download { from, tx, evidence: 0, total: 0, bytes });
+        if known.is_none_or(|(of, download)| (download.source(), *of) != (&peer, tx)) {
+            self.behind.download = Some((tx, SnapshotDownload::new(peer, tx.seqno)));
         }
         self.fetch_on();
     }
 
     fn fetch_on(&mut self) {
-        let Some(download) = &self.behind.download else { return };
-        let offset = download.bytes.len() as u64;
-        let packet = Packet::FetchSnapshot { seqno: download.tx.seqno, offset };
-        self.send(download.from.clone(), &packet);
+        let Some((_, download)) = &self.behind.download else { return };
+        self.send(download.source().clone(), &download.request());
     }
 
     /// Handles a part of the offered snapshot.
-    pub(super) fn offered_part(
-        &mut self,
-        peer: &PeerRef,
-        (seqno, evidence): (Seqno, Seqno),
-        (offset, total): (u64, u64),
-        bytes: &[u8],
-    ) {
-        let Some(download) = &mut self.behind.download else { return };
-        if download.from != *peer {
+    pub(super) fn offered_part(&mut self, peer: &PeerRef, part: &Part<'_>) {
+        let Some((tx, ref mut download)) = self.behind.download else { return };
+        if download.source() != peer {
             return;
         }
-        if seqno != download.tx.seqno || total == 0 || total > MAX_SNAPSHOT {
+        if part.seqno != tx.seqno || !part.names_snapshot() {
             // The leader has another snapshot by now, and will offer that one.
             self.behind.download = None;
             return;
         }
-        if download.bytes.is_empty() {
-            (download.evidence, download.total) = (evidence, total);
-        }
-        let expected = (download.evidence, download.total, download.bytes.len() as u64);
-        if (evidence, total, offset) != expected || bytes.is_empty() {
-            return;
-        }
-        download.bytes.extend_from_slice(bytes);
-        if (download.bytes.len() as u64) < total {
-            return self.fetch_on();
-        }
-        let Some(Download { tx, bytes, .. }) = self.behind.download.take() else { return };
-        let file = SnapshotFile { seqno, evidence, bytes: bytes.into() };
+        let file = match download.receive(peer, part) {
+            Arrived::Ignored => return,
+            Arrived::More => return self.fetch_on(),
+            Arrived::Whole(file) => file,
+        };
+        self.behind.download = None;
         match self.check_offered(&file, tx) {
             Ok(()) => self.behind.ready = Some((tx, file)),
             Err(why) => self.notice(Notice::Inconsistent(format!("a snapshot offered: {why}"))),

@@ -6,6 +6,7 @@ use quorate_consensus::raft::Event;
 use super::Member;
 use super::commands::{self};
 use crate::cft::api::{Command, PeerRef};
+use crate::cft::download::Part;
 use crate::cft::forward::Take;
 use crate::cft::keys::Keys;
 use crate::cft::limits::{MAX_FORWARDS, PACKET_BYTES};
@@ -73,7 +74,7 @@ impl<K: Keys> Member<K> {
             Packet::Introduction(introduction) => self.introduced(peer, &introduction),
             Packet::OfferSnapshot(tx) => self.offered(peer, tx),
             Packet::SnapshotPart { seqno, evidence, offset, total, bytes } => {
-                self.offered_part(&peer, (seqno, evidence), (offset, total), &bytes);
+                self.offered_part(&peer, &Part { seqno, evidence, offset, total, bytes: &bytes });
             }
             Packet::JoinAnswer(_) => {}
         }
