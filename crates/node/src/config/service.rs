@@ -4,8 +4,7 @@
 use std::path::PathBuf;
 
 use quorate_ledger::ids::GroupId;
-use quorate_replica::cft::api::Config;
-use quorate_replica::cft::limits::MAX_SIGNATURE_TX_COUNT;
+use quorate_replica::cft::api::Settings;
 use toml::Value;
 
 use super::{At, ConfigError};
@@ -21,35 +20,11 @@ pub enum Restart {
     Rejoin,
 }
 
-/// How this node takes part in `cft` groups. Times in milliseconds, sizes in bytes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// How this node takes part in `cft` groups.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServiceConfig {
-    /// A leader sends something to each node at least this often. Default `100ms`.
-    pub message_timeout_ms: u64,
-    /// A node that hears no leader for this long runs for election. Default `5000ms`.
-    pub election_timeout_ms: u64,
-    /// The leader refuses writes while so many transactions wait for their commit. 0: never.
-    /// Default 10000.
-    pub max_uncommitted_tx_count: u64,
-    /// A signature follows after at most so many transactions. Default 5000.
-    pub signature_tx_count: u64,
-    /// A signature follows at most this long after a transaction. Default `1000ms`.
-    pub signature_delay_ms: u64,
-    /// Whether a leader with nothing else to do signs at once. Default yes.
-    pub signature_adaptive: bool,
-    /// How many such signatures may wait for their commit. Default 2.
-    pub signature_max_in_flight: u64,
-    /// A ledger file ends with the first signature after so many bytes. Default `5MB`.
-    pub chunk_size: u64,
-    /// The node makes a snapshot every so many transactions. 0: never for this reason. Default
-    /// 10000.
-    pub snapshot_tx_count: u64,
-    /// A snapshot that is due because of the time must have at least so many transactions more than
-    /// the last one. Default 2.
-    pub snapshot_min_tx_count: u64,
-    /// The node makes a snapshot this long after the last one. 0: never for this reason. Default
-    /// `0s`.
-    pub snapshot_interval_ms: u64,
+    /// The settings of each member.
+    pub member: Settings,
     /// Directories with committed ledger files, one folder for each group. The node reads them and
     /// never writes there.
     pub read_only_directories: Vec<PathBuf>,
@@ -84,29 +59,6 @@ impl Default for FilesCleanup {
     }
 }
 
-impl Default for ServiceConfig {
-    fn default() -> Self {
-        Self {
-            message_timeout_ms: 100,
-            election_timeout_ms: 5_000,
-            max_uncommitted_tx_count: 10_000,
-            signature_tx_count: 5_000,
-            signature_delay_ms: 1_000,
-            signature_adaptive: true,
-            signature_max_in_flight: 2,
-            chunk_size: 5 * 1024 * 1024,
-            snapshot_tx_count: 10_000,
-            snapshot_min_tx_count: 2,
-            snapshot_interval_ms: 0,
-            read_only_directories: Vec::new(),
-            files_cleanup: FilesCleanup::default(),
-            restart: Restart::Resume,
-            redirect: false,
-            group: None,
-        }
-    }
-}
-
 /// The keys of this section, for the list of all keys.
 pub(super) const KEYS: [&str; 18] = [
     "service.message_timeout",
@@ -134,21 +86,23 @@ impl ServiceConfig {
     pub(super) fn set(&mut self, at: &At<'_>, value: Value) -> Result<bool, ConfigError> {
         let Some(key) = at.key.strip_prefix("service.") else { return Ok(false) };
         match key {
-            "message_timeout" => self.message_timeout_ms = at.millis(value)?,
-            "election_timeout" => self.election_timeout_ms = at.millis(value)?,
-            "max_uncommitted_tx_count" => self.max_uncommitted_tx_count = at.number(value)?,
-            "signatures.tx_count" => self.signature_tx_count = at.number(value)?,
-            "signatures.delay" => self.signature_delay_ms = at.millis(value)?,
-            "signatures.adaptive" => self.signature_adaptive = at.flag(value)?,
-            "signatures.max_in_flight" => self.signature_max_in_flight = at.number(value)?,
-            "ledger.chunk_size" => self.chunk_size = at.size(value)?,
+            "message_timeout" => self.member.message_timeout_ms = at.millis(value)?,
+            "election_timeout" => self.member.election_timeout_ms = at.millis(value)?,
+            "max_uncommitted_tx_count" => {
+                self.member.max_uncommitted_tx_count = at.number(value)?
+            }
+            "signatures.tx_count" => self.member.signature_tx_count = at.number(value)?,
+            "signatures.delay" => self.member.signature_delay_ms = at.millis(value)?,
+            "signatures.adaptive" => self.member.signature_adaptive = at.flag(value)?,
+            "signatures.max_in_flight" => self.member.signature_max_in_flight = at.number(value)?,
+            "ledger.chunk_size" => self.member.chunk_size = at.size(value)?,
             "ledger.read_only_directories" => {
                 self.read_only_directories =
                     at.list("paths", value)?.into_iter().map(PathBuf::from).collect();
             }
-            "snapshots.tx_count" => self.snapshot_tx_count = at.number(value)?,
-            "snapshots.min_tx_count" => self.snapshot_min_tx_count = at.number(value)?,
-            "snapshots.time_interval" => self.snapshot_interval_ms = at.millis(value)?,
+            "snapshots.tx_count" => self.member.snapshot_tx_count = at.number(value)?,
+            "snapshots.min_tx_count" => self.member.snapshot_min_tx_count = at.number(value)?,
+            "snapshots.time_interval" => self.member.snapshot_interval_ms = at.millis(value)?,
             "files_cleanup.interval" => self.files_cleanup.interval_ms = at.millis(value)?,
             "files_cleanup.max_snapshots" => {
                 self.files_cleanup.max_snapshots = at.number(value)?;
@@ -175,27 +129,7 @@ impl ServiceConfig {
 
     /// The first setting that does not fit the others or is out of its range, and the reason.
     pub(super) fn fault(&self) -> Option<(&'static str, &'static str)> {
-        if self.message_timeout_ms == 0 {
-            return Some(("service.message_timeout", "must be at least 1ms"));
-        }
-        if self.message_timeout_ms.saturating_mul(2) >= self.election_timeout_ms {
-            let why = "must be less than half of `service.election_timeout`, or followers take \
-                       silence for a dead leader";
-            return Some(("service.message_timeout", why));
-        }
-        if !(1..=MAX_SIGNATURE_TX_COUNT).contains(&self.signature_tx_count) {
-            return Some(("service.signatures.tx_count", "must be from 1 to 20000"));
-        }
-        if self.signature_delay_ms == 0 {
-            return Some(("service.signatures.delay", "must be at least 1ms"));
-        }
-        if self.signature_max_in_flight == 0 {
-            return Some(("service.signatures.max_in_flight", "must be at least 1"));
-        }
-        if self.chunk_size == 0 {
-            return Some(("service.ledger.chunk_size", "must be at least 1B"));
-        }
-        self.fault_of_cleanup()
+        self.member.fault().or_else(|| self.fault_of_cleanup())
     }
 
     fn fault_of_cleanup(&self) -> Option<(&'static str, &'static str)> {
@@ -215,24 +149,6 @@ impl ServiceConfig {
                 Some((chunks, why))
             }
             _ => None,
-        }
-    }
-
-    /// Applies these settings to the configuration with which a member is opened.
-    pub(crate) fn apply(&self, config: Config) -> Config {
-        Config {
-            message_timeout_ms: self.message_timeout_ms,
-            election_timeout_ms: self.election_timeout_ms,
-            max_uncommitted_tx_count: self.max_uncommitted_tx_count,
-            signature_tx_count: self.signature_tx_count,
-            signature_delay_ms: self.signature_delay_ms,
-            signature_adaptive: self.signature_adaptive,
-            signature_max_in_flight: self.signature_max_in_flight,
-            chunk_size: self.chunk_size,
-            snapshot_tx_count: self.snapshot_tx_count,
-            snapshot_min_tx_count: self.snapshot_min_tx_count,
-            snapshot_interval_ms: self.snapshot_interval_ms,
-            ..config
         }
     }
 }

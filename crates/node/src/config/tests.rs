@@ -138,11 +138,23 @@ fn secrets_are_not_shown() {
 #[test]
 fn services_are_configured_as_in_the_reference() {
     let service = NodeConfig::default().service;
-    assert_eq!((service.message_timeout_ms, service.election_timeout_ms), (100, 5000));
-    assert_eq!((service.signature_tx_count, service.signature_delay_ms), (5000, 1000));
-    assert_eq!(service.chunk_size, 5 * 1024 * 1024);
-    assert_eq!((service.snapshot_tx_count, service.snapshot_min_tx_count), (10_000, 2));
-    assert_eq!((service.snapshot_interval_ms, service.files_cleanup.interval_ms), (0, 30_000));
+    assert_eq!(
+        (service.member.message_timeout_ms, service.member.election_timeout_ms),
+        (100, 5000)
+    );
+    assert_eq!(
+        (service.member.signature_tx_count, service.member.signature_delay_ms),
+        (5000, 1000)
+    );
+    assert_eq!(service.member.chunk_size, 5 * 1024 * 1024);
+    assert_eq!(
+        (service.member.snapshot_tx_count, service.member.snapshot_min_tx_count),
+        (10_000, 2)
+    );
+    assert_eq!(
+        (service.member.snapshot_interval_ms, service.files_cleanup.interval_ms),
+        (0, 30_000)
+    );
     let (_dir, path) = file(
         "[service]\nmessage_timeout = \"20ms\"\nrestart = \"rejoin\"\nredirect = true\n\
          [service.signatures]\ndelay = \"2s\"\nadaptive = false\n\
@@ -153,12 +165,15 @@ fn services_are_configured_as_in_the_reference() {
     let environment = env(&[("QUORATE_SERVICE_SIGNATURES_TX_COUNT", "7")]);
     let config = NodeConfig::load(Some(&path), environment, Overrides::default()).expect("good");
     let service = config.service;
-    assert_eq!((service.message_timeout_ms, service.restart), (20, Restart::Rejoin));
-    assert_eq!((service.signature_delay_ms, service.signature_tx_count), (2000, 7));
-    assert!(service.redirect && !service.signature_adaptive);
-    assert_eq!(service.chunk_size, 64 * 1024);
+    assert_eq!((service.member.message_timeout_ms, service.restart), (20, Restart::Rejoin));
+    assert_eq!((service.member.signature_delay_ms, service.member.signature_tx_count), (2000, 7));
+    assert!(service.redirect && !service.member.signature_adaptive);
+    assert_eq!(service.member.chunk_size, 64 * 1024);
     assert_eq!(service.read_only_directories, ["/a", "b"].map(std::path::PathBuf::from));
-    assert_eq!((service.snapshot_min_tx_count, service.snapshot_interval_ms), (9, 3_600_000));
+    assert_eq!(
+        (service.member.snapshot_min_tx_count, service.member.snapshot_interval_ms),
+        (9, 3_600_000)
+    );
     let cleanup = service.files_cleanup;
     assert_eq!((cleanup.interval_ms, cleanup.max_snapshots), (30_000, 1));
     assert_eq!(cleanup.max_committed_ledger_chunks, Some(3));

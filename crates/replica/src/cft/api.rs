@@ -20,12 +20,13 @@ use quorate_ledger::state::Value;
 
 use super::history::{Examined, History};
 use super::limits::RECENT_ENTRIES;
+pub use super::settings::Settings;
 use super::wire::Packet;
 use crate::api::WaitingFor;
 pub use crate::api::{Address, PeerRef, Ticket};
 pub use queries::*;
 
-/// The settings with which a member is opened, whatever its past. Times are in milliseconds.
+/// The settings with which a member is opened, whatever its past.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Config {
     /// The group.
@@ -35,34 +36,8 @@ pub struct Config {
     /// The address at which this node's clients reach it, `host:port`. Other nodes redirect clients
     /// to it.
     pub rpc_address: String,
-    /// `service.message_timeout`: a leader sends something to each node at least this often.
-    pub message_timeout_ms: u64,
-    /// `service.election_timeout`: a node that hears no leader for this long runs for election.
-    pub election_timeout_ms: u64,
-    /// `service.max_uncommitted_tx_count`: the leader refuses writes while so many wait for their
-    /// commit. 0: never.
-    pub max_uncommitted_tx_count: u64,
-    /// `service.signatures.tx_count`: a signature follows after at most so many transactions. At
-    /// least 1.
-    pub signature_tx_count: u64,
-    /// `service.signatures.delay`: a signature follows at most this long after a transaction.
-    pub signature_delay_ms: u64,
-    /// `service.signatures.adaptive`: whether a leader with nothing else to do signs at once.
-    pub signature_adaptive: bool,
-    /// `service.signatures.max_in_flight`: how many such signatures may wait for their commit.
-    pub signature_max_in_flight: u64,
-    /// `service.ledger.chunk_size` in bytes. When a chunk has this size, it ends with the next
-    /// signature.
-    pub chunk_size: u64,
-    /// `service.snapshots.tx_count`: the node makes a snapshot every so many transactions. 0: never
-    /// for this reason.
-    pub snapshot_tx_count: u64,
-    /// `service.snapshots.min_tx_count`: a snapshot that is due because of the time must have at
-    /// least so many transactions more than the last one.
-    pub snapshot_min_tx_count: u64,
-    /// `service.snapshots.time_interval`: the node makes a snapshot this long after the last one.
-    /// 0: never for this reason.
-    pub snapshot_interval_ms: u64,
+    /// What the operator has set.
+    pub settings: Settings,
     /// How many of the newest entries are kept in memory for followers that are a little behind.
     /// Older ones are read from the log.
     pub recent_entries: usize,
@@ -73,22 +48,12 @@ pub struct Config {
 impl Config {
     /// The default settings.
     #[must_use]
-    pub const fn new(group: GroupId, peer: PeerRef, rpc_address: String) -> Self {
+    pub fn new(group: GroupId, peer: PeerRef, rpc_address: String) -> Self {
         Self {
             group,
             peer,
             rpc_address,
-            message_timeout_ms: 100,
-            election_timeout_ms: 5_000,
-            max_uncommitted_tx_count: 10_000,
-            signature_tx_count: 5_000,
-            signature_delay_ms: 1_000,
-            signature_adaptive: true,
-            signature_max_in_flight: 2,
-            chunk_size: 5 * 1024 * 1024,
-            snapshot_tx_count: 10_000,
-            snapshot_min_tx_count: 2,
-            snapshot_interval_ms: 0,
+            settings: Settings::default(),
             recent_entries: RECENT_ENTRIES,
             trace: false,
         }

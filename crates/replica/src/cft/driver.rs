@@ -28,9 +28,7 @@ use super::api::{
 };
 use super::joining::{Joining, Progress};
 use super::keys::Keys;
-use super::limits::{
-    LOG_PACKET_BYTES, MAX_PACKET_MESSAGES, MAX_SIGNATURE_TX_COUNT, READ_BACK_BYTES,
-};
+use super::limits::{LOG_PACKET_BYTES, MAX_PACKET_MESSAGES, READ_BACK_BYTES};
 use super::member::{Member, MemberStep, Remains, cannot_write};
 use super::wire::{Packet, weight};
 use crate::limits::STALL_RETRY_MS;
@@ -133,6 +131,9 @@ pub enum OpenError {
     /// The log does not fit the way in which the member begins.
     #[error("{0}")]
     Begin(&'static str),
+    /// The setting with this key is out of its range, for this reason.
+    #[error("`{0}` {1}")]
+    Setting(&'static str, &'static str),
 }
 
 #[derive(Debug)]
@@ -199,7 +200,9 @@ where
         recovered: Recovered,
         log: L,
     ) -> Result<(Self, Turn), OpenError> {
-        check_config(&config)?;
+        if let Some((key, why)) = config.settings.fault() {
+            return Err(OpenError::Setting(key, why));
+        }
         if let Begin::Join { encrypt, from_snapshot } = begin {
             let startup = recovered.snapshot.as_ref().map_or(0, |snapshot| snapshot.seqno);
             let at = (startup, recovered.last_idx);
@@ -691,22 +694,4 @@ fn not_a_member(node_id: NodeId, stopped: Option<String>) -> Status {
 
 fn not_admitted() -> Error {
     Error::new(Code::NodeCannotHandleRequest, "this node has not been admitted to the group yet")
-}
-
-/// Refuses settings with which the group could not work.
-fn check_config(config: &Config) -> Result<(), OpenError> {
-    if config.message_timeout_ms == 0
-        || config.message_timeout_ms >= config.election_timeout_ms.div_ceil(2)
-    {
-        return Err(OpenError::Begin(
-            "consensus.message_timeout must be above 0 and below half of consensus.election_timeout",
-        ));
-    }
-    if !(1..=MAX_SIGNATURE_TX_COUNT).contains(&config.signature_tx_count) {
-        return Err(OpenError::Begin("ledger_signatures.tx_count must be from 1 to 20000"));
-    }
-    if config.signature_max_in_flight == 0 {
-        return Err(OpenError::Begin("ledger_signatures.max_in_flight must be above 0"));
-    }
-    Ok(())
 }

@@ -160,7 +160,7 @@ impl<K: Keys> Member<K> {
     /// Asks another node to become the leader, because this leader's disk has lost what a follower
     /// needs. Not too often, because there may be no better node.
     pub(super) fn hand_over(&mut self, env: &mut Env) {
-        let pause = self.config.election_timeout_ms.saturating_mul(HAND_OVER_TIMEOUTS);
+        let pause = self.config.settings.election_timeout_ms.saturating_mul(HAND_OVER_TIMEOUTS);
         let lately = self.handed_over.is_some_and(|at| env.now < at.after(pause));
         if self.leads() && self.stopped.is_none() && !lately {
             self.handed_over = Some(env.now);
@@ -215,7 +215,7 @@ impl<K: Keys> Member<K> {
             return None;
         }
         let signing = self.log.chain().unsigned_since().filter(|_| self.leads());
-        let signing = signing.map(|at| at.after(self.config.signature_delay_ms));
+        let signing = signing.map(|at| at.after(self.config.settings.signature_delay_ms));
         let others = [self.applicants_wake(), self.telling.wake()];
         [self.raft_wake, signing, self.waits.wake(), self.forwards.wake()]
             .into_iter()

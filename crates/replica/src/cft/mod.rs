@@ -20,6 +20,7 @@
 //! | `download` | fetches a snapshot |
 //! | [`member`] | the state machine of one turn |
 //! | [`driver`] | step, persist, release |
+//! | `settings` | what an operator can set |
 //! | [`limits`] | all limits |
 pub mod api;
 mod chain;
@@ -35,6 +36,7 @@ pub mod limits;
 pub mod member;
 mod nodes;
 mod parallel;
+mod settings;
 mod waits;
 pub mod wire;
 

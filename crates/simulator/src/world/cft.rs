@@ -33,7 +33,7 @@ use quorate_ledger::ccf::signature::ServiceSecrets;
 use quorate_ledger::ccf::{LedgerSecret, Notary as _};
 use quorate_ledger::ids::GroupId;
 use quorate_replica::api::PeerRef;
-use quorate_replica::cft::api::{Admission, Config, Input, NodeId};
+use quorate_replica::cft::api::{Admission, Config, Input, NodeId, Settings};
 use quorate_replica::cft::wire::Packet as Said;
 use quorate_replica::cft::{CftDriver, Chores, Turn};
 use quorate_replica::wire::{MAGIC, WIRE_VERSION};
@@ -165,7 +165,7 @@ impl Cft {
         let election_timeout_ms = keys.random_range(300..1_500);
         let mut own = ChaCha20Rng::from_seed(service);
         let recent_entries = if own.random_bool(0.5) { own.random_range(8..200) } else { 4_096 };
-        let config = Config {
+        let settings = Settings {
             message_timeout_ms: election_timeout_ms / keys.random_range(5..15),
             election_timeout_ms,
             max_uncommitted_tx_count: if keys.random_bool(0.3) {
@@ -179,6 +179,10 @@ impl Cft {
             signature_max_in_flight: keys.random_range(1..4),
             chunk_size: keys.random_range(1_000..20_000),
             snapshot_tx_count: if keys.random_bool(0.5) { keys.random_range(10..100) } else { 0 },
+            ..Settings::default()
+        };
+        let config = Config {
+            settings,
             recent_entries,
             trace: plan.trace,
             ..Config::new(group, peer(0), String::new())

@@ -41,7 +41,7 @@ async fn near(peers: &[String]) -> Host {
 
 fn quick(dir: &TempDir, peers: &[String]) -> NodeConfig {
     let mut config = config(dir, peers);
-    config.service.election_timeout_ms = 1000;
+    config.service.member.election_timeout_ms = 1000;
     config
 }
 

@@ -217,7 +217,10 @@ pub(super) fn start(opening: Opening) -> Result<Started, ServiceError> {
     let (keys, begin) = begin(&opening, &identity, kept_keys, &found, timer.env.now.0)?;
     let recovered = log.recovered(&found).map_err(|source| ServiceError::Read { group, source })?;
     let peer = PeerRef(opening.network.peer_id().to_bytes().into());
-    let config = opening.config.apply(Config::new(group, peer, opening.rpc_address));
+    let config = Config {
+        settings: opening.config.member.clone(),
+        ..Config::new(group, peer, opening.rpc_address)
+    };
     let (driver, first) = CftDriver::open(&mut timer.env, config, begin, keys, recovered, log)
         .map_err(|source| ServiceError::Member { group, source })?;
     let live = Arc::new(ArcSwap::from_pointee(worker::first(&driver)));

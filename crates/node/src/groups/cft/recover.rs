@@ -98,7 +98,10 @@ pub fn recover(recovery: Recovery) -> Result<Recovered, ServiceError> {
         group,
         read_only: open::read_only(group, &config)?,
         kept_snapshots: config.files_cleanup.max_snapshots,
-        config: config.apply(Config::new(group, PeerRef(peer.to_bytes().into()), rpc_address)),
+        config: Config {
+            settings: config.member.clone(),
+            ..Config::new(group, PeerRef(peer.to_bytes().into()), rpc_address)
+        },
         dir,
         sealing_key: keystore.storage_key(group),
         clock,

@@ -114,7 +114,7 @@ impl<K: Keys> Member<K> {
             Command::Write { wait: Wait::Committed { timeout_ms }, .. } => {
                 timeout_ms.min(MAX_WAIT_MS)
             }
-            _ => self.config.election_timeout_ms.saturating_mul(2).saturating_add(1_000),
+            _ => self.config.settings.election_timeout_ms.saturating_mul(2).saturating_add(1_000),
         };
         self.forwards.add(ticket, command, self.now.after(patience));
     }

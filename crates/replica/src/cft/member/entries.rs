@@ -39,7 +39,7 @@ impl<K: Keys> Member<K> {
         let entry = NewEntry { kind, bytes, weight, user };
         self.raft.admits(&entry).map_err(refused)?;
         self.feed_entry(env, Event::Append(entry), writes);
-        if self.log.chain().unsigned() >= self.config.signature_tx_count {
+        if self.log.chain().unsigned() >= self.config.settings.signature_tx_count {
             self.sign(env);
         }
         Ok(id)
@@ -51,10 +51,11 @@ impl<K: Keys> Member<K> {
     pub(super) fn sign_if_due(&mut self, env: &mut Env) {
         let unsigned = self.log.chain().unsigned();
         let config = &self.config;
-        let adaptive = config.signature_adaptive && !self.is_signing();
+        let adaptive = config.settings.signature_adaptive && !self.is_signing();
         let age = self.log.chain().unsigned_since().map(|at| env.now.0.saturating_sub(at.0));
-        let old = age.is_some_and(|age| age >= config.signature_delay_ms);
-        let due = unsigned > 0 && (adaptive || old || unsigned >= config.signature_tx_count);
+        let old = age.is_some_and(|age| age >= config.settings.signature_delay_ms);
+        let due =
+            unsigned > 0 && (adaptive || old || unsigned >= config.settings.signature_tx_count);
         if due || self.raft.should_sign() {
             self.sign(env);
         }
@@ -63,7 +64,8 @@ impl<K: Keys> Member<K> {
     /// Whether as many adaptive signatures wait for their commit as allowed.
     pub(super) fn is_signing(&self) -> bool {
         let in_flight = self.raft.uncommitted_signatures() as u64;
-        self.config.signature_adaptive && in_flight >= self.config.signature_max_in_flight
+        self.config.settings.signature_adaptive
+            && in_flight >= self.config.settings.signature_max_in_flight
     }
 
     pub(super) fn sign(&mut self, env: &mut Env) {

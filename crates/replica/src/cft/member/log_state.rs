@@ -66,7 +66,7 @@ impl LogState {
     pub(super) fn new(config: &Config, secret: LedgerSecret) -> Self {
         Self {
             store: Store::default(),
-            chain: Chain::new(secret, config.chunk_size),
+            chain: Chain::new(secret, config.settings.chunk_size),
             recent: Recent::new(config.recent_entries),
             kinds: BTreeMap::new(),
             nodes: Nodes::default(),

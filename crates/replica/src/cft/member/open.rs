@@ -361,10 +361,10 @@ impl<K: Keys> Member<K> {
 /// Derives the protocol's settings from those of the member.
 fn raft_config(config: &Config, me: NodeId) -> RaftConfig {
     RaftConfig {
-        message_timeout_ms: config.message_timeout_ms,
-        election_timeout_ms: config.election_timeout_ms,
-        jitter_ms: config.election_timeout_ms / 2,
-        max_uncommitted: config.max_uncommitted_tx_count,
+        message_timeout_ms: config.settings.message_timeout_ms,
+        election_timeout_ms: config.settings.election_timeout_ms,
+        jitter_ms: config.settings.election_timeout_ms / 2,
+        max_uncommitted: config.settings.max_uncommitted_tx_count,
         window: 64,
         trace: config.trace,
         ..RaftConfig::new(me)

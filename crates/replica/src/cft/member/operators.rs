@@ -301,7 +301,7 @@ impl<K: Keys> Member<K> {
                     && self.silence(node).is_some_and(|ms| ms < ANSWER_MS))
                 || self.raft.peers().get(node).is_some_and(|peer| {
                     let ago = self.now.0.saturating_sub(peer.acked_at.0);
-                    ago < self.config.election_timeout_ms
+                    ago < self.config.settings.election_timeout_ms
                 })
         };
         nodes.iter().copied().filter(|node| !heard(node)).collect()

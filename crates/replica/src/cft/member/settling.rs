@@ -79,7 +79,7 @@ impl<K: Keys> Member<K> {
         let Some(began) = self.successor() else { return true };
         let written = settled_at(self.log.store().head(SETTLED, &SINGLE)) >= began;
         let committed = settled_at(self.log.store().committed().get(SETTLED, &SINGLE)) >= began;
-        let heartbeats = self.config.election_timeout_ms.saturating_mul(2);
+        let heartbeats = self.config.settings.election_timeout_ms.saturating_mul(2);
         let is_old = !written && !self.leads() && self.now >= self.sole.since.after(heartbeats);
         // A snapshot does not contain the entry that began its configuration.
         committed || is_old || began <= self.raft.startup_seqno()

@@ -129,17 +129,17 @@ impl<K: Keys> Member<K> {
             return false;
         }
         let after = |count: u64| seqno >= last.saturating_add(count.max(1));
-        let count = config.snapshot_tx_count;
+        let count = config.settings.snapshot_tx_count;
         let by_count = count > 0 && after(count.max(least));
         let elapsed = self.now.0.saturating_sub(self.snapshots.last_at.0);
         let by_time = interval_ms > 0 && elapsed >= interval_ms;
         let needed = by_time || self.lacks_snapshot();
-        by_count || (needed && after(config.snapshot_min_tx_count))
+        by_count || (needed && after(config.settings.snapshot_min_tx_count))
     }
 
     /// Whether the next turn may make or write a snapshot.
     pub(super) fn may_change_snapshot(&self) -> bool {
-        let interval = self.config.snapshot_interval_ms.div_ceil(2);
+        let interval = self.config.settings.snapshot_interval_ms.div_ceil(2);
         self.is_behind() || self.is_due(self.log.chain().last_idx() + 1, interval, self.least_txs())
     }
 
@@ -147,7 +147,11 @@ impl<K: Keys> Member<K> {
     /// until that signature is committed, so the leader waits for some more transactions.
     pub(super) fn cuts_for_snapshot(&self) -> bool {
         let least = self.least_txs() / 6 * 7;
-        self.is_due(self.log.chain().last_idx() + 1, self.config.snapshot_interval_ms, least)
+        self.is_due(
+            self.log.chain().last_idx() + 1,
+            self.config.settings.snapshot_interval_ms,
+            least,
+        )
     }
 
     /// Takes a snapshot if one is due at transaction `at`. The committed state must have this
@@ -166,7 +170,7 @@ impl<K: Keys> Member<K> {
         }
         self.complete_snapshot(at, writes);
         let ends = self.log.recent().get(at).and_then(|entry| Head::read(&entry.bytes).ok());
-        let interval = self.config.snapshot_interval_ms.div_ceil(2);
+        let interval = self.config.settings.snapshot_interval_ms.div_ceil(2);
         let due = self.is_due(at, interval, self.least_txs());
         if !due || !ends.is_some_and(|head| head.flags.ends_chunk()) {
             return Ok(());

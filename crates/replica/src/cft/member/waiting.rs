@@ -68,7 +68,7 @@ impl<K> Member<K> {
     pub(super) fn waiting_for(&self) -> Option<WaitingFor<NodeId>> {
         let (raft, watch, now) = (&self.raft, &self.watch, self.now);
         let what = waits(raft)?;
-        let timeout = self.config.election_timeout_ms;
+        let timeout = self.config.settings.election_timeout_ms;
         // An election may end in a tie. The next one begins within an election timeout, and half a timeout
         // more is plenty for its few messages.
         if now < watch.moved_at.after(timeout + timeout / 2) {

@@ -56,7 +56,7 @@ fn an_early_answer_comes_before_the_commit() {
 
 #[test]
 fn a_lone_write_is_signed_at_once_and_an_idle_group_signs_nothing() {
-    let mut world = World::three(3, |config| config.signature_delay_ms = 1_000);
+    let mut world = World::three(3, |config| config.settings.signature_delay_ms = 1_000);
     let leader = world.leader().expect("one leads");
     world.run(500);
     let before = (world.driver(&leader).log().entries.len(), world.env.now.0);
@@ -95,9 +95,9 @@ fn under_load_there_are_far_fewer_signatures_than_writes() {
 #[test]
 fn the_plain_rule_signs_by_count_and_age() {
     let mut world = World::three(5, |config| {
-        config.signature_adaptive = false;
-        config.signature_tx_count = 10;
-        config.signature_delay_ms = 300;
+        config.settings.signature_adaptive = false;
+        config.settings.signature_tx_count = 10;
+        config.settings.signature_delay_ms = 300;
     });
     let leader = world.leader().expect("one leads");
     world.run(1_000);
@@ -219,8 +219,8 @@ fn comparisons_decide_by_the_newest_state() {
 #[test]
 fn without_followers_writes_are_refused_until_they_come_back() {
     let mut world = World::three(9, |config| {
-        config.max_uncommitted_tx_count = 100;
-        config.election_timeout_ms = 60_000;
+        config.settings.max_uncommitted_tx_count = 100;
+        config.settings.election_timeout_ms = 60_000;
     });
     let leader = world.leader().expect("one leads");
     world.isolate(&leader);

@@ -130,7 +130,7 @@ fn a_change_that_cannot_finish_is_aborted() {
 
 #[test]
 fn all_three_nodes_are_replaced_under_load() {
-    let mut world = World::three(24, |config| config.snapshot_tx_count = 300);
+    let mut world = World::three(24, |config| config.settings.snapshot_tx_count = 300);
     world.network.delay = 1..=3;
     let mut tickets = Vec::new();
     let mut n = 0;
@@ -229,7 +229,7 @@ fn a_nominated_follower_leads_at_once() {
 
 #[test]
 fn a_joiner_begins_with_a_snapshot() {
-    let mut world = World::lone(27, |config| config.snapshot_tx_count = 50);
+    let mut world = World::lone(27, |config| config.settings.snapshot_tx_count = 50);
     for n in 0..200 {
         world.put("a", &n.to_string(), &n.to_string());
     }
@@ -264,7 +264,7 @@ fn taken(world: &World, name: &str) -> Vec<u64> {
 fn a_larger_state_has_fewer_snapshots() {
     // Many chunks end because they are full.
     let mut world = World::three(31, |config| {
-        (config.snapshot_tx_count, config.chunk_size) = (10, 500);
+        (config.settings.snapshot_tx_count, config.settings.chunk_size) = (10, 500);
     });
     let leader = world.leader().expect("one leads");
     for n in 0..300 {
@@ -286,9 +286,9 @@ fn a_larger_state_has_fewer_snapshots() {
 #[test]
 fn snapshots_are_taken_by_time_too() {
     let mut world = World::three(30, |config| {
-        config.snapshot_tx_count = 0;
-        config.snapshot_interval_ms = 10_000;
-        config.snapshot_min_tx_count = 20;
+        config.settings.snapshot_tx_count = 0;
+        config.settings.snapshot_interval_ms = 10_000;
+        config.settings.snapshot_min_tx_count = 20;
     });
     let leader = world.leader().expect("one leads");
     for n in 0..40 {
@@ -399,7 +399,7 @@ fn only_who_the_service_has_endorsed_is_introduced() {
 /// A member was disconnected. All nodes that had the entries it needs next are gone, and those that
 /// are left have joined with a snapshot.
 fn behind(seed: u64) -> World {
-    let mut world = World::lone(seed, |config| config.snapshot_tx_count = 50);
+    let mut world = World::lone(seed, |config| config.settings.snapshot_tx_count = 50);
     for name in ["b", "c"] {
         world.join(name, false);
         world.add(name);

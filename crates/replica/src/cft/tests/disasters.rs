@@ -174,7 +174,7 @@ fn nothing_is_said_to_nodes_of_before_a_recovery() {
 /// anybody can join, whatever is configured.
 #[test]
 fn nodes_can_join_a_group_recovered_from_a_ledger_without_its_beginning() {
-    let mut world = World::lone(45, |config| config.snapshot_tx_count = 50);
+    let mut world = World::lone(45, |config| config.settings.snapshot_tx_count = 50);
     for n in 0..120 {
         world.put("a", &n.to_string(), "v");
     }
@@ -188,7 +188,7 @@ fn nodes_can_join_a_group_recovered_from_a_ledger_without_its_beginning() {
     assert!(log.base > 0, "it began with a snapshot");
     world.hosts.clear();
     // With this setting no snapshot is ever due because of the number of transactions.
-    world.settings = |config| config.snapshot_tx_count = 0;
+    world.settings = |config| config.settings.snapshot_tx_count = 0;
     let begin = Begin::Recover { secret: secret(), endorsement: "link".to_owned(), handover: None };
     world.open("r", HashKeys::founder("r", b"another service key"), log, begin);
     world.run(200);

@@ -175,8 +175,8 @@ fn a_retry_after_the_leader_died_is_not_done_twice() {
 fn nothing_committed_is_lost_under_faults() {
     for seed in 0..12 {
         let mut world = World::three(200 + seed, |config| {
-            config.snapshot_tx_count = 100;
-            config.chunk_size = 20_000;
+            config.settings.snapshot_tx_count = 100;
+            config.settings.chunk_size = 20_000;
         });
         world.network.loss = 3;
         world.network.delay = 1..=20;
@@ -244,7 +244,7 @@ fn world_random(world: &mut World) -> u64 {
 
 #[test]
 fn a_joiner_whose_disk_fails_stalls_and_goes_on_when_it_has_room() {
-    let mut world = World::lone(63, |config| config.snapshot_tx_count = 50);
+    let mut world = World::lone(63, |config| config.settings.snapshot_tx_count = 50);
     for n in 0..120 {
         world.put("a", &n.to_string(), "v");
     }
@@ -345,7 +345,7 @@ fn needed(world: &World, node: &str) -> u64 {
 }
 
 fn little_memory(config: &mut crate::cft::api::Config) {
-    (config.recent_entries, config.snapshot_tx_count) = (16, 0);
+    (config.recent_entries, config.settings.snapshot_tx_count) = (16, 0);
 }
 
 #[test]
@@ -366,7 +366,8 @@ fn a_leader_that_cannot_read_its_log_lets_another_lead() {
 #[test]
 fn a_leader_that_cannot_read_its_log_offers_a_snapshot() {
     fn snapshots(config: &mut crate::cft::api::Config) {
-        (config.recent_entries, config.snapshot_tx_count, config.chunk_size) = (16, 10, 500);
+        (config.recent_entries, config.settings.snapshot_tx_count, config.settings.chunk_size) =
+            (16, 10, 500);
     }
     let (mut world, leader, follower) = one_far_behind(65, snapshots);
     // All nodes that have the entries have lost them.

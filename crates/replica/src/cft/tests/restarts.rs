@@ -127,7 +127,8 @@ fn members_restart_in_any_order_with_disks_that_forget_fail_and_are_lost() {
     ];
     for (seed, [forgets, full, lost]) in (0..).zip(ORDERS) {
         for forgetful_first in [true, false] {
-            let mut world = World::three(340 + seed, |config| config.signature_adaptive = false);
+            let mut world =
+                World::three(340 + seed, |config| config.settings.signature_adaptive = false);
             let sure: Vec<TxId> =
                 (0..10).map(|n| world.put(NAMES[n % 3], &format!("sure {n}"), "v")).collect();
             let open: Vec<Ticket> = (0..9)
@@ -199,7 +200,7 @@ fn members_restart_in_any_order_with_disks_that_forget_fail_and_are_lost() {
 #[test]
 fn members_resume_with_their_latest_snapshots_and_keep_the_whole_ledger() {
     let mut world = World::three(360, |config| {
-        (config.recent_entries, config.snapshot_tx_count) = (16, 20);
+        (config.recent_entries, config.settings.snapshot_tx_count) = (16, 20);
     });
     let leader = world.leader().expect("one leads");
     let behind = other_than(&leader);
@@ -225,7 +226,7 @@ fn members_resume_with_their_latest_snapshots_and_keep_the_whole_ledger() {
 /// Who reads the ledger waits for these moments instead of giving up.
 #[test]
 fn a_member_says_that_it_still_examines_its_earlier_entries() {
-    let mut world = World::lone(362, |config| config.snapshot_tx_count = 20);
+    let mut world = World::lone(362, |config| config.settings.snapshot_tx_count = 20);
     for value in 0..60 {
         world.put("a", "k", &value.to_string());
     }
@@ -241,7 +242,7 @@ fn a_member_says_that_it_still_examines_its_earlier_entries() {
 
 #[test]
 fn a_member_whose_disk_has_changed_an_entry_before_its_snapshot_stops() {
-    let mut world = World::lone(361, |config| config.snapshot_tx_count = 20);
+    let mut world = World::lone(361, |config| config.settings.snapshot_tx_count = 20);
     for value in 0..60 {
         world.put("a", "k", &value.to_string());
     }

@@ -288,8 +288,8 @@ impl World {
     pub fn config(&self, name: &str) -> Config {
         let group = GroupId::from_random(GROUP);
         let mut config = Config::new(group, peer(name), format!("{name}:80"));
-        config.election_timeout_ms = 1_000;
-        config.message_timeout_ms = 50;
+        config.settings.election_timeout_ms = 1_000;
+        config.settings.message_timeout_ms = 50;
         (self.settings)(&mut config);
         config
     }

@@ -69,7 +69,7 @@ impl CftWorld {
         let opened = CftDriver::open(&mut env, config, begin, keys, found, log);
         let (mut driver, _) = opened.map_err(|error| broken(error.to_string()))?;
         for _ in 0..TURNS {
-            env.now = env.now.after(self.play.config.message_timeout_ms);
+            env.now = env.now.after(self.play.config.settings.message_timeout_ms);
             driver.turn(&mut env, vec![Input::Wake], None);
             driver.settle(env.now);
         }

@@ -17,8 +17,8 @@ use crate::node::NodeKind;
 async fn ledger_files_are_served_once_they_never_change() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut config = config(&dir, &[]);
-    config.service.chunk_size = 1;
-    config.service.snapshot_tx_count = 5;
+    config.service.member.chunk_size = 1;
+    config.service.member.snapshot_tx_count = 5;
     let host = Host::with(dir, config, NodeKind::Full).await;
     let (gid, _) = host.create_of("cft").await;
     let service = Service { host, gid };
@@ -87,9 +87,9 @@ async fn what_is_kept_elsewhere_is_removed_here_and_served_from_there() {
     let (dir, copies) = (tempfile::tempdir(), tempfile::tempdir());
     let (dir, copies) = (dir.expect("a directory"), copies.expect("a directory"));
     let mut config = config(&dir, &[]);
-    config.service.election_timeout_ms = 1000;
-    config.service.chunk_size = 1;
-    config.service.snapshot_tx_count = 0;
+    config.service.member.election_timeout_ms = 1000;
+    config.service.member.chunk_size = 1;
+    config.service.member.snapshot_tx_count = 0;
     let host = Host::with(dir, config.clone(), NodeKind::Full).await;
     let (gid, _) = host.create_of("cft").await;
     let service = Service { host, gid };

@@ -193,7 +193,7 @@ impl LogState {
             read_row(SERVICE_INFO, service).map_err(|e| wrong(e.to_string()))?;
         keys.check_snapshot(&file.bytes, &service.cert).map_err(wrong)?;
         let tree = snapshot.tree().map_err(|e| wrong(e.to_string()))?;
-        self.chain = Chain::after_snapshot(secret, config.chunk_size, tree, seqno);
+        self.chain = Chain::after_snapshot(secret, config.settings.chunk_size, tree, seqno);
         self.store = Store::from_snapshot(snapshot.state, seqno);
         self.reload().map_err(wrong)?;
         self.nodes.commit_all(seqno);
