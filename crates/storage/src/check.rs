@@ -21,7 +21,8 @@ use crate::chunk::{self, CHUNK_HEADER, ChunkName, Run, Span};
 use crate::disk::{Disk, DiskError};
 use crate::entry::{self, Parsed};
 use crate::error::{Corruption, StoreError};
-use crate::journal::{self, Heads, Live, NoteLog, Salt};
+use crate::frame::Salt;
+use crate::journal::{self, Heads, Live, NoteLog};
 use crate::store::{CERTIFICATES, LEDGER, mark_amnesia};
 use crate::{cft, index, snapshot, vault, witness};
 

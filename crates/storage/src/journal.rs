@@ -28,19 +28,19 @@ use quorate_ledger::mutants::{Mutant, mutated};
 use crate::chunk::{Span, read_all, step};
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, StoreError};
+use crate::frame::{Framing, Salt};
 use crate::snapshot::KEEP;
 use crate::witness;
 
 const MAGIC: &[u8; 8] = b"QRTEJRN1";
 const SEGMENT_HEADER: u64 = 64;
-const FRAME_HEADER: usize = 16;
+/// Each payload begins with the two spans of [`Heads`].
+const FRAMING: Framing =
+    Framing { least_payload: 32, alignment: 1, unchecked: Some(Mutant::TornTailTrusted) };
 /// Most bytes of one segment: far above any live set.
 const MAX_FILE: u64 = 4 << 30;
 /// A frame of a compacted segment is cut after about this many bytes.
 const COMPACT_FRAME: usize = 1 << 20;
-
-/// Random bytes of a segment that its checksums cover.
-pub(crate) type Salt = [u8; 16];
 
 /// Which entries of the chunk files count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -242,39 +242,15 @@ impl Live {
 }
 
 fn encode_frame(salt: &Salt, sequence: u64, heads: Heads, ops: &[Op]) -> Vec<u8> {
-    let mut frame = vec![0; FRAME_HEADER];
-    frame.extend_from_slice(&heads.blocks.encode());
-    frame.extend_from_slice(&heads.certificates.encode());
-    for op in ops {
-        op.encode(&mut frame);
-    }
-    let len = u32::try_from(frame.len() - FRAME_HEADER).expect("an append is far below 4 GiB");
-    frame[..4].copy_from_slice(&len.to_le_bytes());
-    frame[8..16].copy_from_slice(&sequence.to_le_bytes());
-    let crc = frame_checksum(salt, len, sequence, &frame[FRAME_HEADER..]);
-    frame[4..8].copy_from_slice(&crc.to_le_bytes());
+    let mut frame = Vec::new();
+    FRAMING.encode(&mut frame, salt, sequence, |frame| {
+        frame.extend_from_slice(&heads.blocks.encode());
+        frame.extend_from_slice(&heads.certificates.encode());
+        for op in ops {
+            op.encode(frame);
+        }
+    });
     frame
-}
-
-fn frame_checksum(salt: &Salt, len: u32, sequence: u64, payload: &[u8]) -> u32 {
-    let mut hasher = crc32fast::Hasher::new();
-    hasher.update(salt);
-    hasher.update(&len.to_le_bytes());
-    hasher.update(&sequence.to_le_bytes());
-    hasher.update(payload);
-    hasher.finalize()
-}
-
-/// The good frame at `at`: its sequence number, payload and end.
-fn parse_frame<'a>(salt: &Salt, bytes: &'a [u8], at: usize) -> Option<(u64, &'a [u8], usize)> {
-    let (header, body) = bytes.get(at..)?.split_first_chunk::<FRAME_HEADER>()?;
-    let len = u32::from_le_bytes(*header.first_chunk()?);
-    let crc = u32::from_le_bytes(*header[4..].first_chunk()?);
-    let sequence = u64::from_le_bytes(*header[8..].first_chunk()?);
-    let payload = body.get(..len as usize)?;
-    let fits = frame_checksum(salt, len, sequence, payload) == crc;
-    let good = len >= 32 && (fits || mutated(Mutant::TornTailTrusted));
-    good.then_some((sequence, payload, at + FRAME_HEADER + payload.len()))
 }
 
 fn decode_payload(mut payload: &[u8]) -> Option<(Heads, Vec<Op>)> {
@@ -356,10 +332,10 @@ pub(crate) fn read_segment(
     let mut segment = Segment { salt, live, frames: 0, next: first, end, len, torn: false };
     let mut at = SEGMENT_HEADER as usize;
     loop {
-        let frame = parse_frame(&salt, &bytes, at).filter(|f| f.0 == segment.next || salvage);
+        let frame = FRAMING.parse(&salt, &bytes, at).filter(|f| f.0 == segment.next || salvage);
         let Some((sequence, payload, next)) = frame else {
             segment.torn |= bytes[at..].iter().any(|b| *b != 0);
-            match following_frame(&salt, &bytes, at, segment.next) {
+            match FRAMING.following(&salt, &bytes, at, segment.next) {
                 Some(good) if salvage => at = good,
                 Some(_) => {
                     let what = "a frame is bad though good ones follow: notes are lost";
@@ -380,15 +356,6 @@ pub(crate) fn read_segment(
         segment.end = next as u64;
         at = next;
     }
-}
-
-/// Where behind `from` the next good frame with a number above `sequence` begins.
-fn following_frame(salt: &Salt, bytes: &[u8], from: usize, sequence: u64) -> Option<usize> {
-    let most = sequence.saturating_add((bytes.len() / FRAME_HEADER) as u64);
-    (from + 1..bytes.len().saturating_sub(FRAME_HEADER - 1)).find(|at| {
-        let found = u64::from_le_bytes(*bytes[at + 8..].first_chunk().expect("8 bytes"));
-        found > sequence && found <= most && parse_frame(salt, bytes, *at).is_some()
-    })
 }
 
 /// The journal, open.

@@ -7,6 +7,7 @@
 //! | `index` | where each trx stands |
 //! | [`posts`] | who posted in which blocks, for searches beside the store |
 //! | `journal` | notes, and the commit point of every append |
+//! | `frame` | the frames of this journal and of that of a `cft` node |
 //! | `witness` | how far the journal was durable |
 //! | `vault` | sealed secrets, one file each, erasable |
 //! | `snapshot` | snapshots of the state |
@@ -22,6 +23,7 @@ mod chunk;
 pub mod disk;
 mod entry;
 pub mod error;
+mod frame;
 mod index;
 mod journal;
 pub mod posts;

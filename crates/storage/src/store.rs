@@ -48,8 +48,9 @@ use rand_core::Rng;
 use crate::chunk::{ChunkLog, ChunkName, Span};
 use crate::disk::{Disk, DiskError};
 use crate::error::{OpenError, StoreError};
+use crate::frame::Salt;
 use crate::index::{self, ClosedIndex, Key, TrxIndex};
-use crate::journal::{Heads, Live, NoteLog, Op, Salt};
+use crate::journal::{Heads, Live, NoteLog, Op};
 use crate::{posts, snapshot, vault, witness};
 
 /// Prefix of the files of blocks.

@@ -28,6 +28,7 @@ use quorate_ledger::mutants::{Mutant, mutated};
 use crate::chunk::{read_all, step};
 use crate::disk::{Disk, DiskError, SECTOR};
 use crate::error::{Corruption, StoreError};
+use crate::frame::{Framing, Salt};
 
 use super::entry;
 
@@ -37,7 +38,8 @@ const COPY: u64 = 512;
 /// Where frames begin.
 const FRAMES: u64 = 2 * COPY;
 const HEADER_LEN: usize = 109;
-const FRAME_HEADER: usize = 16;
+/// Each payload begins with the commit index.
+const FRAMING: Framing = Framing { least_payload: 8, alignment: SECTOR, unchecked: None };
 /// Most bytes of one file: far above what is ever appended to one.
 const MAX_FILE: u64 = 4 << 30;
 
@@ -48,9 +50,6 @@ const VOTE: u8 = 1;
 const TRUNCATE: u8 = 2;
 const APPEND: u8 = 3;
 const SUMS: u8 = 4;
-
-/// Random bytes of a generation that its checksums cover.
-pub(crate) type Salt = [u8; 16];
 
 /// What holds at the beginning of a generation.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -126,69 +125,47 @@ fn decode_header(bytes: &[u8]) -> Option<Header> {
     (good && generation < u64::MAX && base <= last).then_some((generation, salt, first, at))
 }
 
-fn checksum(salt: &Salt, len: u32, number: u64, payload: &[u8]) -> u32 {
-    let mut hasher = crc32fast::Hasher::new();
-    hasher.update(salt);
-    hasher.update(&len.to_le_bytes());
-    hasher.update(&number.to_le_bytes());
-    hasher.update(payload);
-    hasher.finalize()
-}
-
 fn encode_frame(
     frame: &mut Vec<u8>,
     salt: &Salt,
     (number, commit): (u64, u64),
     records: &[LogRecord],
 ) {
-    begin_frame(frame, commit);
-    for record in records {
-        match record {
-            LogRecord::Vote { view, voted_for } => {
-                frame.push(VOTE);
-                put_vote(frame, *view, *voted_for);
-            }
-            LogRecord::Truncate { after } => {
-                frame.push(TRUNCATE);
-                frame.extend_from_slice(&after.to_le_bytes());
-            }
-            // The frame says it.
-            LogRecord::Commit(_) => {}
-            LogRecord::Append(entry) => {
-                frame.push(APPEND);
-                frame.extend_from_slice(&entry.seqno.to_le_bytes());
-                frame.extend_from_slice(&entry.bytes);
+    FRAMING.encode(frame, salt, number, |frame| {
+        frame.extend_from_slice(&commit.to_le_bytes());
+        for record in records {
+            match record {
+                LogRecord::Vote { view, voted_for } => {
+                    frame.push(VOTE);
+                    put_vote(frame, *view, *voted_for);
+                }
+                LogRecord::Truncate { after } => {
+                    frame.push(TRUNCATE);
+                    frame.extend_from_slice(&after.to_le_bytes());
+                }
+                // The frame says it.
+                LogRecord::Commit(_) => {}
+                LogRecord::Append(entry) => {
+                    frame.push(APPEND);
+                    frame.extend_from_slice(&entry.seqno.to_le_bytes());
+                    frame.extend_from_slice(&entry.bytes);
+                }
             }
         }
-    }
-    end_frame(frame, salt, number);
+    });
 }
 
 /// The frame that a generation begins with.
 fn encode_sums(salt: &Salt, (number, commit): (u64, u64), sums: &[u32]) -> Vec<u8> {
     let mut frame = Vec::new();
-    begin_frame(&mut frame, commit);
-    frame.push(SUMS);
-    let count = u32::try_from(sums.len()).expect("what is not committed is limited");
-    frame.extend_from_slice(&count.to_le_bytes());
-    frame.extend(sums.iter().flat_map(|sum| sum.to_le_bytes()));
-    end_frame(&mut frame, salt, number);
+    FRAMING.encode(&mut frame, salt, number, |frame| {
+        frame.extend_from_slice(&commit.to_le_bytes());
+        frame.push(SUMS);
+        let count = u32::try_from(sums.len()).expect("what is not committed is limited");
+        frame.extend_from_slice(&count.to_le_bytes());
+        frame.extend(sums.iter().flat_map(|sum| sum.to_le_bytes()));
+    });
     frame
-}
-
-fn begin_frame(frame: &mut Vec<u8>, commit: u64) {
-    frame.clear();
-    frame.resize(FRAME_HEADER, 0);
-    frame.extend_from_slice(&commit.to_le_bytes());
-}
-
-fn end_frame(frame: &mut Vec<u8>, salt: &Salt, number: u64) {
-    let len = u32::try_from(frame.len() - FRAME_HEADER).expect("an append is far below 4 GiB");
-    frame[..4].copy_from_slice(&len.to_le_bytes());
-    frame[8..16].copy_from_slice(&number.to_le_bytes());
-    let crc = checksum(salt, len, number, &frame[FRAME_HEADER..]);
-    frame[4..8].copy_from_slice(&crc.to_le_bytes());
-    frame.resize(frame.len().next_multiple_of(SECTOR), 0);
 }
 
 fn decode_payload(mut payload: &[u8]) -> Option<(u64, Vec<Op>)> {
@@ -216,27 +193,6 @@ fn decode_payload(mut payload: &[u8]) -> Option<(u64, Vec<Op>)> {
         });
     }
     Some((commit, ops))
-}
-
-/// The good frame at `at`: its number, payload and where the next one begins.
-fn parse_frame<'a>(salt: &Salt, bytes: &'a [u8], at: usize) -> Option<(u64, &'a [u8], usize)> {
-    let (header, body) = bytes.get(at..)?.split_first_chunk::<FRAME_HEADER>()?;
-    let len = u32::from_le_bytes(*header.first_chunk()?);
-    let crc = u32::from_le_bytes(*header[4..].first_chunk()?);
-    let number = u64::from_le_bytes(*header[8..].first_chunk()?);
-    let payload = body.get(..len as usize)?;
-    let good = len >= 8 && checksum(salt, len, number, payload) == crc;
-    good.then_some((number, payload, (at + FRAME_HEADER + payload.len()).next_multiple_of(SECTOR)))
-}
-
-/// Whether a good frame with a number above `number` begins anywhere behind `from`.
-fn follows(salt: &Salt, bytes: &[u8], from: usize, number: u64) -> bool {
-    let most = number.saturating_add((bytes.len() / FRAME_HEADER) as u64);
-    let sectors = (from + 1).next_multiple_of(SECTOR)..bytes.len().saturating_sub(FRAME_HEADER - 1);
-    sectors.step_by(SECTOR).any(|at| {
-        let found = u64::from_le_bytes(*bytes[at + 8..].first_chunk().expect("8 bytes"));
-        found > number && found <= most && parse_frame(salt, bytes, at).is_some()
-    })
 }
 
 /// The two files.
@@ -427,7 +383,7 @@ fn read_frames(header: Header, bytes: &[u8], step: u64) -> Result<Generation, St
     let (mut at, mut next, mut ops) = (FRAMES as usize, first, Vec::new());
     let mut commit = checkpoint.commit;
     while let Some((number, payload, end)) =
-        parse_frame(&salt, bytes, at).filter(|frame| frame.0 == next)
+        FRAMING.parse(&salt, bytes, at).filter(|frame| frame.0 == next)
     {
         let Some((committed, records)) = decode_payload(payload) else {
             let what = "a frame of another version, or of a program gone wrong";
@@ -437,7 +393,7 @@ fn read_frames(header: Header, bytes: &[u8], step: u64) -> Result<Generation, St
         ops.extend(records);
         (at, next) = (end, number + 1);
     }
-    if follows(&salt, bytes, at, next) {
+    if FRAMING.following(&salt, bytes, at, next).is_some() {
         let what = "a frame is bad though good ones follow: records are lost";
         return Err(Corruption::new(name, at as u64, None, what).into());
     }

@@ -68,6 +68,7 @@ use rand_core::Rng;
 
 use crate::disk::{Disk, DiskError};
 use crate::error::{OpenError, StoreError};
+use crate::frame::Salt;
 use crate::vault;
 
 pub(crate) use self::archive::Archive;
@@ -111,8 +112,8 @@ impl Options {
         Self { sealing_key, rng, journal_size, cache_size, adopt: false }
     }
 
-    fn salt(&mut self) -> journal::Salt {
-        let mut salt = journal::Salt::default();
+    fn salt(&mut self) -> Salt {
+        let mut salt = Salt::default();
         self.rng.fill_bytes(&mut salt);
         salt
     }

@@ -69,10 +69,10 @@ fn operations_survive_encoding() {
         Op::Snapshot { id: 9 },
     ];
     let frame = encode_frame(&[3; 16], 5, HEADS, &ops);
-    let (sequence, payload, end) = super::parse_frame(&[3; 16], &frame, 0).expect("good");
+    let (sequence, payload, end) = super::FRAMING.parse(&[3; 16], &frame, 0).expect("good");
     assert_eq!((sequence, end), (5, frame.len()));
     assert_eq!(super::decode_payload(payload), Some((HEADS, ops)));
-    assert_eq!(super::parse_frame(&[4; 16], &frame, 0), None, "another segment's salt");
+    assert_eq!(super::FRAMING.parse(&[4; 16], &frame, 0), None, "another segment's salt");
     for cut in 0..payload.len() {
         // No panic, whatever is cut off.
         let _ = super::decode_payload(&payload[..cut]);
