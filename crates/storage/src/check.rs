@@ -15,9 +15,10 @@
 use std::fmt;
 
 use quorate_crypto::hash::sha256;
+use quorate_ledger::ccf::files::ChunkName;
 
 use crate::cft::Archive;
-use crate::chunk::{self, CHUNK_HEADER, ChunkName, Run, Span};
+use crate::chunk::{self, CHUNK_HEADER, Run, Span, list_chunks};
 use crate::disk::{Disk, DiskError};
 use crate::entry::{self, Parsed};
 use crate::error::{Corruption, StoreError};
@@ -225,7 +226,7 @@ impl Examined {
 fn missing(prefix: &str, before: Option<&Examined>, expected: u64) -> Problem {
     let (file, end) = match before.filter(|chunk| chunk.name.last.is_none()) {
         Some(chunk) => (chunk.file.clone(), chunk.run.end as u64),
-        None => (ChunkName { first: expected, last: None }.text(prefix), 0),
+        None => (ChunkName::open(expected).text(prefix), 0),
     };
     let what = "entries are missing or bad";
     Problem::new(Corruption::new(&file, end, Some(expected), what), FROM_PEERS)
@@ -247,7 +248,7 @@ fn walk(
         None => head.is_none_or(|head| name.first < head),
     };
     let mut chunks: Vec<Examined> = Vec::new();
-    for name in ChunkName::list(disk, prefix)?.into_iter().filter(counts) {
+    for name in list_chunks(disk, prefix)?.into_iter().filter(counts) {
         let first = name.first;
         if let Some(before) = chunks.last_mut() {
             before.demand(prefix, first);
@@ -277,8 +278,8 @@ fn read_notes(disk: &impl Disk) -> Result<Notes, DiskError> {
     let Some(newest) = journal::segments(disk)?.pop() else {
         let (live, next) = (Live::default(), witness::read(disk)?.max(1));
         let mut notes = Notes { number: None, live, next, heads: None, problem: None };
-        let data = !ChunkName::list(disk, LEDGER)?.is_empty()
-            || !ChunkName::list(disk, CERTIFICATES)?.is_empty();
+        let data =
+            !list_chunks(disk, LEDGER)?.is_empty() || !list_chunks(disk, CERTIFICATES)?.is_empty();
         if data {
             let damage = Corruption::new(&journal::segment_name(1), 0, None, "there is no journal");
             notes.problem = Some(Problem::new(damage, NOTES));
@@ -313,7 +314,7 @@ fn read_notes(disk: &impl Disk) -> Result<Notes, DiskError> {
         [(LEDGER, segment.live.heads.blocks), (CERTIFICATES, segment.live.heads.certificates)]
     {
         let ahead = |name: &ChunkName| name.last.is_some_and(|last| last >= head.next);
-        if let Some(name) = ChunkName::list(disk, prefix)?.into_iter().find(ahead) {
+        if let Some(name) = list_chunks(disk, prefix)?.into_iter().find(ahead) {
             let file = journal::segment_name(newest);
             let what = format!("{} has more than the journal knows of", name.text(prefix));
             let damage = Corruption::new(&file, segment.end, None, what);
@@ -519,7 +520,7 @@ fn put_aside(
     disk.write(&copy, 0, &chunk.bytes)?;
     disk.sync(&copy)?;
     disk.sync_dir("")?;
-    let open = ChunkName { first: chunk.name.first, last: None }.text(prefix);
+    let open = ChunkName::open(chunk.name.first).text(prefix);
     let temp = format!("{open}.tmp");
     if disk.exists(&temp)? {
         disk.remove(&temp)?;
@@ -560,13 +561,13 @@ fn repair_derived(
             disk.sync_dir(vault::DIR)?;
         }
     }
-    let chunks = ChunkName::list(disk, LEDGER)?;
+    let chunks = list_chunks(disk, LEDGER)?;
     for (first, last) in disk.list("")?.iter().filter_map(|name| index::parse_name(name)) {
         if last < live.heads.blocks.first {
             // Its chunk was removed, and nothing can make the index again.
             continue;
         }
-        let known = chunks.contains(&ChunkName { first, last: Some(last) });
+        let known = chunks.contains(&ChunkName::complete(first, last, true));
         if !known || sort(index::verify_file(disk, first, last))?.is_err() {
             let file = index::index_name(first, last);
             disk.remove(&file)?;

@@ -21,6 +21,8 @@
 
 use std::sync::Arc;
 
+use quorate_ledger::ccf::files::ChunkName;
+
 use crate::disk::{Disk, DiskError};
 use crate::entry::{self, Parsed};
 use crate::error::{Corruption, StoreError};
@@ -31,8 +33,6 @@ pub(crate) const CHUNK_HEADER: u64 = 8;
 const STEP: u64 = 1 << 20;
 /// Most bytes of one chunk file: entries up to any sensible chunk size, one entry over, the table.
 const MAX_FILE: u64 = 1 << 30;
-/// Storage makes no file names with a higher id.
-const MAX_ID: u64 = 1 << 62;
 
 /// How far a file that is to have about `size` bytes is zeroed ahead.
 pub(crate) fn step(size: u64) -> u64 {
@@ -69,45 +69,22 @@ impl Span {
     }
 }
 
-/// A chunk's file name, read.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct ChunkName {
-    /// Id of the first entry.
-    pub first: u64,
-    /// Id of the last entry, of a closed chunk.
-    pub last: Option<u64>,
+/// The name of a chunk; `last` is known once it is closed. A closed chunk is always committed.
+const fn chunk_name(first: u64, last: Option<u64>) -> ChunkName {
+    ChunkName { first, last, committed: last.is_some() }
 }
 
-impl ChunkName {
-    /// The name as text.
-    pub fn text(&self, prefix: &str) -> String {
-        match self.last {
-            None => format!("{prefix}_{}", self.first),
-            Some(last) => format!("{prefix}_{}-{last}.committed", self.first),
-        }
-    }
+/// Reads a name; `None` if no chunk of `prefix` can have it.
+fn parse_name(prefix: &str, text: &str) -> Option<ChunkName> {
+    ChunkName::parse(prefix, text).ok().filter(|name| name.committed == name.last.is_some())
+}
 
-    /// Reads a name; `None` if it isn't one of `prefix` in exactly the written form.
-    pub fn parse(prefix: &str, text: &str) -> Option<Self> {
-        let rest = text.strip_prefix(prefix)?.strip_prefix('_')?;
-        let name = match rest.strip_suffix(".committed") {
-            None => Self { first: rest.parse().ok()?, last: None },
-            Some(range) => {
-                let (first, last) = range.split_once('-')?;
-                Self { first: first.parse().ok()?, last: Some(last.parse().ok()?) }
-            }
-        };
-        let last = name.last.unwrap_or(name.first);
-        (name.first <= last && last < MAX_ID && name.text(prefix) == text).then_some(name)
-    }
-
-    /// All chunks of `prefix` in the root, by first id, a closed one before an open one.
-    pub fn list(disk: &impl Disk, prefix: &str) -> Result<Vec<Self>, DiskError> {
-        let mut names: Vec<_> =
-            disk.list("")?.iter().filter_map(|name| Self::parse(prefix, name)).collect();
-        names.sort_by_key(|n| (n.first, n.last.is_none()));
-        Ok(names)
-    }
+/// All chunks of `prefix` in the root, by first id, a closed one before an open one.
+pub(crate) fn list_chunks(disk: &impl Disk, prefix: &str) -> Result<Vec<ChunkName>, DiskError> {
+    let mut names: Vec<_> =
+        disk.list("")?.iter().filter_map(|name| parse_name(prefix, name)).collect();
+    names.sort_by_key(|n| (n.first, n.last.is_none()));
+    Ok(names)
 }
 
 /// Reads a whole file of at most `most` bytes.
@@ -253,7 +230,7 @@ impl ChunkLog {
     }
 
     fn name(&self, first: u64, last: Option<u64>) -> String {
-        ChunkName { first, last }.text(self.prefix)
+        chunk_name(first, last).text(self.prefix)
     }
 
     /// The entry `id`, checked; `None` if there is none.
@@ -360,7 +337,7 @@ impl ChunkLog {
         }
         let (prefix, size) = (self.prefix, self.chunk_size);
         for chunk in self.open.iter_mut().filter(|o| o.end - CHUNK_HEADER < size) {
-            let file = ChunkName { first: chunk.first, last: None }.text(prefix);
+            let file = ChunkName::open(chunk.first).text(prefix);
             disk.truncate(&file, chunk.end)?;
             chunk.allocated = chunk.end;
         }
@@ -412,7 +389,7 @@ impl ChunkLog {
             orphans: Vec::new(),
         };
         let mut removed = false;
-        for name in ChunkName::list(disk, prefix)? {
+        for name in list_chunks(disk, prefix)? {
             let file = name.text(prefix);
             if name.last.is_none() && head.is_some_and(|head| name.first >= head) {
                 disk.remove(&file)?;

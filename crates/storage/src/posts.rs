@@ -19,9 +19,10 @@
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use quorate_ledger::ccf::files::ChunkName;
 use quorate_ledger::ids::BlockId;
 
-use crate::chunk::{CHUNK_HEADER, ChunkName, closed_table, read_all, read_closed, read_entry};
+use crate::chunk::{CHUNK_HEADER, closed_table, list_chunks, read_all, read_closed, read_entry};
 use crate::disk::{Disk, DiskError};
 use crate::entry::{self, Parsed};
 use crate::error::{Corruption, StoreError};
@@ -236,7 +237,7 @@ impl<'a, D: Disk> PostFinder<'a, D> {
                     self.names.clear();
                 }
                 Ok(Some(chunk)) => {
-                    let file = ChunkName { first: chunk.ids.start, last: None }.text(LEDGER);
+                    let file = ChunkName::open(chunk.ids.start).text(LEDGER);
                     return Err(Corruption::new(&file, 0, Some(id), "the block is missing").into());
                 }
                 other => return other,
@@ -247,10 +248,10 @@ impl<'a, D: Disk> PostFinder<'a, D> {
     /// The last chunk that does not begin after `id`, by the names that are known.
     fn look(&mut self, id: u64) -> Result<Option<Loaded>, StoreError> {
         if self.names.is_empty() {
-            self.names = ChunkName::list(&self.disk, LEDGER)?;
+            self.names = list_chunks(&self.disk, LEDGER)?;
         }
         let after = self.names.partition_point(|name| name.first <= id);
-        let Some(name) = after.checked_sub(1).map(|at| self.names[at].clone()) else {
+        let Some(name) = after.checked_sub(1).map(|at| self.names[at]) else {
             return Ok(None);
         };
         match name.last {
@@ -282,7 +283,7 @@ impl<'a, D: Disk> PostFinder<'a, D> {
     }
 
     fn load_closed(&mut self, (first, last): (u64, u64)) -> Result<Loaded, StoreError> {
-        let file = ChunkName { first, last: Some(last) }.text(LEDGER);
+        let file = ChunkName::complete(first, last, true).text(LEDGER);
         let table = closed_table(&self.disk, &file, first, last)?;
         let blocks = if let Some(pairs) = self.read_index((first, last))? {
             self.wanted(first, &pairs)

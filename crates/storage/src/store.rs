@@ -45,7 +45,7 @@ use quorate_ledger::state::State;
 use rand_chacha::ChaCha20Rng;
 use rand_core::Rng;
 
-use crate::chunk::{ChunkLog, ChunkName, Span};
+use crate::chunk::{ChunkLog, Span, list_chunks};
 use crate::disk::{Disk, DiskError};
 use crate::error::{OpenError, StoreError};
 use crate::frame::Salt;
@@ -665,12 +665,12 @@ impl<D: Disk> Durable for GroupStore<D> {
 
 /// The write sets, if they are those of all blocks from some block on up to `head`; else none.
 fn recover_writes(disk: &mut impl Disk, size: u64, head: u64) -> Result<ChunkLog, StoreError> {
-    let names = ChunkName::list(disk, WRITES)?;
+    let names = list_chunks(disk, WRITES)?;
     let span = names.first().map(|name| Span { first: name.first, next: head });
     match ChunkLog::recover(disk, WRITES, size, span) {
         Err(StoreError::Corrupt(damage)) => {
             tracing::warn!(%damage, "what earlier blocks have written is forgotten");
-            for name in ChunkName::list(disk, WRITES)? {
+            for name in list_chunks(disk, WRITES)? {
                 disk.remove(&name.text(WRITES))?;
             }
             disk.sync_dir("")?;
@@ -683,7 +683,7 @@ fn recover_writes(disk: &mut impl Disk, size: u64, head: u64) -> Result<ChunkLog
 /// Puts a ledger aside that does not begin with the first block, because the journal with all that the
 /// member knew of the blocks before is lost. The member begins anew.
 fn put_late_ledger_aside(disk: &mut impl Disk) -> Result<(), DiskError> {
-    if ChunkName::list(disk, LEDGER)?.first().is_none_or(|name| name.first <= 1) {
+    if list_chunks(disk, LEDGER)?.first().is_none_or(|name| name.first <= 1) {
         return Ok(());
     }
     for name in disk.list("")? {

@@ -8,6 +8,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::entry::{EntryError, Head};
+use super::txid::MAX_SEQNO;
 
 /// Bytes before the first entry of a chunk.
 pub const CHUNK_HEADER: usize = 8;
@@ -39,13 +40,49 @@ fn number(text: &str) -> Result<u64, NameError> {
     if number.to_string() == text { Ok(number) } else { Err(NameError) }
 }
 
+impl ChunkName {
+    /// The name of a chunk that still takes entries.
+    #[must_use]
+    pub const fn open(first: u64) -> Self {
+        Self { first, last: None, committed: false }
+    }
+
+    /// The name of a chunk that takes no more entries.
+    #[must_use]
+    pub const fn complete(first: u64, last: u64, committed: bool) -> Self {
+        Self { first, last: Some(last), committed }
+    }
+
+    /// The name with `prefix` in place of `ledger`. A group of blocks has several series of chunks.
+    #[must_use]
+    pub fn text(self, prefix: &str) -> String {
+        let (first, suffix) = (self.first, if self.committed { COMMITTED } else { "" });
+        match self.last {
+            None => format!("{prefix}_{first}{suffix}"),
+            Some(last) => format!("{prefix}_{first}-{last}{suffix}"),
+        }
+    }
+
+    /// Reads what [`Self::text`] writes.
+    ///
+    /// # Errors
+    /// [`NameError`] for any other spelling, and for a range that no chunk can have.
+    pub fn parse(prefix: &str, text: &str) -> Result<Self, NameError> {
+        let range = text.strip_prefix(prefix).and_then(|rest| rest.strip_prefix('_'));
+        let (range, committed) = strip_committed(range.ok_or(NameError)?);
+        let name = match range.split_once('-') {
+            Some((first, last)) => Self::complete(number(first)?, number(last)?, committed),
+            None if committed => return Err(NameError),
+            None => Self::open(number(range)?),
+        };
+        let last = name.last.unwrap_or(name.first);
+        (name.first <= last && last < MAX_SEQNO).then_some(name).ok_or(NameError)
+    }
+}
+
 impl fmt::Display for ChunkName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ledger_{}", self.first)?;
-        if let Some(last) = self.last {
-            write!(f, "-{last}")?;
-        }
-        f.write_str(if self.committed { COMMITTED } else { "" })
+        f.write_str(&self.text("ledger"))
     }
 }
 
@@ -53,21 +90,14 @@ impl FromStr for ChunkName {
     type Err = NameError;
 
     fn from_str(text: &str) -> Result<Self, NameError> {
-        let range = text.strip_prefix("ledger_").ok_or(NameError)?;
-        let (range, committed) = match range.strip_suffix(COMMITTED) {
-            Some(range) => (range, true),
-            None => (range, false),
-        };
-        let (first, last) = match range.split_once('-') {
-            Some((first, last)) => (number(first)?, Some(number(last)?)),
-            None => (number(range)?, None),
-        };
-        let ordered = first >= 1 && last.is_none_or(|last| first <= last);
-        if !ordered || (committed && last.is_none()) {
-            return Err(NameError);
-        }
-        Ok(Self { first, last, committed })
+        let name = Self::parse("ledger", text)?;
+        (name.first > 0).then_some(name).ok_or(NameError)
     }
+}
+
+/// A name without its suffix `.committed`, and whether it has one.
+fn strip_committed(text: &str) -> (&str, bool) {
+    text.strip_suffix(COMMITTED).map_or((text, false), |rest| (rest, true))
 }
 
 /// The name of a snapshot file: `snapshot_<seqno>_<evidence seqno>[.committed]`.
@@ -93,10 +123,7 @@ impl FromStr for SnapshotName {
 
     fn from_str(text: &str) -> Result<Self, NameError> {
         let range = text.strip_prefix("snapshot_").ok_or(NameError)?;
-        let (range, committed) = match range.strip_suffix(COMMITTED) {
-            Some(range) => (range, true),
-            None => (range, false),
-        };
+        let (range, committed) = strip_committed(range);
         let (seqno, evidence) = range.split_once('_').ok_or(NameError)?;
         let (seqno, evidence) = (number(seqno)?, number(evidence)?);
         if seqno == 0 || evidence <= seqno {

@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_ledger::ccf::entry::leaf_of;
+use quorate_ledger::ccf::files::ChunkName;
 use quorate_ledger::ccf::signature::{Signature, is_signature, tree_of};
 use quorate_ledger::ccf::{Head, Transaction, Tree};
 
@@ -23,7 +24,7 @@ use crate::disk::Disk;
 use crate::error::{Corruption, StoreError};
 
 use super::files::{Chunk, read_whole, table_offset};
-use super::names::ChunkName;
+use super::names::FileName as _;
 
 /// Committed chunks that are remembered; of more, the highest are looked for again each time.
 const MAX_KNOWN: usize = 65_536;
@@ -62,7 +63,7 @@ impl<D: Disk> Archive<D> {
         let mut found = with(&known, seqno);
         // A known file may have been removed.
         if let Some((name, place)) = found
-            && !self.places[place].exists(&name.text())?
+            && !self.places[place].exists(&name.to_string())?
         {
             found = None;
         }
@@ -73,7 +74,7 @@ impl<D: Disk> Archive<D> {
         let Some((name, place)) = found else { return Ok(None) };
         let disk = &self.places[place];
         let Some(last) = name.last else { return Ok(None) };
-        let end = table_offset(disk, &name.text(), name, last)?;
+        let end = table_offset(disk, &name.to_string(), name, last)?;
         Ok(Some((Chunk::complete(name, last, end), disk)))
     }
 
@@ -88,7 +89,7 @@ impl<D: Disk> Archive<D> {
         {
             return Ok(Arc::clone(chunk));
         }
-        let path = found.name.text();
+        let path = found.name.to_string();
         let entries = read_whole(place, &path, &found)?;
         check_signed(&path, found.name.first, &entries)?;
         let chunk = Arc::new(found);
@@ -136,7 +137,7 @@ impl<D: Disk> Archive<D> {
 
 /// The view of the last entry of a chunk. Fails unless signatures cover all its entries.
 fn newest(place: &impl Disk, name: ChunkName, last: u64) -> Result<u64, StoreError> {
-    let path = name.text();
+    let path = name.to_string();
     let chunk = Chunk::complete(name, last, table_offset(place, &path, name, last)?);
     let entries = read_whole(place, &path, &chunk)?;
     check_signed(&path, name.first, &entries)?;

@@ -3,6 +3,7 @@
 //! [`check`] looks at the structure only. [`check_entries`] reads what the entries say, and checks the
 //! signatures over them.
 
+use quorate_ledger::ccf::files::ChunkName;
 use quorate_ledger::ccf::snapshot::{self, Snapshot};
 use quorate_ledger::ccf::validate::{EcVerifier, Validator};
 
@@ -16,9 +17,9 @@ use super::archive::Archive;
 use super::entry::Header;
 use super::files::{CHUNK_HEADER, Chunk, MAX_FILE, Survey, read_table};
 use super::journal::{FILES, Journal};
-use super::names::ChunkName;
+use super::names::FileName as _;
 use super::recovery::Replayed;
-use super::{JOURNAL_SIZE, SnapshotName, mark, snapshots};
+use super::{JOURNAL_SIZE, SnapshotName, mark};
 
 const REJOIN: &str = "the node must rejoin: what is missing may have been acknowledged";
 const SNAPSHOT: &str = "remove it: another one, or the ledger, serves";
@@ -43,7 +44,7 @@ pub(crate) fn check<D: Disk>(disk: &D, archive: &Archive<D>) -> Result<Report, D
         Err(StoreError::Corrupt(damage)) => report.problems.push(Problem::new(damage, REJOIN)),
         Err(StoreError::Disk(error)) => return Err(error),
     }
-    for name in snapshots::list(disk)? {
+    for name in SnapshotName::list(disk)? {
         report.files += 1;
         if disk.len(&name.path())? == 0 {
             let damage = Corruption::new(&name.path(), 0, Some(name.seqno), "the file is empty");
@@ -104,7 +105,7 @@ fn validator_after(
     if base == 0 {
         return Ok(Some(Validator::new(EcVerifier, None)));
     }
-    let names = snapshots::list(disk)?;
+    let names = SnapshotName::list(disk)?;
     // An install that was interrupted has left the snapshot of `base` without the suffix.
     let usable = |name: &&SnapshotName| name.seqno == base || name.committed && name.seqno > base;
     let Some(name) = names.iter().find(usable) else { return Ok(None) };

@@ -23,7 +23,7 @@ impl<D: Disk> SignedLog<D> {
     /// log has a committed one. Entries appended before the error stay.
     pub fn take_archived(&mut self, found: &mut Recovered) -> Result<(), StoreError> {
         while let Some((chunk, place)) = self.archive.find(self.last + 1)? {
-            let (path, first, last) = (chunk.name.text(), chunk.name.first, chunk.last);
+            let (path, first, last) = (chunk.name.to_string(), chunk.name.first, chunk.last);
             let entries = read_whole(place, &path, &chunk)?;
             self.archive.proven(chunk, place)?;
             self.take(&path, first, entries)?;

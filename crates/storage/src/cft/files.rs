@@ -16,6 +16,8 @@ mod survey;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use quorate_ledger::ccf::files::ChunkName;
+
 use crate::chunk::read_all;
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, StoreError};
@@ -25,7 +27,7 @@ use self::chunk::{bad_entry, push, read_all_slots, read_slots};
 pub(crate) use self::survey::Survey;
 use super::archive::Archive;
 use super::entry::{self, CHUNK_ENDS, CHUNK_STARTS, Header};
-use super::names::{ChunkName, DIR};
+use super::names::{DIR, FileName as _};
 use super::sums::Spans;
 
 /// Bytes of a buffer that are kept for the next write.
@@ -248,7 +250,7 @@ impl Files {
         };
         match (archive.find(from)?, absent) {
             (Some((found, place)), _) => {
-                let path = found.name.text();
+                let path = found.name.to_string();
                 let part = (from, to, room);
                 match chunk {
                     // It was here, and was replayed from there or from here: so it must be.

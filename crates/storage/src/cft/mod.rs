@@ -62,6 +62,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use quorate_consensus::core::Durable;
 use quorate_consensus::raft::{LogRecord, NodeId};
 use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::ccf::files::ChunkName;
 use quorate_ledger::mutants::{Mutant, mutated};
 use rand_chacha::ChaCha20Rng;
 use rand_core::Rng;
@@ -76,9 +77,9 @@ pub use self::entry::is_framed;
 use self::files::{Files, Survey};
 use self::journal::{Checkpoint, Journal};
 pub use self::member::{MemberLog, Watch};
-use self::names::ChunkName;
+use self::names::FileName as _;
 pub use self::reader::Reader;
-pub use self::snapshots::SnapshotName;
+pub use quorate_ledger::ccf::files::SnapshotName;
 
 /// The log makes a checkpoint when the journal has this many bytes, or up to half of them less.
 pub const JOURNAL_SIZE: u64 = 4 << 20;
@@ -581,7 +582,7 @@ impl<D: Disk> SignedLog<D> {
         let chunks = self.files.chunks().iter().filter(|_| !self.suspect);
         chunks
             .map(|chunk| ChunkInfo {
-                name: chunk.name.text(),
+                name: chunk.name.to_string(),
                 first: chunk.name.first,
                 last: chunk.last,
                 size: chunk.len(),
@@ -602,7 +603,7 @@ impl<D: Disk> SignedLog<D> {
         offset: u64,
         len: usize,
     ) -> Result<Option<Vec<u8>>, StoreError> {
-        match ChunkName::parse(name) {
+        match name.parse::<ChunkName>().ok() {
             Some(name) => tolerate_missing(self.disk.read(&name.path(), offset, len)),
             None => Ok(None),
         }
@@ -630,7 +631,7 @@ impl<D: Disk> SignedLog<D> {
     /// # Errors
     /// The disk's.
     pub fn snapshots(&self) -> Result<Vec<SnapshotName>, StoreError> {
-        Ok(snapshots::list(&self.disk)?)
+        Ok(SnapshotName::list(&self.disk)?)
     }
 
     /// Length of a snapshot in bytes; `None` if there is none of that name.

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use quorate_ledger::ccf::files::ChunkName;
+
 use super::archive::Archive;
 use super::files::{Chunk, read_whole, table_offset};
-use super::names::ChunkName;
+use super::names::FileName as _;
 use crate::disk::{Disk, DiskError};
 use crate::error::StoreError;
 
@@ -54,7 +56,7 @@ impl<D: Disk> Reader<D> {
             }
             None => match self.archive.find(from)? {
                 Some((chunk, place)) => {
-                    (chunk.name.first, read_whole(place, &chunk.name.text(), &chunk)?)
+                    (chunk.name.first, read_whole(place, &chunk.name.to_string(), &chunk)?)
                 }
                 None => return Ok(Vec::new()),
             },

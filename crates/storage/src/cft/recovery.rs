@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use quorate_consensus::raft::NodeId;
+use quorate_ledger::ccf::files::ChunkName;
 
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, OpenError, StoreError};
@@ -12,7 +13,7 @@ use crate::error::{Corruption, OpenError, StoreError};
 use super::archive::Archive;
 use super::files::{self, Survey};
 use super::journal::{Checkpoint, Generation, Journal, Op};
-use super::names::ChunkName;
+use super::names::FileName as _;
 use super::{DIRS, Options, Recovered, SignedLog, SnapshotName, mark, secrets, snapshots};
 
 /// What the journal says.
@@ -202,12 +203,12 @@ impl<D: Disk> SignedLog<D> {
     /// The snapshot that the log begins after has the name of a committed one, even if its install
     /// was interrupted; the snapshots there are.
     fn finish_install(&mut self) -> Result<Vec<SnapshotName>, StoreError> {
-        let names = snapshots::list(&self.disk)?;
+        let names = SnapshotName::list(&self.disk)?;
         let fresh = names.iter().find(|name| name.seqno == self.base && !name.committed);
         if let Some(name) = fresh {
             self.commit_snapshot(*name)?;
             self.disk.sync_dir(snapshots::DIR)?;
-            return Ok(snapshots::list(&self.disk)?);
+            return Ok(SnapshotName::list(&self.disk)?);
         }
         Ok(names)
     }

@@ -7,9 +7,10 @@ use quorate_consensus::core::Durable as _;
 use quorate_consensus::raft::durable::{Log as _, SnapshotFile};
 use quorate_consensus::raft::{Entry, Kind, LogRecord, NodeId};
 use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::ccf::files::ChunkName;
 use rand_chacha::ChaCha20Rng;
 
-use super::names::ChunkName;
+use super::names::FileName;
 use super::{MemberLog, Options, Recovered, SignedLog, SnapshotName, Watch, journal};
 use crate::error::{OpenError, StoreError};
 use crate::testing::{Fault, MemDisk, below, rng};
@@ -518,8 +519,8 @@ fn snapshots_are_whole_or_absent_and_pruned() {
     log.write_snapshot(name(30), &[31; 50]).expect("writes");
     log.prune_snapshots(1).expect("prunes");
     assert_eq!(log.snapshots(), Ok(vec![name(30)]));
-    assert_eq!(SnapshotName::parse("snapshot_30_32.tmp"), None);
-    assert_eq!(SnapshotName::parse("snapshot_030_32"), None);
+    assert_eq!("snapshot_30_32.tmp".parse::<SnapshotName>().ok(), None);
+    assert_eq!("snapshot_030_32".parse::<SnapshotName>().ok(), None);
 }
 
 #[test]

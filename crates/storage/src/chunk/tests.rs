@@ -1,10 +1,10 @@
-use super::{ChunkLog, ChunkName, STEP, Span, step};
+use super::{ChunkLog, STEP, Span, parse_name, step};
 use crate::entry;
 use crate::testing::MemDisk;
 
 #[test]
 fn names_are_read_only_in_the_written_form() {
-    let parse = |text| ChunkName::parse("ledger", text).map(|n| (n.first, n.last));
+    let parse = |text| parse_name("ledger", text).map(|n| (n.first, n.last));
     assert_eq!(parse("ledger_1"), Some((1, None)));
     assert_eq!(parse("ledger_1-7.committed"), Some((1, Some(7))));
     for other in [

@@ -125,9 +125,9 @@ pub async fn find_snapshot(target: Target, params: Params) -> Served {
     let since = since(&params, 0)?;
     let names = names(vec![target.service.dir().join(SNAPSHOTS)]).await?;
     let committed =
-        names.iter().filter_map(|name| SnapshotName::parse(name)).filter(|n| n.committed);
+        names.iter().filter_map(|name| name.parse::<SnapshotName>().ok()).filter(|n| n.committed);
     match committed.max().filter(|name| name.seqno > since) {
-        Some(name) => moved(format!("{}/node/snapshot/{}", target.root, name.text())),
+        Some(name) => moved(format!("{}/node/snapshot/{}", target.root, name.to_string())),
         None => match at_leader(&target, &format!("/node/snapshot?since={since}")) {
             Some(elsewhere) => moved(elsewhere),
             None => Err(Refusal::not_found(format!("there is no snapshot after entry {since}"))
@@ -140,7 +140,7 @@ pub async fn find_snapshot(target: Target, params: Params) -> Served {
 pub async fn snapshot_file(target: Target, request: Request) -> Served {
     let name = target.parameter("name").to_owned();
     let path = target.service.dir().join(SNAPSHOTS).join(&name);
-    if !SnapshotName::parse(&name).is_some_and(|name| name.committed) || !path.is_file() {
+    if !name.parse::<SnapshotName>().is_ok_and(|name| name.committed) || !path.is_file() {
         return Err(Refusal::not_found(format!("there is no committed snapshot {name}"))
             .hint("GET /node/snapshot leads to the latest one"));
     }

@@ -77,15 +77,15 @@ impl Cleanup {
         let mut removed = Removed::default();
         let mut snapshots: Vec<SnapshotName> = names(&self.dir.join(SNAPSHOTS))?
             .iter()
-            .filter_map(|name| SnapshotName::parse(name))
+            .filter_map(|name| name.parse::<SnapshotName>().ok())
             .filter(|name| name.committed)
             .collect();
         snapshots.sort_unstable();
         let newest = snapshots.last().map(|name| name.seqno);
         snapshots.truncate(snapshots.len().saturating_sub(self.max_snapshots));
         for name in snapshots {
-            remove(&self.dir.join(SNAPSHOTS).join(name.text()))?;
-            removed.snapshots.push(name.text());
+            remove(&self.dir.join(SNAPSHOTS).join(name.to_string()))?;
+            removed.snapshots.push(name.to_string());
         }
         if let Some(most) = self.max_chunks {
             self.remove_chunks(most, newest, &mut removed)?;

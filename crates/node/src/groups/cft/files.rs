@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_ledger::ccf::files::ChunkName;
 use quorate_ledger::ids::GroupId;
 
 /// Folder of ledger files in a member's directory.
@@ -12,15 +13,8 @@ pub const SNAPSHOTS: &str = "snapshots";
 /// The first and the last entry of a committed ledger file, according to its name.
 #[must_use]
 pub fn committed_chunk(name: &str) -> Option<(u64, u64)> {
-    let range = name.strip_prefix("ledger_")?.strip_suffix(".committed")?;
-    let (first, last) = range.split_once('-')?;
-    let number = |text: &str| {
-        let digits = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-        let number: u64 = digits.then(|| text.parse().ok())??;
-        (number.to_string() == text).then_some(number)
-    };
-    let (first, last) = (number(first)?, number(last)?);
-    (0 < first && first <= last).then_some((first, last))
+    let name = name.parse::<ChunkName>().ok().filter(|name| name.committed)?;
+    Some((name.first, name.last?))
 }
 
 /// The folder of a group in each of the read-only directories.

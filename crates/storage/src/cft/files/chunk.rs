@@ -5,11 +5,13 @@
 use std::ops::Range;
 use std::sync::OnceLock;
 
+use quorate_ledger::ccf::files::ChunkName;
+
 use crate::disk::Disk;
 use crate::error::{Corruption, StoreError};
 
 use super::super::entry::{self, Header};
-use super::super::names::ChunkName;
+use super::super::names::FileName as _;
 use super::super::sums::{Slot, Spans};
 
 /// Length of a chunk's header.

@@ -3,13 +3,15 @@
 
 use std::sync::Arc;
 
+use quorate_ledger::ccf::files::ChunkName;
+
 use crate::chunk::read_all;
 use crate::disk::Disk;
 use crate::error::{Corruption, StoreError};
 
 use super::super::archive::Archive;
 use super::super::entry::{self, CHUNK_ENDS, CHUNK_STARTS, Header};
-use super::super::names::{ChunkName, DIR};
+use super::super::names::{DIR, FileName as _};
 use super::super::sums::Slot;
 use super::chunk::{
     CHUNK_HEADER, Chunk, MAX_FILE, bad_entry, check_table, last_flags, push, read_complete,
@@ -101,7 +103,7 @@ impl Survey {
             && chunk.last <= last
         {
             let known = known.iter().find(|known| known.name.first == next);
-            let path = chunk.name.text();
+            let path = chunk.name.to_string();
             next = chunk.last + 1;
             self.chunks.push(as_known(chunk, known, &path)?);
         }
@@ -244,7 +246,7 @@ impl Survey {
                     let (there, first) = (disk.exists(&own)?, chunk.name.first);
                     let archived = if there { None } else { archive.find(first)? };
                     read = match archived {
-                        Some((_, place)) => read_complete(place, &chunk.name.text(), chunk)?,
+                        Some((_, place)) => read_complete(place, &chunk.name.to_string(), chunk)?,
                         None => read_complete(disk, &own, chunk)?,
                     };
                     &read

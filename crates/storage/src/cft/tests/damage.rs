@@ -257,7 +257,7 @@ fn what_rots_under_a_running_log_is_never_read() {
         assert!(reads_the_truth(&log, &model).is_empty());
         assert!(!log.is_damaged());
         for (name, bytes) in ledger(&disk) {
-            let chunk = ChunkName::parse(&name["ledger/".len()..]).expect("a chunk");
+            let chunk = name["ledger/".len()..].parse::<ChunkName>().expect("a chunk");
             let (header, _) = bytes.split_first_chunk().expect("a header");
             let end = match u64::from_le_bytes(*header) {
                 0 => bytes.len(),
@@ -305,7 +305,7 @@ fn an_entry_that_no_signature_covers_yet_is_known_after_a_restart() {
         drop(log);
         // Committed: 30. Complete are 29-35 and more, open is 57.
         for (name, bytes) in ledger(&disk) {
-            let chunk = ChunkName::parse(&name["ledger/".len()..]).expect("a chunk");
+            let chunk = name["ledger/".len()..].parse::<ChunkName>().expect("a chunk");
             for at in 8..bytes.len() {
                 let hit = chunk.first + ((at - 8) / 60) as u64;
                 let last = chunk.last.unwrap_or(model.last()).min(model.last());
