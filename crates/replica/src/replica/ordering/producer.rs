@@ -125,9 +125,10 @@ impl<C: Core> Producing<C> {
     }
 
     /// Since when this producer has waited for the others; `None` while it has yet to propose.
+    /// Without a core it waits for their answers (REC-1).
     pub(super) fn awaits_others_since(&self) -> Option<Time> {
-        let has_proposed = self.core.as_ref()?.appetite() == Appetite::Full;
-        has_proposed.then(|| self.last_busy())
+        let waits = self.core.as_ref().is_none_or(|core| core.appetite() == Appetite::Full);
+        waits.then(|| self.last_busy())
     }
 
     /// STA-1: when the next status is due.

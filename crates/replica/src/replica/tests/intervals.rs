@@ -66,3 +66,19 @@ fn the_owner_removes_a_dead_producer_though_the_interval_is_a_week() {
     assert!(took < 120_000, "it took {took} ms");
     assert_eq!(net.nodes[0].driver().replica().view().map(|v| v.protocol), Some(Protocol::Poa));
 }
+
+#[test]
+fn an_owner_that_restarts_still_removes_a_dead_producer() {
+    for interval_ms in [1_000, WEEK_MS] {
+        let mut net = Net::with_committee(2, 2, 77);
+        change_interval(&mut net, 2, interval_ms);
+        net.kill(1);
+        net.kill(0);
+        net.start(0);
+        net.run_for(30_000);
+        assert!(net.nodes[0].driver().status().silence.is_some(), "REC-1: it waits for an answer");
+        change_interval(&mut net, 1, 2_000);
+        let post = net.post(0, "{\"n\":1}");
+        net.run_until("the owner orders alone", |net| net.nodes[0].has(&post));
+    }
+}
