@@ -275,6 +275,44 @@ fn nothing_in_the_tree_is_on_the_list_of_refused_crates_or_from_elsewhere() {
     }
 }
 
+/// The paths and texts of the source files of a crate, without the files of tests.
+fn sources(name: &str) -> Vec<(String, String)> {
+    let crates = root().join("crates");
+    let files = rust_files(&crates.join(name).join("src")).into_iter().map(|file| {
+        let path = file.strip_prefix(&crates).expect("a file of a crate").display().to_string();
+        (path, std::fs::read_to_string(&file).expect("a source file can be read"))
+    });
+    files.filter(|(path, _)| !path.contains("test")).collect()
+}
+
+/// The constants `MAX_*` of a module whose values name no other constant.
+fn chosen_limits(text: &str) -> Vec<&str> {
+    let names_constant = |value: &str| {
+        value.as_bytes().windows(2).any(|pair| pair.iter().all(u8::is_ascii_uppercase))
+    };
+    let items = text.lines().filter(|line| line.starts_with("pub") || line.starts_with("const"));
+    let constants = items.filter_map(|line| line.split_once("const ")?.1.split_once(" = "));
+    let chosen =
+        constants.filter(|(name, value)| name.starts_with("MAX_") && !names_constant(value));
+    chosen.map(|(name, _)| name).collect()
+}
+
+#[test]
+fn limits_are_in_the_files_for_limits() {
+    for name in ["crypto", "ledger", "consensus", "replica", "storage", "node"] {
+        let mut count = 0;
+        for (path, text) in sources(name) {
+            let limits = chosen_limits(&text);
+            assert!(
+                limits.is_empty() || path.ends_with("/limits.rs"),
+                "move {limits:?} from {path} to the nearest limits.rs"
+            );
+            count += limits.len();
+        }
+        assert!(count > 0, "{name} has no limits");
+    }
+}
+
 fn rust_files(dir: &std::path::Path) -> Vec<std::path::PathBuf> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(dir).expect("a source directory can be read") {

@@ -80,3 +80,7 @@ pub const MAX_RAFT_MEMBERS: usize = 1_000;
 
 /// Linearizable reads that wait. Further ones are refused.
 pub const MAX_RAFT_READS: usize = 65_536;
+
+/// Longest timeout of Mod-SMaRt, in milliseconds. The group makes progress only while an epoch,
+/// with the synchronization before it, takes less.
+pub const MAX_TIMEOUT_MS: u64 = 60_000;

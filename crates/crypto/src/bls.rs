@@ -38,14 +38,12 @@ use zeroize::Zeroizing;
 
 use crate::cipher::{self, SymmetricKey};
 use crate::hash::{Digest, Hasher};
+pub use crate::limits::MAX_MEMBERS;
 use crate::threshold::{CombineError, Joint, NodeIndex, OpenError, Purpose, Share, Threshold};
 
 mod generation;
 
 pub use generation::BlsGeneration;
-
-/// Most members a committee can have.
-pub const MAX_MEMBERS: usize = 128;
 
 /// In front of the public key material and of the secret keys: this layout.
 const LAYOUT: u8 = 1;

@@ -13,12 +13,8 @@ use coset::{
 
 use crate::ec::{Curve, EcKey, EcPublic};
 use crate::hash::{Digest, sha256, sha256_concat};
-
-/// Longest signature or receipt read, in bytes.
-pub const MAX_COSE: usize = 64 * 1024;
-/// Most steps of a path, and most proofs in a receipt.
-const MAX_PATH: usize = 64;
-const MAX_PROOFS: usize = 16;
+pub use crate::limits::MAX_COSE;
+use crate::limits::{MAX_COSE_PATH, MAX_COSE_PROOFS};
 
 const CWT_CLAIMS: i64 = 15;
 const CWT_ISSUER: i64 = 1;
@@ -255,7 +251,7 @@ fn inclusions(header: &Header) -> Result<Vec<Inclusion>, CoseError> {
     let [(Label::Int(VDP), Value::Map(proofs))] = &header.rest[..] else { return Err(malformed) };
     let [(label, Value::Array(proofs))] = &proofs[..] else { return Err(malformed) };
     let wanted = Value::Integer(INCLUSION.into());
-    if *header != only || *label != wanted || proofs.is_empty() || proofs.len() > MAX_PROOFS {
+    if *header != only || *label != wanted || proofs.is_empty() || proofs.len() > MAX_COSE_PROOFS {
         return Err(malformed);
     }
     proofs.iter().map(|proof| inclusion(proof).ok_or(malformed)).collect()
@@ -273,7 +269,7 @@ fn inclusion(proof: &Value) -> Option<Inclusion> {
     };
     if *leaf_label != Value::Integer(LEAF.into())
         || *path_label != Value::Integer(PATH.into())
-        || path.len() > MAX_PATH
+        || path.len() > MAX_COSE_PATH
     {
         return None;
     }

@@ -16,11 +16,7 @@ use reed_solomon_simd::ReedSolomonEncoder;
 use reed_solomon_simd::rate::{DefaultRate, Rate as _, RateDecoder as _};
 
 use self::engine::SmallCodes;
-
-/// Most shards a text can have.
-pub const MAX_SHARDS: usize = 256;
-/// Longest text, in bytes.
-pub const MAX_DATA: usize = 64 << 20;
+pub use crate::limits::{MAX_DATA, MAX_SHARDS};
 
 /// Length of the length in front of the data.
 const PREFIX: usize = 4;

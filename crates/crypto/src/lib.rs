@@ -25,6 +25,7 @@ pub mod erasure;
 pub mod ethereum;
 pub mod hash;
 pub mod keygen;
+pub mod limits;
 pub mod mac;
 pub mod made;
 pub mod member;

@@ -25,6 +25,7 @@ use zeroize::Zeroizing;
 
 use crate::cipher::{self, SymmetricKey};
 use crate::hash::Hasher;
+pub use crate::limits::{MAX_RECIPIENTS, MAX_WORK_FACTOR};
 use crate::made;
 
 const PUBLIC_PREFIX: Hrp = Hrp::parse_unchecked("age");
@@ -35,11 +36,6 @@ pub const SEAL_TO_OVERHEAD: usize = 32 + cipher::OVERHEAD;
 /// Work factor (log2 of scrypt's N) of [`seal_with_password`] if none is asked for: about a second
 /// and 256 MiB.
 pub const DEFAULT_WORK_FACTOR: u8 = 18;
-/// Highest work factor: opening must not be made to cost more than about 1 GiB.
-pub const MAX_WORK_FACTOR: u8 = 20;
-/// Largest number of members to whom a file is encrypted. A reader tries its key on the part of one
-/// member after the other, because nothing tells which part is its own.
-pub const MAX_RECIPIENTS: usize = 512;
 
 /// How every age file begins.
 const HEADER: &[u8] = b"age-encryption.org/v1\n";

@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 
 use rand_core::CryptoRng;
 
+pub use crate::limits::MAX_SHARE;
+
 /// Position of a member in its view's ordered committee, starting at 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct NodeIndex(pub u16);
@@ -46,9 +48,6 @@ pub type Share = Vec<u8>;
 /// The joint signature over a target, in the scheme's own encoding. Self-verifying: anyone with the
 /// view's public key material can check it, so it may be forwarded by anyone.
 pub type Joint = Vec<u8>;
-
-/// Longest encoding of a share or of a joint signature, in bytes.
-pub const MAX_SHARE: usize = 128;
 
 /// What [`Threshold::seal`] adds to the length of a plaintext, at most, in bytes.
 pub const SEAL_OVERHEAD: usize = 512;

@@ -15,9 +15,8 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use crate::ec::{Curve, EcKey, EcPublic};
 use crate::hash::Hasher;
+pub use crate::limits::MAX_PEM;
 
-/// Longest certificate read, in bytes of PEM.
-pub const MAX_PEM: usize = 8 * 1024;
 /// Common name of service certificates.
 pub const SERVICE_NAME: &str = "quorate service";
 /// Common name of node certificates.

@@ -7,6 +7,7 @@ use quorate_crypto::hash::{Digest, sha256};
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 
 use crate::ids::GroupId;
+pub use crate::limits::{MAX_ENCRYPT_KEY, MAX_MEMO};
 use crate::proto::{ActionType, AnnounceContent, AnnounceItem, AnnounceType};
 
 /// Memo of the owner's own announcement, made with the group.
@@ -14,11 +15,6 @@ pub const OWNER_MEMO: &str = "owner announce as the first group producer";
 
 /// Memo of the owner as the group's first producer in the consensus info (quorum's spelling).
 pub const OWNER_PRODUCER_MEMO: &str = "Owner Registated as the first group producer";
-
-/// Longest memo, in bytes.
-pub const MAX_MEMO: usize = 4096;
-/// Longest encryption key text, in bytes.
-pub const MAX_ENCRYPT_KEY: usize = 256;
 
 /// Why an announcement is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

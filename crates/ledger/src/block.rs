@@ -17,17 +17,12 @@ use crate::codec::{
 };
 use crate::format::Format;
 use crate::ids::{BlockId, Epoch, GroupId, ViewNumber};
+pub use crate::limits::{MAX_CONTENT, MAX_TRXS};
 use crate::merkle::{MerkleTree, leaf_hash};
 use crate::proto::{ProtoBlock, Trx};
 use crate::result::{TrxResult, result_tree};
 use crate::trx::MAX_TRX;
 use crate::view::View;
-
-/// Most bytes of encoded trxs in a block.
-pub const MAX_CONTENT: usize = 900 * 1024;
-
-/// Most trxs in a block; those that are left stay in the pool.
-pub const MAX_TRXS: usize = 8192;
 
 /// What is hashed, linked and certified. Nothing in it depends on who built it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -26,6 +26,7 @@ use uuid::Uuid;
 
 use crate::format::Format;
 use crate::ids::{BlockId, Epoch, GroupId, ViewNumber};
+pub use crate::limits::{MAX_DEALER_LOG, MAX_NUMBER, MAX_PRODUCERS, MAX_TICK_COUNT, MAX_TICK_MS};
 use crate::proto::{
     ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResult, ChangeConsensusResultBundle,
     ConsensusContract, KeyMaterial,
@@ -39,17 +40,6 @@ pub use outcome::{ChangeError, ChangeResult};
 
 /// Epoch interval of the genesis view, in milliseconds.
 pub const GENESIS_TICK_MS: u64 = 1000;
-/// Most producers a request may list. Responses and dealer logs grow with the square of the
-/// committee and must fit one CONSENSUS trx.
-pub const MAX_PRODUCERS: usize = 50;
-/// Longest dealer log, in bytes.
-pub const MAX_DEALER_LOG: usize = 128 * 1024;
-/// Longest epoch interval or agreement round, in milliseconds: a week.
-pub const MAX_TICK_MS: u64 = 7 * 24 * 3600 * 1000;
-/// Most agreement rounds.
-pub const MAX_TICK_COUNT: u64 = 1_000_000;
-/// Largest nonce and first epoch: what a JSON number carries exactly, and far from overflow.
-pub const MAX_NUMBER: u64 = 1 << 53;
 
 impl ChangeConsensusReq {
     /// What the owner signs.

@@ -10,14 +10,10 @@ use crate::announce::{self, AnnounceError};
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::genesis::GenesisBlock;
 use crate::ids::GroupId;
+use crate::limits::MAX_ANNOUNCE;
+pub use crate::limits::{MAX_APP_KEY, MAX_NAME};
 use crate::proto::{ActionType, AnnounceItem, AnnounceType, ChangeConsensusResultBundle};
 use crate::view::{ChainError, GenesisLink, MAX_BUNDLE, Protocol, View};
-
-/// Longest group name, in bytes: 100 characters, as the API checks.
-pub const MAX_NAME: usize = 400;
-/// Longest application key, in bytes: 20 characters, as the API checks.
-pub const MAX_APP_KEY: usize = 80;
-const MAX_ANNOUNCE: usize = 16 * 1024;
 
 /// Who may read the posts of a group (`encryption_type`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]

@@ -43,6 +43,7 @@ pub mod genesis;
 pub mod group;
 pub mod ids;
 pub mod json;
+pub mod limits;
 pub mod merkle;
 pub mod mutants;
 pub mod parallel;

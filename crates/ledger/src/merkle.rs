@@ -6,8 +6,7 @@
 
 use quorate_crypto::hash::{Digest, sha256, sha256_concat};
 
-/// Longest inclusion path: a tree of 2^32 leaves.
-pub const MAX_PATH: usize = 32;
+pub use crate::limits::MAX_PATH;
 
 /// Hash of a leaf.
 #[must_use]

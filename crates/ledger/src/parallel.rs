@@ -17,17 +17,9 @@ use quorate_crypto::member::MemberPublicKey;
 pub use self::finality::{FINAL_MAP, Final, MEMBERS_BYTES, key, read_members, write_members};
 pub use self::outcome::{MAX_OUTCOME, Outcome, Point, Results, agreement};
 use crate::ids::TrxId;
+pub use crate::limits::{MAX_MEMBERS, MAX_OUTCOMES, MAX_PARTS, MAX_TITLE};
 use crate::proto::{MapWriteBatch, ParallelAction, ParallelItem, ParallelPart};
 use crate::trx::{MapWriteError, check_map_writes};
-
-/// Longest title, in bytes.
-pub const MAX_TITLE: usize = 32;
-/// Most parts of a WRITE.
-pub const MAX_PARTS: usize = 20;
-/// Most outcomes in a COMMIT.
-pub const MAX_OUTCOMES: usize = 20;
-/// Most members of a parallel chain.
-pub const MAX_MEMBERS: usize = 64;
 
 /// Name of a parallel chain: 1 to [`MAX_TITLE`] lower-case letters, digits and hyphens.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

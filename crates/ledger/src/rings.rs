@@ -16,9 +16,7 @@ use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberPublicKey;
 
 use crate::ids::GroupId;
-
-/// Largest weight of a member.
-pub const MAX_WEIGHT: u8 = 16;
+pub use crate::limits::MAX_WEIGHT;
 
 /// A member that can be chosen.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

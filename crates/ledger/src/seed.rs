@@ -21,12 +21,8 @@ use uuid::Uuid;
 use crate::genesis::GenesisBlock;
 use crate::group::{Encryption, GroupDescriptor, MAX_APP_KEY, MAX_NAME};
 use crate::ids::GroupId;
+pub use crate::limits::{MAX_SEED, MAX_URLS};
 use crate::view::Protocol;
-
-/// Longest seed URL read, in bytes.
-pub const MAX_SEED: usize = 16 * 1024;
-/// Most chain URLs in a seed.
-pub const MAX_URLS: usize = 16;
 
 const PREFIX: &str = "rum://seed?";
 /// What Go's query escaping leaves as it is, beside letters and digits; it writes a space as `+`.

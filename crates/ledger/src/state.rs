@@ -17,17 +17,7 @@ use quorate_crypto::hash::{Digest, Hasher};
 pub use self::key::Key;
 use self::small_map::SmallMap;
 use crate::codec::{Canonical, CodecError, Reader, Writer};
-
-/// Longest map name, in bytes.
-pub const MAX_MAP_NAME: usize = 128;
-/// Longest key, in bytes.
-pub const MAX_KEY: usize = 1024;
-/// Longest value, in bytes: a block's content fits.
-pub const MAX_VALUE: usize = 1024 * 1024;
-/// Most writes in a set.
-pub const MAX_WRITES: usize = 65_536;
-/// Most entries of a snapshot.
-pub const MAX_ENTRIES: usize = 64 * 1024 * 1024;
+pub use crate::limits::{MAX_ENTRIES, MAX_KEY, MAX_MAP_NAME, MAX_VALUE, MAX_WRITES};
 
 /// A value, shared between state, snapshots and readers.
 pub type Value = Arc<[u8]>;

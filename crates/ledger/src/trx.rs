@@ -13,6 +13,7 @@ use rand_core::CryptoRng;
 
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::ids::{GroupId, TrxId};
+pub use crate::limits::{MAX_CLOCK_ERROR_NS, MAX_MAP_WRITES};
 use crate::proto::{MapWriteBatch, MapWriteOp, Trx};
 use crate::state::{self, WriteError};
 
@@ -20,10 +21,6 @@ pub use crate::proto::TrxType;
 
 /// The one version there is.
 pub const VERSION: &str = "2.0.0";
-
-/// Largest difference between a member's clock and the time of the blocks, in nanoseconds: a day, and an hour
-/// for the time between signing a trx and ordering it.
-pub const MAX_CLOCK_ERROR_NS: i64 = 25 * 3_600 * 1_000_000_000;
 
 /// How long after signing it a trx of ours expires, in nanoseconds. Producers compare the expiry with the
 /// time of the block (TRX-2), which the member does not know. Twice the largest error of its clock leaves the
@@ -275,9 +272,6 @@ pub fn encrypt_payload(key: &SymmetricKey, rng: &mut impl CryptoRng, payload: &[
 pub fn decrypt_payload(key: &SymmetricKey, data: &[u8]) -> Result<Vec<u8>, cipher::OpenError> {
     cipher::open(key, &[], data)
 }
-
-/// Most writes of one MAP_WRITE trx.
-pub const MAX_MAP_WRITES: usize = 1024;
 
 /// Why a MAP_WRITE payload is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

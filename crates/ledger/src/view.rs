@@ -24,6 +24,8 @@ use crate::codec::{
 use crate::format::Format;
 use crate::genesis::{GenesisBlock, GenesisError};
 use crate::ids::{BlockId, Epoch, GroupId, ViewNumber};
+use crate::limits::MAX_ID_TEXT;
+pub use crate::limits::{MAX_COMMITTEE, MAX_KEY_MATERIAL, MAX_LINKS};
 use crate::mutants::{Mutant, mutated};
 use crate::proto::ChangeConsensusResultBundle;
 use crate::receipt::{Receipt, ReceiptError};
@@ -33,16 +35,8 @@ mod succession;
 
 pub use succession::Succession;
 
-/// Largest committee of any view; a change request may list no more than
-/// [`change::MAX_PRODUCERS`].
-pub const MAX_COMMITTEE: usize = 100;
-/// Longest public key material, in bytes.
-pub const MAX_KEY_MATERIAL: usize = 64 * 1024;
 /// Longest encoded result bundle, in bytes: the data of a CONSENSUS trx.
 pub const MAX_BUNDLE: usize = crate::trx::Limits::REFERENCE.consensus_data;
-/// Most links of an exported view chain.
-pub const MAX_LINKS: usize = 16 * 1024;
-const MAX_ID_TEXT: usize = 64;
 
 /// Signatures that certify in a committee of `producers`: `2f + 1` with `f = (n - 1) / 3`.
 #[must_use]

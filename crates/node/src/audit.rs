@@ -11,14 +11,12 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::limits::MAX_AUDIT_FILE;
 use crate::private_file;
 use crate::token::{now, text_of};
 
 const CURRENT: &str = "audit.jsonl";
 const PREVIOUS: &str = "audit.1.jsonl";
-/// Size in bytes at which the current file replaces the previous one. A file holds some 15,000 records, and both
-/// are small enough to be part of every backup.
-const MAX_FILE: u64 = 4 << 20;
 
 /// One administrative act.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +56,7 @@ impl Record {
     pub fn store(&self, dir: &Path) -> io::Result<()> {
         let Self { act, caller, token_name, token_id, details, .. } = self;
         tracing::info!(act, caller, token_name, token_id, %details, "administrative act");
-        append(dir, self, MAX_FILE)
+        append(dir, self, MAX_AUDIT_FILE)
     }
 
     /// As [`Self::store`], for a running node. A full disk must not keep an operator from clearing a group, so a

@@ -17,12 +17,11 @@ use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::limits::MAX_PEER_CLOCKS;
+
 /// A clock counts as wrong if it differs by more than this. Message delays can explain smaller
 /// differences.
 const WRONG_MS: u64 = 10_000;
-/// Largest number of peers whose clocks are remembered. A new one replaces the one heard longest
-/// ago.
-const MAX_PEERS: usize = 64;
 /// How often the node asks peers for their time, in milliseconds.
 const ASK_EVERY_MS: i64 = 600_000;
 /// A peer that has not told its time for this long, in milliseconds, no longer counts.
@@ -120,7 +119,7 @@ impl Peers {
     }
 
     fn hear(&mut self, peer: PeerId, clock_ms: u64, now: Uptime) {
-        if self.clocks.len() >= MAX_PEERS && !self.clocks.contains_key(&peer) {
+        if self.clocks.len() >= MAX_PEER_CLOCKS && !self.clocks.contains_key(&peer) {
             let oldest = self.clocks.iter().min_by_key(|(_, (_, heard))| *heard).map(|(p, _)| *p);
             if let Some(oldest) = oldest {
                 self.clocks.remove(&oldest);
@@ -268,7 +267,7 @@ pub(crate) fn fault(last_block: i64) -> Option<String> {
 mod tests {
     use libp2p::PeerId;
 
-    use super::{Comparison, MAX_PEERS, Peers, STALE_MS, span};
+    use super::{Comparison, MAX_PEER_CLOCKS, Peers, STALE_MS, span};
 
     const NOW: u64 = 1_700_000_000_000;
     /// Uptime at [`NOW`].
@@ -330,10 +329,10 @@ mod tests {
     #[test]
     fn clocks_of_few_peers_are_kept() {
         let mut peers = Peers::new();
-        for n in 0..2 * MAX_PEERS as i64 {
+        for n in 0..2 * MAX_PEER_CLOCKS as i64 {
             peers.hear(PeerId::random(), NOW, UP + n);
         }
-        assert_eq!(peers.clocks.len(), MAX_PEERS);
+        assert_eq!(peers.clocks.len(), MAX_PEER_CLOCKS);
     }
 
     #[test]

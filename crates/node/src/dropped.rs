@@ -5,8 +5,7 @@ use std::sync::Arc;
 use quorate_replica::dropped::Dropped;
 use tokio::sync::broadcast;
 
-/// How many dropped trxs wait for a slow watcher. The node closes the websocket of a slower one.
-const MAX_WAITING: usize = 1_024;
+use crate::limits::MAX_DROPPED_EVENTS;
 
 /// The channel to which all groups of a node report their dropped trxs.
 #[derive(Clone)]
@@ -14,7 +13,7 @@ pub struct Drops(broadcast::Sender<Arc<Dropped>>);
 
 impl Default for Drops {
     fn default() -> Self {
-        Self(broadcast::Sender::new(MAX_WAITING))
+        Self(broadcast::Sender::new(MAX_DROPPED_EVENTS))
     }
 }
 

@@ -31,6 +31,7 @@ pub mod config;
 pub mod dropped;
 pub mod groups;
 pub mod keystore;
+mod limits;
 pub mod memory;
 pub mod node;
 pub mod open_files;

@@ -51,11 +51,11 @@ pub use address::address_of;
 pub use files::lock;
 pub(crate) use files::{Files, Record, make_private};
 use groups::stop_group;
+
+use crate::limits::MAX_GROUPS;
 pub(crate) use opening::ends_node;
 pub use unopened::Unopened;
 
-/// Largest number of groups that a node opens.
-const MAX_GROUPS: usize = 256;
 /// How long open HTTP requests may take to end when the node stops. Then they are cut off.
 const HTTP_STOP: Duration = Duration::from_secs(3);
 

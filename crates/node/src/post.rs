@@ -6,9 +6,7 @@
 
 use serde_json::value::RawValue;
 
-/// Most levels of arrays and objects in a post. Recursive parsers, such as those of PostgreSQL and
-/// Python, fail on texts that are much deeper.
-pub const MAX_DEPTH: usize = 128;
+pub use crate::limits::MAX_DEPTH;
 
 /// The post as JSON, if it follows the grammar of RFC 8259 and has at most [`MAX_DEPTH`] levels.
 #[must_use]

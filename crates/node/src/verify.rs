@@ -20,10 +20,9 @@ use quorate_replica::wire::{self, Inbound, InboundBlock, PacketError};
 use crate::groups::blocks::{Message, Port};
 use crate::p2p::{Incoming, Network, Source, Verdict};
 use queue::{Next, Queue};
-pub use recent::Recent;
 
-/// Largest number of threads. Checking takes little time, and the groups' threads need cores, too.
-const MAX_THREADS: usize = 8;
+use crate::limits::MAX_VERIFY_THREADS;
+pub use recent::Recent;
 
 enum Job {
     /// A packet for a group.
@@ -99,12 +98,13 @@ pub struct Verifier {
 }
 
 impl Verifier {
-    /// Starts as many threads as there are cores, up to `MAX_THREADS`.
+    /// Starts as many threads as there are cores, up to `MAX_VERIFY_THREADS`.
     ///
     /// # Errors
     /// The error of the operating system if no thread can be started.
     pub fn start(network: Network) -> std::io::Result<Self> {
-        let threads = std::thread::available_parallelism().map_or(1, usize::from).min(MAX_THREADS);
+        let threads =
+            std::thread::available_parallelism().map_or(1, usize::from).min(MAX_VERIFY_THREADS);
         let (queue, wake) = (Mutex::new(Queue::new(threads)), Condvar::new());
         let inner = Arc::new(Inner { queue, wake, network, threads });
         let threads = (0..threads)

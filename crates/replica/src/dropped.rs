@@ -11,14 +11,11 @@ use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::Trx;
 
-use crate::limits::{DROPPED_BYTES, DROPPED_TRXS};
+use crate::limits::{DROPPED_BYTES, DROPPED_TRXS, MAX_DROP_REASON};
 
 /// First part of the key of a note; the trx id follows. The topic is [`Topic::Group`], in which
 /// every release ignores keys that it does not know.
 pub(crate) const NOTE: &[u8] = b"dropped/";
-
-/// Longest reason that a note may have, in bytes. The rules give reasons of one line.
-const MAX_REASON: usize = 4_096;
 
 /// A trx that this node has accepted and no longer tries to have ordered.
 ///
@@ -47,7 +44,7 @@ impl Dropped {
 }
 
 impl Canonical for Dropped {
-    const MAX_BYTES: usize = 3 * 8 + 1 + 4 + MAX_REASON + Trx::MAX_BYTES;
+    const MAX_BYTES: usize = 3 * 8 + 1 + 4 + MAX_DROP_REASON + Trx::MAX_BYTES;
 
     fn write(&self, writer: &mut Writer) {
         writer.u64(self.number);
@@ -60,7 +57,7 @@ impl Canonical for Dropped {
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let (number, at, block) = (reader.u64()?, Time(reader.u64()?), BlockId(reader.u64()?));
-        let (expired, reason) = (reader.u8()? == 1, reader.text("reason", MAX_REASON)?);
+        let (expired, reason) = (reader.u8()? == 1, reader.text("reason", MAX_DROP_REASON)?);
         Ok(Self { number, at, block, expired, reason, trx: Trx::read(reader)? })
     }
 }

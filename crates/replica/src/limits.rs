@@ -203,3 +203,42 @@ pub const HANDOVER_LATEST_MS: u64 = 60_000;
 /// How long a group may make no progress, beyond its normal pauses, before it counts as standing still.
 /// Within this time a lost message is retransmitted, and a node restarts.
 pub const STANDSTILL_MS: u64 = 5_000;
+
+/// Longest reason in the note of a dropped trx, in bytes. The rules give reasons of one line.
+pub const MAX_DROP_REASON: usize = 4_096;
+
+/// Largest number of members from which a `bft` committee is chosen. A vote to add another one is
+/// refused.
+pub const MAX_MEMBERS: usize = 256;
+
+/// Largest number of parallel chains of a group. If the last ones are founded in one block, there
+/// can be a few more.
+pub const MAX_CHAINS: usize = 256;
+
+/// Largest number of proposals of a chain that wait for votes.
+pub const MAX_PROPOSALS: usize = 64;
+
+/// Largest number of transfers between the group and one chain in one block. Further ones fail.
+pub const MAX_TRANSFERS: usize = 64;
+
+/// Largest number of approved users. Every post has a part of 98 bytes for each of them. Besides the
+/// users, the owner and the sender read a post, so the number is below [`quorate_crypto::limits::MAX_RECIPIENTS`].
+pub const MAX_USERS: usize = 500;
+
+/// How many failed trxs the member of a parallel chain remembers. Their notes take less than 1 MiB
+/// of the journal.
+pub const MAX_FAILED: usize = 10_000;
+
+/// Largest number of blocks in one read for a client that follows the ledger. The next read has the
+/// rest.
+pub const MAX_STREAMED_BLOCKS: usize = 64;
+
+/// Such a read takes no further block once it has so many bytes.
+pub const STREAMED_BYTES: usize = 1024 * 1024;
+
+/// Largest number of main blocks in one answer. The group's thread reads each of them from the
+/// ledger's files.
+pub const MAX_BLOCKS: usize = 64;
+
+/// Largest number of heights of a parallel chain in one answer.
+pub const MAX_HEIGHTS: usize = 100;

@@ -26,13 +26,12 @@ use quorate_ledger::ccf::files::ChunkName;
 use crate::disk::{Disk, DiskError};
 use crate::entry::{self, Parsed};
 use crate::error::{Corruption, StoreError};
+use crate::limits::MAX_CHUNK_FILE;
 
 /// Length of a chunk's header.
 pub(crate) const CHUNK_HEADER: u64 = 8;
 /// An open chunk is zeroed ahead to a multiple of at most this; see [`step`].
 const STEP: u64 = 1 << 20;
-/// Most bytes of one chunk file: entries up to any sensible chunk size, one entry over, the table.
-const MAX_FILE: u64 = 1 << 30;
 
 /// How far a file that is to have about `size` bytes is zeroed ahead.
 pub(crate) fn step(size: u64) -> u64 {
@@ -98,7 +97,7 @@ pub(crate) fn read_all(disk: &impl Disk, path: &str, most: u64) -> Result<Vec<u8
 
 /// Reads a whole chunk file.
 pub(crate) fn read_chunk(disk: &impl Disk, path: &str) -> Result<Vec<u8>, StoreError> {
-    read_all(disk, path, MAX_FILE)
+    read_all(disk, path, MAX_CHUNK_FILE)
 }
 
 /// Good entries at the start of a chunk: their positions, and where they end.
@@ -118,7 +117,8 @@ pub(crate) fn run(bytes: &[u8], first: u64, mut stop: impl FnMut(u64, usize) -> 
     while !stop(next_id, run.end) {
         match entry::parse(bytes, run.end) {
             Parsed::Entry { id, next, .. } if id == next_id => {
-                run.positions.push(u32::try_from(run.end).expect("a chunk is below MAX_FILE"));
+                run.positions
+                    .push(u32::try_from(run.end).expect("a chunk is below MAX_CHUNK_FILE"));
                 run.end = next;
                 next_id += 1;
             }
@@ -294,7 +294,9 @@ impl ChunkLog {
             }
             let chunk = staged.last_mut().expect("just made sure");
             let (start, bytes) = writes.last_mut().expect("one per chunk");
-            chunk.positions.push(u32::try_from(chunk.end).expect("a chunk is below MAX_FILE"));
+            chunk
+                .positions
+                .push(u32::try_from(chunk.end).expect("a chunk is below MAX_CHUNK_FILE"));
             entry::encode(bytes, *id, payload);
             chunk.end = *start + bytes.len() as u64;
         }
@@ -538,7 +540,7 @@ pub(crate) fn read_entry(
     end: u64,
     id: u64,
 ) -> Result<Arc<[u8]>, StoreError> {
-    let len = usize::try_from(end - start).expect("below MAX_FILE");
+    let len = usize::try_from(end - start).expect("below MAX_CHUNK_FILE");
     let bytes = disk.read(file, start, len)?;
     match entry::parse(&bytes, 0) {
         Parsed::Entry { id: found, payload, next } if found == id && next == len => {

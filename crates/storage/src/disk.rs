@@ -26,6 +26,7 @@ use rustix::io::Errno;
 use thiserror::Error;
 
 use self::handles::{Handles, Mode, Opened};
+use crate::limits::MAX_DIRECT_WRITE;
 
 /// Errors of a disk.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
@@ -172,8 +173,6 @@ pub trait Disk: Send + 'static {
 pub const SECTOR: usize = 512;
 /// Alignment in memory of data for direct writes: enough for every disk.
 const ALIGNMENT: usize = 4096;
-/// Longest direct write. The data are copied once for it, to be aligned.
-const MOST_DIRECT: usize = 1 << 20;
 /// The unit in which most file systems allocate space. Writes of whole blocks do not affect others.
 const BLOCK: usize = 4096;
 /// Shortest write for which going past the cache is faster. Such a write waits for the device, and
@@ -224,7 +223,7 @@ impl Direct {
         (offset, bytes): (u64, &[u8]),
     ) -> io::Result<bool> {
         let aligned = offset.is_multiple_of(SECTOR as u64) && bytes.len().is_multiple_of(SECTOR);
-        if self.unknown || !aligned || bytes.len() > MOST_DIRECT {
+        if self.unknown || !aligned || bytes.len() > MAX_DIRECT_WRITE {
             return Ok(false);
         }
         let file = if let Some(file) = handles.get(self.mode, path) {
@@ -388,7 +387,7 @@ impl Disk for RealDisk {
         // The file is there then, and no gap is left before the blocks.
         self.write(path, offset, first)?;
         let mut at = offset + before as u64;
-        for piece in whole.chunks(MOST_DIRECT) {
+        for piece in whole.chunks(MAX_DIRECT_WRITE) {
             let full = self.full(path);
             match self.past.write(&self.handles, path, full, (at, piece)) {
                 Ok(true) => {}

@@ -3,12 +3,10 @@
 //!
 //! Only this module knows the format of entries.
 
+use crate::limits::MAX_PAYLOAD;
+
 /// Length of an entry's header.
 pub(crate) const HEADER: usize = 16;
-
-/// Longest payload: far above any block, so that a longer one is our own mistake and a longer
-/// length field is damage.
-pub(crate) const MAX_PAYLOAD: usize = 64 << 20;
 
 /// What is at an offset of a chunk.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -21,12 +21,12 @@ use crate::error::{Corruption, StoreError};
 use filter::{Filter, Probe};
 use joint::CHUNKS;
 
+use crate::limits::MAX_INDEX_FILE;
+
 const MAGIC: &[u8; 8] = b"QRTEIDX1";
 const FIXED: usize = 36;
 const PAGE: usize = 128;
 const ITEM: usize = 28;
-/// Most bytes of an index file.
-const MAX_FILE: u64 = 1 << 30;
 
 /// Id of a trx.
 pub(crate) type Key = [u8; 16];
@@ -114,7 +114,7 @@ impl ClosedIndex {
         let bad = |what: &str| StoreError::from(Corruption::new(&file, 0, None, what));
         let len = disk.len(&file)?;
         let fixed = disk.read(&file, 0, FIXED)?;
-        if len > MAX_FILE || fixed.len() < FIXED {
+        if len > MAX_INDEX_FILE || fixed.len() < FIXED {
             return Err(bad("the index has a wrong length"));
         }
         let word = |at: usize| u64::from_le_bytes(fixed[at..at + 8].try_into().expect("8 bytes"));
@@ -268,7 +268,7 @@ impl TrxIndex {
 
 /// Reads a whole index file and checks it, for [`crate::check`].
 pub(crate) fn verify_file(disk: &impl Disk, first: u64, last: u64) -> Result<(), StoreError> {
-    read_all(disk, &index_name(first, last), MAX_FILE)?;
+    read_all(disk, &index_name(first, last), MAX_INDEX_FILE)?;
     ClosedIndex::load(disk, first, last)?.verify(disk)
 }
 

@@ -29,6 +29,7 @@ use crate::chunk::{Span, read_all, step};
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, StoreError};
 use crate::frame::{Framing, Salt};
+use crate::limits::MAX_JOURNAL_FILE;
 use crate::snapshot::KEEP;
 use crate::witness;
 
@@ -37,8 +38,6 @@ const SEGMENT_HEADER: u64 = 64;
 /// Each payload begins with the two spans of [`Heads`].
 const FRAMING: Framing =
     Framing { least_payload: 32, alignment: 1, unchecked: Some(Mutant::TornTailTrusted) };
-/// Most bytes of one segment: far above any live set.
-const MAX_FILE: u64 = 4 << 30;
 /// A frame of a compacted segment is cut after about this many bytes.
 const COMPACT_FRAME: usize = 1 << 20;
 
@@ -323,7 +322,7 @@ pub(crate) fn read_segment(
     salvage: bool,
 ) -> Result<Segment, StoreError> {
     let file = segment_name(number);
-    let bytes = read_all(disk, &file, MAX_FILE)?;
+    let bytes = read_all(disk, &file, MAX_JOURNAL_FILE)?;
     let Some((first, salt)) = parse_header(number, &bytes) else {
         return Err(Corruption::new(&file, 0, None, "the segment's header is bad").into());
     };

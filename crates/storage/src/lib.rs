@@ -26,6 +26,7 @@ pub mod error;
 mod frame;
 mod index;
 mod journal;
+mod limits;
 pub mod posts;
 mod slots;
 mod snapshot;

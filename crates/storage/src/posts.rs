@@ -26,11 +26,10 @@ use crate::chunk::{CHUNK_HEADER, closed_table, list_chunks, read_all, read_close
 use crate::disk::{Disk, DiskError};
 use crate::entry::{self, Parsed};
 use crate::error::{Corruption, StoreError};
+use crate::limits::MAX_POSTS_FILE;
 use crate::store::LEDGER;
 
 const MAGIC: &[u8; 8] = b"QRTPOST1";
-/// Most bytes of an index file.
-const MAX_FILE: u64 = 64 << 20;
 /// How often a search reads the names of the chunks for one block. The store renames a chunk when
 /// it closes it, so names read before that moment may lack it.
 const LOOKS: usize = 4;
@@ -320,7 +319,7 @@ impl<'a, D: Disk> PostFinder<'a, D> {
 
     /// `None` if there is no good index.
     fn read_index(&self, ids: (u64, u64)) -> Result<Option<Vec<Pair>>, StoreError> {
-        let bytes = match read_all(&self.disk, &index_name(ids), MAX_FILE) {
+        let bytes = match read_all(&self.disk, &index_name(ids), MAX_POSTS_FILE) {
             Err(StoreError::Corrupt(_) | StoreError::Disk(DiskError::NotFound { .. })) => {
                 return Ok(None);
             }

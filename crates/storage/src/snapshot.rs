@@ -20,13 +20,12 @@ use crate::background;
 use crate::chunk::read_all;
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, StoreError};
+use crate::limits::MAX_SNAPSHOT_FILE;
 
 const MAGIC: &[u8; 8] = b"QRTESNP2";
 /// Of files without the hashes of segments.
 const FIRST_MAGIC: &[u8; 8] = b"QRTESNP1";
 const HEADER: usize = 28;
-/// Most bytes of a snapshot.
-const MAX_FILE: u64 = 4 << 30;
 /// How many snapshots stay.
 pub(crate) const KEEP: usize = 2;
 
@@ -89,7 +88,7 @@ fn write_slowly(
 /// Reads and checks a snapshot.
 pub(crate) fn read(disk: &impl Disk, id: u64) -> Result<Arc<[u8]>, StoreError> {
     let name = snapshot_name(id);
-    let bytes = read_all(disk, &name, MAX_FILE)?;
+    let bytes = read_all(disk, &name, MAX_SNAPSHOT_FILE)?;
     let payload = payload(id, &bytes);
     payload
         .map(Arc::from)

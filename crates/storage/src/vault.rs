@@ -15,22 +15,19 @@ use rand_core::{Rng, SeedableRng};
 use crate::chunk::read_all;
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, OpenError, StoreError};
+use crate::limits::{MAX_SECRET_FILE, MAX_SECRET_NAME};
 
 /// The vault's directory.
 pub(crate) const DIR: &str = "vault";
 const MAGIC: &[u8; 8] = b"QRTEVLT1";
 const HEADER: usize = 12;
-/// Most bytes of a vault file.
-const MAX_FILE: u64 = 64 << 20;
-/// Longest name of a secret.
-const MAX_NAME: usize = 100;
 
 /// # Panics
 /// If the name is not one: an own mistake.
 pub(crate) fn assert_name(name: &str) {
     let good = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'.';
     assert!(
-        !name.is_empty() && name.len() <= MAX_NAME && name.bytes().all(good),
+        !name.is_empty() && name.len() <= MAX_SECRET_NAME && name.bytes().all(good),
         "not a name of a secret: {name:?}"
     );
 }
@@ -85,7 +82,7 @@ pub(crate) fn read_sealed(
     version: u64,
 ) -> Result<Vec<u8>, StoreError> {
     let path = path(name, version);
-    let bytes = match read_all(disk, &path, MAX_FILE) {
+    let bytes = match read_all(disk, &path, MAX_SECRET_FILE) {
         Err(StoreError::Disk(DiskError::NotFound { .. })) => {
             return Err(Corruption::new(&path, 0, None, "the secret's file is missing").into());
         }
@@ -118,7 +115,7 @@ pub(crate) fn erase(disk: &mut impl Disk, path: &str) -> Result<(), DiskError> {
     if !disk.exists(path)? {
         return Ok(());
     }
-    let len = disk.len(path)?.min(MAX_FILE);
+    let len = disk.len(path)?.min(MAX_SECRET_FILE);
     disk.write(path, 0, &vec![0; usize::try_from(len).expect("bounded")])?;
     disk.sync(path)?;
     disk.remove(path)

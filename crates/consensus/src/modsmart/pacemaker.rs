@@ -6,14 +6,11 @@
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use crate::core::Time;
+pub use crate::limits::MAX_TIMEOUT_MS;
 
 /// Shortest timeout, in milliseconds. It is longer than a slow sync of a disk, which is no reason
 /// to change the leader.
 pub const MIN_TIMEOUT_MS: u64 = 500;
-
-/// Longest timeout, in milliseconds. The group makes progress only while an epoch, with the
-/// synchronization before it, takes less.
-pub const MAX_TIMEOUT_MS: u64 = 60_000;
 
 /// Decisions without a change of regency after which a member reduces its back-off. One fast
 /// decision may be luck; with many, the next dead leader would still meet a long timeout.

@@ -10,8 +10,7 @@ use std::collections::BTreeMap;
 
 use secp256k1::PublicKey;
 
-/// Most points a thread keeps. When there are so many, it begins anew.
-pub(super) const MOST: usize = 1_024;
+pub(super) use crate::limits::MAX_CACHED_POINTS;
 
 thread_local! {
     static FOUND: RefCell<BTreeMap<[u8; 33], PublicKey>> = const { RefCell::new(BTreeMap::new()) };
@@ -24,7 +23,7 @@ pub(super) fn find(key: &[u8; 33]) -> Option<PublicKey> {
             return Some(*point);
         }
         let point = PublicKey::from_byte_array_compressed(*key).ok()?;
-        if found.len() >= MOST {
+        if found.len() >= MAX_CACHED_POINTS {
             found.clear();
         }
         found.insert(*key, point);

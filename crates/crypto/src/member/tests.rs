@@ -236,10 +236,10 @@ proptest! {
 fn the_points_that_are_kept_have_a_limit_and_change_nothing() {
     let mut rng = ChaCha20Rng::seed_from_u64(77);
     let first = MemberKey::generate(&mut rng);
-    for _ in 0..2 * points::MOST {
+    for _ in 0..2 * points::MAX_CACHED_POINTS {
         let key = MemberKey::generate(&mut rng).public();
         assert_eq!(MemberPublicKey::from_bytes(key.as_bytes()), Ok(key));
-        assert!(points::kept() <= points::MOST);
+        assert!(points::kept() <= points::MAX_CACHED_POINTS);
     }
     let digest = Digest([1; 32]);
     let signature = first.sign(&digest);

@@ -21,10 +21,9 @@ use quorate_crypto::hash::{Digest, sha256, sha256_concat};
 
 use super::secret::LedgerSecret;
 use super::txid::{MAX_SEQNO, MAX_VIEW, TxId};
+pub use crate::limits::MAX_ENTRY;
 use crate::state::{Key, MAX_WRITES, Rows, WriteError, WriteSet, check_write};
 
-/// Maximum size of an entry, in bytes. Raft replicates no larger entry.
-pub const MAX_ENTRY: usize = 4 * 1024 * 1024;
 /// Maps with this prefix are readable by anybody who has the ledger.
 pub const PUBLIC: &str = "public:";
 

@@ -17,14 +17,9 @@ use super::entry::{EntryError, Head, Transaction, leaf_of};
 use super::maps::NodeId;
 use super::secret::LedgerSecret;
 use super::signature::{Signature, SignatureError, tree_of};
-use super::tree::{MAX_PATH, PathStep, Tree, TreeError, fold};
+use super::tree::{MAX_TREE_PATH, PathStep, Tree, TreeError, fold};
 use super::txid::TxId;
-
-/// Maximum size of a JSON receipt, in bytes. It bounds the parsing of untrusted input.
-pub const MAX_RECEIPT: usize = 128 * 1024;
-/// Maximum number of endorsements in a receipt. Each recovery since the transaction adds one, and
-/// each costs the verifier a signature check.
-pub const MAX_ENDORSEMENTS: usize = 16;
+pub use crate::limits::{MAX_ENDORSEMENTS, MAX_RECEIPT};
 
 /// A signature transaction with its tree, from which a node builds the receipts of the transactions
 /// since the previous signature.
@@ -314,7 +309,7 @@ impl Receipt {
 
     /// Computes the root and the facts that the receipt claims. The caller verifies the signature.
     fn proven(&self) -> Result<Proven, ReceiptError> {
-        if self.proof.len() > MAX_PATH {
+        if self.proof.len() > MAX_TREE_PATH {
             return Err(ReceiptError::Form("length of the proof"));
         }
         match (&self.leaf_components, &self.leaf, self.is_signature_transaction) {

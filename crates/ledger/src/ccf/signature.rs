@@ -13,10 +13,8 @@ use super::entry::Transaction;
 use super::maps::{COSE_SIGNATURES, NodeId, RowError, SIGNATURES, SINGLE, TREE, read_row, row};
 use super::tree::{Tree, TreeError};
 use super::txid::TxId;
+pub use crate::limits::MAX_SIGNATURE;
 use crate::state::{WriteError, WriteSet};
-
-/// Size limit for a signature or certificate in a row, in bytes; far above what EC keys need.
-pub const MAX_SIGNATURE: usize = 8 * 1024;
 
 /// Both signatures over a root.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -19,12 +19,8 @@ use super::receipt::{Proven, Receipt, ReceiptError};
 use super::secret::LedgerSecret;
 use super::tree::{Tree, TreeError};
 use super::txid::TxId;
+pub use crate::limits::{MAX_SNAPSHOT, MAX_VIEWS};
 use crate::state::{Entries, Key, State, WriteError, WriteSet, check_write};
-
-/// Maximum size of a snapshot, in bytes: the largest length that fits in 32 bits.
-pub const MAX_SNAPSHOT: usize = 4 * 1024 * 1024 * 1024 - 1;
-/// Maximum number of views in a snapshot's view history, which then takes 8 MiB.
-pub const MAX_VIEWS: usize = 1024 * 1024;
 
 /// The bit of the view that marks an entry as a snapshot.
 const MARK: u32 = 1 << 31;

@@ -12,12 +12,12 @@ use std::collections::VecDeque;
 
 use quorate_crypto::hash::{Digest, sha256_concat};
 
+use crate::limits::MAX_TREE_LEVELS;
+
+pub use crate::limits::MAX_TREE_PATH;
+
 /// Maximum number of leaves in a serialised tree, which must fit in one value of a map.
 pub const MAX_SERIALISED_LEAVES: usize = (crate::state::MAX_VALUE - 16) / 32 - 64;
-/// Maximum number of steps in a Merkle path: one for each bit of a seqno.
-pub const MAX_PATH: usize = 64;
-/// Maximum number of levels, since a tree has fewer than 2^63 leaves.
-const MAX_LEVELS: usize = 63;
 
 /// A sibling on the path from a leaf to the root.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -144,7 +144,7 @@ impl Tree {
     /// At 2^63 leaves, which no valid seqno reaches.
     pub fn append(&mut self, leaf: Digest) {
         let mut node = leaf;
-        for height in 0..MAX_LEVELS {
+        for height in 0..MAX_TREE_LEVELS {
             if height == self.levels.len() {
                 self.levels.push(Level { first: 0, nodes: VecDeque::new() });
             }
@@ -178,7 +178,7 @@ impl Tree {
         if size == 0 || size < self.flushed || size > self.size() {
             return Err(self.outside());
         }
-        Ok(self.above(size, MAX_LEVELS).expect("size is not 0"))
+        Ok(self.above(size, MAX_TREE_LEVELS).expect("size is not 0"))
     }
 
     /// In the tree of `size` leaves, the root over the trailing complete subtrees that are lower
@@ -303,7 +303,7 @@ impl Tree {
         let (digests, _) = rest.as_chunks::<32>();
         let mut tree = Self { levels: Vec::new(), flushed };
         let mut roots = digests[leaves..].iter();
-        for height in 0..MAX_LEVELS {
+        for height in 0..MAX_TREE_LEVELS {
             if flushed >> height == 0 {
                 break;
             }

@@ -5,10 +5,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Highest view of an entry. The field has 32 bits, and the top bit marks snapshots. `[7.1]`
-pub const MAX_VIEW: u64 = (1 << 31) - 1;
-/// Highest seqno of an entry. The format allows 2^63, but the Raft log has this lower limit.
-pub const MAX_SEQNO: u64 = 1 << 62;
+pub use crate::limits::{MAX_SEQNO, MAX_VIEW};
+
 /// Maximum number of decimal digits in a view or seqno: those of `u64::MAX`.
 const DIGITS: usize = 20;
 

@@ -15,6 +15,7 @@ use super::input::Input;
 use super::routes::Endpoint;
 use super::routes::Method::{Delete, Get, Post};
 use super::{ApiError, Context};
+use crate::api::limits::{MAX_AUDIT_DETAIL, MAX_AUDIT_HEADER};
 use crate::audit::Record;
 
 /// The fields of a request that a record repeats, if the endpoint declares them. None of them holds a secret.
@@ -45,11 +46,6 @@ const OF_REQUEST: [&str; 23] = [
 ];
 /// The fields of an answer that a record repeats.
 const OF_ANSWER: [&str; 7] = ["expires_at", "group_id", "groups", "id", "ids", "role", "trx_id"];
-/// Longest detail, in characters: enough for the keys of 20 producers. It keeps a few large requests from pushing
-/// older records out of the log.
-const MAX_DETAIL: usize = 1000;
-/// Longest header that a record repeats, in characters.
-const MAX_HEADER: usize = 100;
 
 /// An administrative act that an endpoint carries out.
 #[derive(Clone)]
@@ -146,8 +142,8 @@ fn copy(names: &[&str], json: &[u8], details: &mut Map<String, Value>) {
     for (name, value) in names.iter().filter_map(|name| Some((*name, object.value(name)?))) {
         let value = match value.to_string().as_str() {
             "\"\"" | "[]" => continue,
-            text if text.len() > MAX_DETAIL => {
-                text.chars().take(MAX_DETAIL).collect::<String>().into()
+            text if text.len() > MAX_AUDIT_DETAIL => {
+                text.chars().take(MAX_AUDIT_DETAIL).collect::<String>().into()
             }
             _ => value.clone(),
         };
@@ -163,7 +159,7 @@ fn caller(peer: IpAddr, parts: &Parts) -> String {
         let value = parts.headers.get_all(name).iter().next_back();
         if let Some(last) = value.and_then(|value| value.to_str().ok()?.rsplit(',').next()) {
             caller.push_str(word);
-            caller.extend(last.trim().chars().take(MAX_HEADER));
+            caller.extend(last.trim().chars().take(MAX_AUDIT_HEADER));
         }
     }
     caller

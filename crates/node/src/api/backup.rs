@@ -14,11 +14,9 @@ use tokio::sync::mpsc;
 use super::input::Params;
 use super::routes::{Endpoint, endpoint, may};
 use super::{Answer, ApiError, Context};
+use crate::api::limits::MAX_BACKUP_PARTS;
 use crate::archive::{Archive, Progress};
 use crate::backup::{LEFT_OUT, Ledgers, save};
-
-/// Largest number of parts of a backup that wait until the client reads them.
-const PARTS: usize = 4;
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -66,7 +64,7 @@ async fn take(State(ctx): State<Context>, params: Params) -> Result<Response, Ap
     let groups = groups.map_err(|error| ApiError::internal(error.to_string()))?;
     let groups = groups.map_err(|error| ApiError::internal(error.to_string()))?;
     let left_out = groups.left_out();
-    let (sender, mut parts) = mpsc::channel(PARTS);
+    let (sender, mut parts) = mpsc::channel(MAX_BACKUP_PARTS);
     let node = ctx.node.clone();
     tokio::task::spawn_blocking(move || {
         if let Err(error) = save::running(&node, &groups, ledgers, Parts(sender.clone())) {

@@ -9,9 +9,8 @@ use serde_json::{Value, json};
 
 use super::input::{Params, Posted};
 use super::{Answer, ApiError, Context};
+use crate::api::limits::MAX_POST;
 
-/// Largest posted object, as JSON text.
-const MAX_POST: usize = 300 * 1024;
 /// How many trxs an answer has if the request does not say.
 const DEFAULT_NUM: usize = 20;
 

@@ -23,24 +23,19 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use super::connections::{Activity, Connections, Entry};
+use crate::api::limits::{
+    MAX_ACCEPT_PAUSES, MAX_DRAINED_BYTES, MAX_DRAINING, MAX_EXCESS_CONNECTIONS,
+};
 
 /// How long a peer may continue to send after its last answer.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How many bytes of that are read. Then the connection is cut off.
-const MAX_DROPPED: usize = 16 * 1024 * 1024;
-/// Largest number of connections that are being closed in this way. Further ones are cut off.
-const MAX_LEAVING: usize = 256;
 /// How many bytes are read at once.
 const PIECE: usize = 16 * 1024;
 /// Bytes that the operating system buffers for a websocket peer that does not read. Without this limit the
 /// buffer grows to megabytes, each of them copied.
 const AHEAD_OF_WEBSOCKET: usize = 128 * 1024;
-/// How many closed connections may still hold a file descriptor before the API waits with accepting the next
-/// one.
-const MAX_EXCESS: usize = 16;
-/// Pause between two checks of that number, and the most checks before the API accepts a connection anyway.
+/// Pause between two checks of the closed connections against [`MAX_EXCESS_CONNECTIONS`].
 const PAUSE: Duration = Duration::from_millis(1);
-const MAX_PAUSES: usize = 100;
 /// Pause after a connection could not be accepted because the process had no file descriptor left.
 const NO_FILE: Duration = Duration::from_millis(50);
 
@@ -54,7 +49,7 @@ pub struct Door {
 impl Door {
     /// Accepts connections from a listener.
     pub fn new(listener: TcpListener, connections: Arc<Connections>) -> Self {
-        Self { listener, connections, leaving: Arc::new(Semaphore::new(MAX_LEAVING)) }
+        Self { listener, connections, leaving: Arc::new(Semaphore::new(MAX_DRAINING)) }
     }
 
     async fn next(&self) -> (TcpStream, SocketAddr) {
@@ -87,8 +82,8 @@ impl Listener for Door {
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
         loop {
-            for _ in 0..MAX_PAUSES {
-                if self.connections.excess() <= MAX_EXCESS {
+            for _ in 0..MAX_ACCEPT_PAUSES {
+                if self.connections.excess() <= MAX_EXCESS_CONNECTIONS {
                     break;
                 }
                 sleep(PAUSE).await;
@@ -235,7 +230,7 @@ async fn leave(mut stream: TcpStream, _permit: OwnedSemaphorePermit) {
         stream.shutdown().await?;
         let mut piece = [0; PIECE];
         let mut dropped = 0;
-        while dropped < MAX_DROPPED {
+        while dropped < MAX_DRAINED_BYTES {
             stream.readable().await?;
             match stream.try_read(&mut piece) {
                 Ok(0) => break,
@@ -289,7 +284,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_peer_that_never_ends_is_cut_off() {
-        told(MAX_DROPPED + 64 * 1024 * 1024).await.expect_err("a reset");
+        told(MAX_DRAINED_BYTES + 64 * 1024 * 1024).await.expect_err("a reset");
     }
 
     #[tokio::test]
@@ -322,6 +317,6 @@ mod tests {
         let (_connection, _) = door.accept().await;
         assert_eq!(reader.await.expect("it runs").expect("an end"), 0);
         assert_eq!(first.read(&mut [0; 1]).await.expect("it is closed"), 0);
-        assert_eq!(door.leaving.available_permits(), MAX_LEAVING, "nobody is heard out");
+        assert_eq!(door.leaving.available_permits(), MAX_DRAINING, "nobody is heard out");
     }
 }

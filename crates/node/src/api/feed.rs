@@ -13,11 +13,8 @@ use tokio::sync::broadcast::{self, error::RecvError};
 use tokio::sync::{Semaphore, watch};
 
 use super::content::trx_json;
+use crate::api::limits::MAX_FEED_BYTES;
 use crate::groups::blocks::Committed;
-
-/// Largest sum of the bytes of texts that are kept for slow readers. The newest block is kept
-/// whatever its size.
-const MAX_KEPT: usize = 64 * 1024 * 1024;
 
 /// The trxs of one block, one text each.
 pub type Texts = Arc<[Utf8Bytes]>;
@@ -48,7 +45,7 @@ impl Kept {
     fn push(&mut self, texts: Texts) {
         self.bytes += size(&texts);
         self.blocks.push_back(texts);
-        while self.bytes > MAX_KEPT && self.blocks.len() > 1 {
+        while self.bytes > MAX_FEED_BYTES && self.blocks.len() > 1 {
             self.drop_first();
         }
     }
@@ -173,10 +170,10 @@ mod tests {
         }
         let first = slow.next().await.expect("it is there");
         assert!(Arc::ptr_eq(&first, &feed.kept.lock().blocks[1]), "there is one copy for all");
-        let large = "x".repeat(MAX_KEPT);
+        let large = "x".repeat(MAX_FEED_BYTES);
         feed.add(block(&large));
         assert_eq!(slow.next().await, Err(Missed));
-        assert_eq!(quick.next().await.expect("the newest is always kept")[0].len(), MAX_KEPT);
+        assert_eq!(quick.next().await.expect("the newest is always kept")[0].len(), MAX_FEED_BYTES);
         feed.add(None);
         assert_eq!(quick.next().await, Err(Missed));
         let mut late = feed.reader();

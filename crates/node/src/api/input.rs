@@ -19,12 +19,9 @@ use serde_json::{Map, Value};
 
 use super::routes::{Endpoint, Field, Method};
 use super::{ApiError, MAX_BODY};
+use crate::api::limits::MAX_FIELD_TEXT;
 use crate::config::text;
 use crate::post;
-
-/// Longest text of a field, in bytes. The longest that a handler can use is an encrypted post in
-/// base64, 400 KiB.
-const MAX_TEXT: usize = 512 * 1024;
 
 /// The fields that a request may have according to its endpoint. [`Input`] and [`Params`] refuse a
 /// declared field of a wrong type even if the handler does not need it, because its caller expects
@@ -55,8 +52,9 @@ impl Declared {
             if !fits {
                 return Err(wrong_type(expected, value, name));
             }
-            if value.as_str().is_some_and(|text| text.len() > MAX_TEXT) {
-                let message = format!("{name} must be a maximum of {MAX_TEXT} bytes in length");
+            if value.as_str().is_some_and(|text| text.len() > MAX_FIELD_TEXT) {
+                let message =
+                    format!("{name} must be a maximum of {MAX_FIELD_TEXT} bytes in length");
                 return Err(ApiError::invalid(message));
             }
         }

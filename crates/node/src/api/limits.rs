@@ -49,3 +49,100 @@ impl Default for Limits {
         }
     }
 }
+
+/// Longest detail of an audit record, in characters: enough for the keys of 20 producers. It keeps
+/// a few large requests from pushing older records out of the log.
+pub const MAX_AUDIT_DETAIL: usize = 1000;
+
+/// Longest header that a record repeats, in characters.
+pub const MAX_AUDIT_HEADER: usize = 100;
+
+/// Largest number of parts of a backup that wait until the client reads them.
+pub const MAX_BACKUP_PARTS: usize = 4;
+
+/// Largest posted object, as JSON text.
+pub const MAX_POST: usize = 300 * 1024;
+
+/// How many bytes the node reads and drops from a connection that it is closing. Then it cuts the
+/// connection off.
+pub const MAX_DRAINED_BYTES: usize = 16 * 1024 * 1024;
+
+/// Largest number of connections that are being closed in this way. Further ones are cut off.
+pub const MAX_DRAINING: usize = 256;
+
+/// How many closed connections may still hold a file descriptor before the API waits with accepting the next
+/// one.
+pub const MAX_EXCESS_CONNECTIONS: usize = 16;
+
+/// How often in a row the API pauses for such connections before it accepts the next one anyway.
+pub const MAX_ACCEPT_PAUSES: usize = 100;
+
+/// Largest sum of the bytes of texts that are kept for slow readers. The newest block is kept
+/// whatever its size.
+pub const MAX_FEED_BYTES: usize = 64 * 1024 * 1024;
+
+/// Longest text of a field, in bytes. The longest that a handler can use is an encrypted post in
+/// base64, 400 KiB.
+pub const MAX_FIELD_TEXT: usize = 512 * 1024;
+
+/// Largest request body, in bytes. A larger one is answered with 413.
+pub const MAX_BODY: usize = 1024 * 1024;
+
+/// Largest number of addresses that are dialed for one request.
+pub const MAX_DIALED_ADDRESSES: usize = 64;
+
+/// Largest number of relays in one request.
+pub const MAX_RELAYS: usize = 8;
+
+/// Largest number of addresses added in one request.
+pub const MAX_ADDED_ADDRESSES: usize = 64;
+
+/// How many posts that have arrived in a block an answer has at most.
+pub const MAX_RECENT_POSTS: usize = 100;
+
+/// Most trxs that one request acknowledges.
+pub const MAX_ACK_IDS: usize = 1_000;
+
+/// How many acknowledgements the node remembers. Then the oldest one is forgotten; its trx is
+/// usually not among the [`MAX_RECENT_POSTS`] ones any more.
+pub const MAX_ACKNOWLEDGED: usize = 100_000;
+
+/// Largest number of searches that run at the same time. Others wait. Each search keeps one core
+/// busy, and the groups' threads need cores, too.
+pub const MAX_SEARCHES: usize = 2;
+
+/// Largest number of entries in an answer, and the number if the request does not say.
+pub const MAX_RANGE_ENTRIES: u32 = 1000;
+
+/// Largest ledger file or snapshot that is served with a digest, in bytes.
+pub const MAX_DIGESTED: u64 = 256 * 1024 * 1024;
+
+/// Longest idempotency key of a request, in bytes.
+pub const MAX_IDEMPOTENCY_KEY: usize = 64;
+
+/// How long a caller can wait for a commit at most, in milliseconds.
+pub const MAX_WAIT_MS: u64 = 600_000;
+
+/// Largest number of requests in progress on a stream. When it is reached, the node reads no
+/// further message.
+pub const MAX_UNDER_WAY: usize = 4096;
+
+/// Largest number of parts of a streamed ledger that wait for the client. When there are so many,
+/// the node stops reading the ledger.
+pub const MAX_STREAM_PARTS: usize = 8;
+
+/// Largest number of groups in a token, so that it fits into a header.
+pub const MAX_TOKEN_GROUPS: usize = 20;
+
+/// Longest name of a token, in characters.
+pub const MAX_TOKEN_NAME: usize = 100;
+
+/// Largest number of listed tokens that are not revoked. When it is reached, no further token can be made.
+pub const MAX_LIVE_TOKENS: usize = 5000;
+
+/// Largest number of tokens in the list, with the revoked ones. When it is reached, no token
+/// outside the list can be revoked on its own.
+pub const MAX_LISTED_TOKENS: usize = 10_000;
+
+/// Longest accepted token, in bytes.
+pub const MAX_TOKEN: usize = 4096;

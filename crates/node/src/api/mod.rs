@@ -74,8 +74,8 @@ use limits::Limits;
 use pubqueue::Acknowledged;
 use search::Searches;
 
-/// Largest request body, in bytes. A larger one is answered with 413.
-const MAX_BODY: usize = 1024 * 1024;
+use crate::api::limits::MAX_BODY;
+
 /// A request without an answer after this time is answered with 503.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// How often the node sums up the samples that histograms have collected.

@@ -18,16 +18,13 @@ use super::access::Pass;
 use super::content::to_json;
 use super::input::{Input, Raw, texts};
 use super::{Answer, ApiError, Context, peers};
+use crate::api::limits::{MAX_DIALED_ADDRESSES, MAX_RELAYS};
 use crate::node::NodeError;
 use crate::p2p::relay_of;
 use crate::telemetry;
 
 /// The version of quorum whose API this one follows.
 const REFERENCE_VERSION: &str = "2.0.0";
-/// Largest number of addresses that are dialed for one request.
-const MAX_ADDRESSES: usize = 64;
-/// Largest number of relays in one request.
-const MAX_RELAYS: usize = 8;
 /// Longest wait for one address.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -86,8 +83,10 @@ pub async fn network(State(ctx): State<Context>, Extension(pass): Extension<Pass
 /// `POST /api/v1/network/peers`
 pub async fn add_peers(State(ctx): State<Context>, Raw(body): Raw) -> Answer {
     let list = texts(&body).ok_or_else(|| ApiError::body("expected a JSON array of multiaddrs"))?;
-    if list.len() > MAX_ADDRESSES {
-        return Err(ApiError::invalid(format!("at most {MAX_ADDRESSES} addresses at a time")));
+    if list.len() > MAX_DIALED_ADDRESSES {
+        return Err(ApiError::invalid(format!(
+            "at most {MAX_DIALED_ADDRESSES} addresses at a time"
+        )));
     }
     let network = &ctx.node.inner().network;
     let dials = list.iter().map(|text| async move {

@@ -14,11 +14,10 @@ use super::access::Pass;
 use super::input::Input;
 use super::routes::{Endpoint, endpoint, must};
 use super::{Answer, ApiError, Context};
+use crate::api::limits::MAX_ADDED_ADDRESSES;
 use crate::node::Hosted;
 use crate::p2p::{Added, Reachability};
 
-/// Largest number of addresses added in one request.
-const MAX_ADDRESSES: usize = 64;
 /// Longest wait for a peer that is added.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the list waits for a group's answer about its producers.
@@ -147,8 +146,8 @@ async fn list(State(ctx): State<Context>) -> Answer {
 /// `POST /api/v1/peers`
 async fn add(State(ctx): State<Context>, input: Input) -> Answer {
     let texts = input.required_texts("addresses")?;
-    if texts.is_empty() || texts.len() > MAX_ADDRESSES {
-        return Err(ApiError::invalid(format!("addresses: 1 to {MAX_ADDRESSES} multiaddrs")));
+    if texts.is_empty() || texts.len() > MAX_ADDED_ADDRESSES {
+        return Err(ApiError::invalid(format!("addresses: 1 to {MAX_ADDED_ADDRESSES} multiaddrs")));
     }
     let mut addresses: Vec<Multiaddr> = Vec::new();
     for text in &texts {

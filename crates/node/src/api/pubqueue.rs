@@ -18,17 +18,10 @@ use super::content::trx_json;
 use super::input::{Input, Params};
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{Answer, ApiError, Context};
+use crate::api::limits::{MAX_ACK_IDS, MAX_ACKNOWLEDGED, MAX_RECENT_POSTS};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
 use crate::node::Hosted;
-
-/// How many posts that have arrived in a block an answer has at most.
-const RECENT: usize = 100;
-/// Most trxs that one request acknowledges.
-const MAX_IDS: usize = 1_000;
-/// How many acknowledgements the node remembers. Then the oldest one is forgotten; its trx is
-/// usually not among the [`RECENT`] ones any more.
-const MAX_ACKNOWLEDGED: usize = 100_000;
 
 /// The state of a trx that waits.
 const PENDING: &str = "PENDING";
@@ -183,7 +176,7 @@ async fn list(State(ctx): State<Context>, Path(gid): Path<String>, params: Param
             },
             None => {
                 let sender = group.keys().member.public();
-                let latest = format!("senders={sender}&reverse=true&num={RECENT}");
+                let latest = format!("senders={sender}&reverse=true&num={MAX_RECENT_POSTS}");
                 let found = ctx.searches.posts(&group, &Params::parse(&latest)).await?;
                 found.into_iter().map(|(trx, _)| trx).collect()
             }
@@ -209,8 +202,8 @@ async fn acknowledge(State(ctx): State<Context>, input: Input) -> Answer {
     if texts.is_empty() {
         return Err(ApiError::invalid("Trx id list can not be empty"));
     }
-    if texts.len() > MAX_IDS {
-        return Err(ApiError::invalid(format!("at most {MAX_IDS} trxs at a time")));
+    if texts.len() > MAX_ACK_IDS {
+        return Err(ApiError::invalid(format!("at most {MAX_ACK_IDS} trxs at a time")));
     }
     let groups = ctx.node.groups();
     let mut taken = Vec::new();

@@ -13,11 +13,8 @@ use tokio::sync::Semaphore;
 use super::ApiError;
 use super::content::query;
 use super::input::Params;
+use crate::api::limits::MAX_SEARCHES;
 use crate::groups::blocks::Group;
-
-/// Largest number of searches that run at the same time. Others wait. Each search keeps one core
-/// busy, and the groups' threads need cores, too.
-const MAX_SEARCHES: usize = 2;
 
 /// The searches of a node.
 pub struct Searches(Arc<Semaphore>);

@@ -28,14 +28,12 @@ use super::input::Params;
 use super::routes::{Endpoint, endpoint, may};
 use super::watch::stopped;
 use super::{Answer, ApiError, Context};
+use crate::api::limits::MAX_STREAM_PARTS;
 use crate::groups::AskError;
 use crate::node::Hosted;
 use crate::stream::events::{self, Event, Filter, Kind, Offset};
 use crate::stream::{Entry, Ledger, Reader, entry, is_missing, state};
 
-/// Largest number of parts of the answer that wait for the client. When there are so many, the node
-/// stops reading the ledger.
-const PARTS: usize = 8;
 /// A part is sent when it has so many bytes, or when no more events are there.
 const PART_BYTES: usize = 64 * 1024;
 /// How often a reader receives a heartbeat when nothing happens.
@@ -200,7 +198,7 @@ pub async fn serve(
     }
     let is_event_source =
         reopened || headers.get(header::ACCEPT).is_some_and(|kind| kind == "text/event-stream");
-    let (sender, mut parts) = mpsc::channel(PARTS);
+    let (sender, mut parts) = mpsc::channel(MAX_STREAM_PARTS);
     let opener = Opener::new(group.descriptor(), &group.keys().encrypt);
     let until = if follow { u64::MAX } else { ledger.head() };
     let mut telling = Telling {

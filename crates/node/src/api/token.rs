@@ -22,6 +22,7 @@ pub use claims::{Claims, Role};
 use register::{Content, Register, Restore};
 pub use register::{Entry, Holder, Membership};
 
+use crate::api::limits::{MAX_LISTED_TOKENS, MAX_LIVE_TOKENS, MAX_TOKEN_GROUPS, MAX_TOKEN_NAME};
 use crate::config::NodeConfig;
 use crate::keystore::{Keystore, KeystoreError};
 
@@ -32,15 +33,6 @@ const MIN_KEY: usize = 32;
 const SEED_SECONDS: i64 = 5 * 365 * 24 * 3600;
 /// How long a refreshed token is valid at most: 30 days, in seconds, as in quorum.
 const REFRESH_SECONDS: i64 = 30 * 24 * 3600;
-/// Largest number of groups in a token, so that it fits into a header.
-const MAX_GROUPS: usize = 20;
-/// Longest name, in characters.
-const MAX_NAME: usize = 100;
-/// Largest number of listed tokens that are not revoked. When it is reached, no further token can be made.
-const MAX_MADE: usize = 5000;
-/// Largest number of tokens in the list, with the revoked ones. When it is reached, no token
-/// outside the list can be revoked on its own.
-const MAX_LISTED: usize = 10_000;
 
 /// The rights of a token that this node has signed.
 #[derive(Clone, Debug)]
@@ -311,7 +303,7 @@ impl Tokens {
                 return Err(TokenError::Revoked);
             }
             let valid = content.tokens.values().filter(|entry| entry.revoked_at.is_none()).count();
-            if valid >= MAX_MADE || content.tokens.len() >= MAX_LISTED {
+            if valid >= MAX_LIVE_TOKENS || content.tokens.len() >= MAX_LISTED_TOKENS {
                 return Err(TokenError::Full(content.tokens.len()));
             }
             content.tokens.insert(id.clone(), entry.clone());
@@ -375,7 +367,9 @@ impl Tokens {
                 Revoke::Token(id) if content.tokens.contains_key(id) => id.clone(),
                 Revoke::Token(token) => {
                     let Grant { id, claims, end, .. } = self.verified(content, token)?;
-                    if !content.tokens.contains_key(&id) && content.tokens.len() >= MAX_LISTED {
+                    if !content.tokens.contains_key(&id)
+                        && content.tokens.len() >= MAX_LISTED_TOKENS
+                    {
                         return Err(TokenError::Full(content.tokens.len()));
                     }
                     // Tokens that an earlier release has refreshed can be valid beyond `end`.
@@ -474,15 +468,15 @@ pub(crate) fn note_restore(dir: &Path, suspend: bool) -> Result<(), TokenError> 
 fn check_new(new: &NewToken, now: i64) -> Result<(), TokenError> {
     let wrong = |why: String| Err(TokenError::Invalid(why));
     let characters = new.name.chars().count();
-    if characters == 0 || characters > MAX_NAME || new.name.chars().any(char::is_control) {
-        return wrong(format!("name must have 1 to {MAX_NAME} visible characters"));
+    if characters == 0 || characters > MAX_TOKEN_NAME || new.name.chars().any(char::is_control) {
+        return wrong(format!("name must have 1 to {MAX_TOKEN_NAME} visible characters"));
     }
     if new.role.is_for_groups() == new.groups.is_empty() {
         let must = if new.groups.is_empty() { "must not" } else { "must" };
         return wrong(format!("allow_groups field {must} be empty for {} jwt", new.role.name()));
     }
-    if new.groups.len() > MAX_GROUPS {
-        return wrong(format!("a token is for at most {MAX_GROUPS} groups"));
+    if new.groups.len() > MAX_TOKEN_GROUPS {
+        return wrong(format!("a token is for at most {MAX_TOKEN_GROUPS} groups"));
     }
     if let Some(group) = new.groups.iter().find(|group| group.parse::<GroupId>().is_err()) {
         return wrong(format!("`{}` is no group id", group.escape_debug()));

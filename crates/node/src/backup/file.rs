@@ -17,6 +17,8 @@ use quorate_crypto::cipher::{self, SymmetricKey};
 use rand_core::Rng as _;
 
 use super::BackupError;
+pub use crate::limits::MAX_ITEM;
+use crate::limits::{MAX_ITEM_NAME, MAX_MASTER};
 
 /// The first bytes of every backup.
 pub const MAGIC: &[u8; 8] = b"QRTEBAK1";
@@ -24,12 +26,6 @@ pub const MAGIC: &[u8; 8] = b"QRTEBAK1";
 const PIECE: usize = 1 << 20;
 /// Largest encrypted piece, in bytes.
 const MAX_PIECE: usize = PIECE + 1024;
-/// Largest `master.age`, in bytes.
-const MAX_MASTER: usize = 1 << 16;
-/// Longest name of an item, in bytes.
-const MAX_NAME: usize = 512;
-/// Largest item, in bytes. This is also the largest file of a ledger (`service.ledger.chunk_size`).
-pub const MAX_ITEM: u64 = 1 << 30;
 const LAST: u32 = 1 << 31;
 
 fn place(index: u64, last: bool) -> Vec<u8> {
@@ -165,7 +161,7 @@ impl<R: Read> Opener<R> {
             }
         }
         let length = u32::from_le_bytes(self.take(4)?.try_into().expect("four bytes")) as usize;
-        if length > MAX_NAME {
+        if length > MAX_ITEM_NAME {
             return Err(BackupError::Damaged);
         }
         let name = String::from_utf8(self.take(length)?).map_err(|_| BackupError::Damaged)?;

@@ -28,13 +28,11 @@ use crate::config::NodeConfig;
 use crate::groups::blocks::{Group, trx_ids};
 use crate::groups::rng;
 use crate::keystore::{Keystore, ProducerKeys};
+use crate::limits::MAX_SMALL_FILE;
 use crate::node::{Files, Hosted, Node, Record, now_ns};
 
 /// An item with blocks ends when it has so many bytes.
 const BATCH: usize = 4 << 20;
-/// Files of the data directory itself that are longer than this, in bytes, are left out. A node has
-/// none as long.
-const MAX_SMALL: u64 = 64 << 20;
 
 /// A block and its certificate.
 type Pair = (Arc<[u8]>, Arc<[u8]>);
@@ -363,7 +361,7 @@ fn small_files(root: &Path) -> Result<Vec<(String, Vec<u8>)>, BackupError> {
         let Ok(name) = entry.file_name().into_string() else { continue };
         let passing = ["lock", SETTINGS].contains(&name.as_str())
             || [".new", ".tmp", ".log", ".part"].iter().any(|end| name.ends_with(end));
-        let small = |meta: fs::Metadata| meta.is_file() && meta.len() <= MAX_SMALL;
+        let small = |meta: fs::Metadata| meta.is_file() && meta.len() <= MAX_SMALL_FILE;
         if passing || !fs::symlink_metadata(&path).is_ok_and(small) {
             continue;
         }

@@ -55,6 +55,7 @@ use crate::backup::keeper::{self, Keeper};
 use crate::dropped::Drops;
 use crate::groups::parallel::Followers;
 use crate::keystore::{GroupKeys, Keystore, KeystoreError};
+use crate::limits::{MAX_EPOCHS, MAX_EVENTS, MAX_LEADERS};
 use crate::p2p::Network;
 use crate::verify::Recent;
 use crate::waiting::{self, now_ms};
@@ -65,8 +66,6 @@ pub(crate) type Ordering = ordering::Ordering<BlsGeneration>;
 pub type Message = <Ordering as Core>::Message;
 type GroupDriver = BlockDriver<Ordering, GroupStore<RealDisk>>;
 
-/// How many committed blocks a slow watcher may be behind before it loses some.
-const MAX_EVENTS: usize = 256;
 /// The limits of what waits for the thread.
 const LIMITS: Limits = Limits {
     packets: 16_384,
@@ -118,12 +117,6 @@ pub struct Led {
     /// When this node has seen it first, in milliseconds since the Unix epoch.
     pub since: u64,
 }
-
-/// Largest number of leaders that a node remembers.
-const MAX_LEADERS: usize = 100;
-
-/// Largest number of epochs whose proposers a node remembers.
-const MAX_EPOCHS: usize = 1000;
 
 /// Value of `behind` when the group is up to date. Larger than any block id.
 const NOT_BEHIND: u64 = u64::MAX;

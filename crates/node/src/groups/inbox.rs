@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::look::Waits;
+use crate::limits::MAX_ROUNDS;
 
 /// The class of a packet. Each class has a queue of its own, and a turn takes the protocol's
 /// packets first.
@@ -60,10 +61,6 @@ impl AtOnce {
     /// The group's thread takes all turns.
     pub const NOTHING: Self = Self { items: 0, bytes: 0, turn: Duration::ZERO };
 }
-
-/// After so many turns in a row, a thread that has brought work leaves the rest to the group's
-/// thread.
-const MAX_ROUNDS: u32 = 8;
 
 /// The group counts as idle when no large batch of work has arrived for this long.
 const IDLE_AFTER: Duration = Duration::from_millis(20);

@@ -20,9 +20,7 @@ use libp2p::core::ConnectedPoint;
 use libp2p::multiaddr::Protocol;
 use parking_lot::Mutex;
 
-/// Most connections in their handshake. Each costs a file descriptor, of which a process may have about a
-/// thousand by default.
-const MAX_WAITING: usize = 128;
+use crate::p2p::limits::MAX_TCP_HANDSHAKES;
 
 const WAITING: u8 = 0;
 const ADMITTED: u8 = 1;
@@ -58,7 +56,7 @@ impl Arrivals {
         let mut waiting = self.waiting.lock();
         // A connection has ended if only this list still holds its ticket.
         waiting.retain(|(_, ticket)| Arc::strong_count(ticket) > 1);
-        if waiting.len() >= MAX_WAITING
+        if waiting.len() >= MAX_TCP_HANDSHAKES
             && let Some((_, oldest)) =
                 longest_of_the_most(&waiting).and_then(|at| waiting.remove(at))
         {
@@ -146,7 +144,7 @@ mod tests {
     use futures::{AsyncReadExt as _, FutureExt as _};
     use libp2p::core::ConnectedPoint;
 
-    use super::{Arrivals, MAX_WAITING};
+    use super::{Arrivals, MAX_TCP_HANDSHAKES};
 
     fn from(ip: &str, port: usize) -> ConnectedPoint {
         let address = |text: String| text.parse().expect("an address");
@@ -162,7 +160,8 @@ mod tests {
         let begin = |point| arrivals.begin(Cursor::new(vec![7; 4]), &point);
         let mut slow_member = begin(from("10.0.0.2", 1));
         let mut done = begin(from("10.0.0.9", 1));
-        let mut idle: Vec<_> = (2..MAX_WAITING).map(|n| begin(from("10.0.0.9", n))).collect();
+        let mut idle: Vec<_> =
+            (2..MAX_TCP_HANDSHAKES).map(|n| begin(from("10.0.0.9", n))).collect();
         arrivals.admitted(&"/ip4/10.0.0.9/tcp/1".parse().expect("an address"));
         idle.extend((0..3).map(|n| begin(from("10.0.0.9", 1000 + n))));
         let ends = |stream: &mut super::Arriving<Cursor<Vec<u8>>>| {
@@ -174,7 +173,8 @@ mod tests {
         assert_eq!(pushed_out, [0, 1]);
         drop(idle);
         // Connections that have ended by themselves make room, too.
-        let mut rest: Vec<_> = (2..MAX_WAITING).map(|n| begin(from("10.0.0.9", n))).collect();
+        let mut rest: Vec<_> =
+            (2..MAX_TCP_HANDSHAKES).map(|n| begin(from("10.0.0.9", n))).collect();
         assert!(rest.iter_mut().all(|stream| !ends(stream)));
         block_on(done.read_exact(&mut [0; 3])).expect("an admitted connection lives on");
     }

@@ -19,6 +19,7 @@ use quorate_crypto::hash::sha256;
 
 use super::swarm::{PING, PING_TIMEOUT};
 use super::{NetworkError, Settings, relays};
+use crate::p2p::limits::{MAX_HANDSHAKES, MAX_TOPICS, MAX_WAITING_GOSSIP};
 
 // A peer that receives more than it accepts in one gossipsub RPC drops the stream, and after five lost
 // streams neither side gossips to the other until they connect again. So this node sends only RPCs that every
@@ -50,20 +51,11 @@ const MAX_IDS: usize = (COMMON_CONTROL - TOPIC) / ID;
 /// Bytes of control data that this node accepts in an RPC: gossipsub's own limit of ids in one is 5,000.
 const MAX_CONTROL: usize = 5_000 * ID + TOPIC;
 
-/// Largest number of topics (groups) to which one peer may subscribe. It names all of them in one
-/// RPC when it connects.
-const MAX_TOPICS: usize = 1000;
 const _: () = assert!(MAX_TOPICS * TOPIC <= MAX_CONTROL, "subscriptions fit into an RPC");
 /// Most RPCs with announced messages taken from a peer between two heartbeats: it sends one for each
 /// group.
 const MAX_ANNOUNCEMENTS: usize = MAX_TOPICS;
 
-/// Largest number of gossip messages that wait for a peer. Further ones are not sent to it. The
-/// protocols above repeat what is important.
-const MAX_WAITING: usize = 512;
-/// Most incoming connections in their handshake. [`super::arrivals`] allows fewer over TCP. The rest is for
-/// QUIC, and for connections that are being closed.
-const MAX_PENDING: u32 = 512;
 /// Gossip is dropped if its sending could not begin within this time.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -135,7 +127,7 @@ impl Behaviour {
         let relayed_peers = if settings.relay { relays::MAX_RESERVATIONS } else { 0 };
         let peers = settings.max_peers.saturating_add(relayed_peers);
         let limits = ConnectionLimits::default()
-            .with_max_pending_incoming(Some(MAX_PENDING))
+            .with_max_pending_incoming(Some(MAX_HANDSHAKES))
             .with_max_pending_outgoing(Some(64))
             .with_max_established(Some(peers.saturating_mul(2)))
             .with_max_established_per_peer(Some(4));
@@ -176,7 +168,7 @@ fn gossip_config(network: &str) -> gossipsub::ConfigBuilder {
         .max_ihave_messages_heartbeat(MAX_ANNOUNCEMENTS)
         .heartbeat_initial_delay(Duration::from_millis(200))
         .publish_queue_duration(PUBLISH_TIMEOUT)
-        .connection_handler_queue_len(MAX_WAITING)
+        .connection_handler_queue_len(MAX_WAITING_GOSSIP)
         .idontwant_message_size_threshold(WORTH_A_WORD);
     config
 }

@@ -18,19 +18,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::known;
+pub use crate::p2p::limits::MAX_ITEMS;
+use crate::p2p::limits::{MAX_BOOK_ADDRESSES, MAX_BOOK_FILE, MAX_BOOK_PEERS};
 
 /// Version of the file. A file of a later version is renamed like a damaged one.
 const VERSION: u64 = 1;
-/// Largest number of peers with addresses. A new one replaces the member or bootstrap node that was
-/// not seen for longest.
-const MAX_PEERS: usize = 1024;
-/// Largest number of addresses of a peer. Those that worked last stay.
-const MAX_ADDRESSES: usize = 8;
-/// Largest number of presence items that are kept for a group, the newest ones.
-pub const MAX_ITEMS: usize = 256;
-/// A longer file, in bytes, is not read. This is about ten times what 16 full groups need within
-/// the limits above.
-const MAX_FILE: u64 = 64 * 1024 * 1024;
 
 /// Why a peer is in the book.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -156,7 +148,7 @@ impl Book {
         if let Some(address) = address {
             entry.addresses.retain(|known| known != address);
             entry.addresses.insert(0, address.clone());
-            entry.addresses.truncate(MAX_ADDRESSES);
+            entry.addresses.truncate(MAX_BOOK_ADDRESSES);
         }
         self.changed |= new || before != (entry.kind, entry.addresses.first().cloned());
     }
@@ -212,7 +204,7 @@ impl Book {
     }
 
     fn make_room(&mut self) {
-        if self.peers.len() < MAX_PEERS {
+        if self.peers.len() < MAX_BOOK_PEERS {
             return;
         }
         let oldest = self.peers.iter().min_by_key(|(_, entry)| (entry.kind, entry.last_seen));
@@ -228,7 +220,7 @@ fn read(path: &Path) -> io::Result<Option<Stored>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),
     };
-    if size > MAX_FILE {
+    if size > MAX_BOOK_FILE {
         return Err(io::Error::other(format!("{size} bytes are too many")));
     }
     let bytes = fs::read(path)?;
@@ -261,7 +253,7 @@ mod tests {
     use libp2p::{Multiaddr, PeerId};
     use quorate_ledger::ids::GroupId;
 
-    use super::{Book, Kind, MAX_PEERS, write};
+    use super::{Book, Kind, MAX_BOOK_PEERS, write};
 
     fn address(port: u16) -> Multiaddr {
         format!("/ip4/10.0.0.1/tcp/{port}").parse().expect("an address")
@@ -329,10 +321,10 @@ mod tests {
         let mut book = Book::default();
         let added = PeerId::random();
         book.add(added, address(1));
-        for n in 0..2 * MAX_PEERS {
+        for n in 0..2 * MAX_BOOK_PEERS {
             book.met(PeerId::random(), None, Kind::Member, n as u64 + 1);
         }
-        assert_eq!(book.peers().count(), MAX_PEERS);
+        assert_eq!(book.peers().count(), MAX_BOOK_PEERS);
         assert!(book.get(&added).is_some());
     }
 }

@@ -13,6 +13,8 @@ use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use parking_lot::Mutex;
 
+use crate::p2p::limits::MAX_ROUTES;
+
 /// Pause after the first refusal. Each further one is twice as long.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// Longest pause while the peer is absent. With the pause between redials it stays below the 15 s within
@@ -20,8 +22,6 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_ABSENT: Duration = Duration::from_secs(6);
 /// Longest pause while the relay is at one of its limits.
 const PAUSE_FULL: Duration = Duration::from_secs(30);
-/// With so many routes, this node forgets those that it is not dialing.
-const MAX_ROUTES: usize = 4096;
 
 /// A relay, and a peer behind it.
 pub type Route = (PeerId, PeerId);

@@ -18,8 +18,7 @@ use futures::{AsyncRead, AsyncReadExt as _};
 use quorate_ledger::ids::GroupId;
 use uuid::Uuid;
 
-/// Largest payload of a frame, in bytes. If a peer announces more, the stream is closed.
-pub const MAX_PAYLOAD: usize = 16 * 1024 * 1024;
+pub use crate::p2p::limits::MAX_PAYLOAD;
 
 /// The acceptor of a stream sends this byte when it begins to read.
 pub const READY: u8 = 1;

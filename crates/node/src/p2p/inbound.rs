@@ -19,13 +19,8 @@ use super::presence::{MAX_ITEM, Presence};
 use super::score::Misdeed;
 use super::swarm::Command;
 use super::{Delivery, Incoming, Shared, Source, now_ms};
+use crate::p2p::limits::{MAX_INBOUND_KIB, MAX_PEER_INBOUND_KIB, MAX_STREAMS};
 
-/// How many KiB of packets of all peers may be between reading and the end of their check.
-const TOTAL_KIB: usize = 64 * 1024;
-/// How many KiB of packets of one peer may be between reading and the end of their check.
-const PEER_KIB: usize = 4 * 1024;
-/// Largest number of open incoming streams of one peer.
-const MAX_STREAMS: usize = 8;
 /// A frame that has begun must be complete after this time.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -58,21 +53,23 @@ fn kib(bytes: usize, budget: usize) -> u32 {
 impl Budgets {
     /// Budgets that are not used yet.
     pub fn new() -> Self {
-        Self { total: Arc::new(Semaphore::new(TOTAL_KIB)), peers: Mutex::default() }
+        Self { total: Arc::new(Semaphore::new(MAX_INBOUND_KIB)), peers: Mutex::default() }
     }
 
     /// Reserves a part of the budget for a gossip message. `None` if there is not enough left:
     /// gossip cannot be slowed down, so the message is dropped.
     pub fn try_gossip(&self, bytes: usize) -> Option<Budget> {
-        let total = Arc::clone(&self.total).try_acquire_many_owned(kib(bytes, TOTAL_KIB)).ok()?;
+        let total =
+            Arc::clone(&self.total).try_acquire_many_owned(kib(bytes, MAX_INBOUND_KIB)).ok()?;
         Some(Budget { _peer: None, _total: total })
     }
 
     fn open(&self, peer: PeerId) -> Option<Arc<Semaphore>> {
         let mut peers = self.peers.lock();
-        let entry = peers
-            .entry(peer)
-            .or_insert_with(|| PeerBudget { room: Arc::new(Semaphore::new(PEER_KIB)), streams: 0 });
+        let entry = peers.entry(peer).or_insert_with(|| PeerBudget {
+            room: Arc::new(Semaphore::new(MAX_PEER_INBOUND_KIB)),
+            streams: 0,
+        });
         if entry.streams >= MAX_STREAMS {
             return None;
         }
@@ -160,7 +157,7 @@ impl Reader {
             return Err(FrameError::Malformed("too long for its kind"));
         }
         let closed = || FrameError::Io(std::io::ErrorKind::ConnectionAborted.into());
-        let room = kib(head.len, PEER_KIB);
+        let room = kib(head.len, MAX_PEER_INBOUND_KIB);
         let peer = Arc::clone(&self.room).acquire_many_owned(room).await.map_err(|_| closed())?;
         let payload = timeout(FRAME_TIMEOUT, read_payload(stream, head.len))
             .await
@@ -183,7 +180,7 @@ impl Reader {
                     return Ok(());
                 };
                 let total = Arc::clone(&self.shared.budgets.total)
-                    .acquire_many_owned(kib(head.len, TOTAL_KIB))
+                    .acquire_many_owned(kib(head.len, MAX_INBOUND_KIB))
                     .await
                     .map_err(|_| closed())?;
                 sink(Delivery::Packet(Incoming {

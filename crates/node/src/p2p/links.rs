@@ -20,24 +20,16 @@ use tokio::time::timeout;
 
 use super::frame::{Frame, READY};
 use super::swarm::Command;
+use crate::p2p::limits::{MAX_LINKS, MAX_QUEUED_AWAY, MAX_QUEUED_BYTES, MAX_QUEUED_FRAMES};
 
 /// Frames of at most this size, in bytes, use the first lane.
 const SMALL: usize = 64 * 1024;
-/// Largest sum of the bytes of queued frames, for each lane.
-const MAX_QUEUED_BYTES: [usize; 2] = [8 * 1024 * 1024, 32 * 1024 * 1024];
-/// The same for a peer that is not connected. When it returns, it learns from statuses where the
-/// others are, and old messages would only delay that.
-const MAX_QUEUED_AWAY: usize = 512 * 1024;
 /// A frame for a peer that is not connected is outdated when another one is queued this much later.
 /// A member that makes no progress for so long sends its status, and the others repeat what it has
 /// missed. So outdated frames would only make a returning peer handle what is over.
 const OUTDATED: Duration = Duration::from_secs(1);
-/// Largest number of queued frames in a lane.
-const MAX_QUEUED_FRAMES: usize = 8192;
 /// A writer adds no more frames to a batch that has so many bytes.
 const BATCH: usize = 256 * 1024;
-/// Largest number of peers with queues. Frames for further ones are dropped.
-const MAX_LINKS: usize = 512;
 /// A link is dropped when it has had neither traffic nor a connection for this long.
 const IDLE: Duration = Duration::from_secs(60);
 /// How long a peer may take to accept a stream.

@@ -23,6 +23,7 @@ mod expected;
 mod frame;
 mod inbound;
 mod known;
+mod limits;
 mod links;
 mod peers;
 mod presence;
@@ -66,14 +67,12 @@ pub use relays::relay_of;
 pub use seed::{Asked, Introduction};
 use swarm::Command;
 
+use crate::p2p::limits::{MAX_COMMANDS, MAX_LOOKUPS};
+
 /// The network does not start if a listener is not bound after this time.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Largest number of commands that wait for the swarm task. When it is reached, gossip is dropped.
-const MAX_COMMANDS: usize = 4096;
 /// Shortest time between two lookups of the same member.
 const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
-/// Largest number of members that are being looked up at the same time.
-const MAX_LOOKUPS: usize = 1024;
 
 /// The settings of a network.
 #[derive(Clone, Debug)]

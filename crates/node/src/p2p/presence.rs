@@ -17,18 +17,8 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::ids::GroupId;
 
 use crate::clocks;
-
-/// Longest encoding of an item, in bytes.
-pub const MAX_ITEM: usize = 8 * 1024;
-/// Largest number of addresses in an item.
-const MAX_ADDRESSES: usize = 16;
-/// Longest address, in bytes.
-const MAX_ADDRESS: usize = 256;
-/// Largest number of members in a group's table. A new one replaces the one heard of longest ago.
-const MAX_MEMBERS: usize = 1024;
-/// Largest number of members of a group that are never replaced, because this node has sent
-/// something to them.
-const MAX_WANTED: usize = 256;
+pub use crate::p2p::limits::MAX_ITEM;
+use crate::p2p::limits::{MAX_ADDRESS, MAX_ITEM_ADDRESSES, MAX_PRESENT_MEMBERS, MAX_WANTED};
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Wire {
@@ -100,7 +90,7 @@ impl Presence {
             group: group.0.as_bytes().to_vec(),
             member: key.public().as_bytes().to_vec(),
             peer: peer.to_bytes(),
-            addresses: addresses.iter().take(MAX_ADDRESSES).map(Multiaddr::to_vec).collect(),
+            addresses: addresses.iter().take(MAX_ITEM_ADDRESSES).map(Multiaddr::to_vec).collect(),
             time_ms,
             signature: Vec::new(),
             clock_ms: None,
@@ -116,7 +106,7 @@ impl Presence {
             return None;
         }
         let wire = Wire::decode(bytes).ok()?;
-        let fits = wire.addresses.len() <= MAX_ADDRESSES
+        let fits = wire.addresses.len() <= MAX_ITEM_ADDRESSES
             && wire.addresses.iter().all(|a| a.len() <= MAX_ADDRESS);
         if !fits {
             return None;
@@ -181,7 +171,7 @@ impl Table {
                 if moved { Learnt::New } else { Learnt::Refreshed }
             }
             None => {
-                if self.members.len() >= MAX_MEMBERS {
+                if self.members.len() >= MAX_PRESENT_MEMBERS {
                     self.forget_oldest();
                 }
                 self.members.insert(item.member, item);
@@ -244,7 +234,7 @@ impl Table {
 
 #[cfg(test)]
 mod tests {
-    use super::{Learnt, MAX_MEMBERS, Presence, Table};
+    use super::{Learnt, MAX_PRESENT_MEMBERS, Presence, Table};
     use libp2p::{Multiaddr, PeerId};
     use quorate_crypto::member::MemberKey;
     use quorate_ledger::ids::GroupId;
@@ -326,10 +316,10 @@ mod tests {
         let open = |n, time| Presence::open(&item(&key(n), time), time).expect("good");
         table.learn(open(0, 1));
         assert!(table.find(&key(0).public()).is_some());
-        for n in 1..=(MAX_MEMBERS as u16 + 10) {
+        for n in 1..=(MAX_PRESENT_MEMBERS as u16 + 10) {
             table.learn(open(n, 100 + u64::from(n)));
         }
-        assert_eq!(table.iter().count(), MAX_MEMBERS);
+        assert_eq!(table.iter().count(), MAX_PRESENT_MEMBERS);
         assert!(table.find(&key(0).public()).is_some());
         assert!(table.find(&key(1).public()).is_none());
     }

@@ -14,12 +14,7 @@ use quorate_replica::api::PeerRef;
 
 use super::transport::UNRESOLVED;
 use super::{Network, now_ms};
-
-/// Largest number of peers whose last contact is remembered. A new one replaces the one that has
-/// been out of contact for longest.
-const MAX_CONTACTS: usize = 4096;
-/// Longest text of an error kept from a library, in characters.
-const MAX_TEXT: usize = 200;
+use crate::p2p::limits::{MAX_CONTACTS, MAX_ERROR_TEXT};
 
 /// Why a member or peer is not connected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,7 +98,7 @@ impl Unreachable {
     }
 
     fn other(text: &str) -> Self {
-        Self::Other(text.chars().filter(|c| !c.is_control()).take(MAX_TEXT).collect())
+        Self::Other(text.chars().filter(|c| !c.is_control()).take(MAX_ERROR_TEXT).collect())
     }
 
     /// Whether another attempt soon would fail for the same reason.

@@ -12,11 +12,10 @@ use serde_json::json;
 use super::book;
 use super::swarm::Command;
 use super::{Network, NetworkError};
+use crate::p2p::limits::MAX_REFUSED_PEERS;
 
 /// The file in the data directory.
 const FILE: &str = "refused-peers.json";
-/// Most peers in the list. The file stays below 1 MB.
-const MAX_PEERS: usize = 10_000;
 
 /// The list. Readers never wait for the disk.
 #[derive(Debug, Default)]
@@ -60,9 +59,9 @@ impl Refused {
             let path = file.clone().unwrap_or_default();
             NetworkError::RefusedPeers { path, why }
         };
-        if peers.len() > MAX_PEERS {
+        if peers.len() > MAX_REFUSED_PEERS {
             return Err(failed(format!(
-                "it has {MAX_PEERS} peers already; admit some again first"
+                "it has {MAX_REFUSED_PEERS} peers already; admit some again first"
             )));
         }
         if let Some(path) = &*file {

@@ -13,22 +13,14 @@ use tokio::sync::oneshot;
 
 use super::swarm::Command;
 use super::{Network, NetworkError};
+pub(super) use crate::p2p::limits::MAX_RESERVATIONS;
+use crate::p2p::limits::{
+    MAX_CIRCUIT_BYTES, MAX_CIRCUIT_DURATION, MAX_CIRCUITS, MAX_CIRCUITS_OF_ONE,
+    MAX_RESERVATIONS_OF_ONE,
+};
 
-/// Most nodes that have a place at this relay.
-pub(super) const MAX_RESERVATIONS: u32 = 256;
-/// Most connections that this relay passes on at the same time.
-const MAX_CIRCUITS: usize = 256;
-/// Most of them that one node has. A node has one to each member that it cannot reach directly, and two
-/// if both have dialed at once.
-const MAX_CIRCUITS_OF_ONE: usize = 64;
-/// Most places of one node: one for each connection that it may have.
-const MAX_RESERVATIONS_OF_ONE: usize = 4;
 /// A place ends after this time, unless its node renews it.
 const RESERVATION: Duration = Duration::from_secs(3600);
-/// A circuit ends after this time.
-const MAX_DURATION: Duration = Duration::from_secs(3600);
-/// A circuit ends after so many bytes in one direction.
-const MAX_BYTES: u64 = 1024 * 1024 * 1024;
 
 /// How many requests a relay takes at once, and the time after which it takes one more.
 type Rate = (NonZeroU32, Duration);
@@ -57,8 +49,8 @@ pub(super) fn limits() -> relay::Config {
         reservation_duration: RESERVATION,
         max_circuits: MAX_CIRCUITS,
         max_circuits_per_peer: MAX_CIRCUITS_OF_ONE,
-        max_circuit_duration: MAX_DURATION,
-        max_circuit_bytes: MAX_BYTES,
+        max_circuit_duration: MAX_CIRCUIT_DURATION,
+        max_circuit_bytes: MAX_CIRCUIT_BYTES,
         reservation_rate_limiters: Vec::new(),
         circuit_src_rate_limiters: Vec::new(),
     }

@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
 
+use crate::p2p::limits::MAX_SCORED_PEERS;
+
 /// A peer with so many points is banned.
 const LIMIT: f64 = 100.0;
 /// Points that fade per second.
 const FADE: f64 = 1.0;
 /// How long a ban lasts.
 const BAN: Duration = Duration::from_secs(600);
-/// Largest number of peers with points. A new one replaces the one with the fewest points.
-const MAX_PEERS: usize = 4096;
 
 /// A fault of a peer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,7 +52,7 @@ impl Scores {
         if self.bans.contains_key(&peer) {
             return false;
         }
-        if self.points.len() >= MAX_PEERS && !self.points.contains_key(&peer) {
+        if self.points.len() >= MAX_SCORED_PEERS && !self.points.contains_key(&peer) {
             self.forget_best();
         }
         let entry = self.points.entry(peer).or_insert(Entry { points: 0.0, at: now });

@@ -21,6 +21,7 @@ use tokio::time::timeout;
 use super::presence::Presence;
 use super::swarm::{Command, split_peer};
 use super::{Network, is_loopback, known, now_ms};
+use crate::p2p::limits::{MAX_SEED_ADDRESSES, MAX_SEED_ANSWER, MAX_SEED_MEMBERS};
 
 /// First and longest pause between rounds while no peer of the group is connected; doubled each time.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
@@ -28,12 +29,6 @@ const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs
 const WATCH: Duration = Duration::from_secs(5);
 /// How long a node may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Largest answer, in bytes. [`MAX_MEMBERS`] items of the usual size take a quarter of it.
-const MAX_ANSWER: usize = 256 * 1024;
-/// Largest number of members that an answer names.
-const MAX_MEMBERS: usize = 128;
-/// Largest number of addresses that are taken from an answer.
-const MAX_ADDRESSES: usize = 16;
 
 /// What a node tells callers with a token for its group.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -72,7 +67,7 @@ impl Network {
         let connected = |item: &Presence| member.peers.contains(&item.peer);
         items.sort_unstable_by_key(|item| (!connected(item), std::cmp::Reverse(item.time_ms)));
         let others = items.iter().map(|item| &item.raw);
-        let items = member.item.iter().chain(others).take(MAX_MEMBERS);
+        let items = member.item.iter().chain(others).take(MAX_SEED_MEMBERS);
         Introduction {
             network: self.name.to_string(),
             peer_id: self.local.to_string(),
@@ -191,7 +186,7 @@ async fn ask(
     }
     let mut body = Vec::new();
     while let Some(part) = response.chunk().await.map_err(|error| innermost(&error))? {
-        if body.len() + part.len() > MAX_ANSWER {
+        if body.len() + part.len() > MAX_SEED_ANSWER {
             return Err("its answer is too long".to_owned());
         }
         body.extend_from_slice(&part);
@@ -225,14 +220,15 @@ fn take(
         ));
     }
     let items =
-        answer.members.iter().take(MAX_MEMBERS).filter_map(|item| STANDARD.decode(item).ok());
+        answer.members.iter().take(MAX_SEED_MEMBERS).filter_map(|item| STANDARD.decode(item).ok());
     let items = items.filter_map(|item| Presence::open(&item, now_ms()));
     let members: Vec<Presence> = items.filter(|item| item.group == group).collect();
     let count = members.len();
     for item in members {
         network.try_command(Command::Heard(item));
     }
-    let said = answer.addresses.iter().take(MAX_ADDRESSES).map(|address| split_peer(address).0);
+    let said =
+        answer.addresses.iter().take(MAX_SEED_ADDRESSES).map(|address| split_peer(address).0);
     let mut addresses: Vec<Multiaddr> = said.collect();
     // A node behind port forwarding or in a container does not know the address at which others reach it. The
     // host of its URL is that address.

@@ -31,6 +31,7 @@ use super::NetworkError;
 use super::arrivals::Arrivals;
 use super::circuits::{self, Circuits};
 use super::traffic::{Counted, Traffic};
+use crate::p2p::limits::MAX_RESOLVED;
 
 /// A TCP connection is closed when the other end has acknowledged nothing for this long. That is
 /// enough for several retransmissions, and short enough that a group continues soon after its
@@ -43,8 +44,6 @@ const PROBE: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs
 const CONNECT: Duration = Duration::from_secs(4);
 /// Connecting, encryption and multiplexing together may take this long.
 pub const SETUP: Duration = Duration::from_secs(10);
-/// Largest number of addresses of one host name that are tried.
-const MAX_RESOLVED: usize = 8;
 /// The beginning of the error when a host name has no address.
 pub const UNRESOLVED: &str = "cannot resolve";
 

@@ -13,9 +13,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-/// Largest number of bytes that wait to be written. That is thousands of lines, for a reader that
-/// pauses.
-const MAX_WAITING: usize = 1024 * 1024;
+use crate::limits::MAX_LOG_BACKLOG;
+
 /// Pause before writing again to standard error when it is full and another process has made it non-blocking.
 const FULL_PAUSE: Duration = Duration::from_millis(10);
 
@@ -42,7 +41,7 @@ impl Lines {
     /// Queues whole lines. If too many wait, the lines are lost.
     pub(super) fn push(&self, lines: &[u8]) {
         let mut queue = self.queue.lock();
-        if queue.waiting.len() + lines.len() <= MAX_WAITING {
+        if queue.waiting.len() + lines.len() <= MAX_LOG_BACKLOG {
             queue.waiting.extend_from_slice(lines);
             drop(queue);
             self.changed.notify_all();
@@ -149,7 +148,7 @@ mod tests {
 
     use parking_lot::Mutex;
 
-    use super::{Lines, MAX_WAITING};
+    use super::{Lines, MAX_LOG_BACKLOG};
 
     /// Long enough for any thread to get its turn; no test waits for it to pass.
     const LIMIT: Duration = Duration::from_secs(60);
@@ -222,11 +221,11 @@ mod tests {
         let lines = start(Pipe(wait, sender));
         let line = [b"x".repeat(1023), b"\n".to_vec()].concat();
         // More than may wait, and what the thread has taken already.
-        for _ in 0..3 * MAX_WAITING / line.len() {
+        for _ in 0..3 * MAX_LOG_BACKLOG / line.len() {
             lines.push(&line);
         }
         let lost = lines.lost();
-        assert!(lost >= (MAX_WAITING / line.len()) as u64, "{lost}");
+        assert!(lost >= (MAX_LOG_BACKLOG / line.len()) as u64, "{lost}");
         // What was taken, what waited, and the mention; the first mention may find no room.
         for _ in 0..4 {
             go.send(()).expect("the thread lives");

@@ -2,9 +2,7 @@
 
 use std::collections::VecDeque;
 
-/// Largest sum of the bytes of waiting packets with trxs. Further packets are dropped, because
-/// their senders send them again.
-const MAX_TRX_BYTES: usize = 8 * 1024 * 1024;
+use crate::limits::MAX_UNCHECKED_TRX_BYTES;
 
 /// Jobs `J`, done in their order, and packets with trxs `T`, checked when no job waits. Packets
 /// with trxs never use all threads, unless there is only one.
@@ -64,7 +62,7 @@ impl<J, T> Queue<J, T> {
     /// # Errors
     /// The packet, if there is no room.
     pub fn push_trxs(&mut self, packet: T, size: usize) -> Result<(), T> {
-        if self.closed || self.trx_bytes.saturating_add(size) > MAX_TRX_BYTES {
+        if self.closed || self.trx_bytes.saturating_add(size) > MAX_UNCHECKED_TRX_BYTES {
             return Err(packet);
         }
         self.trxs.push_back((packet, size));
@@ -106,7 +104,7 @@ impl<J, T> Queue<J, T> {
 
 #[cfg(test)]
 mod tests {
-    use super::{MAX_TRX_BYTES, Next, Queue};
+    use super::{MAX_UNCHECKED_TRX_BYTES, Next, Queue};
 
     #[test]
     fn trxs_wait_until_nothing_else_does() {
@@ -140,7 +138,7 @@ mod tests {
     #[test]
     fn trxs_that_do_not_fit_are_given_back() {
         let mut queue: Queue<(), u8> = Queue::new(2);
-        assert_eq!(queue.push_trxs(1, MAX_TRX_BYTES - 10), Ok(()));
+        assert_eq!(queue.push_trxs(1, MAX_UNCHECKED_TRX_BYTES - 10), Ok(()));
         assert_eq!(queue.push_trxs(2, 11), Err(2));
         assert_eq!(queue.push_trxs(3, 10), Ok(()));
         assert_eq!(queue.next(), Next::Trxs(1));

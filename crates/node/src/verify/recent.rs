@@ -6,9 +6,7 @@ use std::collections::HashSet;
 use parking_lot::Mutex;
 use quorate_crypto::hash::Digest;
 
-/// At least so many trxs are remembered, at most twice as many. That is about how many gossiped
-/// trxs a pool holds.
-const REMEMBERED: usize = 16_384;
+use crate::limits::REMEMBERED_TRXS;
 
 /// Digests of the trxs' encodings, in two generations.
 #[derive(Default)]
@@ -24,7 +22,7 @@ impl Recent {
     pub fn extend(&self, digests: impl IntoIterator<Item = Digest>) {
         let [young, old] = &mut *self.0.lock();
         for digest in digests {
-            if young.len() == REMEMBERED {
+            if young.len() == REMEMBERED_TRXS {
                 *old = std::mem::take(young);
             }
             young.insert(digest);
@@ -36,15 +34,15 @@ impl Recent {
 mod tests {
     use quorate_crypto::hash::sha256;
 
-    use super::{REMEMBERED, Recent};
+    use super::{REMEMBERED_TRXS, Recent};
 
     #[test]
     fn the_last_ones_are_remembered() {
         let recent = Recent::default();
         let digest = |n: usize| sha256(&n.to_be_bytes());
-        let count = 3 * REMEMBERED + 1;
+        let count = 3 * REMEMBERED_TRXS + 1;
         recent.extend((0..count).map(digest));
-        assert!((count - REMEMBERED..count).all(|n| recent.contains(&digest(n))));
-        assert!((0..REMEMBERED).all(|n| !recent.contains(&digest(n))));
+        assert!((count - REMEMBERED_TRXS..count).all(|n| recent.contains(&digest(n))));
+        assert!((0..REMEMBERED_TRXS).all(|n| !recent.contains(&digest(n))));
     }
 }

@@ -149,3 +149,9 @@ pub const TELL_ADDRESS_MS: u64 = 1_000;
 /// Longest pause between two reports of an address. It bounds the traffic to a leader of an older
 /// release, which never records the address.
 pub const TELL_ADDRESS_MAX_MS: u64 = 60_000;
+
+/// Longest network identity in a packet, in bytes. A packet with a longer one is malformed.
+pub const MAX_PEER: usize = 256;
+
+/// Longest message of an error in a packet, in bytes.
+pub const MAX_ERROR_TEXT: usize = 4_096;

@@ -55,3 +55,6 @@ pub const MAX_ASK_PAUSE: u64 = 2_000;
 /// Shortest time between two answers to questions of the same participant, in milliseconds.
 /// Questions that come earlier are dropped.
 pub const ANSWER_PAUSE: u64 = 50;
+
+/// Largest result bundle that is stored, in bytes.
+pub const MAX_BUNDLE: usize = 16 * 1024 * 1024;

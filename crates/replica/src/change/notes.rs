@@ -24,7 +24,7 @@ use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResultBundle};
 
-use super::limits::{MAX_DEALING, MAX_REQUEST};
+use super::limits::{MAX_BUNDLE, MAX_DEALING, MAX_REQUEST};
 
 const OWNER_NONCE: &[u8] = b"n";
 const ROUND: u8 = b'r';
@@ -239,9 +239,6 @@ pub(super) struct Publication {
     pub trx_id: TrxId,
     pub bundle: ChangeConsensusResultBundle,
 }
-
-/// Largest result bundle that is stored, in bytes.
-const MAX_BUNDLE: usize = 16 * 1024 * 1024;
 
 impl Canonical for Publication {
     const MAX_BYTES: usize = MAX_BUNDLE + 64;

@@ -38,12 +38,11 @@ use quorate_ledger::view::{MAX_COMMITTEE, Producer, Protocol, View};
 
 use super::layout::{self, ViewEntry};
 use super::rules::{Ground, Refusal};
+use crate::limits::MAX_MEMBERS;
 
 /// How long the members of an elected committee have to name their keys, in nanoseconds of block
 /// time.
 pub const KEY_PATIENCE_NS: i64 = 10_000_000_000;
-/// Largest number of members that can be chosen. A vote to add another one is refused.
-pub const MAX_MEMBERS: usize = 256;
 /// Largest number of writes that a block needs in addition to those of its trxs.
 pub const CLOSING_WRITES: usize = 8;
 

@@ -40,6 +40,8 @@ use super::committee::member_of;
 use super::execute::maps;
 use super::layout;
 use super::rules::Refusal;
+use crate::limits::MAX_CHAINS;
+pub use crate::limits::MAX_PROPOSALS;
 
 /// Final heights of a chain whose outcomes the state keeps.
 pub const KEPT: u64 = 1000;
@@ -48,11 +50,6 @@ pub const AHEAD: u64 = 1000;
 /// Largest number of heights that one trx makes final; the next commit continues. It is more than
 /// the number of outcomes in one commit, so that the group catches up.
 const AT_ONCE: usize = 30;
-/// Largest number of parallel chains of a group. If the last ones are founded in one block, there
-/// can be a few more.
-pub const MAX_CHAINS: usize = 256;
-/// Largest number of proposals of a chain that wait for votes.
-pub const MAX_PROPOSALS: usize = 64;
 /// Largest number of writes by which a trx makes heights final, in addition to the writes of its
 /// own item.
 const SETTLING: usize = (MAX_MEMBERS + 3) * AT_ONCE + 1 + 2 * MAX_TRANSFERS;

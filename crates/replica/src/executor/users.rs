@@ -22,10 +22,8 @@ use quorate_ledger::trx::Sender;
 use super::layout;
 pub use super::layout::users as approved;
 use super::rules::Ground;
+pub use crate::limits::MAX_USERS;
 
-/// Largest number of approved users. Every post has a part of 98 bytes for each of them. Besides the
-/// users, the owner and the sender read a post, so the number is below [`MAX_RECIPIENTS`].
-pub const MAX_USERS: usize = 500;
 const _: () = assert!(MAX_USERS + 2 <= MAX_RECIPIENTS);
 
 /// The encryption key of an announcement.

@@ -10,11 +10,10 @@ use quorate_consensus::core::{Record, Topic};
 use quorate_consensus::footprint::Footprint;
 use quorate_ledger::ids::TrxId;
 
+use crate::limits::MAX_FAILED;
+
 /// A note of the journal: topic, key and content.
 type Note = (Topic, Vec<u8>, Arc<[u8]>);
-
-/// How many trxs a member remembers. Their notes take less than 1 MiB of the journal.
-const MAX_FAILED: usize = 10_000;
 
 /// The ids of the latest failed trxs, oldest first.
 pub(super) struct Failed(VecDeque<[u8; 16]>);

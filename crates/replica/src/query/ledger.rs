@@ -8,11 +8,7 @@ use quorate_ledger::ids::BlockId;
 
 use super::storage;
 use crate::api::QueryError;
-
-/// Largest number of blocks in one answer.
-const MAX_BLOCKS: usize = 64;
-/// When an answer has so many bytes, no further block is read.
-const ENOUGH: usize = 1024 * 1024;
+use crate::limits::{MAX_STREAMED_BLOCKS, STREAMED_BYTES};
 
 /// A certified block in its canonical encoding.
 #[derive(Clone, Debug)]
@@ -35,7 +31,7 @@ pub(super) fn read<J: Journal<Error: Display>>(
     head: BlockId,
 ) -> Result<Vec<Stored>, QueryError> {
     let (mut blocks, mut size, mut id) = (Vec::new(), 0, first.max(BlockId(1)));
-    while id <= head && blocks.len() < MAX_BLOCKS && size < ENOUGH {
+    while id <= head && blocks.len() < MAX_STREAMED_BLOCKS && size < STREAMED_BYTES {
         let missing = || QueryError::NotFound("block");
         let block = journal.block(id).map_err(storage)?.ok_or_else(missing)?;
         let certificate = journal.certificate(id).map_err(storage)?.ok_or_else(missing)?;

@@ -18,14 +18,10 @@ use super::{BlockLedger, block};
 use crate::api::QueryError;
 use crate::executor::parallel::{commits, founded};
 use crate::executor::{self, Payload};
+pub use crate::limits::MAX_BLOCKS;
+use crate::limits::MAX_HEIGHTS;
 use crate::parallel::{Ends, MainGroup, Standing};
 use crate::replica::{Chain, Replica};
-
-/// Largest number of main blocks in one answer. The group's thread reads each of them from the
-/// ledger's files.
-pub const MAX_BLOCKS: usize = 64;
-/// Largest number of heights in one answer.
-pub const MAX_HEIGHTS: usize = 100;
 
 /// The ledger of a main group of any kind at one moment. [`MainGroup::blocks`] returns at most
 /// [`MAX_BLOCKS`].

@@ -25,12 +25,7 @@ use crate::error::{Corruption, StoreError};
 
 use super::files::{Chunk, read_whole, table_offset};
 use super::names::FileName as _;
-
-/// Committed chunks that are remembered; of more, the highest are looked for again each time.
-const MAX_KNOWN: usize = 65_536;
-/// Chunks of which it is remembered that their entries are signed; of more, those that were read
-/// first are checked again.
-const MAX_PROVEN: usize = 4_096;
+use crate::limits::{MAX_KNOWN_CHUNKS, MAX_PROVEN_CHUNKS};
 
 /// The directories, in the order in which they are asked.
 #[derive(Debug)]
@@ -94,7 +89,7 @@ impl<D: Disk> Archive<D> {
         check_signed(&path, found.name.first, &entries)?;
         let chunk = Arc::new(found);
         let mut proven = self.lock_proven();
-        if proven.len() >= MAX_PROVEN {
+        if proven.len() >= MAX_PROVEN_CHUNKS {
             proven.pop_first();
         }
         proven.insert(chunk.name, Arc::clone(&chunk));
@@ -130,7 +125,7 @@ impl<D: Disk> Archive<D> {
         }
         chunks.sort_unstable();
         chunks.dedup_by_key(|(name, _)| *name);
-        chunks.truncate(MAX_KNOWN);
+        chunks.truncate(MAX_KNOWN_CHUNKS);
         Ok(chunks)
     }
 }

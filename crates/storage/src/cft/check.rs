@@ -15,7 +15,7 @@ use crate::vault;
 
 use super::archive::Archive;
 use super::entry::Header;
-use super::files::{CHUNK_HEADER, Chunk, MAX_FILE, Survey, read_table};
+use super::files::{CHUNK_HEADER, Chunk, MAX_CHUNK_FILE, Survey, read_table};
 use super::journal::{FILES, Journal};
 use super::names::FileName as _;
 use super::recovery::Replayed;
@@ -111,7 +111,7 @@ fn validator_after(
     let Some(name) = names.iter().find(usable) else { return Ok(None) };
     let path = name.path();
     let wrong = |what: String| Corruption::new(&path, 0, Some(name.seqno), what);
-    let bytes = read_all(disk, &path, MAX_FILE)?;
+    let bytes = read_all(disk, &path, MAX_CHUNK_FILE)?;
     let (content, _) = snapshot::split(&bytes).map_err(|e| wrong(e.to_string()))?;
     let snapshot = Snapshot::decode_public(content).map_err(|e| wrong(e.to_string()))?;
     let validator = Validator::after(&snapshot, EcVerifier, None);
@@ -161,7 +161,7 @@ fn note(report: &mut Report, error: StoreError) -> Result<(), DiskError> {
 fn check_complete(disk: &impl Disk, chunk: &Chunk) -> Result<(), StoreError> {
     let path = chunk.name.path();
     let table = read_table(disk, &path, chunk)?;
-    let bytes = read_all(disk, &path, MAX_FILE)?;
+    let bytes = read_all(disk, &path, MAX_CHUNK_FILE)?;
     let mut at = CHUNK_HEADER;
     for (seqno, position) in (chunk.name.first..).zip(table) {
         if u64::from(position) != at {

@@ -22,18 +22,16 @@ use crate::chunk::read_all;
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, StoreError};
 
-pub(crate) use self::chunk::{CHUNK_HEADER, Chunk, MAX_FILE, read_table, read_whole, table_offset};
+pub(crate) use self::chunk::{
+    CHUNK_HEADER, Chunk, MAX_CHUNK_FILE, read_table, read_whole, table_offset,
+};
 use self::chunk::{bad_entry, push, read_all_slots, read_slots};
 pub(crate) use self::survey::Survey;
 use super::archive::Archive;
 use super::entry::{self, CHUNK_ENDS, CHUNK_STARTS, Header};
 use super::names::{DIR, FileName as _};
 use super::sums::Spans;
-
-/// Bytes of a buffer that are kept for the next write.
-const MOST_KEPT: usize = 1 << 20;
-/// Position tables of complete chunks that are kept in memory.
-const MAX_TABLES: usize = 8;
+use crate::limits::{MAX_KEPT_BUFFER, MAX_TABLES};
 
 /// Position table of a chunk in the cache, by first entry.
 type Tables = Vec<(u64, Arc<Vec<u32>>)>;
@@ -111,7 +109,7 @@ impl Files {
     ) -> Result<(), StoreError> {
         let mut pending = std::mem::take(&mut self.buffer);
         pending.clear();
-        pending.shrink_to(MOST_KEPT);
+        pending.shrink_to(MAX_KEPT_BUFFER);
         let mut at = self.chunks.last().map_or(0, |chunk| chunk.end);
         for bytes in entries {
             if self.begins_chunk(bytes) {
@@ -363,7 +361,7 @@ pub(crate) fn extent(disk: &impl Disk, base: u64) -> Result<u64, StoreError> {
             _ if name.first != last + 1 => continue,
             Some(end) => last = end,
             None => {
-                let bytes = read_all(disk, &name.path(), MAX_FILE)?;
+                let bytes = read_all(disk, &name.path(), MAX_CHUNK_FILE)?;
                 let mut at = CHUNK_HEADER as usize;
                 while let Some(header) = bytes.get(at..).and_then(Header::parse)
                     && header.len <= bytes.len() - at

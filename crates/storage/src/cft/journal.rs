@@ -31,6 +31,7 @@ use crate::error::{Corruption, StoreError};
 use crate::frame::{Framing, Salt};
 
 use super::entry;
+use crate::limits::{MAX_JOURNAL_FILE, MAX_KEPT_BUFFER};
 
 const MAGIC: &[u8; 8] = b"QRTERFT3";
 /// Distance of the two copies of the header.
@@ -40,11 +41,6 @@ const FRAMES: u64 = 2 * COPY;
 const HEADER_LEN: usize = 109;
 /// Each payload begins with the commit index.
 const FRAMING: Framing = Framing { least_payload: 8, alignment: SECTOR, unchecked: None };
-/// Most bytes of one file: far above what is ever appended to one.
-const MAX_FILE: u64 = 4 << 30;
-
-/// Bytes of a buffer that are kept for the next frame.
-const MOST_KEPT: usize = 1 << 20;
 
 const VOTE: u8 = 1;
 const TRUNCATE: u8 = 2;
@@ -323,7 +319,7 @@ impl Journal {
         records: &[LogRecord],
     ) -> Result<(), StoreError> {
         assert!(!self.turning, "an append to a generation that may be over");
-        self.buffer.shrink_to(MOST_KEPT);
+        self.buffer.shrink_to(MAX_KEPT_BUFFER);
         let frame = &mut self.buffer;
         encode_frame(frame, &self.salt, (self.next, commit), records);
         let end = self.end + frame.len() as u64;
@@ -348,7 +344,7 @@ impl Journal {
         let mut best = None;
         let (mut there, mut used) = (None, false);
         for name in FILES {
-            let bytes = match read_all(disk, name, MAX_FILE) {
+            let bytes = match read_all(disk, name, MAX_JOURNAL_FILE) {
                 Err(StoreError::Disk(DiskError::NotFound { .. })) => continue,
                 other => other?,
             };

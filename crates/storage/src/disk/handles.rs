@@ -15,13 +15,12 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
 
 use rustix::process::{Resource, getrlimit};
 
-/// Largest number of files that all disks keep open, if the process may open four times as many.
-const MOST_OPEN: u64 = 4096;
+use crate::limits::MAX_OPEN_FILES;
 
-/// The present value of [`MOST_OPEN`]. The other files of a process are connections, mostly.
+/// The present value of [`MAX_OPEN_FILES`]. The other files of a process are connections, mostly.
 static MOST: LazyLock<usize> = LazyLock::new(|| {
     let quarter = getrlimit(Resource::Nofile).current.map_or(u64::MAX, |files| files / 4);
-    usize::try_from(quarter.min(MOST_OPEN)).expect("at most 4096")
+    usize::try_from(quarter.min(MAX_OPEN_FILES)).expect("at most 4096")
 });
 /// How many files are open.
 static OPEN: AtomicUsize = AtomicUsize::new(0);

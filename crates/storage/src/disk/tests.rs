@@ -1,7 +1,7 @@
 use rand_chacha::ChaCha20Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 
-use super::{BLOCK, Disk, DiskError, LEAST_PAST, MOST_DIRECT, RealDisk, SECTOR};
+use super::{BLOCK, Disk, DiskError, LEAST_PAST, MAX_DIRECT_WRITE, RealDisk, SECTOR};
 
 fn disk() -> (tempfile::TempDir, RealDisk) {
     let dir = tempfile::tempdir().expect("a directory");
@@ -133,7 +133,7 @@ fn what_is_written_past_the_cache_reads_back_among_other_writes() {
         assert_eq!(disk.len("f"), Ok(model.len() as u64), "round {round}");
         assert!(disk.read("f", 0, usize::MAX).expect("read") == model, "round {round}");
     }
-    let long = vec![7; 2 * MOST_DIRECT + BLOCK + 5];
+    let long = vec![7; 2 * MAX_DIRECT_WRITE + BLOCK + 5];
     disk.write_past("f", 3, &long).expect("written");
     disk.rename("f", "g").expect("renamed");
     disk.write_past("g", 3 + long.len() as u64, &long).expect("under its new name");

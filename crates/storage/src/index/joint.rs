@@ -8,12 +8,11 @@ use super::{ClosedIndex, ITEM};
 use crate::chunk::read_all;
 use crate::disk::{Disk, DiskError};
 use crate::error::StoreError;
+use crate::limits::MAX_INDEX_FILE;
 
 /// How many chunks have a filter together.
 pub(super) const CHUNKS: usize = 32;
 const MAGIC: &[u8; 8] = b"QRTFILT1";
-/// Most bytes of a file.
-const MAX_FILE: u64 = 1 << 30;
 
 /// The filter of these chunks; `None` if one of their indexes is bad.
 pub(super) fn filter(disk: &mut impl Disk, chunks: &[ClosedIndex]) -> Option<Filter> {
@@ -49,7 +48,7 @@ fn add(filter: &mut Filter, disk: &impl Disk, chunk: &ClosedIndex) -> Result<(),
 }
 
 fn read(disk: &impl Disk, file: &str, begin: &[u8]) -> Option<Vec<u8>> {
-    let bytes = read_all(disk, file, MAX_FILE).ok()?;
+    let bytes = read_all(disk, file, MAX_INDEX_FILE).ok()?;
     let (content, crc) = bytes.split_last_chunk::<4>()?;
     let good = crc32fast::hash(content).to_le_bytes() == *crc;
     content.strip_prefix(begin).filter(|_| good).map(<[u8]>::to_vec)

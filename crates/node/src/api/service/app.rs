@@ -19,12 +19,10 @@ use super::{
     REPLAYED, Refusal, Served, TRANSACTION, Target, idempotency, session, status_name, tx_header,
 };
 use crate::api::input::Params;
+use crate::api::limits::MAX_RANGE_ENTRIES;
 use crate::api::{ApiError, Context};
 use crate::config::text;
 use crate::groups::cft::{Written, unexpected};
-
-/// Largest number of entries in an answer, and the number if the request does not say.
-const MAX_ENTRIES: u32 = 1000;
 
 fn answer(value: &Value, tx: TxId) -> Response {
     let mut response = super::json(value);
@@ -89,11 +87,11 @@ fn range_of(map: &str, params: &Params, query: &str) -> Result<(Op, Encoding), R
             .ok_or_else(|| Refusal::input("encoding must be `utf8` or `base64`"))?,
     };
     let limit = match params.get("limit") {
-        None => MAX_ENTRIES,
+        None => MAX_RANGE_ENTRIES,
         Some(text) => {
-            let number = text.parse().ok().filter(|n| (1..=MAX_ENTRIES).contains(n));
+            let number = text.parse().ok().filter(|n| (1..=MAX_RANGE_ENTRIES).contains(n));
             number.ok_or_else(|| {
-                Refusal::parameter(format!("limit must be a number from 1 to {MAX_ENTRIES}"))
+                Refusal::parameter(format!("limit must be a number from 1 to {MAX_RANGE_ENTRIES}"))
             })?
         }
     };

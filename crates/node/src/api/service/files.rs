@@ -17,6 +17,7 @@ use tower_http::services::ServeFile;
 
 use super::{Refusal, Served, Target};
 use crate::api::input::Params;
+use crate::api::limits::MAX_DIGESTED;
 use crate::groups::cft::Service;
 use crate::groups::cft::files::{LEDGER, SNAPSHOTS, committed_chunk};
 
@@ -24,8 +25,6 @@ use crate::groups::cft::files::{LEDGER, SNAPSHOTS, committed_chunk};
 const WANT_DIGEST: &str = "want-repr-digest";
 /// Header with the digest.
 const DIGEST: header::HeaderName = header::HeaderName::from_static("repr-digest");
-/// Larger files, in bytes, get no digest.
-const MAX_DIGESTED: u64 = 256 * 1024 * 1024;
 
 /// Names of the files in several directories. A directory that does not exist, or not yet, has
 /// none.

@@ -43,6 +43,8 @@ use refusal::Refusal;
 pub use refusal::refusal_of;
 use target::Target;
 
+use crate::api::limits::{MAX_IDEMPOTENCY_KEY, MAX_WAIT_MS};
+
 /// Header with the transaction on which an answer is based.
 const TRANSACTION: HeaderName = HeaderName::from_static("x-ms-ccf-transaction-id");
 /// Header that marks the answer as that of an earlier request with the same key.
@@ -51,12 +53,8 @@ const REPLAYED: HeaderName = HeaderName::from_static("x-quorate-replayed");
 const SESSION: &str = "x-quorate-session";
 /// Header with a key for a request that must take effect only once.
 const IDEMPOTENCY: &str = "idempotency-key";
-/// Longest such key, in bytes.
-const MAX_IDEMPOTENCY: usize = 64;
 /// How long a caller waits for a commit if it does not say, in milliseconds.
 const COMMIT_WAIT_MS: u64 = 10_000;
-/// How long a caller can wait for a commit at most, in milliseconds.
-const MAX_WAIT_MS: u64 = 600_000;
 
 /// What the handlers return.
 type Served = Result<Response, Refusal>;
@@ -85,11 +83,11 @@ fn idempotency(headers: &HeaderMap) -> Result<Option<Vec<u8>>, Refusal> {
 
 fn good_idempotency_key(bytes: &[u8]) -> Result<Vec<u8>, Refusal> {
     let good =
-        (1..=MAX_IDEMPOTENCY).contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_graphic);
+        (1..=MAX_IDEMPOTENCY_KEY).contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_graphic);
     if good {
         return Ok(bytes.to_vec());
     }
-    let message = format!("Idempotency-Key must be 1 to {MAX_IDEMPOTENCY} visible characters");
+    let message = format!("Idempotency-Key must be 1 to {MAX_IDEMPOTENCY_KEY} visible characters");
     Err(Error::new(Code::InvalidHeaderValue, message).into())
 }
 

@@ -29,15 +29,13 @@ use super::{
     COMMIT_WAIT_MS, MAX_WAIT_MS, Refusal, Served, Target, good_idempotency_key, status_name,
 };
 use crate::api::access::Pass;
+use crate::api::limits::MAX_UNDER_WAY;
 use crate::api::watch::{Pulse, close, dismiss, stopped};
 use crate::api::{Context, MAX_BODY};
 use crate::groups::cft::{Line, Outcome, Service, patience, unanswered, unexpected};
 
 /// How many bytes are read at once. The buffer for them is cleared each time.
 const READ: usize = 16 * 1024;
-/// Largest number of requests in progress on a stream. When it is reached, the node reads no
-/// further message.
-const MAX_UNDER_WAY: usize = 4096;
 /// The node closes a stream whose client does not accept an answer within this time.
 const SLOWEST: Duration = Duration::from_secs(30);
 /// How often the node looks for requests without an answer in time.

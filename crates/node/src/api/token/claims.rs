@@ -7,9 +7,7 @@ use quorate_crypto::mac::MacKey;
 use serde::{Deserialize, Serialize};
 
 use super::TokenError;
-
-/// Longest accepted token, in bytes.
-const MAX_TOKEN: usize = 4096;
+use crate::api::limits::MAX_TOKEN;
 
 /// What a token allows. `api/access/rules.rs` has the paths of each role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

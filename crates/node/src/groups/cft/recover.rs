@@ -34,9 +34,7 @@ use super::worker::{Driver, Figures};
 use crate::config::{NodeConfig, ServiceConfig};
 use crate::groups::{Clock, rng};
 use crate::keystore::{Keystore, Membership, ServiceKeys};
-
-/// A service with one node must have committed its first entries after so many turns.
-const MAX_TURNS: u32 = 1000;
+use crate::limits::MAX_RECOVERY_TURNS;
 
 /// The parameters of a recovery.
 pub struct Recovery {
@@ -203,7 +201,7 @@ impl Reopened {
     /// entries of the service.
     fn commit(&self, mut driver: Driver, mut turn: Turn) -> Result<TxId, ServiceError> {
         let mut env = Env { now: self.clock.now(), rng: rng() };
-        for _ in 0..MAX_TURNS {
+        for _ in 0..MAX_RECOVERY_TURNS {
             let status = driver.status();
             if turn.stalled.is_none()
                 && status.committed == status.last

@@ -29,10 +29,8 @@ pub use self::pruning::PruneError;
 use crate::config::ParallelConfig;
 use crate::groups::AskError;
 use crate::groups::blocks::Committed;
+use crate::limits::MAX_CHAINS;
 use crate::node::{End, Hosted, ends_node};
-
-/// Largest number of parallel chains that a node follows. The log names further ones.
-const MAX_CHAINS: usize = 64;
 
 /// Reports when parallel chains may have something to do.
 pub enum Changes {

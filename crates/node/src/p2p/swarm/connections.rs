@@ -21,6 +21,7 @@ use libp2p::{PeerId, ping};
 use quorate_ledger::ids::GroupId;
 
 use super::{Task, topic};
+use crate::p2p::limits::MAX_TRIES;
 use crate::p2p::relays::MAX_RESERVATIONS;
 use crate::p2p::transport::SETUP;
 
@@ -40,9 +41,6 @@ pub const SETTLED: Duration =
 /// A dial ends within [`SETUP`]. If it succeeds when there has been a connection for longer, the peer had
 /// none when it began: it has lost that one.
 const LOST: Duration = if cfg!(test) { SETTLED } else { SETUP };
-/// How often a peer that has not subscribed is asked where its member is, and how often it is disconnected. After
-/// that, this node assumes that it has left the group.
-const MAX_TRIES: u32 = 3;
 /// A peer in no group of this node may be disconnected after this time, if there are many.
 const STRANGER: Duration = SETTLED.saturating_mul(2);
 

@@ -16,6 +16,7 @@ use rand::RngExt as _;
 use super::discovery::ENOUGH_PEERS;
 use super::{Bootstrap, REDIAL, Task, split_peer};
 use crate::p2p::book::{self, Book, Kind, MAX_ITEMS};
+use crate::p2p::limits::{MAX_AVOIDED_ADDRESSES, MAX_BOOTSTRAP, MAX_DIALS, MAX_REDIALS};
 use crate::p2p::presence::Presence;
 use crate::p2p::reach::Unreachable;
 use crate::p2p::{Shared, now_ms};
@@ -28,17 +29,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const PAUSE_NEEDED: Duration = Duration::from_secs(4);
 /// Longest pause for other members.
 const PAUSE_SPARE: Duration = Duration::from_secs(60);
-/// Largest number of peers that are dialed at the same time.
-const MAX_DIALS: usize = 32;
-/// Largest number of peers that wait to be dialed.
-const MAX_REDIALS: usize = 1024;
 /// How long this node avoids an address at which another peer answered.
 const WRONG_FOR: Duration = Duration::from_secs(600);
-/// Largest number of addresses that this node avoids.
-const MAX_WRONG: usize = 1024;
-/// Largest number of bootstrap nodes taken from the address book, in addition to those of the
-/// configuration.
-const MAX_BOOTSTRAP: usize = 8;
 /// How long a member may be unreachable before it is reported. Members also restart.
 const REPORT_AFTER: Duration = Duration::from_secs(10);
 /// How often this node looks for members to report.
@@ -253,7 +245,7 @@ impl Task {
             let kad = &mut self.swarm.behaviour_mut().kad;
             kad.remove_address(&peer, address);
             kad.remove_address(&peer, &bare);
-            if self.members.wrong.len() < MAX_WRONG {
+            if self.members.wrong.len() < MAX_AVOIDED_ADDRESSES {
                 self.members.wrong.insert((peer, bare), Instant::now() + WRONG_FOR);
             }
             if let Some(redial) = self.members.redials.get_mut(&peer) {

@@ -8,11 +8,8 @@ use libp2p::{Multiaddr, PeerId};
 
 use super::{REDIAL, Task};
 use crate::p2p::NetworkError;
+use crate::p2p::limits::MAX_RELAYS;
 use crate::p2p::relays::Reserved;
-
-/// Most relays at which this node has places. Each adds some addresses to those that it announces, of
-/// which others take a limited number.
-const MAX_RELAYS: usize = 8;
 
 /// A relay at which this node has a place, or wants one.
 pub struct Relay {

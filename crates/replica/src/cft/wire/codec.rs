@@ -13,12 +13,9 @@ use crate::cft::api::{
     TxStatus, Wait,
 };
 use crate::cft::limits::{
-    MAX_FORWARDS, MAX_IDEMPOTENCY_KEY, MAX_JOIN_FIELD, MAX_OPS, MAX_PACKET_MESSAGES, MAX_RANGE,
-    SNAPSHOT_PART,
+    MAX_ERROR_TEXT, MAX_FORWARDS, MAX_IDEMPOTENCY_KEY, MAX_JOIN_FIELD, MAX_OPS,
+    MAX_PACKET_MESSAGES, MAX_PEER, MAX_RANGE, SNAPSHOT_PART,
 };
-
-const MAX_PEER: usize = 256;
-const MAX_MESSAGE: usize = 4_096;
 
 fn tag<T>(what: &'static str) -> Result<T, CodecError> {
     Err(CodecError::Invalid(what))
@@ -323,7 +320,7 @@ fn read_status(reader: &mut Reader<'_>) -> Result<TxStatus, CodecError> {
 
 fn write_error(writer: &mut Writer, error: &Error) {
     writer.bytes(error.code.name().as_bytes());
-    let mut end = error.message.len().min(MAX_MESSAGE);
+    let mut end = error.message.len().min(MAX_ERROR_TEXT);
     while !error.message.is_char_boundary(end) {
         end -= 1;
     }
@@ -334,7 +331,7 @@ fn read_error(reader: &mut Reader<'_>) -> Result<Error, CodecError> {
     let name = reader.text("code", 64)?;
     let code = Code::ALL.into_iter().find(|code| code.name() == name);
     let code = code.ok_or(CodecError::Invalid("code"))?;
-    Ok(Error::new(code, reader.text("message", MAX_MESSAGE)?))
+    Ok(Error::new(code, reader.text("message", MAX_ERROR_TEXT)?))
 }
 
 fn write_forwarded(writer: &mut Writer, (id, result): &Forwarded) {

@@ -20,6 +20,8 @@ use quorate_ledger::parallel::derive::Moved;
 use quorate_ledger::parallel::{MAX_TITLE, Payment, Results, Title, key};
 use quorate_ledger::state::{Maps, StateView, Value, WriteError};
 
+pub use crate::limits::MAX_TRANSFERS;
+
 /// The map with the balances.
 pub const ASSETS: &str = "quorate.assets";
 /// The map with the total of each asset.
@@ -28,8 +30,6 @@ const ISSUED: &str = "quorate.assets.issued";
 pub const HELD: &str = "quorate.assets.held";
 /// The map with transfers that wait until a chain's block is final.
 const TRANSFERS: &str = "quorate.parallel.transfers";
-/// Largest number of transfers between the group and one chain in one block. Further ones fail.
-pub const MAX_TRANSFERS: usize = 64;
 
 fn amount(value: Option<&Value>) -> u64 {
     let read = |value: &Value| u64::from_be_bytes(value[..].try_into().expect("8 bytes"));

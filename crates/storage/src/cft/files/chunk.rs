@@ -13,11 +13,10 @@ use crate::error::{Corruption, StoreError};
 use super::super::entry::{self, Header};
 use super::super::names::FileName as _;
 use super::super::sums::{Slot, Spans};
+pub(crate) use crate::limits::MAX_CHUNK_FILE;
 
 /// Length of a chunk's header.
 pub(crate) const CHUNK_HEADER: u64 = 8;
-/// Most bytes of one chunk file. A chunk ends with a signature, so this is out of reach.
-pub(crate) const MAX_FILE: u64 = 1 << 30;
 
 /// One chunk.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -57,7 +56,7 @@ impl Chunk {
     }
 
     pub(super) fn end_position(&self) -> u32 {
-        u32::try_from(self.end).expect("below MAX_FILE")
+        u32::try_from(self.end).expect("below MAX_CHUNK_FILE")
     }
 
     pub(super) fn count(&self) -> u64 {
@@ -77,7 +76,7 @@ pub(super) fn bad_entry(path: &str, at: u64, seqno: u64) -> StoreError {
 
 /// Adds an entry to a chunk.
 pub(super) fn push(chunk: &mut Chunk, bytes: &[u8]) -> Result<(), StoreError> {
-    if chunk.end + bytes.len() as u64 > MAX_FILE {
+    if chunk.end + bytes.len() as u64 > MAX_CHUNK_FILE {
         let what = "the chunk is too long";
         return Err(Corruption::new(&chunk.name.path(), chunk.end, Some(chunk.last), what).into());
     }
@@ -100,7 +99,9 @@ pub(crate) fn table_offset(
     let table = (last - name.first + 1).checked_mul(4).and_then(|size| len.checked_sub(size));
     let header = disk.read(path, 0, CHUNK_HEADER as usize)?;
     match table {
-        Some(table) if table > CHUNK_HEADER && len <= MAX_FILE && header == table.to_le_bytes() => {
+        Some(table)
+            if table > CHUNK_HEADER && len <= MAX_CHUNK_FILE && header == table.to_le_bytes() =>
+        {
             Ok(table)
         }
         _ => {
@@ -116,7 +117,7 @@ pub(crate) fn read_table(
     path: &str,
     chunk: &Chunk,
 ) -> Result<Vec<u32>, StoreError> {
-    let len = usize::try_from(4 * chunk.count()).expect("below MAX_FILE");
+    let len = usize::try_from(4 * chunk.count()).expect("below MAX_CHUNK_FILE");
     let bytes = disk.read(path, chunk.end, len)?;
     let (table, _) = bytes.as_chunks::<4>();
     let table: Vec<u32> = table.iter().map(|position| u32::from_le_bytes(*position)).collect();

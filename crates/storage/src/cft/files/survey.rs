@@ -14,7 +14,7 @@ use super::super::entry::{self, CHUNK_ENDS, CHUNK_STARTS, Header};
 use super::super::names::{DIR, FileName as _};
 use super::super::sums::Slot;
 use super::chunk::{
-    CHUNK_HEADER, Chunk, MAX_FILE, bad_entry, check_table, last_flags, push, read_complete,
+    CHUNK_HEADER, Chunk, MAX_CHUNK_FILE, bad_entry, check_table, last_flags, push, read_complete,
     table_offset,
 };
 use super::{Files, rename};
@@ -152,14 +152,14 @@ impl Survey {
             }
         }
         let name = names[0];
-        let bytes = read_all(disk, &name.path(), MAX_FILE)?;
+        let bytes = read_all(disk, &name.path(), MAX_CHUNK_FILE)?;
         let mut chunk = Chunk::empty(ChunkName::open(name.first));
         let slots = known.and_then(|chunk| chunk.slots.as_deref()).unwrap_or_default();
         while chunk.last < stable {
-            let at = usize::try_from(chunk.end).expect("below MAX_FILE");
+            let at = usize::try_from(chunk.end).expect("below MAX_CHUNK_FILE");
             let header = bytes.get(at..).and_then(Header::parse);
             let entry = header.and_then(|header| bytes.get(at..at + header.len));
-            let here = usize::try_from(chunk.last + 1 - name.first).expect("below MAX_FILE");
+            let here = usize::try_from(chunk.last + 1 - name.first).expect("below MAX_CHUNK_FILE");
             let entry = entry.filter(|bytes| {
                 slots.get(here).is_none_or(|slot| *slot == Slot::new(slot.position, bytes))
             });

@@ -1,0 +1,129 @@
+//! The limits of the formats. A reader refuses data beyond a limit, so all nodes of a group must
+//! have the same values. The module of a format exports the limits that its users need.
+
+/// Longest memo of an announcement, in bytes.
+pub const MAX_MEMO: usize = 4096;
+
+/// Longest encryption key text, in bytes.
+pub const MAX_ENCRYPT_KEY: usize = 256;
+
+/// Most bytes of encoded trxs in a block.
+pub const MAX_CONTENT: usize = 900 * 1024;
+
+/// Most trxs in a block; those that are left stay in the pool.
+pub const MAX_TRXS: usize = 8192;
+
+/// Maximum size of an entry, in bytes. Raft replicates no larger entry.
+pub const MAX_ENTRY: usize = 4 * 1024 * 1024;
+
+/// Maximum size of a JSON receipt, in bytes. It bounds the parsing of untrusted input.
+pub const MAX_RECEIPT: usize = 128 * 1024;
+
+/// Maximum number of endorsements in a receipt. Each recovery since the transaction adds one, and
+/// each costs the verifier a signature check.
+pub const MAX_ENDORSEMENTS: usize = 16;
+
+/// Size limit for a signature or certificate in a row, in bytes; far above what EC keys need.
+pub const MAX_SIGNATURE: usize = 8 * 1024;
+
+/// Maximum size of a snapshot, in bytes: the largest length that fits in 32 bits.
+pub const MAX_SNAPSHOT: usize = 4 * 1024 * 1024 * 1024 - 1;
+
+/// Maximum number of views in a snapshot's view history, which then takes 8 MiB.
+pub const MAX_VIEWS: usize = 1024 * 1024;
+
+/// Maximum number of steps in a Merkle path: one for each bit of a seqno.
+pub const MAX_TREE_PATH: usize = 64;
+
+/// Maximum number of levels, since a tree has fewer than 2^63 leaves.
+pub const MAX_TREE_LEVELS: usize = 63;
+
+/// Highest view of an entry. The field has 32 bits, and the top bit marks snapshots. `[7.1]`
+pub const MAX_VIEW: u64 = (1 << 31) - 1;
+
+/// Highest seqno of an entry. The format allows 2^63, but the Raft log has this lower limit.
+pub const MAX_SEQNO: u64 = 1 << 62;
+
+/// Most producers a request may list. Responses and dealer logs grow with the square of the
+/// committee and must fit one CONSENSUS trx.
+pub const MAX_PRODUCERS: usize = 50;
+
+/// Longest dealer log, in bytes.
+pub const MAX_DEALER_LOG: usize = 128 * 1024;
+
+/// Longest epoch interval or agreement round, in milliseconds: a week.
+pub const MAX_TICK_MS: u64 = 7 * 24 * 3600 * 1000;
+
+/// Most agreement rounds.
+pub const MAX_TICK_COUNT: u64 = 1_000_000;
+
+/// Largest nonce and first epoch: what a JSON number carries exactly, and far from overflow.
+pub const MAX_NUMBER: u64 = 1 << 53;
+
+/// Longest group name, in bytes: 100 characters, as the API checks.
+pub const MAX_NAME: usize = 400;
+
+/// Longest application key, in bytes: 20 characters, as the API checks.
+pub const MAX_APP_KEY: usize = 80;
+
+/// Longest announcement of the owner in the genesis documents, in bytes.
+pub const MAX_ANNOUNCE: usize = 16 * 1024;
+
+/// Longest inclusion path: a tree of 2^32 leaves.
+pub const MAX_PATH: usize = 32;
+
+/// Longest title of a parallel chain, in bytes.
+pub const MAX_TITLE: usize = 32;
+
+/// Most parts of a WRITE.
+pub const MAX_PARTS: usize = 20;
+
+/// Most outcomes in a COMMIT.
+pub const MAX_OUTCOMES: usize = 20;
+
+/// Most members of a parallel chain.
+pub const MAX_MEMBERS: usize = 64;
+
+/// Largest weight of a member.
+pub const MAX_WEIGHT: u8 = 16;
+
+/// Longest seed URL read, in bytes.
+pub const MAX_SEED: usize = 16 * 1024;
+
+/// Most chain URLs in a seed.
+pub const MAX_URLS: usize = 16;
+
+/// Longest map name, in bytes.
+pub const MAX_MAP_NAME: usize = 128;
+
+/// Longest key, in bytes.
+pub const MAX_KEY: usize = 1024;
+
+/// Longest value, in bytes: a block's content fits.
+pub const MAX_VALUE: usize = 1024 * 1024;
+
+/// Most writes in a set.
+pub const MAX_WRITES: usize = 65_536;
+
+/// Most entries of a snapshot.
+pub const MAX_ENTRIES: usize = 64 * 1024 * 1024;
+
+/// Largest difference between a member's clock and the time of the blocks, in nanoseconds: a day, and an hour
+/// for the time between signing a trx and ordering it.
+pub const MAX_CLOCK_ERROR_NS: i64 = 25 * 3_600 * 1_000_000_000;
+
+/// Most writes of one MAP_WRITE trx.
+pub const MAX_MAP_WRITES: usize = 1024;
+
+/// Largest committee of any view; a change request may list no more than
+/// [`MAX_PRODUCERS`].
+pub const MAX_COMMITTEE: usize = 100;
+
+/// Longest public key material, in bytes.
+pub const MAX_KEY_MATERIAL: usize = 64 * 1024;
+
+/// Most links of an exported view chain.
+pub const MAX_LINKS: usize = 16 * 1024;
+
+/// Longest id of a request or trx in a view, in bytes.
+pub const MAX_ID_TEXT: usize = 64;

@@ -1,0 +1,69 @@
+//! The limits of the node's queues, tables and files. Those of the HTTP API are in `api/limits.rs`,
+//! and those of the network in `p2p/limits.rs`.
+
+/// Size in bytes at which the current file of the audit log replaces the previous one. A file holds
+/// some 15,000 records, and both are small enough to be part of every backup.
+pub const MAX_AUDIT_FILE: u64 = 4 << 20;
+
+/// Largest `master.age` in a backup, in bytes.
+pub const MAX_MASTER: usize = 1 << 16;
+
+/// Longest name of an item of a backup, in bytes.
+pub const MAX_ITEM_NAME: usize = 512;
+
+/// Largest item of a backup, in bytes. This is also the largest file of a ledger
+/// (`service.ledger.chunk_size`).
+pub const MAX_ITEM: u64 = 1 << 30;
+
+/// A backup leaves out files of the data directory itself that are longer than this, in bytes. A
+/// node has none as long.
+pub const MAX_SMALL_FILE: u64 = 64 << 20;
+
+/// Largest number of peers whose clocks are remembered. A new one replaces the one heard longest
+/// ago.
+pub const MAX_PEER_CLOCKS: usize = 64;
+
+/// How many dropped trxs wait for a slow watcher. The node closes the websocket of a slower one.
+pub const MAX_DROPPED_EVENTS: usize = 1_024;
+
+/// How many committed blocks a slow watcher may be behind before it loses some.
+pub const MAX_EVENTS: usize = 256;
+
+/// Largest number of leaders that a node remembers.
+pub const MAX_LEADERS: usize = 100;
+
+/// Largest number of epochs whose proposers a node remembers.
+pub const MAX_EPOCHS: usize = 1000;
+
+/// A service with one node must have committed its first entries after so many turns.
+pub const MAX_RECOVERY_TURNS: u32 = 1000;
+
+/// After so many turns in a row, a thread that has brought work leaves the rest to the group's
+/// thread.
+pub const MAX_ROUNDS: u32 = 8;
+
+/// Largest number of parallel chains that a node follows. The log names further ones.
+pub const MAX_CHAINS: usize = 64;
+
+/// Largest number of groups that a node opens.
+pub const MAX_GROUPS: usize = 256;
+
+/// Most levels of arrays and objects in a post. Recursive parsers, such as those of PostgreSQL and
+/// Python, fail on texts that are much deeper.
+pub const MAX_DEPTH: usize = 128;
+
+/// Largest number of bytes of the log that wait to be written. That is thousands of lines, for a
+/// reader that pauses.
+pub const MAX_LOG_BACKLOG: usize = 1024 * 1024;
+
+/// Largest number of threads that check packets. Checking takes little time, and the groups'
+/// threads need cores, too.
+pub const MAX_VERIFY_THREADS: usize = 8;
+
+/// Largest sum of the bytes of waiting packets with trxs. Further packets are dropped, because
+/// their senders send them again.
+pub const MAX_UNCHECKED_TRX_BYTES: usize = 8 * 1024 * 1024;
+
+/// The node remembers at least so many checked trxs, and at most twice as many. That is about how
+/// many gossiped trxs a pool holds.
+pub const REMEMBERED_TRXS: usize = 16_384;

@@ -1,0 +1,47 @@
+//! The limits of files, buffers and caches. Storage does not read a file that is longer than its
+//! limit, and takes it for damaged.
+
+/// How many chunks of read-only directories a log remembers. It looks for later ones again each
+/// time.
+pub const MAX_KNOWN_CHUNKS: usize = 65_536;
+
+/// Of how many such chunks a log remembers that their entries are signed. It checks others again.
+pub const MAX_PROVEN_CHUNKS: usize = 4_096;
+
+/// Bytes of a write buffer that a log keeps for the next write. It frees the rest.
+pub const MAX_KEPT_BUFFER: usize = 1 << 20;
+
+/// How many position tables of complete chunks a log keeps in memory. It reads others again.
+pub const MAX_TABLES: usize = 8;
+
+/// Longest chunk file, in bytes: entries up to any sensible chunk size, those that complete the
+/// chunk, and the table.
+pub const MAX_CHUNK_FILE: u64 = 1 << 30;
+
+/// Longest file of a journal, in bytes. A journal begins a new file long before.
+pub const MAX_JOURNAL_FILE: u64 = 4 << 30;
+
+/// Longest direct write. The data are copied once for it, to be aligned.
+pub const MAX_DIRECT_WRITE: usize = 1 << 20;
+
+/// Largest number of files that all disks keep open, if the process may open four times as many.
+pub const MAX_OPEN_FILES: u64 = 4096;
+
+/// Longest entry of a chunk, in bytes. It is far above any block, so a longer entry is a mistake in
+/// the program, and a longer length field is damage.
+pub const MAX_PAYLOAD: usize = 64 << 20;
+
+/// Longest file of the index of trxs, in bytes.
+pub const MAX_INDEX_FILE: u64 = 1 << 30;
+
+/// Longest file of the index of senders, in bytes.
+pub const MAX_POSTS_FILE: u64 = 64 << 20;
+
+/// Longest snapshot file, in bytes.
+pub const MAX_SNAPSHOT_FILE: u64 = 4 << 30;
+
+/// Longest file with a sealed secret, in bytes.
+pub const MAX_SECRET_FILE: u64 = 64 << 20;
+
+/// Longest name of a secret, in bytes.
+pub const MAX_SECRET_NAME: usize = 100;
