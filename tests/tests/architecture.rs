@@ -313,6 +313,25 @@ fn limits_are_in_the_files_for_limits() {
     }
 }
 
+#[test]
+fn code_matches_on_the_protocol_so_that_the_compiler_finds_it() {
+    for name in ["ledger", "consensus", "replica", "storage", "simulator", "node", "cli", "lab"] {
+        for (path, text) in sources(name) {
+            for line in text.lines() {
+                let compares = ["Poa", "Bft", "Cft", "Para"].iter().any(|variant| {
+                    let before = line
+                        .split_once(&format!("Protocol::{variant}"))
+                        .map_or("", |(before, _)| before);
+                    before.ends_with("== ")
+                        || before.ends_with("!= ")
+                        || before.contains("matches!")
+                });
+                assert!(!compares, "{path}: use `match` or a method of `Protocol`: {line}");
+            }
+        }
+    }
+}
+
 fn rust_files(dir: &std::path::Path) -> Vec<std::path::PathBuf> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(dir).expect("a source directory can be read") {

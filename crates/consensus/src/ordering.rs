@@ -92,7 +92,7 @@ where
                 let (core, step) = ModSmart::open(env, setup);
                 (Self::ModSmart(Box::new(core)), wrap(step, OrderingMessage::ModSmart))
             }
-            other => panic!("{} orders no blocks", other.name()),
+            other @ (Protocol::Cft | Protocol::Para) => panic!("{} orders no blocks", other.name()),
         }
     }
 

@@ -22,9 +22,9 @@ pub fn run(args: &SimArgs) -> Result<Report> {
     })?;
     let protocol = Protocol::from_name(&args.protocol)
         .ok_or_else(|| CliError::usage("there is no such protocol"))?;
-    let (nodes, faulty) = match protocol {
-        Protocol::Poa | Protocol::Bft => (4, 1),
-        Protocol::Cft => (3, 0),
+    let (nodes, faulty, byzantine) = match protocol {
+        Protocol::Poa | Protocol::Bft => (4, 1, true),
+        Protocol::Cft => (3, 0, false),
     };
     let options = Options {
         protocol,
@@ -39,7 +39,7 @@ pub fn run(args: &SimArgs) -> Result<Report> {
     if options.faulty > options.nodes {
         return Err(CliError::usage("there cannot be more traitors than members"));
     }
-    if protocol == Protocol::Cft && options.faulty > 0 {
+    if !byzantine && options.faulty > 0 {
         return Err(CliError::usage("nobody lies in cft: --faulty must be 0"));
     }
     let bar = progress(args.seeds, "seeds");

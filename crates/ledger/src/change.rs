@@ -367,8 +367,7 @@ pub fn genesis_request(
     req_id: Uuid,
     protocol: Protocol,
 ) -> ChangeConsensusReq {
-    // Earlier releases, which know `poa` only, name no protocol.
-    let protocol = Some(protocol).filter(|protocol| *protocol != Protocol::Poa);
+    let protocol = protocol.unless_default();
     let params = ChangeParams {
         req_id,
         group,

@@ -60,6 +60,9 @@ pub enum Protocol {
 }
 
 impl Protocol {
+    /// All protocols. Names and numbers are read by this list.
+    const ALL: [Self; 4] = [Self::Poa, Self::Bft, Self::Cft, Self::Para];
+
     /// Those that a change of the consensus can choose.
     pub const ELIGIBLE: [Self; 2] = [Self::Poa, Self::Bft];
 
@@ -77,7 +80,7 @@ impl Protocol {
     /// The protocol of a name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        [Self::Poa, Self::Bft, Self::Cft, Self::Para].into_iter().find(|p| p.name() == name)
+        Self::ALL.into_iter().find(|p| p.name() == name)
     }
 
     /// The oldest format that the blocks of a view with this protocol can have.
@@ -86,6 +89,34 @@ impl Protocol {
         match self {
             Self::Bft => Format::WITH_NEXT_VIEW,
             Self::Poa | Self::Cft | Self::Para => Format::FIRST,
+        }
+    }
+
+    /// Whether a committee chooses its successors by COMMITTEE trxs.
+    #[must_use]
+    pub const fn elects_committees(self) -> bool {
+        match self {
+            Self::Bft => true,
+            Self::Poa | Self::Cft | Self::Para => false,
+        }
+    }
+
+    /// Whether the group is a key-value service with a log of entries instead of blocks.
+    #[must_use]
+    pub const fn is_service(self) -> bool {
+        match self {
+            Self::Cft => true,
+            Self::Poa | Self::Bft | Self::Para => false,
+        }
+    }
+
+    /// What the first request of a group names. Releases that know only `poa` name no protocol, so
+    /// that one is the default.
+    #[must_use]
+    pub const fn unless_default(self) -> Option<Self> {
+        match self {
+            Self::Poa => None,
+            Self::Bft | Self::Cft | Self::Para => Some(self),
         }
     }
 
@@ -102,14 +133,8 @@ impl Protocol {
 
     /// The protocol of a number.
     #[must_use]
-    pub const fn from_number(number: u8) -> Option<Self> {
-        match number {
-            0 => Some(Self::Poa),
-            2 => Some(Self::Bft),
-            3 => Some(Self::Cft),
-            4 => Some(Self::Para),
-            _ => None,
-        }
+    pub fn from_number(number: u8) -> Option<Self> {
+        Self::ALL.into_iter().find(|p| p.number() == number)
     }
 }
 

@@ -39,7 +39,7 @@ use quorate_ledger::proto::Trx;
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{MAX_WRITES, Maps, WriteSet};
 use quorate_ledger::trx::MAX_TRX;
-use quorate_ledger::view::{Protocol, View};
+use quorate_ledger::view::View;
 
 pub use change::{admit_result, next_view};
 pub use committee::Position;
@@ -363,7 +363,7 @@ struct Load {
 
 impl Load {
     fn new(view: &View) -> Self {
-        let writes = if view.protocol == Protocol::Bft { committee::CLOSING_WRITES } else { 0 };
+        let writes = if view.protocol.elects_committees() { committee::CLOSING_WRITES } else { 0 };
         Self { writes, ..Self::default() }
     }
 

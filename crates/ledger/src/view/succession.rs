@@ -6,7 +6,7 @@ use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::ids::BlockId;
 use crate::receipt::ReceiptError;
 
-use super::{ChainError, Protocol, View};
+use super::{ChainError, View};
 
 /// Proof that a committee chose its successors: the header of its last block names the next view, and `2f + 1` of
 /// its members have signed the header. Their keys of the old view are erased as soon as they have that certificate.
@@ -36,7 +36,8 @@ impl Succession {
             && next.number == view
             && next.parent == (self.header.id, self.header.hash())
             && next.nonce == previous.nonce;
-        if previous.protocol != Protocol::Bft || next.protocol != Protocol::Bft || !follows {
+        if !previous.protocol.elects_committees() || !next.protocol.elects_committees() || !follows
+        {
             return wrong("the committee cannot have made it");
         }
         if self.header.roots.and_then(|roots| roots.next_view) != Some(next.announcement()) {

@@ -14,7 +14,6 @@ use quorate_consensus::core::{Journal as _, Recovered};
 use quorate_ledger::codec::{Canonical as _, Writer};
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::seed::Seed;
-use quorate_ledger::view::Protocol;
 use quorate_replica::genesis_of;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::error::StoreError;
@@ -247,7 +246,7 @@ fn write(
     let mut groups = Vec::new();
     for (id, record, seed) in &from.listed {
         let keys = keystore.producer_keys(*id)?;
-        let cft = seed.group.consensus == Protocol::Cft;
+        let cft = seed.group.consensus.is_service();
         let dir = store(root, *id);
         let role = match cft {
             true if service::is_alone(&dir) => Role::OnlyServiceNode,

@@ -288,11 +288,9 @@ pub(super) fn unsupported() -> NodeError {
 }
 
 fn supported(consensus: Protocol, encryption: Encryption) -> Result<(), NodeError> {
-    if consensus == Protocol::Para {
-        return Err(unsupported());
+    match consensus {
+        Protocol::Para => Err(unsupported()),
+        Protocol::Cft if encryption == Encryption::Private => Err(NodeError::PrivateService),
+        Protocol::Poa | Protocol::Bft | Protocol::Cft => Ok(()),
     }
-    if consensus == Protocol::Cft && encryption == Encryption::Private {
-        return Err(NodeError::PrivateService);
-    }
-    Ok(())
 }

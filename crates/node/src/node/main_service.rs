@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::seed::Seed;
-use quorate_ledger::view::Protocol;
 
 use super::files::NEVER_OPEN;
 use super::{Hosted, Node};
@@ -73,7 +72,7 @@ impl Node {
         let open = groups.iter().filter(|group| group.service().is_some()).map(Hosted::id);
         let unopened = self.all_unopened().into_iter().filter(|group| {
             match &group.descriptor {
-                Some(group) => group.consensus == Protocol::Cft,
+                Some(group) => group.consensus.is_service(),
                 // Its descriptor is damaged; only groups of this kind have such a folder.
                 None => self.inner.files.store(group.id).join(LEDGER).is_dir(),
             }

@@ -34,7 +34,7 @@ use quorate_ledger::result::Reason;
 use quorate_ledger::rings::{self, Candidate, MAX_WEIGHT};
 use quorate_ledger::state::{Maps, State, StateView, Value, WriteError};
 use quorate_ledger::trx::Sender;
-use quorate_ledger::view::{MAX_COMMITTEE, Producer, Protocol, View};
+use quorate_ledger::view::{MAX_COMMITTEE, Producer, View};
 
 use super::layout::{self, ViewEntry};
 use super::rules::{Ground, Refusal};
@@ -322,7 +322,7 @@ pub fn admit(
     }
     let (member, action) = (member_of(sender)?, action(item)?);
     check_fields(action, item)?;
-    if view.protocol != Protocol::Bft {
+    if !view.protocol.elects_committees() {
         return Err(Refusal::Committee(Reason::NoElections));
     }
     if item.view != view.number.0 {
@@ -517,7 +517,7 @@ pub(super) fn close(
     change: Option<&ChangeConsensusResultBundle>,
 ) -> Result<Option<View>, WriteError> {
     let view = position.view;
-    if view.protocol != Protocol::Bft {
+    if !view.protocol.elects_committees() {
         return Ok(None);
     }
     if state.get(layout::COMMITTEE, ROSTER).is_none() {

@@ -19,7 +19,7 @@ use quorate_crypto::view::ViewKey;
 use quorate_ledger::ids::{BlockId, TrxId, ViewNumber};
 use quorate_ledger::proto::{CommitteeAction, CommitteeItem};
 use quorate_ledger::trx::TrxType;
-use quorate_ledger::view::{Protocol, View};
+use quorate_ledger::view::View;
 
 use super::{Out, Replica, nanoseconds};
 use crate::executor::committee::Roster;
@@ -96,7 +96,7 @@ impl<C: Core> Replica<C> {
     ) {
         let Some(chain) = self.ledger.chain() else { return };
         let head = chain.head.id;
-        if chain.view().protocol != Protocol::Bft || self.ledger.began_with().is_some() {
+        if !chain.view().protocol.elects_committees() || self.ledger.began_with().is_some() {
             // An expired time would wake this replica again and again.
             self.succession.wake = None;
             return;

@@ -73,11 +73,18 @@ where
     G::Keys: Threshold,
 {
     fn new(view: &Arc<View>, me: NodeIndex, key: &ViewKey) -> Self {
-        if view.protocol != Protocol::Bft {
-            return Self::Poa(<PoaAdversary as Adversary<HoneyBadger<G>>>::new(view, me, key));
+        match view.protocol {
+            Protocol::Poa => {
+                Self::Poa(<PoaAdversary as Adversary<HoneyBadger<G>>>::new(view, me, key))
+            }
+            Protocol::Bft => {
+                let (view, key, tales) = (Arc::clone(view), key.clone(), BTreeMap::new());
+                Self::Bft(BftAdversary { view, key, me, tales, next: Time(0) })
+            }
+            Protocol::Cft | Protocol::Para => {
+                unreachable!("only views of block groups have traitors")
+            }
         }
-        let (view, key, tales) = (Arc::clone(view), key.clone(), BTreeMap::new());
-        Self::Bft(BftAdversary { view, key, me, tales, next: Time(0) })
     }
 
     fn overheard(group: GroupId, view: &View, from: NodeIndex, message: &OrderingMessage) {

@@ -195,7 +195,7 @@ impl<C: Actor> PoaWorld<C> {
         if !self.run_until(end, |world| world.announced_everywhere()) {
             return self.fail("progress_after_heal", "set-up: the announcements were not ordered");
         }
-        let protocol = Some(self.plan.protocol).filter(|protocol| *protocol != Protocol::Poa);
+        let protocol = self.plan.protocol.unless_default();
         self.change_to(self.plan.producers, FIRST_EPOCH, protocol);
         let changed = self.run_until(end, |world| world.installed_by(founders));
         if !changed {
