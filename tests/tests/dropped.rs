@@ -118,10 +118,32 @@ fn of_payments_with_the_same_money_one_takes_effect_and_the_others_say_so() {
         assert_eq!(json_of(&ends[0])["Result"]["status"], "done");
         let failed = json_of(&ends[1]);
         assert_eq!(ends[1].status.code(), Some(1));
-        // After a change of the leader they may be in different epochs.
+        let result = json!({ "status": "refused", "reason": "insufficient_balance" });
+        assert_eq!(failed["result"], result);
+        let (api, trx) = (cluster.node("p1").api(), failed["trx_id"].as_str().expect("an id"));
+        let queue = api.own(id, &format!("pubqueue?trx={trx}")).await.expect("the list");
+        let item = &queue["Data"][0];
+        assert_eq!(
+            json!([item["State"], item["Code"], item["Final"]]),
+            json!(["FAIL", "trx_refused", true])
+        );
+        let events =
+            at(&cluster, "p1", &["stream", id, "--from", "genesis", "--type", "block", "--once"]);
+        let events = String::from_utf8(events.stdout).expect("text");
         assert!(
-            failed["result"]["status"] == "condition_failed" || failed["reason"] == "trx_dropped",
-            "{failed}"
+            events.lines().any(|line| line.contains(trx) && line.contains("insufficient_balance")),
+            "{events}"
+        );
+        let dir = tempfile::tempdir().expect("a directory");
+        let file = dir.path().join("receipt.json").display().to_string();
+        assert_eq!(
+            json_of(&at(&cluster, "p1", &["trx", "get", id, trx, "--receipt", &file]))["Result"],
+            result
+        );
+        let proved = quorate(&["verify", "receipt", &file, "--seed", &group.seed]);
+        assert!(
+            String::from_utf8_lossy(&proved.stdout).contains("the sender's balance is too low"),
+            "{proved:?}"
         );
         cluster.stop().await.expect("the nodes stop well");
     });

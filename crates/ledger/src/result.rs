@@ -47,6 +47,15 @@ impl std::fmt::Display for TrxResult {
 }
 
 impl TrxResult {
+    /// Why the state has refused the trx, if it has.
+    #[must_use]
+    pub const fn refusal(self) -> Option<Reason> {
+        match self {
+            Self::Refused { reason } => Some(reason),
+            Self::Done | Self::ConditionFailed { .. } => None,
+        }
+    }
+
     /// The leaf of this result in [`result_tree`]: its encoding without a version byte.
     #[must_use]
     pub fn leaf(&self) -> Vec<u8> {

@@ -25,6 +25,7 @@ use quorate_ledger::proto::{
     UserItem,
 };
 use quorate_ledger::receipt::Receipt;
+use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{State, WriteSet};
 use quorate_ledger::view::{Link, Producer, Succession, View, ViewChain, ViewLink};
 use quorate_ledger::written::Written;
@@ -172,6 +173,14 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     pub fn block(&self, id: BlockId) -> Result<Certified, QueryError> {
         let (block, certificate) = certified(self.journal, self.head()?, id)?;
         Ok(Certified { block, certificate, view: Arc::clone(self.chain()?.view_of(id)) })
+    }
+
+    /// A trx and its result, which blocks of format 1 do not record.
+    pub fn trx_with_result(&self, id: TrxId) -> Result<(Trx, Option<TrxResult>), QueryError> {
+        let (found, place) = self.place(id)?;
+        let block = block(self.journal, self.head()?, found)?;
+        let trx = block.trxs.into_iter().nth(place).ok_or(QueryError::NotFound("trx"))?;
+        Ok((trx, block.results.get(place).copied()))
     }
 
     /// The receipt of a trx.

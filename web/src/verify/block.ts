@@ -74,9 +74,7 @@ export const versionOf = (header: Header): number => (header.format === 1 ? VERS
 
 /** What became of a trx in a block, as the API writes it. */
 export type TrxResult =
-  | { status: "done" }
-  | { status: "condition_failed"; write: number }
-  | { status: "refused"; reason: string };
+  { status: "done" } | { status: "condition_failed"; write: number } | { status: "refused"; reason: string };
 
 function readStatus(reader: Reader): TrxResult {
   const kind = reader.u8();

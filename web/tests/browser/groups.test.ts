@@ -207,34 +207,28 @@ test("files of the page and of the command line hold down to the seed, changed o
   });
 });
 
-test("the search finds a dropped transaction, and its page says why it was dropped", async () => {
-  const group = `api/v1/group/${network.group}`;
-  const { user_pubkey: to } = await ask<{ user_pubkey: string }>(network.node("p2").api, group);
-  const failed = async (): Promise<string | undefined> => {
-    const queue = await ask<{ Data: { Reason: string; Trx: { TrxId: string } }[] }>(
-      api,
-      `${group}/pubqueue?status=FAIL`,
-    );
-    return queue.Data.find((item) => item.Reason.includes("tin"))?.Trx.TrxId;
-  };
-  // The node drops the payments that it accepts while the group orders the first one.
-  let trx: string | undefined;
-  while ((trx = await failed()) === undefined) {
-    const issue = await ask<{ trx_id: string }>(api, `${group}/assets`, {
-      action: "issue",
-      asset: "tin",
-      amount: 1,
-    });
-    await quorate("trx", "get", network.group, issue.trx_id, "--wait", "--api", api);
-    await expect(async () => {
-      for (;;) await ask(api, `${group}/assets`, { action: "pay", asset: "tin", amount: 1, to });
-    }).rejects.toThrow("there are 0 tin");
-  }
-  await visit("", async (view) => {
-    await view.page.getByRole("searchbox").fill(trx);
-    await view.page.keyboard.press("Enter");
-    await view.page.getByRole("link", { name: `Dropped transaction ${trx}` }).click();
-    await text(view, /was dropped after block \d+: there are 0 tin, not 1/);
+test("the page of a refused payment gives the reason, and its proof holds", async () => {
+  const assets = `api/v1/group/${network.group}/assets`;
+  const p2 = await ask<{ user_pubkey: string }>(network.node("p2").api, `api/v1/group/${network.group}`);
+  const send = async (more: object): Promise<string> =>
+    (await ask<{ trx_id: string }>(api, assets, { asset: "tin", amount: 1, ...more })).trx_id;
+  await quorate("trx", "get", network.group, await send({ action: "issue" }), "--wait", "--api", api);
+  // Two of four producers order nothing, so the node accepts both payments.
+  const paused = ["p2", "p3"].map((name) => network.node(name).pid);
+  const pay = { action: "pay", to: p2.user_pubkey };
+  for (const pid of paused) process.kill(pid, "SIGSTOP");
+  const trxs = await Promise.all([send(pay), send(pay)]).finally(() => {
+    for (const pid of paused) process.kill(pid, "SIGCONT");
+  });
+  const ends = await Promise.allSettled(
+    trxs.map((trx) => quorate("trx", "get", network.group, trx, "--wait", "--api", api)),
+  );
+  const refused = trxs.filter((_, place) => ends[place]?.status === "rejected");
+  expect(refused).toHaveLength(1);
+  await visit(`group/${network.group}/trx/${refused.join()}`, async (view) => {
+    await text(view, /it was refused: the sender's balance is too low/);
+    await view.page.getByRole("button", { name: "Check its proof" }).click();
+    await text(view, /is in block \d+\./);
   });
 });
 

@@ -10,7 +10,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use self::follower::Follower;
-use super::trx::UNREADABLE;
+use super::trx::{UNREADABLE, describe};
 use crate::api::Api;
 use crate::api::stream::StreamEvent;
 use crate::args::{Format, HistoryArgs, ParaStream, Selection, ShowArgs, StreamArgs, WatchArgs};
@@ -118,6 +118,10 @@ pub async fn ledger(api: &Api, args: &ShowArgs, format: Format) -> Result<()> {
             print_line(&heading(&data));
             if data["writes_unknown"] == true {
                 print_line("  this node does not know what the block has written");
+            }
+            for failed in data["failed"].as_array().into_iter().flatten() {
+                let (trx, result) = (text(failed, "trx_id"), describe(&failed["result"]));
+                print_line(&visible(&format!("  trx {trx}: {result}")));
             }
             for line in inside.drain(..).filter_map(|event| human(&event, None)) {
                 print_line(&format!("  {line}"));

@@ -8,7 +8,8 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_ledger::proto::TrxType;
-use serde::Serialize;
+use quorate_ledger::result::TrxResult;
+use serde::{Deserialize as _, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
@@ -86,17 +87,26 @@ pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Resu
     let found = found.map_err(|error| CliError::from(error).with(json!({ "trx_id": trx })))?;
     match result(api, group, &found).await? {
         Some(result) if result["status"] != "done" => {
-            let message = format!("trx {trx} is in a block but has changed nothing");
-            Err(CliError::failed(message).with(json!({ "trx_id": trx, "result": result }))
-                .hint("its condition did not hold, for example because an earlier trx of the block spent the balance"))
+            let message = format!("trx {trx} is in a block, but {}", describe(&result));
+            Err(CliError::failed(message)
+                .with(json!({ "trx_id": trx, "result": result }))
+                .hint("it will never take effect; read the present state, and send a new trx"))
         }
         _ => Ok(found),
     }
 }
 
+/// The result of a trx as a sentence for people. One of a newer release stays JSON.
+pub fn describe(result: &Value) -> String {
+    TrxResult::deserialize(result).map_or_else(|_| result.to_string(), |result| result.to_string())
+}
+
 /// The result of an ordered trx. `None` for posts, which have no conditions, for blocks of format
 /// 1, and if the token may not read receipts.
 async fn result(api: &Api, group: &str, trx: &Value) -> Result<Option<Value>> {
+    if let Some(result) = trx.get("Result") {
+        return Ok(Some(result.clone()));
+    }
     if trx["Type"].as_i64().unwrap_or_default() == TrxType::Post as i64 {
         return Ok(None);
     }

@@ -4,6 +4,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::Trx;
+use quorate_ledger::result::TrxResult;
 use quorate_replica::query::search::{Found as Post, Wanted};
 use serde_json::{Value, json};
 
@@ -111,6 +112,15 @@ fn plain((trx, content): Post) -> Result<Value, ApiError> {
 /// A trx as the API writes it.
 pub fn trx_json(trx: &Trx) -> Result<Value, ApiError> {
     to_json(trx)
+}
+
+/// A trx of a block. One that has had no effect also has its `Result`.
+pub fn ordered_json(trx: &Trx, result: Option<TrxResult>) -> Result<Value, ApiError> {
+    let mut value = trx_json(trx)?;
+    if let Some(result) = result.filter(|result| *result != TrxResult::Done) {
+        value["Result"] = to_json(&result)?;
+    }
+    Ok(value)
 }
 
 /// A message as the API writes it.

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::broadcast::{self, error::RecvError};
 use tokio::sync::{Semaphore, watch};
 
-use super::content::trx_json;
+use super::content::ordered_json;
 use crate::api::limits::MAX_FEED_BYTES;
 use crate::groups::blocks::Committed;
 
@@ -119,8 +119,10 @@ impl Feed {
 }
 
 fn texts(committed: &Committed) -> Option<Texts> {
-    let trxs = committed.block.trxs.iter();
-    trxs.map(|trx| Some(trx_json(trx).ok()?.to_string().into())).collect()
+    let trxs = committed.block.trxs.iter().enumerate();
+    let result = |place: usize| committed.block.results.get(place).copied();
+    trxs.map(|(place, trx)| Some(ordered_json(trx, result(place)).ok()?.to_string().into()))
+        .collect()
 }
 
 /// A place in a [`Feed`].

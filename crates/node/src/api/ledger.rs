@@ -14,7 +14,7 @@ use quorate_replica::query::Certified;
 use serde_json::{Value, json};
 
 use super::access::{Pass, seeds};
-use super::content::{to_json, trx_json};
+use super::content::{ordered_json, to_json};
 use super::pubqueue::why_missing;
 use super::{Answer, ApiError, Context};
 use crate::clocks;
@@ -33,8 +33,8 @@ pub async fn trx(
     let group = ctx.group(&gid)?;
     seeds::check_reader(&pass, &group)?;
     let id = trx_id_of(&trx_id)?;
-    match group.read(move |ledger| ledger.trx(id)).await {
-        Ok((trx, _)) => Ok(Json(trx_json(&trx)?)),
+    match group.read(move |ledger| ledger.trx_with_result(id)).await {
+        Ok((trx, result)) => Ok(Json(ordered_json(&trx, result)?)),
         Err(AskError::Query(QueryError::NotFound(_))) => Err(why_missing(&group, id).await),
         Err(error) => Err(error.into()),
     }

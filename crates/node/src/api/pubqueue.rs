@@ -9,6 +9,7 @@ use axum::extract::{Path, State};
 use parking_lot::Mutex;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::Trx;
+use quorate_ledger::result::{Reason, TrxResult};
 use quorate_replica::api::QueryError;
 use quorate_replica::dropped::Dropped;
 use serde_json::{Value, json};
@@ -27,7 +28,7 @@ use crate::node::Hosted;
 const PENDING: &str = "PENDING";
 /// The state of a trx that is in a certified block.
 const SUCCESS: &str = "SUCCESS";
-/// The state of a trx that this node has dropped.
+/// The state of a trx that this node has dropped, or that its block refuses.
 const FAIL: &str = "FAIL";
 
 /// The paths of this module.
@@ -92,6 +93,15 @@ fn failed_item(dropped: &Dropped) -> Result<Value, ApiError> {
     Ok(item)
 }
 
+/// The item of a trx that its block refuses.
+fn refused_item(trx: &Trx, reason: Reason) -> Result<Value, ApiError> {
+    let mut item = item(trx, FAIL, 0)?;
+    item["Code"] = json!("trx_refused");
+    item["Reason"] = json!(reason.to_string());
+    item["Final"] = json!(true);
+    Ok(item)
+}
+
 /// The dropped trx of an id or the latest ones, each with whether no block can take it any more.
 async fn failed(group: &Group, id: Option<TrxId>) -> Result<Vec<(Arc<Dropped>, bool)>, ApiError> {
     // Read first: a trx that is still dropped afterwards is in no block up to this time.
@@ -131,12 +141,12 @@ pub async fn why_dropped(group: &Group, id: TrxId) -> Option<ApiError> {
     }
 }
 
-/// A trx of this node's member, if it is in a certified block.
-async fn arrived(group: &Group, id: TrxId) -> Result<Option<Trx>, ApiError> {
-    match group.read(move |ledger| ledger.trx(id)).await {
-        Ok((trx, _)) => {
+/// A trx of this node's member, if it is in a certified block, and why the block refuses it if it does.
+async fn arrived(group: &Group, id: TrxId) -> Result<Option<(Trx, Option<Reason>)>, ApiError> {
+    match group.read(move |ledger| ledger.trx_with_result(id)).await {
+        Ok((trx, result)) => {
             let own = trx.sender().is_some_and(|sender| sender.is(&group.keys().member.public()));
-            Ok(own.then_some(trx))
+            Ok(own.then_some((trx, result.and_then(TrxResult::refusal))))
         }
         Err(AskError::Query(QueryError::NotFound(_))) => Ok(None),
         Err(error) => Err(error.into()),
@@ -157,7 +167,16 @@ async fn list(State(ctx): State<Context>, Path(gid): Path<String>, params: Param
             }
         }
     }
+    let asked = match only.and_then(TrxId::from_canonical) {
+        Some(id) if wanted(FAIL) || wanted(SUCCESS) => arrived(&group, id).await?,
+        _ => None,
+    };
     if wanted(FAIL) {
+        if let Some((trx, Some(reason))) = &asked
+            && !ctx.acknowledged.has(trx, FAIL)
+        {
+            items.push(refused_item(trx, *reason)?);
+        }
         for (dropped, is_final) in failed(&group, only.and_then(TrxId::from_canonical)).await? {
             if only.is_none_or(|id| id == dropped.trx.trx_id)
                 && !ctx.acknowledged.has(&dropped.trx, FAIL)
@@ -169,11 +188,11 @@ async fn list(State(ctx): State<Context>, Path(gid): Path<String>, params: Param
         }
     }
     if wanted(SUCCESS) {
-        let found = match only {
-            Some(text) => match TrxId::from_canonical(text) {
-                Some(id) => arrived(&group, id).await?.into_iter().collect(),
-                None => Vec::new(),
-            },
+        let found: Vec<Trx> = match only {
+            Some(_) => asked
+                .into_iter()
+                .filter_map(|(trx, refusal)| refusal.is_none().then_some(trx))
+                .collect(),
             None => {
                 let sender = group.keys().member.public();
                 let latest = format!("senders={sender}&reverse=true&num={MAX_RECENT_POSTS}");
@@ -190,8 +209,8 @@ async fn list(State(ctx): State<Context>, Path(gid): Path<String>, params: Param
 
 /// The state of a trx of this node that waits no longer.
 async fn ended(group: &Group, id: TrxId) -> Result<Option<&'static str>, ApiError> {
-    if arrived(group, id).await?.is_some() {
-        return Ok(Some(SUCCESS));
+    if let Some((_, refusal)) = arrived(group, id).await? {
+        return Ok(Some(refusal.map_or(SUCCESS, |_| FAIL)));
     }
     Ok(failed(group, Some(id)).await?.first().map(|_| FAIL))
 }

@@ -410,6 +410,7 @@ impl Telling {
                     "hash": block.hash(),
                     "time": block.header.timestamp.to_string(),
                 });
+                events::add_failed(block, &mut value);
                 if stored.writes.is_none() {
                     value["writes_unknown"] = true.into();
                 }

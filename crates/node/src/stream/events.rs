@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_ledger::block::Block;
 use quorate_ledger::proto::Trx;
+use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::WriteSet;
 use quorate_ledger::trx::TrxType;
 pub use quorate_replica::query::search::Opener;
@@ -196,6 +197,18 @@ fn post_json(trx: &Trx, opener: Option<&Opener>) -> String {
         content_base64: content.is_none().then(bytes),
         unreadable: plain.is_none(),
     })
+}
+
+/// Adds `failed` to the data of a `block` event, if trxs of the block have had no effect.
+pub fn add_failed(block: &Block, data: &mut serde_json::Value) {
+    let all = block.trxs.iter().zip(&block.results);
+    let failed: Vec<_> = all
+        .filter(|(_, result)| **result != TrxResult::Done)
+        .map(|(trx, result)| serde_json::json!({ "trx_id": trx.trx_id, "sender": trx.sender_pubkey, "result": result }))
+        .collect();
+    if !failed.is_empty() {
+        data["failed"] = failed.into();
+    }
 }
 
 /// The events of a block after `from`. `opener` decrypts the posts. Without it the events have the

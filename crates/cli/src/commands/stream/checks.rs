@@ -105,7 +105,9 @@ impl BlockVerifier {
             })
             .collect();
         if self.filter.wants(Kind::Block) {
-            let data = json!({ "block_id": id, "hash": hash, "verified": true }).to_string();
+            let mut data = json!({ "block_id": id, "hash": hash, "verified": true });
+            events::add_failed(&block, &mut data);
+            let data = data.to_string();
             let (offset, hash) = (Some(Offset::after(id.0).to_string()), Some(hash.to_string()));
             events.push(StreamEvent { offset, hash, kind: "block".to_owned(), data });
         }
