@@ -251,7 +251,7 @@ impl<C: Core> Ordering<C> {
         }
     }
 
-    /// The last block that this member, the only producer, has made, if that is certain.  
+    /// The last block that this member, the only producer, has made, if that is certain.
     pub(in crate::replica) fn last_word(&self, head: &Head) -> Option<LastWord> {
         let producing = self.producing.as_ref().filter(|p| p.committee.size() == 1)?;
         let now = LastWord { block: head.id, hash: head.hash };
