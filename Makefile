@@ -129,4 +129,7 @@ sim-long: ## Ten thousand seeds of the simulator for each protocol.
 	./target/release/quorate sim --protocol bft --nodes 7 --faulty 2 --seeds 5000
 	./target/release/quorate sim --protocol cft --nodes 3 --seeds 5000
 	./target/release/quorate sim --protocol cft --nodes 5 --seeds 5000
+	./target/release/quorate sim --protocol poa --chains --seeds 1000
+	./target/release/quorate sim --protocol bft --chains --seeds 1000
+	./target/release/quorate sim --protocol cft --chains --seeds 1000
 	cargo test --locked --workspace --lib -- model::tests --ignored --nocapture

@@ -34,6 +34,7 @@ pub fn run(args: &SimArgs) -> Result<Report> {
         seeds: args.seeds,
         crypto: if args.real { Crypto::Real } else { Crypto::Mixed },
         late: args.late,
+        chains: args.chains,
         trace: args.trace,
     };
     if options.faulty > options.nodes {

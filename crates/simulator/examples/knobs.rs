@@ -36,6 +36,7 @@ fn main() -> ExitCode {
         seeds,
         crypto: Crypto::Mixed,
         late: false,
+        chains: false,
         trace: std::env::var_os("TRACE").is_some(),
     };
     let mut failed = false;

@@ -11,7 +11,6 @@
 //! | [`keyed`] | threshold cryptography and signatures by keyed hashes, for speed |
 //! | [`shrink`] | makes a failing seed small |
 //! | [`cft`] | what must hold in a group of signed Raft |
-//! | [`parallel`] | a parallel chain over a main chain that forks |
 //! | [`store`] | the real store on the simulated disk |
 //! | [`whatif`] | how a committee would perform that nobody has set up |
 //! | [`scenario`] | scenarios of signed Raft: text, run step by step in memory |
@@ -21,7 +20,6 @@ pub mod cft;
 pub mod conduct;
 pub mod disk;
 pub mod faults;
-pub mod parallel;
 pub mod properties;
 pub mod scenario;
 pub mod shrink;
@@ -45,7 +43,8 @@ use crate::faults::{Counts, Faults};
 use crate::properties::Violation;
 use crate::shrink::{Reduction, Shrunk};
 use crate::traitor::{BlockTraitor, PoaTraitor, Treason};
-use crate::world::{CftWorld, Outcome, Plan, PoaWorld};
+use crate::world::chains::{self, MainProtocol};
+use crate::world::{CftWorld, Outcome, Plan, PoaWorld, World};
 
 /// Every so many seeds one runs the real cryptography: threshold schemes, signatures, certificates.
 pub const REAL_EVERY: u64 = 20;
@@ -107,6 +106,8 @@ pub struct Options {
     pub crypto: Crypto,
     /// Whether a node of each seed joins late, with a state of the producers instead of all blocks.
     pub late: bool,
+    /// Whether each seed runs a parallel chain over the group. Excludes `late`: members need all blocks.
+    pub chains: bool,
     /// Whether to print what happens to standard error.
     pub trace: bool,
 }
@@ -257,28 +258,69 @@ pub fn run_knob(options: &Options, knob: &str, seed: u64) -> Outcome {
     run_plan(options, seed, Plan { faults, schedule, ..usual })
 }
 
+/// Runs a world with a parallel chain if the options ask for one, and else by `alone`.
+fn run_world<P: MainProtocol>(
+    options: &Options,
+    seed: u64,
+    world: World<P>,
+    alone: fn(World<P>) -> Outcome,
+) -> Outcome {
+    if options.chains { chains::run_seed(seed, world) } else { alone(world) }
+}
+
 fn run_plan(options: &Options, seed: u64, plan: Plan) -> Outcome {
     let real = options.crypto == Crypto::Real || seed.is_multiple_of(REAL_EVERY);
     match (options.protocol, real) {
-        (Protocol::Poa, true) => {
-            guarded(|| PoaWorld::<PoaTraitor<BlsGeneration>>::new(seed, plan).run())
-        }
+        (Protocol::Poa, true) => guarded(|| {
+            run_world(
+                options,
+                seed,
+                PoaWorld::<PoaTraitor<BlsGeneration>>::new(seed, plan),
+                PoaWorld::run,
+            )
+        }),
         (Protocol::Poa, false) => {
             let _memory = made::stand_in(keyed::signature);
-            guarded(|| PoaWorld::<PoaTraitor<KeyedGeneration>>::new(seed, plan).run())
+            guarded(|| {
+                run_world(
+                    options,
+                    seed,
+                    PoaWorld::<PoaTraitor<KeyedGeneration>>::new(seed, plan),
+                    PoaWorld::run,
+                )
+            })
         }
-        (Protocol::Bft, true) => {
-            guarded(|| PoaWorld::<BlockTraitor<BlsGeneration>>::new(seed, plan).run())
-        }
+        (Protocol::Bft, true) => guarded(|| {
+            run_world(
+                options,
+                seed,
+                PoaWorld::<BlockTraitor<BlsGeneration>>::new(seed, plan),
+                PoaWorld::run,
+            )
+        }),
         (Protocol::Bft, false) => {
             let _memory = made::stand_in(keyed::signature);
-            guarded(|| PoaWorld::<BlockTraitor<KeyedGeneration>>::new(seed, plan).run())
+            guarded(|| {
+                run_world(
+                    options,
+                    seed,
+                    PoaWorld::<BlockTraitor<KeyedGeneration>>::new(seed, plan),
+                    PoaWorld::run,
+                )
+            })
         }
         (Protocol::Cft, true) => {
             let _memory = made::repeat();
-            guarded(|| CftWorld::new(seed, plan, Kind::Real).run())
+            guarded(|| {
+                run_world(options, seed, CftWorld::new(seed, plan, Kind::Real), CftWorld::run)
+            })
         }
-        (Protocol::Cft, false) => guarded(|| CftWorld::new(seed, plan, Kind::Hashed).run()),
+        (Protocol::Cft, false) => {
+            let _memory = options.chains.then(|| made::stand_in(keyed::signature));
+            guarded(|| {
+                run_world(options, seed, CftWorld::new(seed, plan, Kind::Hashed), CftWorld::run)
+            })
+        }
     }
 }
 
@@ -302,9 +344,10 @@ pub fn guarded(run: impl FnOnce() -> Outcome) -> Outcome {
 
 fn replay(options: &Options, seed: u64) -> String {
     let real = if options.crypto == Crypto::Real { " --real" } else { "" };
+    let chains = if options.chains { " --chains" } else { "" };
     let late = if options.late { " --late" } else { "" };
     format!(
-        "quorate sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late} --trace",
+        "quorate sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late}{chains} --trace",
         options.protocol.name(),
         options.nodes,
         options.faulty

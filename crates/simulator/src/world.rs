@@ -11,8 +11,10 @@
 //! | `nodes` | machines: started, fed, cut off from power |
 //! | [`poa`] | HoneyBadgerBFT: producers, traitors, changes of the consensus |
 //! | [`cft`] | signed Raft: members that come and go, clients that ask again |
+//! | [`chains`] | a parallel chain over a group of any protocol |
 
 pub mod cft;
+pub mod chains;
 mod clockwork;
 mod fate;
 mod network;
@@ -236,6 +238,8 @@ pub struct World<P: Play> {
     /// a moment later.
     lazy: bool,
     tickets: u64,
+    /// Whether nodes have accepted the trxs that the rules may refuse, by ticket.
+    answers: BTreeMap<u64, Result<(), String>>,
     play: P,
 }
 
@@ -281,6 +285,7 @@ impl<P: Play> World<P> {
             // A share of them, whatever else they are like.
             lazy: matches!(seed % 16, 0 | 3 | 12),
             tickets: 0,
+            answers: BTreeMap::new(),
             play,
         }
     }

@@ -5,7 +5,17 @@ use quorate_simulator::{Crypto, Options, Protocol, Report, run, run_knob};
 
 fn options(nodes: usize, first: u64, seeds: u64) -> Options {
     let (protocol, crypto) = (Protocol::Cft, Crypto::Mixed);
-    Options { protocol, nodes, faulty: 0, first, seeds, crypto, late: false, trace: false }
+    Options {
+        protocol,
+        nodes,
+        faulty: 0,
+        first,
+        seeds,
+        crypto,
+        late: false,
+        chains: false,
+        trace: false,
+    }
 }
 
 fn hold(nodes: usize, first: u64, seeds: u64) -> Report {

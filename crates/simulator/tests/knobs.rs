@@ -12,6 +12,7 @@ fn alone(nodes: usize, faulty: usize, first: u64, seeds: u64) {
         seeds,
         crypto: Crypto::Mixed,
         late: false,
+        chains: false,
         trace: false,
     };
     for (knob, _) in Faults::KNOBS {
@@ -48,6 +49,7 @@ fn bugs_stay_away() {
         seeds: 1,
         crypto: Crypto::Mixed,
         late: false,
+        chains: false,
         trace: false,
     };
     let bugs = [

@@ -14,6 +14,7 @@ fn options(nodes: usize, faulty: usize, first: u64, seeds: u64) -> Options {
         seeds,
         crypto: Crypto::Mixed,
         late: false,
+        chains: false,
         trace: false,
     }
 }
@@ -180,4 +181,15 @@ fn one_traitor_too_many_is_seen() {
     assert!(!report.failures.is_empty(), "two traitors of four went unnoticed");
     let first = &report.failures[0];
     assert!(first.replay.contains(&format!("--seed {}", first.seed)), "{}", first.replay);
+}
+
+#[test]
+fn parallel_chains_hold_over_each_kind_of_group() {
+    for protocol in [Protocol::Poa, Protocol::Bft, Protocol::Cft] {
+        let counts = holds(&crate::parallel::options(protocol, share(24))).faults;
+        for end in ["chain_trx_done", "chain_trx_failed", "chain_trx_failed_in_main"] {
+            assert!(counts.contains_key(end), "no {end} over {protocol:?}");
+        }
+        assert_eq!(counts.contains_key("chain_rolled_back"), protocol == Protocol::Cft);
+    }
 }

@@ -30,6 +30,7 @@ fn run_in(
         seeds: 1,
         crypto,
         late: false,
+        chains: false,
         trace: false,
     };
     let mut plan = plan(&options, seed);

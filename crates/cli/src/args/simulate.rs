@@ -55,6 +55,9 @@ pub struct SimArgs {
     /// A node of each seed joins late, with a state of the producers instead of all blocks.
     #[arg(long)]
     pub late: bool,
+    /// Each seed runs a parallel chain, with the group as its main group.
+    #[arg(long, conflicts_with = "late")]
+    pub chains: bool,
     /// Write what happens to standard error.
     #[arg(long)]
     pub trace: bool,

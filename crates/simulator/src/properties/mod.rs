@@ -39,7 +39,7 @@ pub struct Property {
     pub checker: &'static str,
 }
 
-/// All properties but those of signed Raft alone, which are in [`crate::cft`].
+/// All properties but those of signed Raft ([`crate::cft`]) and of [`crate::world::chains`].
 pub const PROPERTIES: &[Property] = &[
     Property {
         name: "agreement",
@@ -231,7 +231,7 @@ pub const PROPERTIES: &[Property] = &[
 impl Property {
     /// All properties, those of signed Raft alone included.
     pub fn all() -> impl Iterator<Item = &'static Self> + Clone {
-        PROPERTIES.iter().chain(crate::cft::PROPERTIES)
+        PROPERTIES.iter().chain(crate::cft::PROPERTIES).chain(crate::world::chains::PROPERTIES)
     }
 
     /// The property of a name.

@@ -7,6 +7,7 @@
 //! | `disaster` | the group is lost but for one disk, and recovered |
 //! | `founder` | a group has grown and loses its leader as soon as a node reports the growth |
 //! | `harm` | what a disk may suffer, and which node is lost with it |
+//! | `main_group` | the group as the main group of a parallel chain |
 //! | `members` | members: opened, given what arrives, heard |
 //! | `operator` | members added, removed, replaced |
 //! | `second_life` | the group is lost but for one disk, recovered, and goes on |
@@ -16,6 +17,7 @@ mod clients;
 mod disaster;
 mod founder;
 mod harm;
+mod main_group;
 mod members;
 mod operator;
 mod second_life;
@@ -68,6 +70,8 @@ pub struct Cft {
     /// How many ms after the growth of the group the leader is lost; `None` if this seed does not lose it.
     leader_lost_after: Option<u64>,
     from_snapshot: bool,
+    /// Whether the ledger names an owner, which only parallel chains need.
+    has_owner: bool,
     checker: Checker,
     history: History,
     clients: Vec<clients::Client>,
@@ -87,6 +91,8 @@ enum Asker {
     Client(usize, (usize, u64)),
     /// The operator.
     Operator,
+    /// A client or member of a parallel chain.
+    Chain,
 }
 
 /// What happens beside what happens in every world.
@@ -198,6 +204,7 @@ impl Cft {
             second_life,
             leader_lost_after: None,
             from_snapshot: keys.random_bool(0.5),
+            has_owner: false,
             checker,
             history: History::default(),
             clients,

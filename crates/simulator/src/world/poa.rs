@@ -7,6 +7,7 @@
 //! | `betrayal` | traitors at work |
 //! | `conflicts` | clients whose trxs exclude each other, and how those trxs end |
 //! | `harm` | what a disk may suffer, and what is owed all the same |
+//! | `main_group` | the group as the main group of a parallel chain |
 //! | `members` | replicas: opened, given what arrives, heard |
 //! | `set_back` | the story of a producer that runs from an old copy of its disk |
 //! | `story` | the phases of a seed: set-up, faults, heal; and the story of a removal |
@@ -16,6 +17,7 @@ mod alarm;
 mod betrayal;
 mod conflicts;
 mod harm;
+mod main_group;
 mod members;
 mod set_back;
 mod story;

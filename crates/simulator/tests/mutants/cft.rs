@@ -24,6 +24,7 @@ fn seed_plan(faults: Option<&Faults>, nodes: usize, seed: u64) -> Plan {
         seeds: 1,
         crypto,
         late: false,
+        chains: false,
         trace: false,
     };
     let mut plan = plan(&options, seed);

@@ -8,6 +8,7 @@ use quorate_ledger::mutants::{Mutant, activate};
 use quorate_ledger::parallel::derive::{MainTrx, taken};
 use quorate_ledger::parallel::{Outcome, Point, Results, agreement};
 use quorate_ledger::proto::{MapWriteBatch, ParallelPart};
+use quorate_simulator::{Protocol, run_seed};
 
 use crate::parallel_scenarios as scenarios;
 
@@ -37,7 +38,7 @@ const CATCHERS: [(Mutant, fn()); 8] = [
     (Mutant::ParTitlePrefix, a_title_is_compared_as_a_whole),
     (Mutant::ParAnyCommitCounts, scenarios::f2_refused_commits_are_named_and_tried_again),
     (Mutant::ParHaltsLater, scenarios::f6_one_wrong_member_hurts_nobody_and_two_stop_the_agreement),
-    (Mutant::ParUndoForgotten, scenarios::t6_a_fork_is_rolled_back_and_all_agree_again),
+    (Mutant::ParUndoForgotten, scenarios::t6_members_go_back_with_lost_leaders_and_all_agree_again),
     (Mutant::ParMainUncompared, scenarios::a_commit_for_a_lost_main_block_does_not_become_final),
 ];
 
@@ -50,4 +51,22 @@ fn every_mutant_of_parallel_chains_is_caught() {
         let _awake = activate(mutant);
         assert!(std::panic::catch_unwind(catcher).is_err(), "{mutant:?} was not caught");
     }
+}
+
+/// Runs seeds until one fails with the bug. It must fail by `property`, and hold without the bug.
+fn hunt(mutant: Mutant, protocol: Protocol, property: &str) {
+    let options = scenarios::options(protocol, 200);
+    let caught = (1..=options.seeds).find_map(|seed| {
+        let _awake = activate(mutant);
+        Some((seed, run_seed(&options, seed).violation?))
+    });
+    let (seed, violation) = caught.expect("a seed catches the bug");
+    eprintln!("{mutant:?}: {} after {seed} seeds", violation.property);
+    assert_eq!(violation.property, property, "seed {seed}: {violation}");
+    assert_eq!(run_seed(&options, seed).violation, None, "seed {seed} fails without the bug");
+}
+
+#[test]
+fn seeds_over_cft_catch_a_main_group_that_does_not_compare() {
+    hunt(Mutant::ParMainUncompared, Protocol::Cft, "chain_finality");
 }

@@ -93,6 +93,7 @@ impl Hunt {
             seeds: 1,
             crypto: Crypto::Mixed,
             late: false,
+            chains: false,
             trace: std::env::var_os("QUORATE_TRACE").is_some(),
         };
         let mut plan = plan(&options, seed);

@@ -168,6 +168,7 @@ impl CftWorld {
         self.tell(|| format!("n{node} answers {ticket}: {result:?}"));
         let (client, operation) = match asker {
             Asker::Operator => return self.operator_hears(result),
+            Asker::Chain => return self.answer_chain(ticket, result),
             Asker::Client(client, operation) => (client, operation),
         };
         let checker = &self.play.checker;
@@ -236,6 +237,8 @@ impl CftWorld {
         for (ticket, (asker, _)) in lost {
             match asker {
                 Asker::Operator => self.operator_hears_nothing(),
+                // The members of a chain lose power with their machine.
+                Asker::Chain => {}
                 Asker::Client(..) => self.loses_patience(ticket),
             }
         }

@@ -8,7 +8,9 @@ use quorate_consensus::core::Env;
 use quorate_consensus::raft::NodeId;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::ccf::Notary as _;
-use quorate_ledger::codec::CodecError;
+use quorate_ledger::ccf::maps::GENESIS_BLOCK;
+use quorate_ledger::codec::{Canonical as _, CodecError};
+use quorate_ledger::genesis::GenesisBlock;
 use quorate_ledger::ids::GroupId;
 use quorate_replica::cft::api::{Address, Begin, Command, Config, Input, Notice, Output, Ticket};
 use quorate_replica::cft::wire::Packet as Said;
@@ -133,7 +135,7 @@ impl CftWorld {
                 keys.enter(&self.play.service).expect("its own service");
                 let secret = self.play.secret.clone();
                 match self.recovery(node, &keys) {
-                    _ if is_empty => Begin::Create { genesis: BTreeMap::new(), secret },
+                    _ if is_empty => Begin::Create { genesis: self.genesis(), secret },
                     Some((endorsement, handover)) => {
                         Begin::Recover { secret, endorsement, handover }
                     }
@@ -147,6 +149,11 @@ impl CftWorld {
             ..self.play.config.clone()
         };
         (config, begin, keys)
+    }
+
+    fn genesis(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
+        let block = || GenesisBlock::build(&self.nodes[0].member, self.play.group, 0).to_bytes();
+        self.play.has_owner.then(|| (GENESIS_BLOCK.to_vec(), block())).into_iter().collect()
     }
 
     /// A member has taken a turn; nothing of it has left.

@@ -27,23 +27,30 @@ impl CftWorld {
         self.outcome(recovery_ms)
     }
 
+    pub(super) fn begin_faults(&mut self) {
+        self.faulty = true;
+        self.play.operator.restless = true;
+        self.clients_begin();
+        self.schedule_blows();
+    }
+
+    pub(super) fn end_faults(&mut self) {
+        self.heal();
+        self.play.operator.restless = false;
+        self.clients_insist();
+    }
+
     pub(super) fn phases(&mut self) -> Option<u64> {
         self.set_up();
         if self.violation.is_some() {
             return None;
         }
-        self.faulty = true;
-        self.play.operator.restless = true;
-        let end = self.now + self.plan.faulty_ms * MS;
-        self.clients_begin();
-        self.schedule_blows();
-        self.run_until(end, |_| false);
+        self.begin_faults();
+        self.run_until(self.now + self.plan.faulty_ms * MS, |_| false);
         if self.violation.is_some() {
             return None;
         }
-        self.heal();
-        self.play.operator.restless = false;
-        self.clients_insist();
+        self.end_faults();
         let healed = self.now;
         let done = self.run_until(healed + self.plan.heal_ms * MS, Self::converged);
         if self.violation.is_some() {
@@ -58,7 +65,7 @@ impl CftWorld {
     }
 
     /// A node makes a service, the other founders join, the operator adds them.
-    fn set_up(&mut self) {
+    pub(super) fn set_up(&mut self) {
         let founders = self.plan.founders();
         self.start(0);
         let end = self.now + SETUP_MS * MS;
@@ -112,7 +119,7 @@ impl CftWorld {
             })
     }
 
-    fn converged(&mut self) -> bool {
+    pub(super) fn converged(&mut self) -> bool {
         for node in 0..self.nodes.len() {
             self.replace_if_it_complains(node);
         }

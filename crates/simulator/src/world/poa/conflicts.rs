@@ -138,7 +138,7 @@ impl<C: Actor> PoaWorld<C> {
     }
 
     /// The accepted trxs of correct nodes that no block has, each with whether its node says why.
-    fn unordered(&self) -> impl Iterator<Item = (TrxId, bool)> {
+    pub(super) fn unordered(&self) -> impl Iterator<Item = (TrxId, bool)> {
         let Ends { accepted, ordered } = &self.play.groups[GROUP].ends;
         let open = accepted
             .iter()

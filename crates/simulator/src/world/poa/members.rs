@@ -220,6 +220,7 @@ impl<C: Actor> PoaWorld<C> {
                     let group = &mut self.play.groups[place.group];
                     if group.refusable.remove(&ticket) {
                         group.ends.accepted.insert(trx_id, place.node);
+                        self.answers.insert(ticket.0, Ok(()));
                         continue;
                     }
                     group.ledger.acknowledge(trx_id, place.node);
@@ -234,7 +235,10 @@ impl<C: Actor> PoaWorld<C> {
                     _,
                     Ok(Reply::Announced { .. } | Reply::ChangeStarted { .. } | Reply::Left),
                 ) => {}
-                Output::Reply(_, Err(error)) => {
+                Output::Reply(ticket, Err(error)) => {
+                    if self.play.groups[place.group].refusable.remove(&ticket) {
+                        self.answers.insert(ticket.0, Err(error.to_string()));
+                    }
                     self.tell(|| format!("{place} refuses: {error}"));
                 }
                 Output::Notice(notice) => self.notice(place, notice),

@@ -74,14 +74,9 @@ impl<C: Actor> PoaWorld<C> {
         Some((self.now - healed) / MS)
     }
 
-    pub(super) fn phases(&mut self) -> Option<u64> {
-        self.set_up();
-        if self.violation.is_some() {
-            return None;
-        }
+    pub(super) fn begin_faults(&mut self) {
         self.betray();
         self.faulty = true;
-        let end = self.now + self.plan.faulty_ms * MS;
         let gap = self.plan.faulty_ms / (self.plan.posts.max(1) as u64);
         for group in 0..self.play.groups.len() {
             for post in 0..self.plan.posts as u64 {
@@ -91,7 +86,15 @@ impl<C: Actor> PoaWorld<C> {
         self.schedule_changes();
         self.schedule_prunes();
         self.schedule_blows();
-        self.run_until(end, |_| false);
+    }
+
+    pub(super) fn phases(&mut self) -> Option<u64> {
+        self.set_up();
+        if self.violation.is_some() {
+            return None;
+        }
+        self.begin_faults();
+        self.run_until(self.now + self.plan.faulty_ms * MS, |_| false);
         if self.violation.is_some() {
             return None;
         }

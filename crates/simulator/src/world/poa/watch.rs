@@ -219,7 +219,12 @@ impl<C: Actor> PoaWorld<C> {
         let member = self.nodes[place.node].member.public();
         let checks = &mut self.play.groups[place.group].checks;
         checks.origins.commanded(ticket, member, command);
-        if let Command::Submit { kind: TrxType::Committee | TrxType::Parallel, .. } = command {
+        if let Command::Submit {
+            kind: TrxType::Committee | TrxType::Parallel | TrxType::MapWrite,
+            ..
+        }
+        | Command::SubmitSigned(_) = command
+        {
             self.play.groups[place.group].refusable.insert(Ticket(ticket));
         } else if let Command::Submit { .. } = command {
             checks.history.submit(ticket, place.node, now);

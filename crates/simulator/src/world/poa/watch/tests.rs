@@ -23,6 +23,7 @@ fn world() -> TestWorld {
         seeds: 1,
         crypto: Crypto::Mixed,
         late: false,
+        chains: false,
         trace: false,
     };
     let mut plan = crate::plan(&options, 3);

@@ -1,0 +1,90 @@
+//! A `cft` group as the main group of a parallel chain.
+
+use prost::Message as _;
+use quorate_ledger::ids::GroupId;
+use quorate_ledger::proto::Trx;
+use quorate_ledger::state::State;
+use quorate_replica::cft::api::{Command, Error, Op, Reply, TxStatus, Wait};
+use quorate_replica::parallel::MainGroup;
+use rand_chacha::ChaCha20Rng;
+
+use super::{Asker, Cft, CftWorld};
+use crate::world::chains::MainProtocol;
+
+/// How long a sender waits for the commit of its trx, in ms: as long as a node does.
+const COMMIT_MS: u64 = 10_000;
+
+impl CftWorld {
+    /// Keeps the answer to a trx of a parallel chain for its sender.
+    pub(super) fn answer_chain(&mut self, ticket: u64, result: &Result<Reply, Error>) {
+        if let Ok(Reply::Written { tx, status, .. }) = result {
+            let result = self.play.history.says(*tx, *status, &self.play.checker);
+            self.check(result);
+        }
+        let answer = match result {
+            Ok(Reply::Written { status: TxStatus::Committed, .. }) => Ok(()),
+            other => Err(format!("{other:?}")),
+        };
+        self.answers.insert(ticket, answer);
+    }
+}
+
+impl MainProtocol for Cft {
+    const MAP_PREFIX: &'static str = "public:";
+
+    fn is_atomic(_: &CftWorld) -> bool {
+        false
+    }
+
+    fn form(world: &mut CftWorld) {
+        world.play.has_owner = true;
+        world.set_up();
+    }
+
+    fn begin_faults(world: &mut CftWorld) {
+        world.begin_faults();
+    }
+
+    fn end_faults(world: &mut CftWorld) {
+        world.end_faults();
+    }
+
+    fn has_recovered(world: &mut CftWorld) -> bool {
+        world.converged()
+    }
+
+    fn leader(world: &CftWorld) -> Option<usize> {
+        world.leader()
+    }
+
+    fn serves(world: &CftWorld, node: usize) -> bool {
+        let checker = &world.play.checker;
+        !world.nodes[node].health.gone && checker.newest().contains_key(&checker.member(node).id)
+    }
+
+    fn id(world: &CftWorld) -> GroupId {
+        world.play.group
+    }
+
+    fn seal(_: &CftWorld, _: &mut ChaCha20Rng, payload: Vec<u8>) -> Vec<u8> {
+        payload
+    }
+
+    fn submit(world: &mut CftWorld, node: usize, trx: Trx) -> u64 {
+        let command = Command::Write {
+            ops: vec![Op::Parallel(trx.encode_to_vec().into())],
+            idempotency: trx.id().map(|id| id.0.as_bytes().to_vec()),
+            wait: Wait::Committed { timeout_ms: COMMIT_MS },
+            session: None,
+        };
+        world.ask(node, Asker::Chain, command)
+    }
+
+    fn ledger(replica: &Self::Member) -> Option<impl MainGroup> {
+        replica.ledger().main().ok()
+    }
+
+    fn state(replica: &Self::Member) -> Option<&State> {
+        Some(replica.member()?.store().committed())
+    }
+}

@@ -1,0 +1,68 @@
+//! A `poa` or `bft` group as the main group of a parallel chain.
+
+use quorate_ledger::ids::GroupId;
+use quorate_ledger::proto::Trx;
+use quorate_ledger::state::State;
+use quorate_ledger::trx;
+use quorate_replica::api::Command;
+use quorate_replica::parallel::MainGroup;
+use rand_chacha::ChaCha20Rng;
+
+use super::{Place, Poa, PoaWorld};
+use crate::traitor::Actor;
+use crate::world::chains::MainProtocol;
+
+impl<C: Actor> MainProtocol for Poa<C> {
+    const MAP_PREFIX: &'static str = "";
+
+    fn is_atomic(_: &PoaWorld<C>) -> bool {
+        false
+    }
+
+    fn form(world: &mut PoaWorld<C>) {
+        world.set_up();
+    }
+
+    fn begin_faults(world: &mut PoaWorld<C>) {
+        world.begin_faults();
+    }
+
+    fn end_faults(world: &mut PoaWorld<C>) {
+        world.heal();
+    }
+
+    fn has_recovered(world: &mut PoaWorld<C>) -> bool {
+        // A member of the chain may be the first to read a damaged block.
+        let repairs = (0..world.nodes.len()).any(|node| world.operate(node));
+        !repairs && world.converged() && world.unordered().all(|(_, dropped)| dropped)
+    }
+
+    fn leader(_: &PoaWorld<C>) -> Option<usize> {
+        None
+    }
+
+    fn serves(world: &PoaWorld<C>, node: usize) -> bool {
+        !world.nodes[node].traitor
+    }
+
+    fn id(world: &PoaWorld<C>) -> GroupId {
+        world.play.groups[0].descriptor.id
+    }
+
+    fn seal(world: &PoaWorld<C>, rng: &mut ChaCha20Rng, payload: Vec<u8>) -> Vec<u8> {
+        trx::encrypt_payload(&world.play.groups[0].descriptor.cipher_key, rng, &payload)
+    }
+
+    fn submit(world: &mut PoaWorld<C>, node: usize, trx: Trx) -> u64 {
+        world.command(Place { node, group: 0 }, Command::SubmitSigned(Box::new(trx)));
+        world.tickets
+    }
+
+    fn ledger(replica: &Self::Member) -> Option<impl MainGroup> {
+        replica.ledger().main().ok()
+    }
+
+    fn state(replica: &Self::Member) -> Option<&State> {
+        replica.replica().state()
+    }
+}
