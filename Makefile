@@ -123,9 +123,9 @@ bench: ## The figures of docs/develop/benchmarks.md.
 sim-long: ## Ten thousand seeds of the simulator for each protocol.
 	.ci/setup build
 	cargo build --release --locked --bins
-	./target/release/quorate sim --protocol poa --nodes 4 --faulty 1 --seeds 5000
+	./target/release/quorate sim --protocol poa --nodes 4 --faulty 1 --seeds 5000 --seed 10000
 	./target/release/quorate sim --protocol poa --nodes 7 --faulty 2 --seeds 5000
-	./target/release/quorate sim --protocol bft --nodes 4 --faulty 1 --seeds 5000
+	./target/release/quorate sim --protocol bft --nodes 4 --faulty 1 --seeds 5000 --seed 10000
 	./target/release/quorate sim --protocol bft --nodes 7 --faulty 2 --seeds 5000
 	./target/release/quorate sim --protocol cft --nodes 3 --seeds 5000
 	./target/release/quorate sim --protocol cft --nodes 5 --seeds 5000

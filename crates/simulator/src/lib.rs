@@ -49,6 +49,10 @@ use crate::world::{CftWorld, Outcome, Plan, PoaWorld, World};
 /// Every so many seeds one runs the real cryptography: threshold schemes, signatures, certificates.
 pub const REAL_EVERY: u64 = 20;
 
+/// From this seed on, each seed of `poa` and `bft` has the clients of [`Plan::conflicts`]. Only some
+/// lower seeds have them, which keeps the test suite short.
+pub const ALL_CLIENTS_FROM: u64 = 10_000;
+
 /// Which cryptography a run uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Crypto {
@@ -225,7 +229,7 @@ fn plan_poa(options: &Options, seed: u64) -> Plan {
         late: options.late,
         changes: 0,
         // The epochs of an idle `poa` group make this phase as expensive as the rest of a seed.
-        conflicts: seed % 8 == 1,
+        conflicts: seed % 8 == 1 || seed >= ALL_CLIENTS_FROM,
         trace: options.trace,
     }
 }
@@ -235,7 +239,7 @@ fn plan_bft(options: &Options, seed: u64) -> Plan {
     Plan {
         protocol: quorate_ledger::view::Protocol::Bft,
         changes: rng.random_range(0..5),
-        conflicts: seed % 2 == 1,
+        conflicts: seed % 2 == 1 || seed >= ALL_CLIENTS_FROM,
         // A leader may have had the longest timeout when the faults ended.
         heal_ms: 240_000,
         ..plan_poa(options, seed)

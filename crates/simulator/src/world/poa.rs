@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `alarm` | no group that makes progress reports that it stands still |
 //! | `betrayal` | traitors at work |
+//! | `churn` | members that announce, join and leave while the owner changes the consensus |
 //! | `conflicts` | clients whose trxs exclude each other, and how those trxs end |
 //! | `harm` | what a disk may suffer, and what is owed all the same |
 //! | `main_group` | the group as the main group of a parallel chain |
@@ -15,6 +16,7 @@
 
 mod alarm;
 mod betrayal;
+mod churn;
 mod conflicts;
 mod harm;
 mod main_group;

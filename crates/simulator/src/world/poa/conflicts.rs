@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::Message as _;
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::ids::{TrxId, ViewNumber};
-use quorate_ledger::proto::{ActionType, AnnounceType, ParallelAction, ParallelItem, TrxType};
+use quorate_ledger::proto::{ActionType, ParallelAction, ParallelItem, TrxType};
+use quorate_ledger::result::TrxResult;
 use quorate_replica::api::{Command, GroupStatus};
 use quorate_replica::executor::parallel::assets;
 use rand::RngExt;
@@ -21,7 +22,7 @@ use crate::traitor::Actor;
 use crate::world::{Happening, MS};
 
 /// The group in which the clients pay.
-const GROUP: usize = 0;
+pub(super) const GROUP: usize = 0;
 /// The node of the group's owner.
 const OWNER: usize = 0;
 /// Decisions of one leader after which all timeouts must be normal.
@@ -31,13 +32,15 @@ const SETTLE_MS: u64 = 1_500;
 /// How long a group with a leader is watched, in virtual ms: longer than an election waits for keys.
 const IDLE_MS: u64 = 20_000;
 
-/// The votes and payments of a group.
+/// The votes, payments, announcements and conditional writes of a group.
 #[derive(Default)]
 pub(super) struct Ends {
     /// The node that has accepted each.
     pub(super) accepted: BTreeMap<TrxId, usize>,
     /// All trxs in final blocks.
     pub(super) ordered: BTreeSet<TrxId>,
+    /// The results of the conditional writes, in the order of the ledger.
+    pub(super) claims: Vec<TrxResult>,
 }
 
 impl<C: Actor> PoaWorld<C> {
@@ -55,8 +58,7 @@ impl<C: Actor> PoaWorld<C> {
         if self.clients.random_bool(0.25) {
             self.change_to(self.plan.producers, FIRST_EPOCH, None);
         }
-        let (action, kind, memo) = (ActionType::Add, AnnounceType::AsProducer, String::new());
-        self.command(Place { node: payer, group: GROUP }, Command::Announce { action, kind, memo });
+        self.announce(payer, ActionType::Add);
         if self.clients.random_bool(0.5) {
             for _ in 0..3 {
                 self.vote(None);
@@ -76,15 +78,16 @@ impl<C: Actor> PoaWorld<C> {
         if correct.len() == self.nodes.len() {
             self.check_calm(payer);
         }
+        self.churn(&correct);
     }
 
-    fn pass(&mut self, ms: u64) {
+    pub(super) fn pass(&mut self, ms: u64) {
         // Nodes take their commands with the next event, and an idle group has none for seconds.
         self.at(self.now, Happening::Wake { place: Place { node: OWNER, group: GROUP } });
         self.run_until(self.now + ms * MS, |_| false);
     }
 
-    fn status_at(&self, node: usize) -> Option<GroupStatus> {
+    pub(super) fn status_at(&self, node: usize) -> Option<GroupStatus> {
         Some(self.nodes[node].seats[GROUP].member.as_ref()?.status())
     }
 
@@ -139,7 +142,7 @@ impl<C: Actor> PoaWorld<C> {
 
     /// The accepted trxs of correct nodes that no block has, each with whether its node says why.
     pub(super) fn unordered(&self) -> impl Iterator<Item = (TrxId, bool)> {
-        let Ends { accepted, ordered } = &self.play.groups[GROUP].ends;
+        let Ends { accepted, ordered, .. } = &self.play.groups[GROUP].ends;
         let open = accepted
             .iter()
             .filter(|(id, node)| !ordered.contains(id) && !self.nodes[**node].traitor);
@@ -151,7 +154,7 @@ impl<C: Actor> PoaWorld<C> {
     }
 
     /// Runs until each accepted trx has ended and all correct nodes have the same head.
-    fn await_ends(&mut self) {
+    pub(super) fn await_ends(&mut self) {
         let end = self.now + self.plan.heal_ms * MS;
         let open = |world: &Self| world.unordered().find(|(_, dropped)| !dropped);
         while self.violation.is_none() {

@@ -227,14 +227,14 @@ impl<C: Actor> PoaWorld<C> {
                     let result = group.checks.history.acknowledge(ticket.0, trx_id);
                     self.check(result);
                 }
+                Output::Reply(_, Ok(Reply::Announced { trx_id, .. })) => {
+                    self.play.groups[place.group].ends.accepted.insert(trx_id, place.node);
+                }
                 Output::Reply(_, Ok(Reply::Pruned { .. })) => {
                     self.counts.add("old_blocks_removed");
                     self.seat_mut(place).record.lacks_first = true;
                 }
-                Output::Reply(
-                    _,
-                    Ok(Reply::Announced { .. } | Reply::ChangeStarted { .. } | Reply::Left),
-                ) => {}
+                Output::Reply(_, Ok(Reply::ChangeStarted { .. } | Reply::Left)) => {}
                 Output::Reply(ticket, Err(error)) => {
                     if self.play.groups[place.group].refusable.remove(&ticket) {
                         self.answers.insert(ticket.0, Err(error.to_string()));

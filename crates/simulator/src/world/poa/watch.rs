@@ -184,6 +184,9 @@ impl<C: Actor> PoaWorld<C> {
         let mut result = group.ledger.committed(block, certificate);
         if result.is_ok() && new {
             group.ends.ordered.extend(block.trxs.iter().filter_map(|trx| trx.id()));
+            let results = block.trxs.iter().zip(&block.results);
+            let claims = results.filter(|(trx, _)| trx.trx_type() == Some(TrxType::MapWrite));
+            group.ends.claims.extend(claims.map(|(_, result)| *result));
             traitors.into_iter().for_each(|member| group.checks.origins.distrust(member));
             let view = group.views.iter().find(|view| view.number == block.header.view);
             let view = Arc::clone(view.expect("whoever shows a block has shown its view"));
