@@ -3,6 +3,7 @@
 use quorate_crypto::made::{self, Memory};
 use quorate_replica::parallel::member::Reason;
 use quorate_simulator::cft::keys::Kind;
+use quorate_simulator::disk::DiskFaults;
 use quorate_simulator::faults::Faults;
 use quorate_simulator::traitor::BlockTraitor;
 use quorate_simulator::world::cft::Cft;
@@ -300,4 +301,19 @@ pub fn a_commit_for_a_lost_main_block_does_not_become_final() {
     world.run(5_000);
     all_agree(&mut world);
     assert!(world.hosts[0].rollbacks > 0);
+}
+
+#[test]
+fn a_member_that_cannot_read_its_blocks_says_so_and_commits_them_later() {
+    let (_signatures, mut world) = over_bft(22, &[1]);
+    world.hosts[0].lock(true);
+    world.start_all();
+    world.run(2 * MINUTE);
+    world.round_ms = None;
+    world.hosts[0].disk.set_faults(DiskFaults { read_error: 1.0, ..DiskFaults::default() });
+    world.hosts[0].lock(false);
+    world.run(MINUTE);
+    assert!(matches!(world.hosts[0].status().reason, Reason::DiskFails(_)));
+    world.hosts[0].disk.set_faults(DiskFaults::default());
+    all_agree(&mut world);
 }

@@ -8,6 +8,7 @@
 use quorate_consensus::core::Time;
 
 use super::Ends;
+use crate::executor::parallel::AHEAD;
 
 /// When and how much a member commits. The defaults are for a main group with a block every few
 /// seconds.
@@ -157,6 +158,8 @@ impl Queue {
         }
         let first = self.committed + 1;
         let last = produced.min(self.committed + self.settings.batch.clamp(1, 20) as u64);
+        // A commit of later heights would fail, and its main block would make other members send theirs again.
+        let last = last.min(self.agreed + AHEAD);
         if first > last {
             self.under_way = None;
             return None;
@@ -183,5 +186,19 @@ impl Queue {
         let dues = [self.next_send, self.next_query, self.next_prune].into_iter();
         let next = dues.filter(|due| *due > now).min();
         next.unwrap_or_else(|| now.after(self.settings.send_ms))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_commits_no_height_that_the_main_group_would_not_take() {
+        let mut queue = Queue::new(Settings::default(), Time(0));
+        queue.learn(5, AHEAD);
+        assert_eq!(queue.next(Time(0), 2 * AHEAD, 1), Some((AHEAD + 1, AHEAD + 5)));
+        queue.learn(5, AHEAD + 5);
+        assert_eq!(queue.next(Time(0), 2 * AHEAD, 2), None);
     }
 }

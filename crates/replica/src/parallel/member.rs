@@ -93,7 +93,7 @@ pub enum Reason {
     Contradiction(u64),
     /// The main group's ledger is not the one from which the chain was derived.
     MainReplaced,
-    /// The member cannot write to its disk.
+    /// The member cannot write to its disk, or read a block from it.
     DiskFails(String),
 }
 
@@ -175,7 +175,7 @@ impl fmt::Display for Reason {
                 "the main group has another ledger than the one this chain was made from: remove the chain's \
                  directory on this node and follow it again",
             ),
-            Self::DiskFails(why) => write!(f, "nothing can be written: {why}"),
+            Self::DiskFails(why) => write!(f, "the chain's disk fails: {why}"),
         }
     }
 }
@@ -328,10 +328,10 @@ impl<J: Journal<Error: Display>> Machine<J> for Member {
     ) -> Step<Infallible, Output> {
         let (now, mut step, before) = (env.now, Step::new(), self.status.main);
         match self.advance(journal, now, main, &mut step) {
-            // The member will try the refused commit again. Until then the status shows the
-            // refusal, which tells more than [`Reason::Committing`].
+            // The member will try the failed commit again. Until then the status shows the
+            // cause, which tells more than [`Reason::Committing`].
             Ok(Reason::Committing)
-                if matches!(self.status.reason, Reason::Refused(_))
+                if matches!(self.status.reason, Reason::Refused(_) | Reason::DiskFails(_))
                     && self.queue.under_way.is_none() => {}
             Ok(reason) => self.status.reason = reason,
             Err(why) => self.status.reason = Reason::LinkDown(why),
@@ -577,6 +577,12 @@ impl Member {
         if let Some((first, last)) = self.queue.next(now, produced, ends.last) {
             let outcomes: Vec<_> =
                 (first..=last).map_while(|height| self.own(journal, height, step)).collect();
+            // The queue would wait for the missing heights, and an idle group makes no blocks that end the wait.
+            let unread = first + outcomes.len() as u64;
+            if unread <= last {
+                self.queue.refused(now);
+                return Ok(Reason::DiskFails(format!("block {unread} cannot be read")));
+            }
             if let Some(height) = self.promise(&outcomes, step) {
                 self.queue.refused(now);
                 return Ok(Reason::Contradiction(height));

@@ -38,7 +38,8 @@ pub struct Host {
     pub rollbacks: u64,
     pub(super) key: MemberKey,
     pub(super) interval: u32,
-    pub(super) disk: FaultyDisk,
+    /// The disk with its blocks.
+    pub disk: FaultyDisk,
     pub(super) member: Option<ChainDriver<GroupStore<FaultyDisk>>>,
     locked: bool,
     /// Whether it runs whenever its machine does.
