@@ -156,6 +156,8 @@ pub enum Mutant {
     ParUndoForgotten,
     /// Parallel chains: the main group does not compare the main block that a commit names.
     ParMainUncompared,
+    /// Parallel chains: the main group applies its part of a write that has failed in the chain.
+    ParHalfWriteStays,
 }
 
 impl Mutant {
@@ -213,7 +215,7 @@ impl Mutant {
     ];
 
     /// Those of parallel chains.
-    pub const PARALLEL: [Self; 8] = [
+    pub const PARALLEL: [Self; 9] = [
         Self::ParFinalOfOne,
         Self::ParTwoThirds,
         Self::ParGapStays,
@@ -222,6 +224,7 @@ impl Mutant {
         Self::ParHaltsLater,
         Self::ParUndoForgotten,
         Self::ParMainUncompared,
+        Self::ParHalfWriteStays,
     ];
 
     /// Those of HoneyBadgerBFT, and of everything that block groups share.

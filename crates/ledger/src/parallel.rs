@@ -68,7 +68,7 @@ pub struct Payment {
 /// What a PARALLEL trx says, checked in itself. Whether the ledger permits it is another question.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Item {
-    /// Writes to several ledgers, which take effect in all or in none.
+    /// Writes to several ledgers, which take effect in all or in none from block format 4 on.
     Write(Vec<ParallelPart>),
     /// A member's outcomes of consecutive blocks.
     Commit(Title, Vec<Outcome>),

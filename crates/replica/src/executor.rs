@@ -34,6 +34,7 @@ use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::block::{Block, BlockHeader, MAX_CONTENT, MAX_TRXS};
 use quorate_ledger::codec::decode_message;
+use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::result::TrxResult;
@@ -354,8 +355,8 @@ impl Requests {
 }
 
 /// EXE-6: how much a block has already taken.
-#[derive(Default)]
 struct Load {
+    format: Format,
     content: usize,
     count: usize,
     writes: usize,
@@ -364,14 +365,15 @@ struct Load {
 impl Load {
     fn new(view: &View) -> Self {
         let writes = if view.protocol.elects_committees() { committee::CLOSING_WRITES } else { 0 };
-        Self { writes, ..Self::default() }
+        Self { format: view.format, content: 0, count: 0, writes }
     }
 
     fn fits(&mut self, size: usize, payload: &Payload) -> bool {
         let next = Self {
             content: self.content + size,
             count: self.count + 1,
-            writes: self.writes + payload.writes(),
+            writes: self.writes + payload.writes(self.format),
+            ..*self
         };
         let fits =
             next.content <= MAX_CONTENT && next.count <= MAX_TRXS && next.writes <= MAX_WRITES;

@@ -218,6 +218,16 @@ pub const MAX_CHAINS: usize = 256;
 /// Largest number of proposals of a chain that wait for votes.
 pub const MAX_PROPOSALS: usize = 64;
 
+/// Most trxs of one block whose writes wait for the results of one parallel chain. The group refuses
+/// further ones. The value is part of block format 4, as are the next two.
+pub const MAX_PENDING_TRXS: usize = 256;
+
+/// Most bytes of the writes of those trxs. The largest trx fits.
+pub const MAX_PENDING_BYTES: usize = 512 * 1024;
+
+/// Most trxs whose pending writes have the same key. Their ids take 1 KiB. The group refuses further ones.
+pub const MAX_PENDING_PER_KEY: usize = 64;
+
 /// Largest number of transfers between the group and one chain in one block. Further ones fail.
 pub const MAX_TRANSFERS: usize = 64;
 

@@ -183,7 +183,7 @@ fn a_member_that_has_caught_up_starts_again_with_the_same_state() {
 }
 
 #[test]
-fn f1_a_link_that_fails_for_a_minute_loses_nothing() {
+pub fn f1_a_link_that_fails_for_a_minute_loses_nothing() {
     let (_signatures, mut world) = over_bft(11, &[4; 4]);
     world.start_all();
     world.run(5 * MINUTE);

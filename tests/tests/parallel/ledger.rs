@@ -360,3 +360,20 @@ fn pruning_keeps_what_the_chains_of_a_node_need() {
         store.cluster.stop().await.expect("they stop well");
     });
 }
+
+#[test]
+fn the_main_group_streams_its_part_only_of_a_write_that_the_chain_takes() {
+    run(async {
+        let mut store = Store::over("bft").await;
+        store.send(json!({ "entries": [unmet()], "main": [put("lost")] })).await;
+        let met = json!({ "map": "m", "key": "new", "value": "v", "expected": null });
+        let trx = store.send(json!({ "entries": [met], "main": [put("kept")] })).await;
+        store.is_final("p1", &trx).await;
+        let api = &store.cluster.node("p1").info().api;
+        let only = ["--from", "genesis", "--once", "--map", "m"];
+        let output = quorate(&[&["stream", &store.id, "--api", api][..], &only].concat());
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(printed.contains("kept") && !printed.contains("lost"), "{printed}");
+        store.cluster.stop().await.expect("they stop well");
+    });
+}

@@ -52,4 +52,6 @@ reasons! {
     20 NotTheProposer "only who made a proposal takes it back",
     21 InsufficientBalance "the sender's balance is too low",
     22 UnknownMainBlock "the commit names a main block that the group does not have",
+    23 TooManyPendingWrites "too many writes wait for the results of parallel chains: send it again later",
+    24 ConditionAcrossChains "a write to several chains can have conditions only in the main group",
 }

@@ -34,6 +34,9 @@ use crate::executor::{self, Refusal, SYSTEM, parallel};
 use crate::parallel::{Ends, MainGroup, Standing};
 use crate::query::parallel::{MAX_BLOCKS, MainLedger, standing};
 
+/// The block format by whose rules the leader executes. The next leader may run a release that knows no
+/// newer one. It would make heights final without their pending writes, which would then be lost.
+const RULES: Format = Format::WITH_NEXT_VIEW;
 /// The PARALLEL trxs, by their numbers: [`Row`].
 const LOG: &str = "public:quorate.parallel.log";
 /// Number, hash and time of the last row of [`LOG`], one row: [`End`].
@@ -190,7 +193,7 @@ pub fn execute(
     check_own(&item)?;
     let maps = Named(View::Head(store));
     let owner = owner(&maps)?;
-    let admitted = parallel::admit(&owner, Format::NEWEST, &maps, &sender, &item)
+    let admitted = parallel::admit(&owner, RULES, &maps, &sender, &item)
         .and_then(|()| parallel::check_main_blocks(&item, |id| hash_of(&maps, id)));
     admitted.map_err(|refusal| {
         let code = match refusal {
@@ -234,7 +237,8 @@ fn append(
 ) -> Result<WriteSet, WriteError> {
     let block = end.block + 1;
     let mut state = StateView::new(maps);
-    let result = executor::parallel::execute(&mut state, BlockId(block), id, sender, item)?;
+    let mut open = parallel::OpenBlock::new(BlockId(block), RULES);
+    let result = executor::parallel::execute(&mut state, &mut open, id, sender, item)?;
     let row = Row {
         previous: end.hash,
         timestamp: now.max(end.timestamp),

@@ -42,6 +42,7 @@ pub fn execute<'a>(
 ) -> Executed {
     let mut state = StateView::new(ground.state);
     let (mut results, mut change) = (Vec::new(), None);
+    let mut block = parallel::OpenBlock::new(position.block, position.view.format);
     for (trx, admitted) in trxs {
         if let Some(reason) = refusal(ground, &state, position, admitted) {
             results.push(TrxResult::Refused { reason });
@@ -80,13 +81,15 @@ pub fn execute<'a>(
                 }
             }
             Payload::App(item) => app(&mut state, item),
-            Payload::Maps(batch) => maps(&mut state, batch).map(|became| result = became),
+            Payload::Maps(batch) => {
+                parallel::write_now(&mut state, batch).map(|became| result = became)
+            }
             Payload::Committee(item) => {
                 committee::execute(ground, &mut state, position, &admitted.sender, item)
             }
             Payload::Parallel(item) => {
                 let (id, sender) = (&admitted.id, &admitted.sender);
-                let became = parallel::execute(&mut state, position.block, id, sender, item);
+                let became = parallel::execute(&mut state, &mut block, id, sender, item);
                 became.map(|became| result = became)
             }
         };
@@ -178,21 +181,41 @@ pub(crate) fn maps(
     batch: &MapWriteBatch,
 ) -> Result<TrxResult, WriteError> {
     let mut own = WriteSet::new();
+    let result = evaluate(state, batch, &mut own)?;
+    if result == TrxResult::Done {
+        own.iter().try_for_each(|(map, key, value)| set(state, map, key, value))?;
+    }
+    Ok(result)
+}
+
+/// Puts a value, or deletes the key for `None`.
+pub(super) fn set(
+    state: &mut StateView<'_>,
+    map: &str,
+    key: &[u8],
+    value: Option<&Value>,
+) -> Result<(), WriteError> {
+    match value {
+        Some(value) => state.put(map, key, value.clone()),
+        None => state.delete(map, key),
+    }
+}
+
+/// Collects the writes of a batch in `own`, up to the first comparison that fails.
+pub(super) fn evaluate(
+    state: &StateView<'_>,
+    batch: &MapWriteBatch,
+    own: &mut WriteSet,
+) -> Result<TrxResult, WriteError> {
     for (place, write) in (0..).zip(&batch.entries) {
         let set = MapWriteOp::try_from(write.op) == Ok(MapWriteOp::CompareAndSet);
-        if set && !compares(state, &own, write) {
+        if set && !compares(state, own, write) {
             return Ok(TrxResult::ConditionFailed { write: place });
         }
         if MapWriteOp::try_from(write.op) == Ok(MapWriteOp::Delete) {
             own.delete(&write.map, write.key.as_slice())?;
         } else {
             own.put(&write.map, write.key.as_slice(), write.value.as_slice())?;
-        }
-    }
-    for (map, key, value) in own.iter() {
-        match value {
-            Some(value) => state.put(map, key, value.clone())?,
-            None => state.delete(map, key)?,
         }
     }
     Ok(TrxResult::Done)

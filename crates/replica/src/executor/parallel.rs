@@ -11,10 +11,12 @@
 //! | PAR-6 | Anybody can propose that a member joins or quits. The members vote, the last vote of each counts, and more than two thirds of all members decide. The last member cannot quit. |
 //! | PAR-7 | What a member moves to a chain leaves its balance at once, and comes back if the chain refuses it. What it moves from a chain arrives when the chain's block is final ([`assets`]). |
 //! | PAR-8 | A main group that can lose the end of its log refuses a commit that names a main block which it does not have ([`check_main_blocks`]). Certified blocks are never lost, so correct members of their chains cannot name a wrong one. |
+//! | PAR-9 | From format 4 on a WRITE takes effect in all its ledgers or in none. If the chain's part has conditions, the group checks its own at once, and keeps its writes pending until the chain's block is final (`pending`). Chains do not know each other's results, so a WRITE to several chains has conditions only in the group. |
 //!
 //! The outcomes of the last [`KEPT`] final heights stay in the state.
 
 pub mod assets;
+mod pending;
 mod records;
 
 use std::collections::BTreeMap;
@@ -27,17 +29,19 @@ use quorate_ledger::mutants::{Mutant, mutated};
 pub use quorate_ledger::parallel::Final;
 use quorate_ledger::parallel::derive::Moved;
 use quorate_ledger::parallel::{Item, MAX_MEMBERS, Outcome, Payment, Title, agreement};
-use quorate_ledger::proto::{MapWriteBatch, TrxType};
+use quorate_ledger::proto::{MapWriteBatch, ParallelPart, TrxType};
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::{Maps, StateView, WriteError};
 use quorate_ledger::trx::Sender;
 
 use self::assets::{MAX_TRANSFERS, Transfers};
+pub use self::pending::OpenBlock;
+pub(super) use self::pending::write_now;
+use self::pending::{Pending, Size};
 pub use self::records::{
     Commits, Founded, Proposal, chains, commits, final_height, founded, proposals,
 };
 use super::committee::member_of;
-use super::execute::maps;
 use super::layout;
 use super::rules::Refusal;
 use crate::limits::MAX_CHAINS;
@@ -50,9 +54,12 @@ pub const AHEAD: u64 = 1000;
 /// Largest number of heights that one trx makes final; the next commit continues. It is more than
 /// the number of outcomes in one commit, so that the group catches up.
 const AT_ONCE: usize = 30;
-/// Largest number of writes by which a trx makes heights final, in addition to the writes of its
-/// own item.
-const SETTLING: usize = (MAX_MEMBERS + 3) * AT_ONCE + 1 + 2 * MAX_TRANSFERS;
+/// Largest number of writes that make one height final, without transfers and pending writes.
+const HEIGHT_WRITES: usize = MAX_MEMBERS + 3;
+/// Largest number of writes of one trx for heights and their pending writes together. Any one height fits.
+const SHARED_WRITES: usize = HEIGHT_WRITES + pending::COMPLETING;
+// Up to format 3 nothing is pending, and this limit must change no result there.
+const _: () = assert!(AT_ONCE * HEIGHT_WRITES <= SHARED_WRITES);
 
 fn wrong(why: impl Into<String>) -> Refusal {
     Refusal::Payload { kind: TrxType::Parallel.as_str_name(), why: why.into() }
@@ -63,18 +70,26 @@ fn late(reason: Reason, why: impl Into<String>) -> Refusal {
     Refusal::Parallel(reason, why.into())
 }
 
-/// Largest number of writes that an item can cause.
-pub(super) fn writes(item: &Item) -> usize {
+/// Largest number of writes that an item can cause in a block of this format. From format 4 on it also
+/// covers the writes in a chain, so that no part fails there because the chain's block is full.
+pub(super) fn writes(item: &Item, format: Format) -> usize {
+    let atomic = format >= Format::WITH_REFUSALS;
+    let heights = if atomic { SHARED_WRITES } else { AT_ONCE * HEIGHT_WRITES };
+    let settling = heights + 1 + 2 * MAX_TRANSFERS;
     match item {
         Item::Write(parts) => {
-            let own = parts.iter().filter(|part| part.title.is_empty());
-            own.filter_map(|part| part.writes.as_ref()).map(|writes| writes.entries.len()).sum()
+            let entries = |own: bool| -> usize {
+                let parts = parts.iter().filter(|part| part.title.is_empty() == own);
+                parts.flat_map(|part| &part.writes).map(|writes| writes.entries.len()).sum()
+            };
+            if atomic { (2 * entries(true)).max(entries(false) + 2) } else { entries(true) }
         }
-        Item::Commit(_, outcomes) => 2 * outcomes.len() + SETTLING,
+        Item::Commit(_, outcomes) => 2 * outcomes.len() + settling,
         Item::Create { .. } | Item::Propose(..) | Item::Cancel(..) => 1,
-        Item::Member(..) | Item::Vote(..) => 1 + SETTLING,
-        Item::Issue(_) | Item::Pay(None, _) => 2,
-        Item::Pay(Some(_), _) => 0,
+        Item::Member(..) | Item::Vote(..) => 1 + settling,
+        Item::Pay(Some(_), _) if !atomic => 0,
+        Item::Issue(_) | Item::Pay(..) => 2,
+        Item::Deposit(_, _, writes) if atomic => 3 + writes.entries.len(),
         Item::Deposit(..) | Item::Withdraw(..) => 3,
     }
 }
@@ -115,6 +130,7 @@ pub fn admit(
                     known(&title)?;
                 }
             }
+            check_atomic(format, parts)?;
         }
         Item::Commit(title, _) => {
             if !known(title)?.members.contains(&member) {
@@ -209,6 +225,15 @@ pub fn check_main_blocks(
     Ok(())
 }
 
+/// PAR-9.
+fn check_atomic(format: Format, parts: &[ParallelPart]) -> Result<(), Refusal> {
+    let chains = parts.iter().filter(|part| !part.title.is_empty()).count();
+    if format >= Format::WITH_REFUSALS && chains > 1 && pending::deciding_chain(parts).is_some() {
+        return Err(late(Reason::ConditionAcrossChains, Reason::ConditionAcrossChains.to_string()));
+    }
+    Ok(())
+}
+
 fn check_maps(writes: &MapWriteBatch) -> Result<(), Refusal> {
     if writes.entries.iter().any(|write| write.map.starts_with(layout::SYSTEM)) {
         return Err(wrong("maps of the system are not written directly"));
@@ -243,7 +268,7 @@ fn check_change(founded: &Founded, member: &MemberPublicKey, joins: bool) -> Res
     }
 }
 
-/// Executes a trx that [`admit`] has accepted. `block` is the id of its block. The trx fails if
+/// Executes a trx that [`admit`] has accepted. `open` is its block. The trx fails if
 /// other trxs of the same block have made it impossible since then.
 ///
 /// # Errors
@@ -251,20 +276,17 @@ fn check_change(founded: &Founded, member: &MemberPublicKey, joins: bool) -> Res
 /// in this program.
 pub fn execute(
     state: &mut StateView<'_>,
-    block: BlockId,
+    open: &mut OpenBlock,
     trx: &TrxId,
     sender: &Sender,
     item: &Item,
 ) -> Result<TrxResult, WriteError> {
     const FAILED: TrxResult = TrxResult::ConditionFailed { write: 0 };
+    let block = open.id;
     let became = |done| if done { TrxResult::Done } else { FAILED };
     let Ok(member) = member_of(sender) else { return Ok(FAILED) };
     match item {
-        Item::Write(parts) => {
-            let own = parts.iter().find(|part| part.title.is_empty());
-            let writes = own.and_then(|part| part.writes.as_ref());
-            return writes.map_or(Ok(TrxResult::Done), |writes| maps(state, writes));
-        }
+        Item::Write(parts) => return pending::write(state, open, trx, parts),
         Item::Create { title, members, interval } => {
             if Founded::read(state, title).is_some() {
                 return Ok(FAILED);
@@ -315,7 +337,7 @@ pub fn execute(
         Item::Vote(title, id, agrees) => return vote(state, block, title, id, member, *agrees),
         Item::Cancel(title, id) => Proposal::remove(state, title, id)?,
         // The members of the chain carry out this payment.
-        Item::Pay(Some(_), _) => {}
+        Item::Pay(Some(title), _) => open.count(title.as_str()),
         Item::Issue(payment) => return Ok(became(assets::issue(state, payment)?)),
         Item::Pay(None, Payment { asset, to, amount }) => {
             let (from, to) = (Some(member), Some(*to));
@@ -381,8 +403,8 @@ fn settle(
     title: &Title,
     founded: &mut Founded,
 ) -> Result<(), WriteError> {
-    let mut transfers = 0;
-    for _ in 0..AT_ONCE {
+    let (mut transfers, mut size) = (0, Size::default());
+    for heights in 1..=AT_ONCE {
         let height = founded.next_height();
         let mut said = Commits::read(state, title, height).0;
         said.retain(|member, _| founded.members.contains(member));
@@ -390,11 +412,18 @@ fn settle(
         let one = said.values().next_back().filter(|_| mutated(Mutant::ParFinalOfOne));
         let outcome = one.unwrap_or(outcome);
         let main = BlockId(outcome.main.block);
-        transfers += Transfers::count(state, title, main);
-        if transfers > MAX_TRANSFERS {
+        let (leading, waiting) =
+            (Transfers::count(state, title, main), Pending::of(state, title, main));
+        transfers += leading;
+        size = waiting.iter().fold(size, |size, pending| size + pending.size);
+        let writes = heights * HEIGHT_WRITES + size.writes();
+        if transfers > MAX_TRANSFERS || !size.fits() || writes > SHARED_WRITES {
             break;
         }
         assets::settle(state, title, main, &outcome.results)?;
+        for pending in waiting {
+            pending.complete(state, outcome.results.0.get(leading..).unwrap_or_default())?;
+        }
         let agreed = said.iter().filter(|(_, other)| *other == outcome).map(|(member, _)| *member);
         let settled = Final {
             outcome: outcome.clone(),

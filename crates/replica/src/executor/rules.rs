@@ -164,14 +164,16 @@ pub enum Payload {
 }
 
 impl Payload {
-    /// Largest number of writes that the payload can cause.
+    /// Largest number of writes that the payload can cause in a block of this format.
     #[must_use]
-    pub fn writes(&self) -> usize {
+    pub fn writes(&self, format: Format) -> usize {
         match self {
             Self::Post => 0,
             Self::Consensus(_) => 3,
+            // Each write may also supersede pending ones (PAR-9).
+            Self::Maps(batch) if format >= Format::WITH_REFUSALS => 2 * batch.entries.len(),
             Self::Maps(batch) => batch.entries.len(),
-            Self::Parallel(item) => super::parallel::writes(item),
+            Self::Parallel(item) => super::parallel::writes(item, format),
             _ => 1,
         }
     }

@@ -31,7 +31,7 @@ fn a_title_is_compared_as_a_whole() {
 }
 
 /// What catches each mutant.
-const CATCHERS: [(Mutant, fn()); 8] = [
+const CATCHERS: [(Mutant, fn()); 9] = [
     (Mutant::ParFinalOfOne, scenarios::t3_three_of_four_agree_and_the_fourth_is_told),
     (Mutant::ParTwoThirds, two_of_three_do_not_agree),
     (Mutant::ParGapStays, scenarios::f8_what_waits_behind_a_height_without_agreement_follows_it),
@@ -40,6 +40,7 @@ const CATCHERS: [(Mutant, fn()); 8] = [
     (Mutant::ParHaltsLater, scenarios::f6_one_wrong_member_hurts_nobody_and_two_stop_the_agreement),
     (Mutant::ParUndoForgotten, scenarios::t6_members_go_back_with_lost_leaders_and_all_agree_again),
     (Mutant::ParMainUncompared, scenarios::a_commit_for_a_lost_main_block_does_not_become_final),
+    (Mutant::ParHalfWriteStays, scenarios::f1_a_link_that_fails_for_a_minute_loses_nothing),
 ];
 
 #[test]
@@ -69,4 +70,9 @@ fn hunt(mutant: Mutant, protocol: Protocol, property: &str) {
 #[test]
 fn seeds_over_cft_catch_a_main_group_that_does_not_compare() {
     hunt(Mutant::ParMainUncompared, Protocol::Cft, "chain_finality");
+}
+
+#[test]
+fn seeds_catch_half_of_a_write() {
+    hunt(Mutant::ParHalfWriteStays, Protocol::Bft, "both_or_neither");
 }

@@ -337,3 +337,40 @@ fn records_are_read_as_written() {
     use quorate_ledger::codec::Canonical as _;
     assert_eq!(Final::from_bytes(&settled.to_bytes()).unwrap(), settled);
 }
+
+fn one_write(op: MapWriteOp) -> MapWriteBatch {
+    let write = MapWrite { map: "m".to_owned(), op: op as i32, ..MapWrite::default() };
+    MapWriteBatch { entries: vec![write] }
+}
+
+#[test]
+fn map_writes_respect_a_pending_write() {
+    let (mut world, members) = with_members(1);
+    world.view.format = Format::WITH_REFUSALS;
+    let writes = Some(one_write(MapWriteOp::CompareAndSet));
+    let parts =
+        ["", "store"].map(|title| ParallelPart { title: title.into(), writes: writes.clone() });
+    world.say(&members[0], ParallelItem { parts: parts.into(), ..ParallelItem::default() });
+    assert_eq!(world.state.len("m"), 0);
+    let results =
+        [MapWriteOp::CompareAndSet, MapWriteOp::Delete, MapWriteOp::CompareAndSet].map(|op| {
+            let trx = world.trx(&members[0], TrxType::MapWrite, &one_write(op).encode_to_vec());
+            let planned = world.plan(&[&[trx]]);
+            world.state.apply(&planned.writes);
+            planned.results[0] == TrxResult::Done
+        });
+    assert_eq!(results, [false, true, true]);
+}
+
+#[test]
+fn from_format_4_on_a_block_takes_no_more_writes_than_the_chains_block_can() {
+    let (mut world, members) = with_members(1);
+    let entries = vec![one_write(MapWriteOp::Put).entries.remove(0); 1_024];
+    let part = ParallelPart { title: title().to_string(), writes: Some(MapWriteBatch { entries }) };
+    let item = ParallelItem { parts: vec![part], ..ParallelItem::default() };
+    let trxs: Vec<_> = (0..65).map(|_| world.parallel(&members[0], item.clone())).collect();
+    for (format, taken) in [(Format::WITH_NEXT_VIEW, 65), (Format::WITH_REFUSALS, 63)] {
+        world.view.format = format;
+        assert_eq!(world.plan(&[&trxs]).trxs.len(), taken);
+    }
+}

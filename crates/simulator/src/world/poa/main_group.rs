@@ -1,5 +1,6 @@
 //! A `poa` or `bft` group as the main group of a parallel chain.
 
+use quorate_ledger::format::Format;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::state::State;
@@ -15,8 +16,8 @@ use crate::world::chains::MainProtocol;
 impl<C: Actor> MainProtocol for Poa<C> {
     const MAP_PREFIX: &'static str = "";
 
-    fn is_atomic(_: &PoaWorld<C>) -> bool {
-        false
+    fn is_atomic(world: &PoaWorld<C>) -> bool {
+        world.plan.format.is_none_or(|format| format >= Format::WITH_REFUSALS)
     }
 
     fn form(world: &mut PoaWorld<C>) {

@@ -1,0 +1,264 @@
+//! Pending writes (PAR-9): the group's own part of a WRITE waits for the chain's result.
+//!
+//! The group ends with the values that it would have if each trx had taken effect at its place in
+//! the ledger. For this a later condition on a key with a pending write fails, because its truth is
+//! not known yet, and a later write that takes effect supersedes the pending ones of its key.
+//!
+//! | map | key | value |
+//! |---|---|---|
+//! | `quorate.parallel.pending` | title, 0, block id (8), place after the block's transfers (4) | trx id (16), [`WriteSet`] |
+//! | `quorate.parallel.pending.keys` | hash of map and key | ids of the trxs that may still write the key, oldest first |
+
+use std::collections::BTreeMap;
+use std::ops::Add;
+
+use quorate_crypto::hash::Hasher;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::format::Format;
+use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::parallel::{Title, key};
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, ParallelPart};
+use quorate_ledger::result::{Reason, TrxResult};
+use quorate_ledger::state::{StateView, Value, WriteError, WriteSet};
+use quorate_ledger::trx::MAX_MAP_WRITES;
+
+use crate::executor::execute::{evaluate, maps, set};
+use crate::limits::{MAX_PENDING_BYTES, MAX_PENDING_PER_KEY, MAX_PENDING_TRXS};
+
+const PENDING: &str = "quorate.parallel.pending";
+const KEYS: &str = "quorate.parallel.pending.keys";
+
+/// Most that one block leaves pending for one chain, and that one trx completes.
+const MAX: Size =
+    Size { trxs: MAX_PENDING_TRXS, entries: MAX_MAP_WRITES, bytes: MAX_PENDING_BYTES };
+/// Most writes to the state that complete the pending writes of one block.
+pub(super) const COMPLETING: usize = MAX.writes();
+
+/// An amount of pending writes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Size {
+    trxs: usize,
+    entries: usize,
+    bytes: usize,
+}
+
+impl Size {
+    pub(super) const fn fits(self) -> bool {
+        self.trxs <= MAX.trxs && self.entries <= MAX.entries && self.bytes <= MAX.bytes
+    }
+
+    /// Most writes to the state that complete them.
+    pub(super) const fn writes(self) -> usize {
+        self.trxs + 2 * self.entries
+    }
+}
+
+impl Add for Size {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self {
+            trxs: self.trxs + other.trxs,
+            entries: self.entries + other.entries,
+            bytes: self.bytes + other.bytes,
+        }
+    }
+}
+
+/// A main block whose trxs are being executed.
+#[derive(Debug)]
+pub struct OpenBlock {
+    pub(super) id: BlockId,
+    format: Format,
+    /// For each title: the chain's trxs so far, without transfers, and what they have left pending.
+    chains: BTreeMap<String, (u32, Size)>,
+}
+
+impl OpenBlock {
+    /// A block before its first trx.
+    #[must_use]
+    pub const fn new(id: BlockId, format: Format) -> Self {
+        Self { id, format, chains: BTreeMap::new() }
+    }
+
+    /// Counts a trx that a chain will take, and that is no transfer.
+    pub(super) fn count(&mut self, title: &str) {
+        self.chains.entry(title.to_owned()).or_default().0 += 1;
+    }
+}
+
+fn is_condition(write: &MapWrite) -> bool {
+    write.op() == MapWriteOp::CompareAndSet
+}
+
+/// The first chain whose part has a condition.
+pub(super) fn deciding_chain(parts: &[ParallelPart]) -> Option<Title> {
+    let decides = |part: &&ParallelPart| {
+        part.writes.as_ref().is_some_and(|writes| writes.entries.iter().any(is_condition))
+    };
+    parts.iter().filter(decides).find_map(|part| part.title.parse().ok())
+}
+
+/// The trxs that may still write one key.
+struct Writers {
+    row: [u8; 32],
+    ids: Vec<[u8; 16]>,
+}
+
+impl Writers {
+    fn of(state: &StateView<'_>, map: &str, key: &[u8]) -> Self {
+        let row = Hasher::new("quorate.parallel.pending.v1").field(map.as_bytes()).field(key);
+        let row = row.finish().0;
+        let ids = state.get(KEYS, &row).map(|ids| ids.as_chunks().0.to_vec());
+        Self { row, ids: ids.unwrap_or_default() }
+    }
+
+    fn save(self, state: &mut StateView<'_>) -> Result<(), WriteError> {
+        if self.ids.is_empty() {
+            state.delete(KEYS, self.row)
+        } else {
+            state.put(KEYS, self.row, self.ids.as_flattened())
+        }
+    }
+}
+
+/// Whether a pending write may still change a key.
+fn is_pending(state: &StateView<'_>, map: &str, key: &[u8]) -> bool {
+    !Writers::of(state, map, key).ids.is_empty()
+}
+
+/// The result of a batch that has a condition on a key with a pending write.
+fn undecided(state: &StateView<'_>, batch: &MapWriteBatch) -> Option<TrxResult> {
+    let waits = |write: &MapWrite| is_condition(write) && is_pending(state, &write.map, &write.key);
+    let (write, _) = (0..).zip(&batch.entries).find(|(_, write)| waits(write))?;
+    Some(TrxResult::ConditionFailed { write })
+}
+
+/// Writes a batch to the group's own maps at once.
+pub(in crate::executor) fn write_now(
+    state: &mut StateView<'_>,
+    batch: &MapWriteBatch,
+) -> Result<TrxResult, WriteError> {
+    // Most groups have no pending writes, and need not hash their keys.
+    if state.iter(KEYS).next().is_none() {
+        return maps(state, batch);
+    }
+    let result = undecided(state, batch).map_or_else(|| maps(state, batch), Ok)?;
+    if result == TrxResult::Done {
+        for write in &batch.entries {
+            let writers = Writers::of(state, &write.map, &write.key);
+            if !writers.ids.is_empty() {
+                state.delete(KEYS, writers.row)?;
+            }
+        }
+    }
+    Ok(result)
+}
+
+/// Executes the group's own part of a WRITE, or leaves it pending.
+pub(super) fn write(
+    state: &mut StateView<'_>,
+    block: &mut OpenBlock,
+    trx: &TrxId,
+    parts: &[ParallelPart],
+) -> Result<TrxResult, WriteError> {
+    let own = parts.iter().find(|part| part.title.is_empty());
+    let decider = deciding_chain(parts).filter(|_| block.format >= Format::WITH_REFUSALS);
+    let result = match (own.and_then(|part| part.writes.as_ref()), decider) {
+        (None, _) => TrxResult::Done,
+        (Some(batch), None) => write_now(state, batch)?,
+        (Some(batch), Some(title)) => defer(state, block, trx, &title, batch)?,
+    };
+    if result == TrxResult::Done {
+        let chains = parts.iter().filter(|part| !part.title.is_empty());
+        chains.for_each(|part| block.count(&part.title));
+    }
+    Ok(result)
+}
+
+fn defer(
+    state: &mut StateView<'_>,
+    block: &mut OpenBlock,
+    trx: &TrxId,
+    title: &Title,
+    batch: &MapWriteBatch,
+) -> Result<TrxResult, WriteError> {
+    let mut writes = WriteSet::new();
+    let result = undecided(state, batch).map_or_else(|| evaluate(state, batch, &mut writes), Ok)?;
+    if result != TrxResult::Done {
+        return Ok(result);
+    }
+    let id = *trx.0.as_bytes();
+    let row = [&id[..], &writes.to_bytes()].concat();
+    let (place, pending) = block.chains.entry(title.to_string()).or_default();
+    let size = *pending + Size { trxs: 1, entries: writes.len(), bytes: row.len() };
+    let keys: Vec<_> = writes.iter().map(|(map, key, _)| Writers::of(state, map, key)).collect();
+    if !size.fits() || keys.iter().any(|writers| writers.ids.len() >= MAX_PENDING_PER_KEY) {
+        return Ok(TrxResult::Refused { reason: Reason::TooManyPendingWrites });
+    }
+    *pending = size;
+    for mut writers in keys {
+        writers.ids.push(id);
+        writers.save(state)?;
+    }
+    state.put(PENDING, row_key(title, block.id, *place), row)?;
+    Ok(TrxResult::Done)
+}
+
+fn row_key(title: &Title, block: BlockId, place: u32) -> Vec<u8> {
+    key(title, &[&block.0.to_be_bytes()[..], &place.to_be_bytes()].concat())
+}
+
+/// The group's part of one trx, which waits for the chain's result.
+pub(super) struct Pending {
+    row: Vec<u8>,
+    place: usize,
+    trx: [u8; 16],
+    writes: WriteSet,
+    pub(super) size: Size,
+}
+
+impl Pending {
+    /// What a block has left pending for a chain, in the order of the ledger.
+    pub(super) fn of(state: &StateView<'_>, title: &Title, block: BlockId) -> Vec<Self> {
+        let prefix = key(title, &block.0.to_be_bytes());
+        let rows =
+            state.iter_from(PENDING, &prefix).take_while(|(row, _)| row.starts_with(&prefix));
+        rows.map(|row| Self::read(row).expect("the executor writes what it can read")).collect()
+    }
+
+    fn read((row, value): (&[u8], &Value)) -> Option<Self> {
+        let (trx, writes) = value.split_first_chunk()?;
+        let writes = WriteSet::from_bytes(writes).ok()?;
+        let size = Size { trxs: 1, entries: writes.len(), bytes: value.len() };
+        let place = u32::from_be_bytes(*row.last_chunk()?) as usize;
+        Some(Self { row: row.to_vec(), place, trx: *trx, writes, size })
+    }
+
+    /// Applies or discards the writes. `results` are the final ones of the chain's block after its
+    /// transfers.
+    pub(super) fn complete(
+        self,
+        state: &mut StateView<'_>,
+        results: &[bool],
+    ) -> Result<(), WriteError> {
+        let done = results.get(self.place) == Some(&true) || mutated(Mutant::ParHalfWriteStays);
+        for (map, key, value) in self.writes.iter() {
+            let mut writers = Writers::of(state, map, key);
+            // If the id is missing, a later write has superseded this one.
+            let Some(at) = writers.ids.iter().position(|id| *id == self.trx) else { continue };
+            if done {
+                set(state, map, key, value)?;
+                writers.ids.drain(..=at);
+            } else {
+                writers.ids.remove(at);
+            }
+            writers.save(state)?;
+        }
+        state.delete(PENDING, self.row)
+    }
+}
+
+#[cfg(test)]
+mod tests;

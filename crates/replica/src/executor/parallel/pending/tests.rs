@@ -1,0 +1,201 @@
+//! Pending writes, with the results that real chains compute.
+
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_ledger::parallel::derive::{MainBlock, MainTrx, Rules};
+use quorate_ledger::parallel::{Item, Payment, Point};
+use quorate_ledger::state::State;
+use quorate_ledger::trx::Sender;
+
+use super::*;
+use crate::executor::parallel::{admit, execute, founded, writes};
+use crate::parallel::chain::Chain;
+
+const DONE: TrxResult = TrxResult::Done;
+const FAILED: TrxResult = TrxResult::ConditionFailed { write: 0 };
+const TOO_MANY: TrxResult = TrxResult::Refused { reason: Reason::TooManyPendingWrites };
+
+fn title(text: &str) -> Title {
+    text.parse().unwrap()
+}
+
+fn put(key: &str, value: &str) -> MapWrite {
+    MapWrite { map: "m".into(), key: key.into(), value: value.into(), ..MapWrite::default() }
+}
+
+fn set_if(key: &str, expected: Option<&str>, value: &str) -> MapWrite {
+    let op = MapWriteOp::CompareAndSet as i32;
+    MapWrite { op, expected: expected.map(Into::into), ..put(key, value) }
+}
+
+fn part(title: &str, entries: Vec<MapWrite>) -> ParallelPart {
+    ParallelPart { title: title.into(), writes: Some(MapWriteBatch { entries }) }
+}
+
+/// Writes `own` to the group if a condition in the chain holds.
+fn depends(chain: &str, holds: bool, own: Vec<MapWrite>) -> Item {
+    let condition = set_if("c", Some(if holds { "1" } else { "2" }), "1");
+    Item::Write(vec![part("", own), part(chain, vec![put("c", "1"), condition])])
+}
+
+fn at_once(own: MapWrite) -> Item {
+    Item::Write(vec![part("", vec![own]), part("a", vec![put("x", "")])])
+}
+
+/// A group with the chains `a` and `b`, which have one member.
+struct Group {
+    format: Format,
+    member: MemberPublicKey,
+    state: State,
+    head: u64,
+    chains: BTreeMap<&'static str, Chain>,
+}
+
+impl Group {
+    fn new(format: Format) -> Self {
+        let member = MemberKey::from_bytes(&[1; 32]).unwrap().public();
+        let rules = |name| Rules { title: title(name), interval: 1_000 };
+        let chains = ["a", "b"].map(|name| (name, Chain::new(rules(name), Point::default())));
+        let mut group =
+            Self { format, member, state: State::new(), head: 0, chains: chains.into() };
+        let create =
+            |name| Item::Create { title: title(name), members: vec![member], interval: 1_000 };
+        group.block(["a", "b"].map(create));
+        group
+    }
+
+    fn block(&mut self, items: impl IntoIterator<Item = Item>) -> Vec<TrxResult> {
+        self.head += 1;
+        let mut block = OpenBlock::new(BlockId(self.head), self.format);
+        let (mut view, mut results, mut trxs) = (StateView::new(&self.state), vec![], vec![]);
+        for (place, item) in (0..).zip(items) {
+            let id = TrxId(uuid::Uuid::from_u64_pair(self.head, place));
+            let most = view.writes().len() + writes(&item, self.format);
+            let result =
+                execute(&mut view, &mut block, &id, &Sender::Key(self.member), &item).unwrap();
+            assert!(view.writes().len() <= most, "the trx writes more than its block has reserved");
+            trxs.extend(MainTrx::new(id, &self.member, result == DONE, item));
+            results.push(result);
+        }
+        let written = view.into_writes();
+        self.state.apply(&written);
+        let point = Point { block: self.head, hash: Digest::default() };
+        let block = MainBlock { point, previous: point.hash, timestamp: 0, busy: true, trxs };
+        self.chains.values_mut().for_each(|chain| chain.add(block.clone()));
+        results
+    }
+
+    /// Commits all heights of a chain that are not final.
+    fn commit(&mut self, name: &str) {
+        let heights = founded(&self.state, &title(name)).unwrap().next_height()..;
+        let blocks = heights.map_while(|height| self.chains[name].open_block(height));
+        let commit = Item::Commit(title(name), blocks.map(|block| block.outcome()).collect());
+        assert_eq!(self.block([commit]), [DONE]);
+    }
+
+    fn get(&self, key: &str) -> Option<&str> {
+        self.state.get("m", key.as_bytes()).map(|value| std::str::from_utf8(value).unwrap())
+    }
+
+    fn has_pending(&self) -> bool {
+        self.state.len(PENDING) + self.state.len(KEYS) > 0
+    }
+}
+
+#[test]
+fn the_groups_part_follows_the_result_at_its_place_in_the_chains_block() {
+    let mut group = Group::new(Format::WITH_REFUSALS);
+    let payment = Payment { asset: title("gold"), to: group.member, amount: 1 };
+    group.block([
+        Item::Pay(Some(title("a")), payment.clone()),
+        at_once(set_if("k", Some("missing"), "")),
+        depends("a", true, vec![put("yes", "1")]),
+        depends("a", false, vec![put("no", "1")]),
+        Item::Withdraw(title("a"), payment),
+    ]);
+    assert_eq!((group.get("yes"), group.get("no")), (None, None));
+    group.commit("a");
+    assert_eq!((group.get("yes"), group.get("no")), (Some("1"), None));
+    assert!(!group.has_pending());
+}
+
+#[test]
+fn format_3_writes_the_groups_part_at_once() {
+    let mut group = Group::new(Format::WITH_NEXT_VIEW);
+    group.block([depends("a", false, vec![put("k", "1")])]);
+    assert_eq!((group.get("k"), group.has_pending()), (Some("1"), false));
+}
+
+#[test]
+fn conditions_on_a_pending_key_fail_until_a_write_supersedes_it() {
+    let mut group = Group::new(Format::WITH_REFUSALS);
+    let results = group.block([
+        depends("a", true, vec![set_if("k", None, "1"), put("other", "1")]),
+        depends("b", true, vec![set_if("k", None, "2")]),
+        at_once(set_if("k", None, "2")),
+        at_once(put("k", "3")),
+        at_once(set_if("k", Some("3"), "4")),
+    ]);
+    assert_eq!(results, [DONE, FAILED, FAILED, DONE, DONE]);
+    group.commit("a");
+    assert_eq!((group.get("k"), group.get("other")), (Some("4"), Some("1")));
+    assert!(!group.has_pending());
+}
+
+#[test]
+fn the_last_successful_write_stays_whichever_chain_is_final_first() {
+    let cases = [
+        (true, true, Some("b")),
+        (true, false, Some("a")),
+        (false, true, Some("b")),
+        (false, false, None),
+    ];
+    for (a, b, expected) in cases {
+        for order in [["a", "b"], ["b", "a"]] {
+            let mut group = Group::new(Format::WITH_REFUSALS);
+            group.block([
+                depends("a", a, vec![put("k", "a")]),
+                depends("b", b, vec![put("k", "b")]),
+            ]);
+            order.into_iter().for_each(|chain| group.commit(chain));
+            assert_eq!((group.get("k"), group.has_pending()), (expected, false), "{order:?}");
+        }
+    }
+}
+
+#[test]
+fn pending_writes_are_bounded_and_a_commit_completes_at_most_one_full_block() {
+    let large = "x".repeat(MAX.bytes / 2);
+    for (fitting, entries, value) in
+        [(MAX.trxs, 1, ""), (MAX.trxs, 4, ""), (1, MAX.entries, ""), (1, 1, &large)]
+    {
+        let mut group = Group::new(Format::WITH_REFUSALS);
+        for block in 0..2 {
+            let own =
+                |trx| (0..entries).map(|at| put(&format!("{block} {trx} {at}"), value)).collect();
+            let results = group.block((0..=fitting).map(|trx| depends("a", true, own(trx))));
+            assert_eq!(results[fitting - 1..], [DONE, TOO_MANY]);
+        }
+        for commits in 1..=2 {
+            group.commit("a");
+            assert_eq!(group.state.len("m"), commits * fitting * entries);
+        }
+    }
+    let hot = vec![depends("a", true, vec![put("k", "")]); MAX_PENDING_PER_KEY + 1];
+    assert_eq!(
+        Group::new(Format::WITH_REFUSALS).block(hot)[MAX_PENDING_PER_KEY - 1..],
+        [DONE, TOO_MANY]
+    );
+}
+
+#[test]
+fn a_write_to_several_chains_has_no_condition_in_a_chain() {
+    let Group { member, state, .. } = Group::new(Format::WITH_REFUSALS);
+    let admits = |format, write| {
+        let item = Item::Write(vec![part("a", vec![put("k", "")]), part("b", vec![write])]);
+        admit(&member, format, &state, &Sender::Key(member), &item).is_ok()
+    };
+    assert!(admits(Format::WITH_REFUSALS, put("k", "")));
+    assert!(!admits(Format::WITH_REFUSALS, set_if("k", None, "")));
+    assert!(admits(Format::WITH_NEXT_VIEW, set_if("k", None, "")));
+}
