@@ -193,3 +193,9 @@ fn parallel_chains_hold_over_each_kind_of_group() {
         assert_eq!(counts.contains_key("chain_rolled_back"), protocol == Protocol::Cft);
     }
 }
+
+/// The committee of this seed rotates every few blocks, and the chain's commits make blocks.
+#[test]
+fn a_chain_and_a_rotating_committee_become_idle() {
+    holds(&Options { faulty: 0, first: 67, ..crate::parallel::options(Protocol::Bft, 1) });
+}

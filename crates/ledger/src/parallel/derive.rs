@@ -4,7 +4,7 @@
 //! |---|---|
 //! | DER-1 | A trx concerns the chain if one of its parts has the chain's title. The chain takes that part only if the trx has taken effect in the main group: if the main group's own part fails, no ledger takes any. |
 //! | DER-2 | A main block with trxs for the chain makes a block of the chain. |
-//! | DER-3 | So does a main block without any, once `interval` main blocks have passed since the one that made the last block of the chain. One that holds nothing but commits never does: else an idle group and its chains would keep each other busy. |
+//! | DER-3 | So does a main block without any, once `interval` main blocks have passed since the one that made the last block of the chain. One that holds nothing but commits never does: else an idle group and its chains would keep each other busy. From format 4 on, COMMITTEE trxs and refused trxs count like commits. |
 //! | DER-4 | A main block that the main group takes back takes the chain's block back that it made. |
 //! | DER-5 | Transfers between main group and chain come first in a block, so that the main group knows their places without counting what else concerns the chain. |
 //!
@@ -92,7 +92,7 @@ pub struct MainBlock {
     pub previous: Digest,
     /// Its timestamp, in nanoseconds since the Unix epoch.
     pub timestamp: i64,
-    /// Whether it holds anything but commits of parallel chains.
+    /// Whether it can make an empty block (DER-3).
     pub busy: bool,
     /// Its trxs with parts for parallel chains, in order. Others may be left out.
     pub trxs: Vec<MainTrx>,

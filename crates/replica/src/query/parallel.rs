@@ -6,6 +6,7 @@ use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::Block;
 use quorate_ledger::ccf::TxId;
+use quorate_ledger::format::Format;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::parallel::derive::{MainBlock, MainTrx};
 use quorate_ledger::parallel::{Item, Point, Title};
@@ -127,13 +128,17 @@ impl<C: Core> Replica<C> {
             match item(trx) {
                 Some(Item::Commit(..)) => {}
                 Some(item) => {
-                    busy = true;
-                    let done = block.results.get(place) == Some(&TrxResult::Done);
+                    let result = block.results.get(place);
+                    busy |= !matches!(result, Some(TrxResult::Refused { .. }));
+                    let done = result == Some(&TrxResult::Done);
                     if let (Some(id), Some(Sender::Key(sender))) = (trx.id(), trx.sender()) {
                         let trx = MainTrx::new(id, &sender, done, item);
                         trxs.extend(trx.filter(|trx| trx.concerns(title)));
                     }
                 }
+                // DER-3: the blocks of commits count towards the next rotation of a committee.
+                None if trx.trx_type() == Some(TrxType::Committee)
+                    && block.header.format() >= Format::WITH_REFUSALS => {}
                 None => busy = true,
             }
         }

@@ -64,6 +64,8 @@ pub struct Poa<C> {
     /// What traitors are up to, by machine.
     plots: BTreeMap<usize, betrayal::Plot>,
     twins: Vec<Twins>,
+    /// Whether committees may vote to rotate every few blocks.
+    rotates: bool,
     core: std::marker::PhantomData<C>,
 }
 
@@ -137,6 +139,7 @@ impl<C: Actor> PoaWorld<C> {
             groups: (0..plan.groups).map(|_| Group::new(&machines[0].member, keys)).collect(),
             plots: BTreeMap::new(),
             twins: Vec::new(),
+            rotates: true,
             core: std::marker::PhantomData,
         })
     }
@@ -203,7 +206,9 @@ impl<C: Actor> Play for Poa<C> {
             PoaHappening::Change { protocol } => {
                 world.change_to(world.plan.producers, story::FIRST_EPOCH, Some(protocol));
             }
-            PoaHappening::Vote { rotate_after } => world.vote(rotate_after),
+            PoaHappening::Vote { rotate_after } => {
+                world.vote(rotate_after.filter(|_| world.play.rotates));
+            }
             PoaHappening::Prune { node } => world.prune(node),
             PoaHappening::Beat { node } => world.beat(node),
         }

@@ -11,16 +11,23 @@ use rand_chacha::ChaCha20Rng;
 
 use super::{Place, Poa, PoaWorld};
 use crate::traitor::Actor;
+use crate::world::Plan;
 use crate::world::chains::MainProtocol;
+
+fn has_format_4(plan: &Plan) -> bool {
+    plan.format.is_none_or(|format| format >= Format::WITH_REFUSALS)
+}
 
 impl<C: Actor> MainProtocol for Poa<C> {
     const MAP_PREFIX: &'static str = "";
 
     fn is_atomic(world: &PoaWorld<C>) -> bool {
-        world.plan.format.is_none_or(|format| format >= Format::WITH_REFUSALS)
+        has_format_4(&world.plan)
     }
 
     fn form(world: &mut PoaWorld<C>) {
+        // In format 3 frequent rotations and empty blocks cause each other for ever (DER-3).
+        world.play.rotates = has_format_4(&world.plan);
         world.set_up();
     }
 
