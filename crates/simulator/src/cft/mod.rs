@@ -43,7 +43,7 @@ pub const PROPERTIES: &[Property] = &[
         name: "log_matching",
         source: "CCF's specification: LogMatchingInv",
         text: "entries of one view and place are the same, and follow the same",
-        checker: "All::meet",
+        checker: "EntryRegistry::meet",
     },
     Property {
         name: "election_safety",
@@ -74,7 +74,7 @@ pub const PROPERTIES: &[Property] = &[
         name: "monotonic_log",
         source: "CCF's specification: MonoTermInv, MonoLogInv",
         text: "the views of a log never decrease, and grow only after a signature",
-        checker: "Shadow::append",
+        checker: "MemberModel::append",
     },
     Property {
         name: "monotonic_view",

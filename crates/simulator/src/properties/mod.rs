@@ -205,13 +205,13 @@ pub const PROPERTIES: &[Property] = &[
         name: "secrecy",
         source: "HoneyBadgerBFT, section 4.3; Mostefaoui et al.: the coin is unknown before",
         text: "a correct member tells no share of a coin or a key before its protocol lets it",
-        checker: "Conduct::says",
+        checker: "ShareChecker::says",
     },
     Property {
         name: "common_coin",
         source: "Mostefaoui et al., section 3: the common coin",
         text: "no two correct members act on different coins of one round",
-        checker: "Conduct::shows",
+        checker: "ShareChecker::shows",
     },
     Property {
         name: "one_voice",
