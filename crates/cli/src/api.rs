@@ -1,4 +1,4 @@
-//! The HTTP API of a running node, as the commands use it: the one place that knows its paths.
+//! The client of a node's HTTP API that the commands use.
 
 mod backup;
 pub mod stream;
@@ -14,18 +14,19 @@ use crate::args::Global;
 use crate::error::{CliError, Kind};
 use crate::tls;
 
-/// How long a node may take to begin its answer, or to go on with it. The node itself gives up after 30 s.
+/// Timeout for the start of a response, and between two parts of it. It exceeds the node's own
+/// timeout of 30 s, so that the node's error arrives first.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
 
-/// Why a request has no result.
+/// Why a request has failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ApiError {
-    /// Nobody answers.
+    /// The connection failed or timed out.
     #[error("no node answers at {url}: {reason}")]
     Unreachable {
-        /// The node.
+        /// The node's URL.
         url: String,
-        /// Why.
+        /// The underlying error.
         reason: String,
     },
     /// The node refused.
@@ -33,16 +34,16 @@ pub enum ApiError {
     Refused {
         /// HTTP status.
         status: u16,
-        /// The node's words.
+        /// The node's error message.
         message: String,
-        /// The node's code, if it gave one.
+        /// The node's error code; empty if it sent none.
         code: String,
         /// Which of the errors with this code it is, if the node says so.
         cause: Option<Cause>,
-        /// What the node says to do, if it says something.
+        /// The node's advice on what to do; empty if it sent none.
         hint: String,
     },
-    /// The answer is not what the API promises.
+    /// The response does not have the documented form.
     #[error("{path} answered something else than expected: {reason}")]
     Unexpected {
         /// Path of the request.
@@ -72,7 +73,7 @@ impl ApiError {
 /// The error in a node's answer.
 fn refusal(path: &str, status: reqwest::StatusCode, body: &[u8]) -> ApiError {
     let value: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
-    // Endpoints of a service put the error into an object of its own.
+    // The endpoints of a `cft` service nest the error in the field `error`.
     let value = value.get("error").filter(|e| e.is_object()).cloned().unwrap_or(value);
     let message = match value.get("message").and_then(Value::as_str) {
         Some(text) => text.to_owned(),
@@ -121,7 +122,7 @@ impl From<ApiError> for CliError {
     }
 }
 
-/// What to do next in words of the command line; the node's own hints are about its API.
+/// A hint that names commands and flags. The node's own hints refer to its HTTP API.
 fn hint_for_code(status: u16, code: &str) -> Option<&'static str> {
     Some(match code {
         "group_not_found" => "`quorate group list` shows the groups of the node",
@@ -168,7 +169,7 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
     })
 }
 
-/// A group as `groups` shows it.
+/// A group as `GET /api/v1/groups` returns it.
 #[derive(Clone, Debug, Deserialize)]
 pub struct GroupInfo {
     /// Id.
@@ -183,7 +184,7 @@ pub struct GroupInfo {
     pub currt_top_block: u64,
 }
 
-/// Who orders a group, as `consensus/` shows it.
+/// A group's committee and progress, as `consensus/` returns them.
 #[derive(Clone, Debug, Deserialize)]
 pub struct ConsensusInfo {
     /// The committee.
@@ -217,12 +218,12 @@ pub struct ProducerInfo {
     pub proof_trx_id: String,
 }
 
-/// What `updconsensus` is asked for.
+/// The parameters of an `updconsensus` request.
 #[derive(Clone, Debug)]
 pub struct Change {
     /// The new committee.
     pub producers: Vec<String>,
-    /// First epoch of it.
+    /// The new committee's first epoch.
     pub start_from_epoch: u64,
     /// Epoch interval in milliseconds.
     pub epoch_tick: u64,
@@ -232,26 +233,26 @@ pub struct Change {
     pub agreement_count: u64,
 }
 
-/// What a change may say about how the new committee orders.
+/// The optional parameters of a consensus change.
 #[derive(Clone, Debug, Default)]
 pub struct Terms {
-    /// Its protocol; `None`: unchanged.
+    /// The new committee's protocol; `None` keeps the current one.
     pub protocol: Option<String>,
     /// Newest format that its blocks may have; `None`: the newest that all participants know.
     pub block_format: Option<u8>,
 }
 
-/// Header of every answer that looked into the store of a service.
+/// Header with a transaction id, in every response that has read or written the store of a service.
 const TRANSACTION_ID: &str = "x-ms-ccf-transaction-id";
-/// Header of a write that was done before, under the same idempotency key.
+/// Header that marks the response to a write whose idempotency key was already used.
 const REPLAYED: &str = "x-quorate-replayed";
 
-/// An answer as it came.
+/// A successful HTTP response with its unparsed body.
 #[derive(Clone, Debug)]
 pub struct Answer {
     /// HTTP status, a success.
     pub status: u16,
-    /// The transaction it tells of, if it looked into the store of a service.
+    /// The transaction id, if the request has read or written the store of a service.
     pub transaction_id: Option<String>,
     /// Whether it repeats the answer of an earlier request with the same idempotency key.
     pub replayed: bool,
@@ -271,11 +272,11 @@ impl Api {
     /// The API at a URL. It may lack `http://`, as the addresses in a node's settings do.
     ///
     /// # Panics
-    /// If no HTTP client can be made, which needs nothing from outside.
+    /// If the HTTP client cannot be built, which does not depend on the environment.
     #[must_use]
     pub fn new(base: &str, token: Option<String>) -> Self {
         let base = base.trim().trim_end_matches('/');
-        // The connections are kept below the 30 s after which the node closes an idle one.
+        // The pool drops an idle connection before the node closes it, which it does after 30 s.
         let client = || {
             reqwest::Client::builder()
                 .timeout(REQUEST_TIMEOUT)
@@ -312,7 +313,7 @@ impl Api {
         &self.base
     }
 
-    /// Reads a path.
+    /// Sends a GET request and parses the JSON response.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -320,7 +321,7 @@ impl Api {
         self.run(path, self.http.get(format!("{}{path}", self.base))).await
     }
 
-    /// Sends an object to a path.
+    /// Sends a POST request with a JSON body and parses the JSON response.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -366,7 +367,7 @@ impl Api {
         ApiError::Unreachable { url: self.base.clone(), reason: innermost(error) }
     }
 
-    /// Sends a request with the token, and returns when the head of the answer is there.
+    /// Sends a request with the token, and returns when the response headers have arrived.
     async fn open(&self, request: reqwest::RequestBuilder) -> Result<reqwest::Response, ApiError> {
         let request = match &self.token {
             Some(token) => request.bearer_auth(token),
@@ -386,7 +387,8 @@ impl Api {
         })
     }
 
-    /// Reads an answer for as long as its bytes keep coming: a block may take minutes over a slow line.
+    /// Reads a response body. The timeout applies to each part, because a block may take minutes
+    /// over a slow link.
     async fn body(&self, mut response: reqwest::Response) -> Result<Vec<u8>, ApiError> {
         let mut body = Vec::new();
         loop {
@@ -421,7 +423,7 @@ impl Api {
         Ok(status["ready"] == true)
     }
 
-    /// What the node says of itself.
+    /// The node's status.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -429,7 +431,7 @@ impl Api {
         self.get("/api/v1/node").await
     }
 
-    /// Groups as the node writes them.
+    /// The node's groups, as JSON.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -497,7 +499,8 @@ impl Api {
         .await
     }
 
-    /// Joins a group by its seed URL, `from_checkpoint` with a state of the producers instead of all blocks.
+    /// Joins a group by its seed URL. With `from_checkpoint` the node downloads a state from the
+    /// producers instead of all blocks.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -517,7 +520,8 @@ impl Api {
         self.post("/api/v1/group/leave", &json!({ "group_id": group })).await
     }
 
-    /// Removes the old blocks of a group that the node can do without: `{first}`, the first one left.
+    /// Removes the old blocks that the node no longer needs. Returns `{first}`, the first remaining
+    /// block.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -594,7 +598,7 @@ impl Api {
     /// An ordered trx; `None` if there is no such trx (yet).
     ///
     /// # Errors
-    /// [`ApiError`], but for an unknown trx.
+    /// [`ApiError`]; an unknown trx is not an error.
     pub async fn trx(&self, group: &str, trx: &str) -> Result<Option<Value>, ApiError> {
         known(self.get(&format!("/api/v1/trx/{group}/{trx}")).await)
     }
@@ -602,7 +606,7 @@ impl Api {
     /// A block; `None` if there is no such block (yet).
     ///
     /// # Errors
-    /// [`ApiError`], but for an unknown block.
+    /// [`ApiError`]; an unknown block is not an error.
     pub async fn block(&self, group: &str, block: u64) -> Result<Option<Value>, ApiError> {
         known(self.get(&format!("/api/v1/block/{group}/{block}")).await)
     }
@@ -648,7 +652,7 @@ impl Api {
         Ok(items.into_iter().flatten().filter_map(key).collect())
     }
 
-    /// Who orders a group, as the node writes it.
+    /// A group's committee and progress, as JSON.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -656,7 +660,7 @@ impl Api {
         self.get(&format!("/api/v1/group/{group}/consensus/")).await
     }
 
-    /// Who orders a group.
+    /// A group's committee and progress.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -664,7 +668,7 @@ impl Api {
         self.get(&format!("/api/v1/group/{group}/consensus/")).await
     }
 
-    /// Starts a consensus change that leaves protocol and blocks to the node.
+    /// Starts a consensus change with the default protocol and block format.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -672,7 +676,7 @@ impl Api {
         self.change_consensus_on(group, change, &Terms::default()).await
     }
 
-    /// Starts a consensus change on these terms.
+    /// Starts a consensus change with the protocol and block format of `terms`.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -706,7 +710,7 @@ impl Api {
         self.get(&format!("/api/v1/group/{group}/consensus/proof/{which}")).await
     }
 
-    /// Something of a group that only quorate has: `status`, `views`, `genesis`,
+    /// Reads a group endpoint that quorate adds to quorum's API: `status`, `views`, `genesis`,
     /// `receipt/<trx id>`, `certified/<block id>`.
     ///
     /// # Errors
@@ -716,7 +720,7 @@ impl Api {
     }
 }
 
-/// A thing that is not there is an answer, not an error (a group that is not there is one).
+/// Turns the error `not_found` into `None`. An unknown group remains an error.
 fn known(result: Result<Value, ApiError>) -> Result<Option<Value>, ApiError> {
     match result {
         Ok(value) => Ok(Some(value)),
@@ -725,7 +729,7 @@ fn known(result: Result<Value, ApiError>) -> Result<Option<Value>, ApiError> {
     }
 }
 
-/// The last cause of an error: "connection refused" says more than "error sending request".
+/// The root cause of an error: "connection refused" says more than "error sending request".
 pub(crate) fn innermost(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(next) = cause.source() {

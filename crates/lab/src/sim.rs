@@ -9,13 +9,13 @@ use quorate_simulator::shrink::Reduction;
 use quorate_simulator::{Crypto, Options, Protocol, faults};
 use serde_json::{Value, json};
 
-/// Most runs that making a failing seed small may take.
+/// Maximum number of runs for minimising a failing seed. It bounds the time of `--shrink`.
 const SHRINK_RUNS: usize = 300;
 
 /// Runs the seeds.
 ///
 /// # Errors
-/// If any property did not hold for any seed, with the whole report.
+/// If a seed violates a property. The error carries the whole report.
 pub fn run(args: &SimArgs) -> Result<Report> {
     let reduction: Reduction = args.reduce.parse().map_err(|e| {
         CliError::usage(format!("invalid value '{}' for '--reduce <REDUCE>': {e}", args.reduce))
@@ -100,7 +100,7 @@ pub fn run(args: &SimArgs) -> Result<Report> {
     Err(CliError::failed(message).hint(replay).with(value))
 }
 
-/// Makes a failing seed small, and says what is left.
+/// Minimises a failing seed, and reports the faults that remain.
 fn shrink(options: &Options, seed: u64) -> Option<Value> {
     print_note(&format!("making seed {seed} small, in at most {SHRINK_RUNS} runs"));
     let shrunk = quorate_simulator::shrink_seed(options, seed, SHRINK_RUNS)?;

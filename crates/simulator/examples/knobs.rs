@@ -1,8 +1,9 @@
-//! Each knob alone, at a high rate: what the swarm mixes, one by one; or the swarm itself.
+//! Runs seeds with each kind of fault (knob) alone at a high rate, or with the usual random mix
+//! (`swarm`).
 //!
 //! `cargo run --release -p quorate-simulator --example knobs -- NODES FAULTY FIRST SEEDS [KNOB...]`
 //!
-//! With `PROTOCOL=cft` in the environment: signed Raft.
+//! `PROTOCOL=cft` in the environment selects signed Raft.
 
 #![expect(clippy::print_stdout, reason = "a program that prints a table")]
 
@@ -13,7 +14,7 @@ use quorate_crypto::hash::{Digest, sha256_concat};
 use quorate_simulator::faults::{Counts, Faults};
 use quorate_simulator::{Crypto, Options, Protocol, run_knob, run_seed};
 
-/// As in the program.
+/// The allocator of the program, so that timings are comparable.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,21 +1,22 @@
-//! A whole network in one thread on virtual time, where every protocol is proven.
+//! A deterministic simulator that tests the protocols by running a whole network in one thread on
+//! virtual time.
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | [`world`] | nodes, network, clients, phases: one seed |
-//! | [`faults`] | the knobs, and the swarm of a seed |
-//! | [`disk`] | a disk that forgets, tears and fills up |
-//! | [`traitor`] | named adversaries |
+//! | [`world`] | the simulation of one seed: nodes, network, clients, phases |
+//! | [`faults`] | fault rates and fault schedules |
+//! | [`disk`] | a disk that loses and tears writes, fails and fills up |
+//! | [`traitor`] | Byzantine members |
 //! | [`properties`] | the table of properties and its checker |
-//! | [`conduct`] | what a correct member may say |
+//! | [`conduct`] | checks on the messages of correct members |
 //! | [`keyed`] | threshold cryptography and signatures by keyed hashes, for speed |
-//! | [`shrink`] | makes a failing seed small |
-//! | [`cft`] | what must hold in a group of signed Raft |
+//! | [`shrink`] | minimises a failing seed |
+//! | [`cft`] | the properties of signed Raft and their checkers |
 //! | [`store`] | the real store on the simulated disk |
-//! | [`whatif`] | how a committee would perform that nobody has set up |
+//! | [`whatif`] | capacity planning: predicts the performance of a committee |
 //! | [`scenario`] | scenarios of signed Raft: text, run step by step in memory |
 //!
-//! One seed, one command reproduces any failure; the same seed twice gives the same digest.
+//! The seed determines the whole run and its digest, so one command reproduces any failure.
 pub mod cft;
 pub mod conduct;
 pub mod disk;
@@ -46,7 +47,7 @@ use crate::traitor::{BlockTraitor, PoaTraitor, Treason};
 use crate::world::chains::{self, MainProtocol};
 use crate::world::{CftWorld, Outcome, Plan, PoaWorld, World};
 
-/// Every so many seeds one runs the real cryptography: threshold schemes, signatures, certificates.
+/// One in this many seeds runs the real cryptography, which is too slow for all of them.
 pub const REAL_EVERY: u64 = 20;
 
 /// From this seed on, each seed of `poa` and `bft` has the clients of [`Plan::conflicts`]. Only some
@@ -56,19 +57,19 @@ pub const ALL_CLIENTS_FROM: u64 = 10_000;
 /// Which cryptography a run uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Crypto {
-    /// Keyed hashes instead of it; the real one for one seed of [`REAL_EVERY`].
+    /// Keyed hashes, except in one of [`REAL_EVERY`] seeds.
     Mixed,
-    /// The real one for all seeds.
+    /// Real cryptography in all seeds.
     Real,
 }
 
-/// What is played.
+/// The simulated protocol.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Protocol {
-    /// HoneyBadgerBFT: some members may lie.
+    /// HoneyBadgerBFT, with Byzantine members.
     #[default]
     Poa,
-    /// Mod-SMaRt, and changes between it and HoneyBadgerBFT: some members may lie.
+    /// Mod-SMaRt and changes between it and HoneyBadgerBFT, with Byzantine members.
     Bft,
     /// Signed Raft: members may crash and lose their disks.
     Cft,
@@ -97,10 +98,9 @@ impl Protocol {
 pub struct Options {
     /// The protocol.
     pub protocol: Protocol,
-    /// Members that order.
+    /// Committee size.
     pub nodes: usize,
-    /// Traitors among them. More than a third minus one must make a property of `poa` and `bft` fail; in
-    /// `cft` there are none.
+    /// Number of Byzantine members. `poa` and `bft` tolerate `(nodes - 1) / 3`; `cft` has none.
     pub faulty: usize,
     /// First seed.
     pub first: u64,
@@ -123,32 +123,32 @@ pub struct Failure {
     pub seed: u64,
     /// The property that did not hold.
     pub property: String,
-    /// What was seen.
+    /// A description of the violation.
     pub detail: String,
-    /// The command that shows it again.
+    /// The command that reproduces the failure.
     pub replay: String,
 }
 
-/// What a run came to.
+/// The results of all seeds of a run.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     /// Protocol.
     pub protocol: String,
-    /// Producers.
+    /// Committee size.
     pub nodes: usize,
-    /// Traitors.
+    /// Number of Byzantine members.
     pub faulty: usize,
     /// Seeds run.
     pub seeds: u64,
     /// Seeds that failed.
     pub failures: Vec<Failure>,
-    /// What became final: blocks of `poa` and `bft`, transactions of `cft`.
+    /// Number of final blocks (`poa`, `bft`) or committed transactions (`cft`).
     pub decisions: u64,
     /// Virtual time in seconds.
     pub virtual_seconds: f64,
-    /// Real time in seconds; filled in by the caller, the simulator has no clock.
+    /// Wall-clock time in seconds. The caller sets it, because the simulator reads no clock.
     pub real_seconds: f64,
-    /// Faults that struck, by kind.
+    /// Number of injected faults, by kind.
     pub faults: std::collections::BTreeMap<&'static str, u64>,
     /// Virtual time from the end of the faults to equal heads in ms: 50th and 99th percentile and
     /// maximum.
@@ -157,7 +157,7 @@ pub struct Report {
     pub digest: Digest,
 }
 
-/// The plan of a seed: everything about it follows from the seed and the options.
+/// Derives the plan of a run from the seed and the options.
 #[must_use]
 pub fn plan(options: &Options, seed: u64) -> Plan {
     match options.protocol {
@@ -171,7 +171,7 @@ fn plan_cft(options: &Options, seed: u64) -> Plan {
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x7261_6674);
     let mut faults = Faults::swarm(&mut rng);
     if rng.random_bool(0.2) {
-        // Every loss of power may be the loss of the disk.
+        // In these seeds any crash may damage or erase the disk.
         (faults.wipe, faults.bit_flip, faults.truncate) = (0.2, 0.3, 0.3);
     }
     let faulty_ms = rng.random_range(5_000..20_000);
@@ -252,7 +252,7 @@ pub fn run_seed(options: &Options, seed: u64) -> Outcome {
     run_plan(options, seed, plan(options, seed))
 }
 
-/// Runs one seed in which one knob of [`Faults::KNOBS`] strikes alone, at a high rate.
+/// Runs one seed with a single knob of [`Faults::KNOBS`] at a high rate.
 #[must_use]
 pub fn run_knob(options: &Options, knob: &str, seed: u64) -> Outcome {
     let usual = plan(options, seed);
@@ -328,7 +328,7 @@ fn run_plan(options: &Options, seed: u64, plan: Plan) -> Outcome {
     }
 }
 
-/// Runs a world in which a panic is one more property that does not hold.
+/// Runs a simulation, and reports a panic as a violation of `no_panic`.
 #[must_use]
 pub fn guarded(run: impl FnOnce() -> Outcome) -> Outcome {
     conduct::begin();
@@ -358,14 +358,14 @@ fn replay(options: &Options, seed: u64) -> String {
     )
 }
 
-/// Makes a failing seed small, in at most `most` runs. Nothing if the seed does not fail.
+/// Minimises a failing seed in at most `most` runs; `None` if the seed does not fail.
 #[must_use]
 pub fn shrink_seed(options: &Options, seed: u64, most: usize) -> Option<Shrunk> {
     let quiet = Options { trace: false, ..options.clone() };
     shrink::shrink(&plan(&quiet, seed), most, |plan| run_plan(&quiet, seed, plan).violation)
 }
 
-/// The command that shows a seed's failure again, with what was taken from it.
+/// The command that reproduces the failure of a reduced seed.
 #[must_use]
 pub fn replay_reduced(options: &Options, seed: u64, reduction: &Reduction) -> String {
     let command = replay(options, seed);
@@ -380,7 +380,7 @@ pub fn run(options: &Options, progress: impl FnMut(u64, &Outcome)) -> Report {
     run_reduced(options, &Reduction::default(), progress)
 }
 
-/// [`run`], with something taken from the plan of each seed.
+/// As [`run`], with `reduction` applied to the plan of each seed.
 pub fn run_reduced(
     options: &Options,
     reduction: &Reduction,

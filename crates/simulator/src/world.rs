@@ -1,16 +1,16 @@
-//! A whole network in one thread on virtual time: machines that run whole members of several
-//! groups over faulty disks, a network that loses, delays and reorders, clients, and the checkers
-//! that watch.
+//! The simulation of one seed, in one thread on virtual time. Machines run the production code of
+//! several groups' members over faulty disks and a faulty network, while clients use them and
+//! checkers verify the properties.
 //!
-//! | module | what it tells |
+//! | module | job |
 //! |---|---|
-//! | [`play`] | what a protocol brings along: what sits on the machines, and what is played |
-//! | `clockwork` | virtual time: what happens when |
-//! | `network` | packets on their way |
-//! | `fate` | how blows strike, and how everything heals |
-//! | `nodes` | machines: started, fed, cut off from power |
-//! | [`poa`] | HoneyBadgerBFT: producers, traitors, changes of the consensus |
-//! | [`cft`] | signed Raft: members that come and go, clients that ask again |
+//! | [`play`] | what the simulator must know about a protocol |
+//! | `clockwork` | the event queue and the machines' clocks |
+//! | `network` | routes packets and injects network faults |
+//! | `fate` | injects the scheduled faults, and ends all faults |
+//! | `nodes` | starts and crashes machines, and runs their turns |
+//! | [`poa`] | `poa` and `bft` groups: producers, traitors, consensus changes |
+//! | [`cft`] | signed Raft: membership changes, clients that retry |
 //! | [`chains`] | a parallel chain over a group of any protocol |
 
 pub mod cft;
@@ -45,92 +45,93 @@ pub use cft::CftWorld;
 use play::Play;
 pub use poa::PoaWorld;
 
-/// Virtual time at which every world begins, in ms since the epoch.
+/// The virtual start time, in ms since the Unix epoch.
 const BEGIN: u64 = 1_700_000_000_000;
-/// The world's clock counts microseconds since its beginning; this many are a millisecond.
+/// One millisecond on the world's clock, which counts microseconds from the start.
 const MS: u64 = 1_000;
 
-/// How long a good disk takes to sync, in microseconds. What arrives meanwhile is one turn, as on
-/// real machines; one machine in ten has a disk that takes no time, so that every input is a turn.
+/// Sync latency of a healthy disk, in microseconds. The inputs that arrive during a sync form one
+/// turn, as on real machines. One machine in ten syncs instantly, so that every input gets its own
+/// turn.
 const USUAL_SYNC_US: std::ops::Range<u64> = 200..4_000;
 
-/// What a world is made of.
+/// The parameters of one simulation.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// Groups that every node is in.
+    /// Number of groups. Every node is in all of them.
     pub groups: usize,
-    /// Members that order once the group is set up.
+    /// Committee size after the set-up.
     pub producers: usize,
-    /// Nodes that follow without ordering.
+    /// Number of nodes that follow without ordering.
     pub users: usize,
-    /// Nodes that join while the faults strike.
+    /// Number of nodes that join during the fault phase.
     pub joiners: usize,
-    /// Producers that betray, with what they do.
+    /// The behaviour of each Byzantine producer.
     pub traitors: Vec<Treason>,
-    /// The knobs of the faulty phase.
+    /// The fault rates of the fault phase.
     pub faults: Faults,
-    /// The blows of the faulty phase.
+    /// The timed faults of the fault phase.
     pub schedule: Vec<Blow>,
-    /// Length of the faulty phase in virtual ms.
+    /// Length of the fault phase, in virtual ms.
     pub faulty_ms: u64,
-    /// Bound on the recovery after it in virtual ms.
+    /// Timeout for the recovery after the fault phase, in virtual ms.
     pub heal_ms: u64,
-    /// What clients do in each group: so many trxs are posted, so many operations are begun.
+    /// Number of posts, or of `cft` operations, in each group.
     pub posts: usize,
     /// Epoch interval in ms, for protocols that have epochs.
     pub interval_ms: u64,
-    /// How blocks are ordered, where there are blocks.
+    /// The protocol that orders blocks. `cft` ignores it.
     pub protocol: Protocol,
     /// The newest block format that the owner allows; `None` for the newest that there is.
     pub format: Option<quorate_ledger::format::Format>,
-    /// Whether joiners take a state of the producers instead of all blocks, where there are blocks.
+    /// Whether joiners download a state instead of all blocks. `cft` ignores it.
     pub late: bool,
-    /// Changes of the consensus while the faults strike, each to a protocol that is drawn.
+    /// Number of random consensus changes and committee votes during the fault phase.
     pub changes: usize,
-    /// Whether clients whose trxs exclude each other follow the recovery, where there are blocks.
+    /// Whether clients send conflicting trxs after the recovery. `cft` ignores it.
     pub conflicts: bool,
     /// Whether the trace is printed as it happens.
     pub trace: bool,
 }
 
 impl Plan {
-    /// All nodes of it.
+    /// Number of nodes, including joiners.
     #[must_use]
     pub const fn nodes(&self) -> usize {
         self.founders() + self.joiners
     }
 
-    /// Nodes that are there from the beginning.
+    /// Number of nodes that run from the start.
     #[must_use]
     pub const fn founders(&self) -> usize {
         self.producers + self.users
     }
 
-    /// Producers that may fail in any way.
+    /// Number of Byzantine producers that the committee tolerates.
     #[must_use]
     pub const fn tolerated(&self) -> usize {
         (self.producers - 1) / 3
     }
 }
 
-/// What a seed came to.
+/// The result of one seed.
 #[derive(Clone, Debug)]
 pub struct Outcome {
     /// The first property that did not hold.
     pub violation: Option<Violation>,
-    /// What became final: blocks, or transactions.
+    /// Number of final blocks or committed transactions.
     pub decisions: u64,
     /// Virtual time that passed, in ms.
     pub virtual_ms: u64,
     /// Virtual time from the end of the faults to equal heads, in ms.
     pub recovery_ms: Option<u64>,
-    /// Faults that struck.
+    /// Number of injected faults, by kind.
     pub faults: Counts,
     /// Digest of everything that happened.
     pub digest: Digest,
 }
 
-/// One group on one machine.
+/// Identifies a member by its machine and its group.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Place {
     node: usize,
@@ -146,11 +147,11 @@ enum Happening<P: Play> {
     Wake {
         place: Place,
     },
-    /// The place can take a turn again.
+    /// The member can take a turn again.
     Free {
         place: Place,
     },
-    /// What a turn said leaves, if the machine has not been restarted since.
+    /// A turn is durable and releases its outputs, unless the machine has restarted since.
     Release {
         place: Place,
         life: u64,
@@ -170,7 +171,7 @@ enum Happening<P: Play> {
     Reunite {
         until: u64,
     },
-    /// What only this play knows.
+    /// An event of the simulated protocol.
     Play(P::Happening),
 }
 
@@ -179,22 +180,22 @@ struct Seat<P: Play> {
     env: Env,
     member: Option<P::Member>,
     wake: Option<Time>,
-    /// Waits for its next turn.
+    /// The inputs that wait for its next turn.
     inbox: Vec<P::Input>,
-    /// Until when the turn in progress takes.
+    /// When the turn in progress ends.
     busy_until: u64,
     /// Whether its next turn is scheduled.
     waits: bool,
     record: P::Record,
 }
 
-/// A machine. All moments are in microseconds of the world's clock.
+/// A simulated machine. All times are in microseconds of the world's clock.
 struct Machine<P: Play> {
     member: MemberKey,
     encrypt: EncryptKey,
     disk: FaultyDisk,
     seats: Vec<Seat<P>>,
-    /// How often it was started.
+    /// Number of starts so far.
     life: u64,
     paused_until: u64,
     clogged_until: u64,
@@ -204,38 +205,38 @@ struct Machine<P: Play> {
     clock: clockwork::Clock,
     /// How long its disk takes to sync now, in microseconds.
     sync_us: u64,
-    /// How long it takes when it is well.
+    /// The sync latency without faults, in microseconds.
     usual_sync_us: u64,
-    /// What follows when the lit fuse of its disk has burnt down.
+    /// The outage that begins when its disk's scheduled power loss happens.
     outage: Option<Outage>,
-    /// Nothing is expected of it.
+    /// Whether it is Byzantine, so that the checkers ignore it.
     traitor: bool,
     health: P::Health,
 }
 
-/// A network of some groups, in which one protocol is played.
+/// A simulated network whose groups run the protocol `P`.
 pub struct World<P: Play> {
     plan: Plan,
     rng: ChaCha8Rng,
     now: u64,
     queue: EventQueue<Happening<P>>,
-    /// Places with something in their inbox at this moment.
+    /// The members that have received input at the current time.
     due: BTreeSet<Place>,
     nodes: Vec<Machine<P>>,
-    /// What clients do, and where: apart from all other chance.
+    /// The clients' own random generator.
     clients: ChaCha8Rng,
-    /// How full the buffers of a place are, looked at after its turn.
+    /// A reusable buffer for measuring a member's footprint after its turn.
     footprint: Footprint,
     /// Machines that run with a member key: more than one for a traitor with a twin.
     by_member: BTreeMap<MemberPublicKey, Vec<usize>>,
     counts: Counts,
     violation: Option<Violation>,
-    /// Nodes on the far side of a partition, until when.
+    /// The nodes on one side of a partition, and when it ends.
     island: (BTreeSet<usize>, u64),
     cuts: BTreeMap<(usize, usize), u64>,
     faulty: bool,
-    /// Members put off what nobody waits for, every other time: it is done before they write again, or
-    /// a moment later.
+    /// Whether members sometimes defer the writes that no client waits for, until their next write
+    /// or a short timeout.
     lazy: bool,
     tickets: u64,
     /// Whether nodes have accepted the trxs that the rules may refuse, by ticket.
@@ -253,8 +254,8 @@ fn node_of(peer: &PeerRef) -> usize {
 }
 
 impl<P: Play> World<P> {
-    /// Builds the world of a seed; `stage` makes what is played in it, with the machines and the
-    /// stream of keys in hand.
+    /// Builds the world of a seed. `stage` creates the protocol's state from the machines and the
+    /// generator of keys.
     fn build(
         seed: u64,
         plan: Plan,
@@ -282,7 +283,7 @@ impl<P: Play> World<P> {
             island: (BTreeSet::new(), 0),
             cuts: BTreeMap::new(),
             faulty: false,
-            // A share of them, whatever else they are like.
+            // Three in sixteen seeds, independent of all random choices.
             lazy: matches!(seed % 16, 0 | 3 | 12),
             tickets: 0,
             answers: BTreeMap::new(),
@@ -323,7 +324,7 @@ impl<P: Play> World<P> {
         }
     }
 
-    /// When and among what something was seen, for whoever looks for the reason.
+    /// Describes the time and every node's state, as context for a violation.
     fn scene(&self) -> String {
         let phase = if self.faulty { "under faults" } else { "without faults" };
         let mut text = format!("  at {:.3} ms, {phase}", self.now as f64 / MS as f64);
@@ -342,7 +343,7 @@ impl<P: Play> World<P> {
         text
     }
 
-    /// Tells a reader something, if one is there.
+    /// Prints a line of the trace, if tracing is on.
     fn tell(&self, text: impl FnOnce() -> String) {
         if self.plan.trace {
             eprintln!("{:>11.3} {}", self.now as f64 / MS as f64, text());

@@ -1,4 +1,4 @@
-//! Signed Raft: whole members under the faults of crashing machines and their network.
+//! Runs signed Raft under machine, disk and network faults.
 
 use quorate_simulator::faults::{Faults, KINDS};
 use quorate_simulator::{Crypto, Options, Protocol, Report, run, run_knob};
@@ -73,7 +73,7 @@ const FOUND: [(usize, u64); 33] = [
     (3, 189),
     // A disk fails one read while a member examines its earlier entries.
     (3, 5011),
-    // The checkers took correct behaviour for a violation.
+    // These seeds have correct behaviour that a checker can mistake for a violation.
     (3, 1611),
     (3, 1999),
     (3, 2726),
@@ -102,7 +102,7 @@ fn one_member() {
 #[test]
 fn three_members() {
     let report = hold(3, 1, 200);
-    // Members read seldom.
+    // Members read their disks too rarely to be sure of a read error.
     for (kind, _) in KINDS.iter().filter(|(kind, _)| *kind != "read_error") {
         assert!(report.faults.contains_key(kind), "no {kind} in 200 seeds");
     }
@@ -134,7 +134,7 @@ fn each_knob_alone() {
 
 #[test]
 fn the_same_seed_gives_the_same_digest() {
-    // One of them has real keys.
+    // Seed 20 uses real keys.
     let (one, two) = (hold(3, 18, 5), hold(3, 18, 5));
     assert_eq!(one.digest, two.digest);
     assert_eq!(one.faults, two.faults);

@@ -1,4 +1,5 @@
-//! Each knob alone, at a high rate. What fails here is easier to read than a swarm.
+//! Runs each kind of fault alone at a high rate. Such a failure is easier to analyse than one under
+//! mixed faults.
 
 use quorate_simulator::faults::Faults;
 use quorate_simulator::{Crypto, Options, Protocol, run_knob};
@@ -38,7 +39,7 @@ fn four_producers_with_a_traitor() {
     alone(4, 1, 5_000, 2);
 }
 
-/// Bugs that a knob alone showed, each with its seed.
+/// Regression seeds for bugs that a single kind of fault has revealed.
 #[test]
 fn bugs_stay_away() {
     let options = Options {
@@ -53,11 +54,11 @@ fn bugs_stay_away() {
         trace: false,
     };
     let bugs = [
-        // A producer whose ledger had lost its end decided the epoch it had noted on top of what was
-        // left, and signed a second block of an id.
+        // A producer loses the end of its ledger but keeps its notes. It must not decide the noted
+        // epoch on the shorter ledger and sign a second block with the same id.
         ("truncate", 2),
         ("bit_flip", 2),
-        // After a repair there were blocks without certificates, and the node did not start.
+        // A repair leaves blocks without certificates, and the node must still start.
         ("bit_flip", 3),
         ("truncate", 6),
         ("misdirect", 6),

@@ -277,7 +277,8 @@ pub fn f8_what_waits_behind_a_height_without_agreement_follows_it() {
     world.start(3);
     world.run(3 * MINUTE);
     all_agree(&mut world);
-    // The first commits of those who return name many heights. One of them makes all of these final.
+    // The first commit of a returning member covers many heights, and makes all of them final at
+    // once.
     let first = world.settled(agreed + 1).expect("a final height").block;
     let at_once = |height: &u64| world.settled(*height).is_some_and(|it| it.block == first);
     let heights = (agreed + 1..=world.agreed()).filter(at_once).count();

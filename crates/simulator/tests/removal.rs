@@ -1,5 +1,5 @@
-//! A dead producer is removed, in committees of every small size: with one of two or three gone the
-//! view itself can order nothing any more.
+//! The owner removes a dead producer from committees of several sizes. A committee of two or three
+//! cannot order anything meanwhile.
 
 use quorate_ledger::view::Protocol;
 use quorate_simulator::faults::Faults;

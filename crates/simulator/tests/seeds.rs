@@ -23,7 +23,7 @@ fn hold(nodes: usize, faulty: usize, first: u64, seeds: u64) -> Report {
     holds(&options(nodes, faulty, first, seeds))
 }
 
-/// With a leader, and with changes of the protocol while the faults strike.
+/// As [`hold`], for `bft` with protocol changes during the faults.
 fn hold_led(nodes: usize, faulty: usize, first: u64, seeds: u64) -> Report {
     holds(&Options { protocol: Protocol::Bft, ..options(nodes, faulty, first, seeds) })
 }
@@ -109,9 +109,7 @@ fn seven_producers_with_a_leader_and_two_traitors() {
     hold_led(7, 2, 1, share(40));
 }
 
-/// Bugs that the simulator found, each with the seed that showed it. Kept for ever; the schedule of
-/// a seed may change with the code, the bug must not come back.
-/// One node of each seed begins with a state of the producers, while the faults strike.
+/// One node of each seed joins with a state of the producers during the faults.
 #[test]
 fn nodes_that_join_late_hold() {
     for protocol in [Protocol::Poa, Protocol::Bft] {
@@ -124,42 +122,45 @@ fn nodes_that_join_late_hold() {
 
 #[test]
 fn seeds_of_bugs_hold() {
-    // A group that left the protocol with a leader kept a deadline, and its replicas woke without end.
+    // Each of these seeds has found a bug.
+    //
+    // A group that leaves `bft` must clear its deadline, or its replicas wake up forever.
     hold_led(4, 1, 2973, 1);
-    // Two producers whose statuses were less than half a second apart never sent each other again
-    // what was lost: an answer used up its sender's turn.
+    // Two producers whose statuses are less than half a second apart must still retransmit lost
+    // messages.
     hold(2, 0, 39, 1);
     hold(3, 0, 38, 1);
     hold(4, 1, 2, 1);
-    // A driver that could not make its last blocks durable answered reads from them all the same.
+    // A driver must not answer reads from blocks that it could not make durable.
     hold(1, 0, 59, 1);
     hold(1, 0, 79, 1);
-    // A driver whose first turn after a restart met a failing disk showed a head that was not
-    // durable.
+    // A driver whose disk fails in its first turn must not report a head that is not durable.
     hold(1, 0, 70, 1);
     hold(1, 0, 98, 1);
-    // A producer whose ledger had lost its end, so far that it led to the view before, could no
-    // longer use its keys when it was back in its view.
+    // A producer whose ledger is truncated into the previous view needs its keys again after it has
+    // caught up.
     hold(2, 0, 91, 1);
     hold(4, 1, 1_104, 1);
-    // A repair whose own writes a lying disk misdirected was taken for damage that no repair cures.
+    // The disk misdirects the writes of a repair, so that only a second repair succeeds.
     hold(1, 0, 229, 1);
     hold(7, 2, 41, 1);
-    // The checker took it for an early coin share when a producer came, behind its own notes, to an
-    // epoch in which it had given that share.
+    // A producer repeats an epoch in which it has already sent a coin share. The checker must not
+    // count that share as early.
     hold(4, 1, 501, 1);
     hold(4, 1, 660, 1);
     hold(7, 2, 93, 1);
-    // Two flooders answered each other's floods with more, until no memory was left.
+    // Two flooders must not amplify each other until memory runs out.
     hold(10, 3, 127, 1);
     hold(10, 3, 173, 1);
-    // A disk that failed while blocks were read, after a restart, was taken for one that lost them.
+    // A read error after a restart must not count as a loss of blocks.
     hold(7, 2, 1_621, 1);
-    // A client that read in the microsecond in which a turn ended was before what the turn released.
+    // A client reads in the microsecond in which a turn ends, before the turn has released its
+    // outputs.
     hold(1, 0, 409, 1);
-    // After damage a sole producer waited for the decisions of empty epochs that it had forgotten.
+    // After damage a sole producer must not wait for the decisions of empty epochs that it has
+    // forgotten.
     hold(1, 0, 397, 1);
-    // The checker demanded a certificate from a node whose damaged disk had just refused to give it.
+    // The checker must not demand a certificate that a damaged disk cannot return.
     hold_led(7, 2, 165, 1);
 }
 
@@ -174,7 +175,7 @@ fn the_same_seed_gives_the_same_digest() {
     }
 }
 
-/// The checker is checked: with more traitors than a committee tolerates, properties fail.
+/// The checkers must report a violation if a committee has more traitors than it tolerates.
 #[test]
 fn one_traitor_too_many_is_seen() {
     let report = run(&options(4, 2, 1, 12), |_, _| {});

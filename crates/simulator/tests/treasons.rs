@@ -1,5 +1,5 @@
-//! Every kind of traitor by itself: `f` of a kind do no harm, and `f + 1` of those that can stop or
-//! split a committee are seen.
+//! Tests each Byzantine behaviour alone. A committee must tolerate `f` such members, and the
+//! checkers must detect when `f + 1` stop or split it.
 
 use quorate_simulator::faults::{self, Faults};
 use quorate_simulator::traitor::{BlockTraitor, PoaTraitor, Treason};
@@ -9,7 +9,7 @@ use quorate_testbed::keyed::KeyedGeneration;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-/// A seed with these traitors, under its own faults or under none.
+/// Runs a seed with these traitors. `quiet` turns all other faults off.
 fn run(nodes: usize, traitors: &[Treason], seed: u64, quiet: bool) -> Outcome {
     run_in(Protocol::Poa, nodes, traitors, seed, quiet)
 }
@@ -50,7 +50,7 @@ fn run_in(
 
 fn borne(nodes: usize, traitors: &[Treason], seeds: std::ops::Range<u64>) {
     for seed in seeds.start..seeds.start + crate::share(seeds.end - seeds.start) {
-        // Every other seed is quiet, so that a violation is the traitors' work alone.
+        // Every other seed has no other faults, so that only the traitors can cause a violation.
         let outcome = run(nodes, traitors, seed, seed % 2 == 0);
         assert_eq!(outcome.violation, None, "{traitors:?} among {nodes}, seed {seed}");
         for treason in traitors {
@@ -66,7 +66,7 @@ fn one_of_four_of_each_kind() {
     }
 }
 
-/// A status with the greatest of all numbers stopped every producer that had a block to certify.
+/// A status with `u64::MAX` must not stop a producer that has a block to certify.
 #[test]
 fn false_statuses_of_one_in_four() {
     borne(4, &[Treason::FalseHistorian], 5..17);
@@ -110,7 +110,7 @@ fn names_are_unique_and_can_be_read() {
     assert_eq!(Treason::from_name("loyal"), None);
 }
 
-/// The checker is checked, kind by kind: without any other fault.
+/// The checkers must detect one traitor too many of each kind, without any other fault.
 #[test]
 fn one_too_many_of_a_kind_is_seen() {
     for treason in Treason::ALL.into_iter().filter(|treason| treason.breaks_beyond_f()) {

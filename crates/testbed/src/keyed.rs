@@ -18,22 +18,22 @@ use rand_core::CryptoRng;
 
 const LOG_DOMAIN: &str = "quorate.simulated-log.v1";
 
-/// How often each operation was used: what the real ones would cost is charged elsewhere.
+/// Counts the operations, so that capacity planning can charge the cost of the real ones.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Work {
     /// Shares made.
     pub shares: u64,
-    /// Times shares were put together.
+    /// Number of times that shares were combined.
     pub combined: u64,
     /// Joint signatures verified.
     pub verified: u64,
     /// Texts sealed.
     pub sealed: u64,
-    /// Their bytes.
+    /// Total size of the sealed texts, in bytes.
     pub sealed_bytes: u64,
     /// Texts opened.
     pub opened: u64,
-    /// Their bytes.
+    /// Total size of the opened texts, in bytes.
     pub opened_bytes: u64,
 }
 
@@ -51,12 +51,12 @@ fn work(count: impl FnOnce(&mut Work)) {
     });
 }
 
-/// What this thread used since it was last asked.
+/// Returns and resets this thread's counters.
 pub fn take_work() -> Work {
     WORK.with(Cell::take)
 }
 
-/// Half of what stands in for a signature ([`quorate_crypto::made::stand_in`]).
+/// The keyed hash that forms half of a stand-in signature ([`quorate_crypto::made::stand_in`]).
 #[must_use]
 pub fn signature(key: &[u8], domain: &str, digest: &Digest) -> [u8; 32] {
     let hasher = Hasher::new("quorate.simulated-signature.v1").field(key);
@@ -212,8 +212,8 @@ impl<const STRICT: bool> Generation<STRICT> {
         hasher.field(commitment).u64(u64::from(player.0)).finish().as_bytes().to_vec()
     }
 
-    /// What a dealer signs. As in the real scheme, logs of players that were told different keys of one of them
-    /// do not go together.
+    /// The digest that a dealer signs. It covers all players' keys, so that logs made for different
+    /// keys cannot be combined, as in the real scheme.
     fn log_digest(context: &[u8], players: &[ViewPublicKey], body: &[u8]) -> Digest {
         let hasher = Hasher::new("quorate.simulated-log.v1").field(context);
         let hasher = players.iter().fold(hasher, |hasher, player| hasher.field(&player.0));

@@ -10,7 +10,7 @@ use quorate_ledger::ccf::{Notary, Signed, TxId};
 /// What a receipt proves: the digest of the entry, unless it is a signature, and of the claims.
 pub type Proven = (Option<Digest>, Digest);
 
-/// Begins and ends a certificate, with its subject between.
+/// A simulated certificate is its subject between these two lines.
 const BEGIN: &str = "-----BEGIN SIMULATED CERTIFICATE-----\n";
 const END: &str = "-----END SIMULATED CERTIFICATE-----\n";
 
@@ -68,25 +68,25 @@ impl HashKeys {
     }
 }
 
-/// The certificate of an earlier service's key by the one that followed.
+/// The certificate that the service `by` issues for its predecessor `earlier`.
 pub fn endorsed(earlier: &str, by: &str) -> String {
     let (earlier, by) = (subject(earlier).unwrap_or_default(), subject(by).unwrap_or_default());
     certificate(&format!("{earlier} by {by}"))
 }
 
-/// The certificate of a node by a service.
+/// The certificate that a service issues to a node.
 fn issued(node: &Digest, service: &str) -> String {
     let by = subject(service).unwrap_or_default();
     certificate(&format!("node {node} by {by}"))
 }
 
-/// The service whose key this one's vouches for in `link`.
+/// The certificate of the earlier service that `service` endorses in `link`.
 fn earlier(link: &str, service: &str) -> Option<String> {
     let by = format!(" by {}", subject(service)?);
     Some(certificate(subject(link)?.strip_suffix(&by)?))
 }
 
-/// What a receipt proves, if it holds for this service.
+/// Verifies a receipt for this service, and returns what it proves.
 ///
 /// # Errors
 /// The reason why the receipt is not valid.
@@ -179,7 +179,7 @@ impl Notary for HashKeys {
     }
 }
 
-/// What is signed: the root, and the transaction that carries it.
+/// The digest to sign, which covers the root and the id of the signature transaction.
 fn rooted(root: &Digest, id: TxId) -> Digest {
     let hasher = Hasher::new("quorate.simulated-root.v1").field(root.as_bytes());
     hasher.u64(id.view).u64(id.seqno).finish()

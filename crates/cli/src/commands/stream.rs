@@ -170,12 +170,12 @@ async fn service_group(api: &Api, named: Option<&str>) -> Result<String> {
     }
 }
 
-/// Finds the main service among `groups`. The API does not name it, but a node has another node id
-/// in each group.
+/// Finds the main service among `groups`. The API does not name it, but a node's id differs from
+/// group to group.
 async fn main_service(api: &Api, groups: &[&str]) -> Result<String> {
     let main = Service::new(api.clone(), None).state().await?;
     for &group in groups {
-        // A group that does not answer is not the main service, which just has.
+        // The main service has just answered, so a group that fails here is another one.
         let state = Service::new(api.clone(), Some(group)).state().await;
         if state.is_ok_and(|state| state["node_id"] == main["node_id"]) {
             return Ok(group.to_owned());

@@ -1,5 +1,5 @@
-//! `quorate verify`: checks files that a node gave away, with the ledger crate alone. No node, no
-//! network: what is trusted is the seed, which names the group's owner.
+//! `quorate verify`: verifies files from a node offline, using only the ledger crate. The trust
+//! anchor is the seed, which names the group's owner.
 
 use std::path::Path;
 
@@ -34,23 +34,23 @@ use crate::args::{VerifyArgs, VerifyCommand, WrittenArgs};
 use crate::error::{CliError, Result};
 use crate::output::{self, Report};
 
-/// Largest file read: a view chain of thousands of changes fits easily.
+/// Maximum size of an input file, in bytes; ample for a view chain of thousands of changes.
 const MAX_FILE: u64 = 256 * 1024 * 1024;
 
-/// One kind of check: the file's JSON, and the seed it must go back to.
+/// Verifies a file's JSON against the seed, if one is given.
 type Check = fn(&Value, Option<&Seed>) -> Result<Report>;
 
 /// Runs the command.
 ///
 /// # Errors
-/// If the file cannot be read, or does not hold.
+/// If the file cannot be read or fails verification.
 pub fn run(command: VerifyCommand) -> Result<Report> {
     let (args, check): (VerifyArgs, Check) = match command {
         VerifyCommand::Block(args) => (args, block),
         VerifyCommand::Proof(args) => (args, proof),
         VerifyCommand::Receipt { args, service_cert, written } => {
             let mut bytes = bytes_of(&args.file)?;
-            // JSON, or COSE, which is no text.
+            // A JSON receipt may need transcoding. A COSE receipt is binary and stays unchanged.
             if let Ok(text) = text::decode(&bytes) {
                 bytes = text.into_bytes();
             }
@@ -88,8 +88,8 @@ fn bytes_of(path: &Path) -> Result<Vec<u8>> {
     std::fs::read(path).map_err(|e| CliError::file("read", path, &e))
 }
 
-/// The certificate in a file, spelled as proofs spell it: without text before and behind it, and with the
-/// usual line ends, which mail programs and editors change.
+/// Reads a certificate and normalises its PEM to the form in proofs. It drops surrounding text and
+/// restores the line ends, which mail programs and editors change.
 ///
 /// # Errors
 /// If there is not exactly one certificate.
@@ -125,7 +125,7 @@ fn read(path: &Path) -> Result<Value> {
 /// The file for `verify block`: everything that is needed to check a block without the node.
 ///
 /// # Errors
-/// If the node does not give it away.
+/// If `block` is 0, or the node does not return the block or the views.
 pub async fn block_bundle(api: &Api, group: &str, block: u64) -> Result<Value> {
     if block == 0 {
         return Err(CliError::usage("block 0 is the genesis block: the seed alone proves it")
@@ -142,11 +142,11 @@ pub async fn block_bundle(api: &Api, group: &str, block: u64) -> Result<Value> {
 /// The file for `verify receipt`.
 ///
 /// # Errors
-/// If the node does not give it away.
+/// If the node does not return the receipt or the views.
 pub async fn receipt_bundle(api: &Api, group: &str, trx: &str) -> Result<Value> {
     let receipt = api.own(group, &format!("receipt/{trx}")).await?;
     let views = api.own(group, "views").await?;
-    // A node does not know what blocks have written that it executed with an earlier release.
+    // A node has no write set for a block that it executed with an earlier release.
     let block = decode::<Receipt>(&receipt, "encoded")?.header.id;
     let written = api.own(group, &format!("written/{block}")).await.ok();
     let written = written.map(|written| written["encoded"].clone());
@@ -160,7 +160,7 @@ pub async fn receipt_bundle(api: &Api, group: &str, trx: &str) -> Result<Value> 
     }))
 }
 
-/// What the block of a receipt has written, checked like the receipt.
+/// Verifies and returns the write set of a receipt's block.
 fn writes_of(file: &Value, seed: Option<&Seed>) -> Result<WriteSet> {
     let (_, views) = verified_views(file, seed)?;
     let receipt: Receipt = decode(file, "receipt")?;
@@ -177,7 +177,7 @@ fn writes_of(file: &Value, seed: Option<&Seed>) -> Result<WriteSet> {
     Ok(written.writes)
 }
 
-/// What stands before bytes that are no text.
+/// The prefix that marks binary data in arguments and output.
 const BASE64: &str = "base64:";
 
 /// The bytes that an option names: a text, or `base64:...`.
@@ -189,7 +189,7 @@ fn bytes_named(text: &str) -> Result<Vec<u8>> {
     })
 }
 
-/// How [`bytes_named`] takes these bytes.
+/// The inverse of [`bytes_named`].
 fn name_of(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if !text.starts_with(BASE64) => text.to_owned(),
@@ -197,10 +197,10 @@ fn name_of(bytes: &[u8]) -> String {
     }
 }
 
-/// Adds to the report of a receipt that holds what was written, if that was asked for.
+/// If `claim` names a key, checks the write to it and adds that to the report of a valid receipt.
 ///
 /// # Errors
-/// If something else was written.
+/// If the key was not written, or got another value.
 pub fn proves(
     report: Report,
     claim: &WrittenArgs,
@@ -235,7 +235,7 @@ pub fn proves(
 /// Checks a file of [`block_bundle`].
 ///
 /// # Errors
-/// If anything in it does not hold.
+/// If the block, its certificate or the view chain is invalid.
 pub fn block(file: &Value, seed: Option<&Seed>) -> Result<Report> {
     let (genesis, views) = verified_views(file, seed)?;
     let block: Block = decode(file, "block")?;
@@ -248,7 +248,7 @@ pub fn block(file: &Value, seed: Option<&Seed>) -> Result<Report> {
     })?;
     let wrong = |what: &str| CliError::failed(format!("block {}: {what}", header.id));
     certificate.certifies(header, view).map_err(|e| wrong(&e.to_string()))?;
-    // Reading a block checks its body too; this says so where it counts.
+    // Decoding has already checked the body, but verification should not depend on that.
     if !block.body_fits() {
         return Err(wrong("its trxs are not those of its header"));
     }
@@ -301,7 +301,7 @@ fn within_view(block: &Block, views: &[View], genesis: &GenesisBlock) -> Result<
 /// Checks a receipt and its view chain.
 ///
 /// # Errors
-/// If anything in it does not hold.
+/// If the receipt, the trx's signature or the view chain is invalid.
 pub fn receipt(file: &Value, seed: Option<&Seed>) -> Result<Report> {
     let (genesis, views) = verified_views(file, seed)?;
     let receipt: Receipt = decode(file, "receipt")?;
@@ -338,7 +338,8 @@ pub fn receipt(file: &Value, seed: Option<&Seed>) -> Result<Report> {
     Ok(Report::new(value, human))
 }
 
-/// Chain, height and record of the final height that a file of `para proof` is about.
+/// Finds the record of the final height that a file of `para proof` names. Returns it with the
+/// chain's title and the height.
 fn final_of(file: &Value, writes: &WriteSet, map: &str) -> Result<(Title, u64, Final)> {
     let wrong =
         |what: &str| CliError::failed(format!("the file is no proof of a final height: {what}"));
@@ -379,7 +380,7 @@ fn settled_in_service(file: &Value, certificate: Option<&Path>) -> Result<Report
 /// Checks a file of `para proof`: a height of a parallel chain is final.
 ///
 /// # Errors
-/// If anything in it does not hold.
+/// If the write set or the view chain is invalid, or the height is not recorded as final.
 pub fn settled(file: &Value, seed: Option<&Seed>) -> Result<Report> {
     let (genesis, views) = verified_views(file, seed)?;
     let written: Written = decode(file, "written")?;
@@ -411,7 +412,7 @@ pub fn settled(file: &Value, seed: Option<&Seed>) -> Result<Report> {
     Ok(Report::new(value, human))
 }
 
-/// What became of a trx, for people.
+/// Describes the result of a trx.
 fn became(result: Option<TrxResult>) -> String {
     match result {
         None => "blocks of format 1 do not say what became of it".to_owned(),
@@ -422,7 +423,7 @@ fn became(result: Option<TrxResult>) -> String {
 /// Checks a view chain.
 ///
 /// # Errors
-/// If anything in it does not hold.
+/// If a view is invalid, or the genesis differs from the seed's.
 pub fn chain(file: &Value, seed: Option<&Seed>) -> Result<Report> {
     let (genesis, views) = verified_views(file, seed)?;
     let list: Vec<Value> = views.iter().map(view_json).collect();
@@ -472,7 +473,7 @@ fn view_json(view: &View) -> Value {
 /// Checks the proof of a consensus change in the form of `consensus/proof/:req_id`.
 ///
 /// # Errors
-/// If anything in it does not hold.
+/// If the proof is malformed or invalid.
 pub fn proof(file: &Value, seed: Option<&Seed>) -> Result<Report> {
     let bundle = bundle_of(file)?;
     let req = bundle.req.as_ref().expect("bundle_of gives a request");
@@ -488,7 +489,7 @@ pub fn proof(file: &Value, seed: Option<&Seed>) -> Result<Report> {
         ),
     };
     let failed = |e: change::ChangeError| CliError::failed(format!("proof: {e}"));
-    // Proofs of the reference have no key material.
+    // Proofs that quorum has made carry no key material.
     let ours = bundle.resps.iter().any(|resp| resp.key_material.is_some());
     let (result, responders) = if ours {
         let checked = change::verify_bundle(&bundle, &owner, group).map_err(failed)?;
@@ -548,8 +549,8 @@ fn bundle_of(file: &Value) -> Result<ChangeConsensusResultBundle> {
     })
 }
 
-/// The views of the file, checked from the genesis block on; and that block, which must be the
-/// seed's if there is one.
+/// Verifies the file's view chain, and returns its genesis block and views. The genesis must match
+/// the seed, if one is given.
 fn verified_views(file: &Value, seed: Option<&Seed>) -> Result<(GenesisBlock, Vec<View>)> {
     let chain: ViewChain = decode(file, "views")?;
     let genesis = chain.genesis.genesis.clone();

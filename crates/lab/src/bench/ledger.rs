@@ -38,6 +38,7 @@ const PRODUCERS: usize = 4;
 const WRITERS: usize = 8;
 /// Number of entries in one write, each with a value of [`VALUE`] bytes.
 const ENTRIES: u64 = 200;
+/// Size of a value in the large state, in bytes.
 const VALUE: usize = 1000;
 /// Pause between two posts to the group with a large state.
 const POST_EVERY: Duration = Duration::from_millis(5);

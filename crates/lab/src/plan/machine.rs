@@ -31,11 +31,13 @@ const SYNC_BYTES: usize = 4096;
 /// Number of nodes that use the disk or network at once in the busy measurements, as the cost table
 /// assumes.
 const BUSY: usize = 4;
-/// The measurement of contention between cores: number of samples, nanoseconds per sample, bytes
-/// per hash, and operations between two readings of the clock.
+/// Number of samples of the contention between cores. Their median counts.
 const CROWDS: usize = 10;
+/// Processor time of one such sample, in ns; many ticks of the thread's clock.
 const CROWD_NS: u64 = 100_000_000;
+/// Bytes that its workload hashes for each signature check.
 const CROWD_TEXT: usize = 32 * 1024;
+/// Signature checks between two readings of the clock, each of which reads a file.
 const CROWD_ROUNDS: u64 = 64;
 /// Number of round trips between two threads; enough for the coarse process clock.
 const WAKES: u64 = 20_000;

@@ -1,7 +1,7 @@
 //! Keys of nodes and services: keyed hashes in most seeds, real ones in a fixed share of them.
 //!
-//! Real keys are those of a node: ECDSA on P-256, X.509 certificates, COSE. They must be made in a
-//! thread that signs the same way every time ([`quorate_crypto::made::repeat`]).
+//! Real keys are the production ones: ECDSA on P-256, X.509 certificates, COSE. They must be made
+//! in a thread that signs deterministically ([`quorate_crypto::made::repeat`]).
 
 use quorate_crypto::ec::{EcKey, EcPublic};
 use quorate_crypto::hash::{Digest, sha256, sha256_concat};
@@ -17,7 +17,7 @@ use quorate_testbed::notary::{self, HashKeys, Proven};
 pub enum Kind {
     /// Keyed hashes.
     Hashed,
-    /// Those of a node.
+    /// The production keys.
     Real,
 }
 
@@ -26,7 +26,7 @@ pub enum Kind {
 pub enum NodeKeys {
     /// Keyed hashes.
     Hashed(HashKeys),
-    /// Those of a node.
+    /// The production keys.
     Real(Box<NodeNotary>),
 }
 
@@ -34,7 +34,7 @@ fn hashed(node: u64) -> HashKeys {
     HashKeys::new([b"simulated node ".as_slice(), &node.to_be_bytes()].concat())
 }
 
-/// The same key for the same name.
+/// Derives a key from a name.
 fn named(name: &Digest) -> EcKey {
     EcKey::from_number(&name.0).expect("only one number in 2^32 is none")
 }
@@ -43,7 +43,7 @@ fn numbered(node: u64) -> EcKey {
     named(&sha256_concat(&[b"simulated node ", &node.to_be_bytes()]))
 }
 
-/// A node's address without its port: what its certificate is for.
+/// A node's address without its port, as its certificate names it.
 fn host(address: &str) -> &str {
     address.split_once(':').map_or(address, |(host, _)| host)
 }
@@ -58,7 +58,8 @@ impl Kind {
         }
     }
 
-    /// What a node enters with that makes a service. The service's key follows from `name`.
+    /// The secrets of a new service whose first node is `node`. The service key is derived from
+    /// `name`.
     ///
     /// # Panics
     /// If no certificate can be made.
@@ -75,10 +76,10 @@ impl Kind {
         }
     }
 
-    /// Checks a receipt (JSON) by the certificate of the service, or of one that followed it.
+    /// Verifies a JSON receipt against the certificate of its service or of a recovered successor.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Why the receipt is invalid.
     pub fn check_receipt(self, json: &[u8], service: &str) -> Result<Proven, String> {
         let receipt = Receipt::from_json(json).map_err(|error| error.to_string())?;
         match self {
@@ -99,8 +100,9 @@ impl NodeKeys {
         }
     }
 
-    /// Links an earlier identity of the service to the one that was entered: the earlier key's
-    /// certificate by this one, and the earlier key's signature over this one's certificate.
+    /// Links an earlier service identity to the current one. Returns a certificate that the current
+    /// key issues for the earlier key and, with real keys, the earlier key's signature over the
+    /// current certificate.
     ///
     /// # Panics
     /// Before [`Notary::enter`].

@@ -1,6 +1,6 @@
-//! The project's offline verifier, the one of `quorate verify`, over what nodes show: views, proofs,
-//! blocks and receipts, from the genesis block to the head. Nothing is taken from the memory of a
-//! node: everything goes through its encoding.
+//! Runs the offline checks of `quorate verify` on the views, proofs, blocks and receipts that nodes
+//! serve, from the genesis block to the head. It encodes and decodes each value first, as a client
+//! would receive it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -27,11 +27,11 @@ use super::Violation;
 /// One read of a node's ledger. Tests replace it to play a node that lies.
 pub type Lookup<'a, K, T> = Box<dyn Fn(K) -> Result<T, QueryError> + 'a>;
 
-/// Why a verification ended before its end.
+/// Why a verification has stopped early.
 enum Stop {
-    /// It cannot read its disk, for a reason that is known.
+    /// The node cannot read a disk that the simulator has damaged.
     Excused,
-    /// What it shows does not hold.
+    /// The node has served invalid data.
     Wrong(String),
 }
 
@@ -39,7 +39,7 @@ fn wrong<T>(what: impl Into<String>) -> Result<T, Stop> {
     Err(Stop::Wrong(what.into()))
 }
 
-/// A node that is looked at.
+/// The node under verification.
 pub struct Witness<'a> {
     /// Its name in reports.
     pub who: &'a str,
@@ -55,7 +55,8 @@ pub struct Witness<'a> {
     pub block: Lookup<'a, BlockId, Certified>,
     /// Reads a receipt.
     pub receipt: Lookup<'a, TrxId, Receipt>,
-    /// Whether its disk may have bytes that cannot be read: it must not show them, and need not.
+    /// Whether its disk may be damaged. The node may then fail to read, but must not serve corrupt
+    /// data.
     pub damaged: bool,
 }
 
@@ -95,12 +96,13 @@ impl<'a> Witness<'a> {
     }
 }
 
-/// Through the encoding and back.
+/// Encodes and decodes a value.
 fn carried<T: Canonical>(value: &T, what: &str) -> Result<T, Stop> {
     T::from_bytes(&value.to_bytes()).or_else(|error| wrong(format!("{what}: {error}")))
 }
 
-/// The verifier of one group. To verify is a pure function, so the same bytes are verified once.
+/// The verifier of one group. Verification is deterministic, so it skips bytes that it has already
+/// verified.
 #[derive(Debug)]
 pub struct Verifier {
     genesis: GenesisBlock,
@@ -109,16 +111,16 @@ pub struct Verifier {
 }
 
 impl Verifier {
-    /// Of the group with this genesis block, which is all that is trusted.
+    /// A verifier that trusts only this genesis block.
     #[must_use]
     pub const fn new(genesis: GenesisBlock) -> Self {
         Self { genesis, chains: BTreeMap::new(), blocks: BTreeSet::new() }
     }
 
-    /// The views and proofs that a node shows.
+    /// Verifies the views and proofs that a node serves.
     ///
     /// # Errors
-    /// They do not verify, or are not those it works with.
+    /// If they are invalid or differ from the views that the node uses.
     pub fn views<G>(&mut self, witness: Witness<'_>) -> Result<(), Violation>
     where
         G: KeyGeneration,
@@ -127,10 +129,10 @@ impl Verifier {
         witness.judge(found)
     }
 
-    /// Everything that a node shows up to its head.
+    /// Verifies all views, proofs and blocks that a node serves, and one receipt per block.
     ///
     /// # Errors
-    /// Something does not verify.
+    /// If one of them is invalid.
     pub fn whole<G>(&mut self, witness: Witness<'_>) -> Result<(), Violation>
     where
         G: KeyGeneration,
@@ -194,7 +196,8 @@ impl Verifier {
             let Certified { block, certificate, .. } =
                 witness.shown(format_args!("block {id}"), (witness.block)(id))?;
             let header = &block.header;
-            // A node that has begun late lacks the block before its first one, so the verifier cannot compare.
+            // A node that has joined with a state lacks the block before its first, so that link
+            // cannot be checked.
             let follows = header.previous == previous || (id == status.first && id > BlockId(1));
             if header.id != id || !follows {
                 return wrong(format!("block {id} does not follow the one before"));

@@ -3,11 +3,11 @@
 //! | module | what it checks | when |
 //! |---|---|---|
 //! | [`ledger`] | one ledger: agreement, order, validity, certificates, nothing lost | every final block |
-//! | [`origin`] | whatever is ordered was submitted by somebody with the key | every new block |
+//! | [`origin`] | the holder of the sender's key has submitted each ordered trx | every new block |
 //! | [`state`] | equal states after equal blocks, also after a restart | every restart, final blocks, ends of phases |
 //! | [`chain`] | the offline verifier, from the genesis block to the head | new views, the end |
 //! | [`limits`] | buffers against their limits | every turn |
-//! | [`history`] | what clients saw, against the one order | every read, every final block |
+//! | [`history`] | clients' reads and posts match the ledger's order | every read, every final block |
 //! | [`linearizability`] | short histories, by search, against a model | the end |
 //!
 //! What clients may rely on is defined in `docs/reference/consistency.md`.
@@ -26,16 +26,16 @@ use std::fmt;
 
 pub use ledger::Ledger;
 
-/// One property: its name, where it is demanded, what it says and what checks it.
+/// A property that the simulator checks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Property {
     /// Name in reports.
     pub name: &'static str,
-    /// Source.
+    /// The paper or document that requires it.
     pub source: &'static str,
-    /// What it says.
+    /// The statement of the property.
     pub text: &'static str,
-    /// What checks it.
+    /// The functions that check it.
     pub checker: &'static str,
 }
 
@@ -244,9 +244,9 @@ impl Property {
 /// A property that did not hold.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation {
-    /// Its name, of [`Property::all`].
+    /// The name of one of [`Property::all`].
     pub property: &'static str,
-    /// What was seen.
+    /// A description of the violation.
     pub detail: String,
 }
 
@@ -257,7 +257,7 @@ impl Violation {
         Self { property, detail: detail.into() }
     }
 
-    /// The same, with more for whoever looks for the reason.
+    /// Appends a line of diagnostic context.
     #[must_use]
     pub fn with(mut self, more: &str) -> Self {
         self.detail.push('\n');

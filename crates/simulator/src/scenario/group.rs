@@ -1,4 +1,4 @@
-//! A group in memory: nodes, what they have written, what they want to send, and the links.
+//! A Raft group in memory: its nodes, their disks and outboxes, and the links between them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,18 +15,18 @@ use rand_chacha::ChaCha8Rng;
 
 use super::{ELECTION_TIMEOUT_MS, MESSAGE_TIMEOUT_MS};
 
-/// How an error begins that says that nodes contradict each other. The protocol's rules allow it
-/// while nothing at all is committed: a new leader does not roll back then.
+/// The prefix of errors that report conflicting logs. The protocol allows such a conflict while
+/// nothing is committed, because a new leader does not roll back then.
 pub const INCONSISTENT: &str = "inconsistent";
 
 /// A node of the group.
 #[derive(Debug)]
 pub struct Node {
-    /// Its protocol.
+    /// Its Raft state machine.
     pub raft: Raft,
-    /// What it has written.
+    /// Its disk.
     pub written: RaftDisk,
-    /// Messages that it has said and nobody has got.
+    /// The messages that it has sent and that are not yet delivered.
     pub outbox: VecDeque<(NodeId, RaftMessage)>,
     config: Config,
     env: Env,
@@ -46,7 +46,7 @@ impl Node {
     }
 }
 
-/// What was said that may never be contradicted.
+/// The votes and leaders seen so far, which must be unique in each view.
 #[derive(Clone, Debug, Default)]
 pub struct Said {
     /// Whom a node voted for in a view.
@@ -60,9 +60,9 @@ pub struct Said {
 pub struct Group {
     /// The nodes.
     pub nodes: BTreeMap<NodeId, Node>,
-    /// Whether nodes made from now on ask before they run for election.
+    /// Whether nodes created from now on use pre-vote.
     pub pre_vote: bool,
-    /// What was said so far.
+    /// The votes and leaders seen so far.
     pub said: Said,
     links: BTreeSet<(NodeId, NodeId)>,
     jitter_ms: u64,
@@ -126,7 +126,7 @@ impl Group {
         self.nodes.keys().copied().collect()
     }
 
-    /// Gives a node an event. What it sends is in its outbox after this.
+    /// Gives a node an event, and queues the messages that it sends in its outbox.
     ///
     /// # Errors
     /// If there is no such node, or it refuses an entry.
@@ -167,7 +167,7 @@ impl Group {
         })
     }
 
-    /// Time passes for a node.
+    /// Advances a node's clock by `ms` and wakes it.
     ///
     /// # Errors
     /// If there is no such node.
@@ -178,7 +178,7 @@ impl Group {
         self.step(id, Event::Wake)
     }
 
-    /// The first node begins the group.
+    /// Starts the group with `id` as its first node.
     ///
     /// # Errors
     /// As [`Group::step`].
@@ -188,7 +188,7 @@ impl Group {
         self.step(id, Event::Start { bytes, weight })
     }
 
-    /// A leader appends an entry.
+    /// Makes a leader append an entry.
     ///
     /// # Errors
     /// As [`Group::step`].
@@ -198,8 +198,8 @@ impl Group {
         self.step(id, Event::Append(entry))
     }
 
-    /// Delivers a message that `from` has said. Whether it arrived: a message over a missing link,
-    /// or with entries that the sender has cut off since, is lost.
+    /// Delivers a message, and returns whether it arrived. It is lost if the link is down or the
+    /// sender has since truncated its entries.
     ///
     /// # Errors
     /// As [`Group::step`].
@@ -237,7 +237,7 @@ impl Group {
         }
     }
 
-    /// Reorders what a node wants to send.
+    /// Shuffles a node's outbox.
     pub fn shuffle(&mut self, id: NodeId) {
         if let Some(node) = self.nodes.get_mut(&id) {
             node.outbox.make_contiguous().shuffle(&mut self.rng);
@@ -258,12 +258,12 @@ impl Group {
         leaders
     }
 
-    /// Stops a node and starts it again with what it has written; what it wanted to send is lost.
-    /// `commit_idx` is the commit index that it had stored beside its records.
+    /// Restarts a node from its disk, and drops its outbox. `commit_idx` is the commit index that
+    /// it has stored apart from its records.
     ///
     /// # Errors
-    /// If there is no such node, what it has written is no log, or a configuration counts again that
-    /// had ended.
+    /// If there is no such node, its stored log is invalid, or an ended configuration becomes
+    /// active again.
     pub fn restart(&mut self, id: NodeId, commit_idx: Seqno) -> Result<(), String> {
         let Some(node) = self.nodes.get_mut(&id) else {
             return Err(format!("there is no node {id}"));
@@ -281,7 +281,7 @@ impl Group {
     }
 }
 
-/// Size of an entry whose text has so many bytes, for the choice of the batch size.
+/// The size that Raft's batching assumes for an entry with a payload of `bytes`.
 const fn weight(bytes: usize) -> u64 {
     24 + 4 * (bytes as u64).div_ceil(3)
 }

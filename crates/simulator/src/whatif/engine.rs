@@ -1,9 +1,9 @@
-//! The machine room: whole replicas on virtual time, whose work takes as long as the table of costs
-//! says.
+//! A discrete-event engine that runs real replicas on virtual time, and charges their work by the
+//! cost table.
 //!
-//! The [`crate::world`] looks for faults, and its turns take no time; here nothing fails but what is
-//! asked for, and time is all. A node has the threads of the real one: one for the network, one for the
-//! API, some that verify, one for its group, which waits while its disk syncs.
+//! [`crate::world`] searches for bugs, and its turns take no time. This engine models time and
+//! injects only the requested crash. Like a real node, each node has a network thread, an API
+//! thread, verifier threads, and a group thread that blocks while its disk syncs.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,52 +37,53 @@ use super::{Core, Message};
 use crate::disk::FaultyDisk;
 use crate::properties::{Ledger, Violation};
 
-/// Virtual time at which everything begins, in ms since the epoch.
+/// The virtual start time, in ms since the Unix epoch.
 pub(super) const BEGIN_MS: u64 = 1_700_000_000_000;
-/// Most threads that verify, as in the node.
+/// Maximum number of verifier threads, as in the node.
 const MAX_VERIFIERS: usize = 8;
-/// Syncs under way beside the own one when [`Costs::disk_sync_busy`] was measured.
+/// Number of other syncs in progress when [`Costs::disk_sync_busy`] is measured.
 const BUSY_SYNCS: u64 = 3;
 
-/// What threads do.
+/// A unit of work for a thread.
 pub(super) enum Job {
     /// A client makes a post for a node.
     Client { node: usize, post: Box<Trx> },
     /// A node's API takes a post.
     Api { node: usize, life: u64, post: Box<Trx> },
-    /// A packet goes out.
+    /// The network thread sends a packet.
     Send { from: usize, life: u64, to: usize, packet: Rc<Packet> },
-    /// A packet comes in.
+    /// The network thread receives a packet.
     Receive { from: usize, to: usize, life: u64, packet: Rc<Packet> },
-    /// Its signatures are checked.
+    /// A verifier checks a packet's signatures.
     Verify {
         from: usize,
         to: usize,
         life: u64,
         packet: Rc<Packet>,
-        /// The receiver's head when it came, if that is behind.
+        /// The receiver's head when the packet arrived, if it was catching up.
         behind: Option<BlockId>,
-        /// How many threads are at it still.
+        /// Number of verifiers that are still working on the packet.
         left: Rc<Cell<usize>>,
     },
     /// The group's thread takes a turn.
     Turn { node: usize, life: u64 },
-    /// A thread for network, API or client has slept; what waking it costs.
+    /// A network, API or client thread wakes up, at this cost in ns.
     Awake(u64),
-    /// An end of a link that a node dials does its part of a round trip: `other`'s, if it accepts.
+    /// One end handles a round trip of the handshake that `node` has begun: `other` if `accepts`,
+    /// else `node`.
     Link { node: usize, life: u64, other: usize, trip: u64, accepts: bool },
-    /// The network's thread sets timers for gossip, which wakes who keeps them.
+    /// The network thread sets gossip timers, which wakes the timer thread.
     Timers,
-    /// What a node does by itself.
+    /// A node's periodic background work.
     Upkeep,
-    /// The client asks the first node whether there is a block.
+    /// The client polls the first node for its head.
     Look,
-    /// That node answers.
+    /// The first node answers that poll.
     Looked,
 }
 
 pub(super) enum Event {
-    /// What a core does may be over.
+    /// A core's time slice ends, unless it was preempted.
     Slice {
         processor: usize,
         slice: u64,
@@ -104,8 +105,8 @@ pub(super) enum Event {
         node: usize,
         other: usize,
     },
-    /// What an end of a link that a node dials has said in this round trip arrives at the other: at
-    /// `other`'s, if that accepts.
+    /// A message of the handshake that `node` has begun arrives: at `other` if `accepts`, else at
+    /// `node`.
     Link {
         node: usize,
         life: u64,
@@ -127,11 +128,11 @@ pub(super) enum Event {
     Seen {
         ids: Vec<TrxId>,
     },
-    /// A node does what it does by itself.
+    /// A node's background work is due.
     Upkeep {
         node: usize,
     },
-    /// The client looks for a block.
+    /// The client's next poll for the head is due.
     Look,
 }
 
@@ -145,33 +146,34 @@ pub(super) struct Node {
     pub views: Vec<Arc<View>>,
     pub wake: Option<Time>,
     pub inbox: Vec<Input<Message>>,
-    /// What the group's thread will need for the inbox, ns.
+    /// The processor time that the inbox will cost the group's thread, in ns.
     pub price: u64,
-    /// A turn has been asked for and not begun.
+    /// Whether a turn is queued and has not begun.
     pub asked: bool,
-    /// By kind of threads, whether the last job found them asleep.
+    /// For each thread pool, whether its last job found it asleep.
     pub asleep: [bool; POOLS],
-    /// What the turn in progress will release, and how often its disk syncs.
+    /// The output of the turn in progress, and its number of disk syncs.
     pub turn: Option<(Turn, u64)>,
-    /// How often it was started.
+    /// Its incarnation. Each start and crash raises it, which voids older jobs.
     pub life: u64,
-    /// When its line has carried everything given to it.
+    /// When its uplink will have sent all queued bytes.
     pub line_free: u64,
     /// When its last packet to each other node arrives there.
     pub arrivals: Vec<u64>,
     pub sent_bytes: u64,
-    /// Of that, what it handed its transports.
+    /// The part of `sent_bytes` that the node has handed to its transports.
     pub handed_bytes: u64,
     pub head: BlockId,
-    /// That, while it fetches blocks.
+    /// Its head while it is catching up; otherwise `None`.
     pub behind: Option<BlockId>,
-    /// By the other node.
+    /// Its links, indexed by the other node.
     pub links: Vec<Link>,
-    /// Trxs that it has checked since it came back; `None` if it was never away: it was given all.
+    /// The trxs that it has verified since its restart. `None` if it never crashed, and so has seen
+    /// all.
     pub checked: Option<BTreeSet<TrxId>>,
 }
 
-/// All nodes, and the time.
+/// The nodes, the event queue and the virtual clock.
 pub(super) struct Engine {
     pub conditions: Conditions,
     pub costs: Costs,
@@ -190,13 +192,13 @@ pub(super) struct Engine {
     tickets: u64,
     /// Posts whose acceptance is awaited, with the node asked.
     pub asked: BTreeMap<u64, (usize, Box<Trx>)>,
-    /// Ends of the syncs under way on a disk that all share.
+    /// End times of the syncs in progress on the shared disk.
     syncs: Vec<u64>,
-    /// When the first node had each block final, and how many trxs it has.
+    /// For each block, when it became final on the first node, and its number of trxs.
     pub blocks: Vec<(u64, usize)>,
 }
 
-/// What an engine is made of.
+/// The arguments of [`Engine::new`].
 pub(super) struct Parts {
     pub conditions: Conditions,
     pub costs: Costs,
@@ -211,20 +213,21 @@ pub(super) struct Parts {
 /// A pool of a node's threads.
 #[derive(Clone, Copy)]
 pub(super) enum Threads {
-    /// Network.
+    /// The network thread.
     Network,
-    /// API.
+    /// The API thread.
     Api,
-    /// Those that verify.
+    /// The threads that verify signatures.
     Verifiers,
-    /// The group's.
+    /// The group's thread.
     Group,
 }
 
+/// Number of thread pools of a node: one for each of [`Threads`].
 pub(super) const POOLS: usize = 4;
 
 impl Engine {
-    /// Everything off.
+    /// An engine whose nodes are not started yet.
     pub fn new(parts: Parts) -> Self {
         let Parts { conditions, costs, cores, descriptor, members, stage, load, seed } = parts;
         let count = members.len();
@@ -286,7 +289,7 @@ impl Engine {
         }
     }
 
-    /// What clocks show.
+    /// The current time on the nodes' clocks.
     pub fn clock(&self) -> Time {
         Time(BEGIN_MS + self.now / 1_000)
     }
@@ -295,7 +298,8 @@ impl Engine {
         self.queue.push(time.max(self.now), event);
     }
 
-    /// Lets things happen until `end` or until `done` says so; whether it said so.
+    /// Processes events until the time `end`, a violation, or until `done` holds. Returns `true`
+    /// only in the last case.
     pub fn run_until(&mut self, end: u64, mut done: impl FnMut(&Self) -> bool) -> bool {
         while let Some(next) = self.queue.next_time() {
             if next > end || self.violation.is_some() {
@@ -392,7 +396,7 @@ impl Engine {
         self.run_cores(processor);
     }
 
-    /// A thread that waits for the network costs more to wake than one that another thread wakes.
+    /// Queues a job, preceded by a wake-up that costs `price` if the pool is idle.
     fn push_awake(&mut self, processor: usize, pool: usize, price: u64, job: Job) {
         let cores = &self.processors[processor];
         if cores.is_idle(pool) {
@@ -401,14 +405,13 @@ impl Engine {
         self.processors[processor].push(self.now, pool, job);
     }
 
-    /// What a job for a thread that verifies, or the group's, costs more if it found nobody awake: the
-    /// caches have been somebody else's meanwhile.
+    /// The extra cost of cold caches, if the last job found this verifier or group thread asleep.
     fn roused(&mut self, node: usize, threads: Threads) -> u64 {
         let asleep = std::mem::take(&mut self.nodes[node].asleep[threads as usize]);
         u64::from(asleep) * self.costs.thread_alone
     }
 
-    /// A node gossips: with nothing else to do its network's thread wakes another one for its timers.
+    /// Charges for gossip timers if the node's network thread is idle.
     pub fn set_timers(&mut self, node: usize) {
         let (processor, pool) = self.place(node, Threads::Network);
         let cores = &self.processors[processor];
@@ -417,19 +420,19 @@ impl Engine {
         }
     }
 
-    /// The pool of the load; only where it shares a machine with the nodes.
+    /// The client's thread pool, which exists only if it shares a machine with the nodes.
     pub const fn client_pool(&self) -> usize {
         self.nodes.len() * POOLS
     }
 
-    /// Gives the load a job.
+    /// Queues a job for the client.
     pub fn push_client(&mut self, job: Job) {
         let pool = self.client_pool();
         self.push_awake(0, pool, self.costs.client_alone, job);
         self.run_cores(0);
     }
 
-    /// Gives a pool a job that wakes nobody, or has that in its price.
+    /// Queues a job without charging for a wake-up.
     pub fn push_to(&mut self, processor: usize, pool: usize, job: Job) {
         self.processors[processor].push(self.now, pool, job);
         self.run_cores(processor);
@@ -446,7 +449,7 @@ impl Engine {
         }
     }
 
-    /// A job has a core for the first time: what it costs.
+    /// Starts a job when it first gets a core, and returns its cost in ns.
     fn begin(&mut self, job: &Job) -> u64 {
         match job {
             Job::Client { .. } => self.costs.client_post,
@@ -473,13 +476,13 @@ impl Engine {
         }
     }
 
-    /// A job is done.
+    /// Applies the effects of a finished job.
     fn complete(&mut self, (processor, pool): (usize, usize), stint: u64, job: Job) {
         match job {
             Job::Turn { node, life } => {
                 let waits = self.wait_for_disk(node, life);
                 if waits {
-                    // Its thread is held up, so the pool does not go on yet.
+                    // The thread blocks on the disk, so it takes no other job yet.
                     return self.processors[processor].block();
                 }
             }
@@ -524,7 +527,7 @@ impl Engine {
         self.processors[processor].finish(self.now, pool, stint);
     }
 
-    /// Puts something into a node's inbox, which costs its group's thread `price` ns.
+    /// Adds an input to a node's inbox. It will cost the group's thread `price` ns.
     pub fn give(&mut self, at: usize, input: Input<Message>, price: u64) {
         let node = &mut self.nodes[at];
         if node.driver.is_some() {
@@ -543,7 +546,7 @@ impl Engine {
         }
     }
 
-    /// A turn has been computed; whether its thread now waits for the disk.
+    /// Starts the syncs of a computed turn. Returns whether its thread must wait for them.
     fn wait_for_disk(&mut self, at: usize, life: u64) -> bool {
         if self.nodes[at].life != life {
             return false;
@@ -565,7 +568,7 @@ impl Engine {
         true
     }
 
-    /// What a turn wrote is durable: what it said leaves, and its thread goes on.
+    /// Releases the output of a turn that has become durable, and unblocks its thread.
     fn release(&mut self, at: usize, life: u64) {
         self.dispatch(at, life);
         let (processor, pool) = self.place(at, Threads::Group);
@@ -574,7 +577,7 @@ impl Engine {
         self.run_cores(processor);
     }
 
-    /// After a turn: whether there is more to do at once.
+    /// Queues another turn if inputs are waiting or a timer is due.
     fn look_again(&mut self, at: usize) {
         let now = self.clock();
         let node = &self.nodes[at];
@@ -645,12 +648,12 @@ impl Engine {
     }
 }
 
-/// A node as a replica names it.
+/// The peer reference by which replicas know a node.
 pub(super) fn peer(node: usize) -> PeerRef {
     PeerRef(Arc::from((node as u64).to_be_bytes().as_slice()))
 }
 
-/// The node of such a name.
+/// The inverse of [`peer`].
 pub(super) fn node_of(peer: &PeerRef) -> usize {
     let bytes: [u8; 8] = peer.0.as_ref().try_into().expect("made by `peer`");
     u64::from_be_bytes(bytes) as usize

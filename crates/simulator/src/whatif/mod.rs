@@ -1,27 +1,27 @@
-//! What if: how a committee would perform that nobody has set up.
+//! Capacity planning: predicts the performance of a committee without deploying it.
 //!
-//! Whole replicas order real trxs on virtual time. Threshold cryptography is stood in for by keyed
-//! hashes; what it and everything else would cost is charged by a table measured on a machine. The
-//! same table and the same seed give the same prediction.
+//! Real replicas order real trxs on virtual time, with keyed hashes in place of threshold
+//! cryptography. The model charges each operation by a cost table that was measured on a machine.
+//! The same table and seed give the same prediction.
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | [`conditions`] | round-trip times, lines |
-//! | [`costs`] | the table |
-//! | [`operations`] | measuring it, with a clock that the caller lends |
+//! | [`conditions`] | round-trip times and bandwidth |
+//! | [`costs`] | the cost table |
+//! | [`operations`] | measures the table with the caller's clock |
 //! | `processor` | cores and threads |
-//! | `stage` | a group whose committee is there |
-//! | `engine` | nodes and time |
+//! | `stage` | sets up a group with a ready-made committee |
+//! | `engine` | the nodes and the event loop |
 //! | `turns` | a turn of a group's thread, and what it costs |
-//! | `packets` | what travels |
-//! | `links` | nodes that come back |
+//! | `packets` | sending and verifying packets |
+//! | `links` | crashes, restarts and reconnections |
 //! | `load` | clients |
-//! | `upkeep` | what goes on without load |
+//! | `upkeep` | background work |
 //!
 //! # What is not in the model
-//! Loss, congestion and slow start of TCP; the line in (only the line out is limited); gossip that
-//! comes twice (among members who are all connected nobody passes it on); pauses of the operating system; lookups that need
-//! more than one answer.
+//! TCP loss, congestion and slow start; limits on incoming bandwidth; duplicate gossip (fully
+//! connected members do not forward it); pauses of the operating system; lookups that need more
+//! than one request.
 
 pub mod conditions;
 pub mod costs;
@@ -63,29 +63,30 @@ use load::{Load, WATCH_US};
 pub(crate) type Core = HoneyBadger<KeyedGeneration>;
 pub(crate) type Message = HoneyBadgerMessage;
 
+/// One millisecond on the engine's clock, which counts microseconds.
 const MS: u64 = 1_000;
 const SECOND: u64 = 1_000_000;
-/// When clients begin to post: all nodes have heard of each other.
+/// Time before the clients start, in ms, in which the nodes exchange their first messages.
 const QUIET_MS: u64 = 300;
-/// Bound on the virtual time between two blocks.
+/// Virtual seconds without a block after which the prediction fails.
 const STUCK_S: u64 = 600;
-/// Shortest time that a crashed node is down.
+/// Minimum downtime of a crashed node, in ms, as in the load benchmark.
 const DOWN_MS: u64 = 3_000;
-/// Crashes that a prediction is the mean of.
+/// Number of crashes, spread over a block interval, whose results are averaged.
 const CRASHES: u64 = 4;
 
 /// What to predict.
 #[derive(Clone, Debug)]
 pub struct Scenario {
-    /// Producers.
+    /// Number of producers.
     pub nodes: usize,
     /// The network between them.
     pub conditions: Conditions,
     /// Cores of each node, or of the one machine that all share.
     pub cores: usize,
-    /// What everything costs.
+    /// The cost table.
     pub costs: Costs,
-    /// How much is posted.
+    /// The offered load.
     pub demand: Demand,
     /// Payload of each post in bytes.
     pub trx_bytes: usize,
@@ -97,41 +98,41 @@ pub struct Scenario {
     pub blocks: usize,
     /// Whether a node crashes and comes back after the measurement.
     pub crash: bool,
-    /// Seed of everything that is drawn.
+    /// Seed of the random generators.
     pub seed: u64,
 }
 
-/// What a crash of one node does.
+/// The effect of one node's crash.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Recovery {
-    /// How long the node was down, ms, with the start of its process.
+    /// The node's downtime including the start of its process, in ms.
     pub down_ms: f64,
     /// Longest time without a block from the crash on, ms.
     pub gap_ms: f64,
-    /// From the moment when its API answers, and it has no links yet, until it has the head that the
-    /// others have then, ms. On one machine as a client sees it that looks every 10 ms.
+    /// Time from when its API answers until it reaches the head that the others had at that moment,
+    /// in ms. It includes reconnecting and, on one machine, the client's polling every 10 ms.
     pub catch_up_ms: f64,
 }
 
 /// Processor time of a kind of thread.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Used {
-    /// The kind.
+    /// The kind of thread.
     pub kind: &'static str,
-    /// Of a core, in percent: of each node on average, or of the client.
+    /// Percent of a core: the average per node, or the client's own.
     pub percent: f64,
 }
 
-/// How a committee performs.
+/// The predicted performance of a committee.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Prediction {
-    /// Producers.
+    /// Number of producers.
     pub nodes: usize,
-    /// Producers that may fail in any way.
+    /// Number of Byzantine producers that it tolerates.
     pub tolerated: usize,
-    /// Posts under way at any time, if that was asked for.
+    /// Number of posts in flight, for a closed loop.
     pub under_way: Option<usize>,
-    /// Posts a second, if that was asked for.
+    /// Posts per second, for an open loop.
     pub rate: Option<u64>,
     /// Blocks measured.
     pub blocks: usize,
@@ -143,31 +144,31 @@ pub struct Prediction {
     pub trx_per_block: f64,
     /// Time from block to block, on average, ms.
     pub block_ms: f64,
-    /// From a post to its client's seeing it in a block, ms: median.
+    /// Median time from a post until its client sees it in a block, in ms.
     pub latency_p50_ms: f64,
-    /// And 99th percentile.
+    /// The 99th percentile of that time, in ms.
     pub latency_p99_ms: f64,
-    /// What a node sends, in Mbit/s: average of all nodes.
+    /// Average outgoing traffic of a node, in Mbit/s.
     pub sent_mbit: f64,
-    /// And the node that sends most.
+    /// Outgoing traffic of the busiest node, in Mbit/s.
     pub sent_mbit_most: f64,
-    /// What a node hands its transports, in Mbit/s: without what TCP, IP and Ethernet put around it,
-    /// so that it can be compared with what a node counts. Average of all nodes.
+    /// As `sent_mbit`, without TCP, IP and Ethernet headers, and so comparable with a node's
+    /// metrics.
     pub handed_mbit: f64,
     /// Share of their cores that the nodes (and, on one machine, the clients) use, in percent.
     pub busy_percent: f64,
-    /// What uses how much of a core.
+    /// Processor use by kind of thread.
     pub threads: Vec<Used>,
-    /// Posts refused for a full pool and made again.
+    /// Number of times that a node has refused a post.
     pub refused: u64,
-    /// What a crash of one node does, if that was asked for.
+    /// The effect of a crash, if the scenario includes one.
     pub recovery: Option<Recovery>,
 }
 
 /// Why there is no prediction.
 #[derive(Clone, PartialEq, Debug, thiserror::Error)]
 pub enum WhatIfError {
-    /// So many producers cannot be simulated.
+    /// The number of producers is out of range.
     #[error("nodes: {0} is not between 4 and 100")]
     Nodes(usize),
     /// A number must not be zero.
@@ -176,15 +177,15 @@ pub enum WhatIfError {
     /// The network's description is wrong.
     #[error(transparent)]
     Conditions(#[from] ConditionsError),
-    /// The table of costs does not fit.
+    /// The cost table does not match the scenario.
     #[error(transparent)]
     Costs(#[from] CostsError),
     /// No block for ten virtual minutes.
     #[error("{nodes} producers: no block for {STUCK_S} virtual seconds after {blocks} blocks")]
     Stuck {
-        /// Producers.
+        /// Number of producers.
         nodes: usize,
-        /// Blocks before.
+        /// Number of blocks before the group stalled.
         blocks: usize,
     },
     /// A property did not hold: a bug.
@@ -192,7 +193,7 @@ pub enum WhatIfError {
     Violation {
         /// The property.
         property: &'static str,
-        /// What was seen.
+        /// A description of the violation.
         detail: String,
     },
 }
@@ -279,13 +280,14 @@ pub(crate) fn descriptor(owner: &MemberKey, rng: &mut ChaCha20Rng) -> GroupDescr
 /// node has.
 ///
 /// # Errors
-/// [`WhatIfError`].
+/// [`WhatIfError`] if the scenario is invalid, the group stalls or a property fails.
 pub fn predict(
     scenario: &Scenario,
     mut progress: impl FnMut(usize),
 ) -> Result<Prediction, WhatIfError> {
     scenario.check()?;
-    // All members live in this thread, and checking costs what the table says.
+    // All members run in this thread, so they need not verify each other's signatures. The table
+    // charges for that.
     let _memory = made::remember();
     let mut engine = scenario.engine();
     for node in 0..scenario.nodes {
@@ -307,7 +309,7 @@ pub fn predict(
     Ok(prediction)
 }
 
-/// Goes on until the first node has so many blocks.
+/// Runs until the first node has `count` blocks.
 fn until_blocks(
     engine: &mut Engine,
     count: usize,
@@ -335,13 +337,13 @@ fn holds(engine: &Engine) -> Result<(), WhatIfError> {
     }
 }
 
-/// Where everything stands when a measurement begins.
+/// The engine's counters at the start or end of a measurement.
 struct Mark {
     now: u64,
     blocks: usize,
     sent: Vec<u64>,
     handed: u64,
-    /// By kind of thread, the client last.
+    /// Processor time by kind of thread, the client last.
     used: Vec<u64>,
 }
 
@@ -413,8 +415,8 @@ fn threads(used: &[u64], us: f64, nodes: usize) -> Vec<Used> {
     KINDS.iter().zip(used).map(of).collect()
 }
 
-/// The last node crashes and comes back, at some moments between two blocks: what it misses depends
-/// on that, and nobody chooses it. The mean of all.
+/// Crashes the last node at several points of the block interval and averages the results, because
+/// the point determines what the node misses.
 fn crash(
     engine: &mut Engine,
     prediction: &Prediction,
@@ -423,7 +425,7 @@ fn crash(
     let block = (prediction.block_ms as u64 * MS).max(1);
     let mut sum = Recovery { down_ms: 0.0, gap_ms: 0.0, catch_up_ms: 0.0 };
     for phase in 0..CRASHES {
-        // Two blocks, so that the one that came back takes part again.
+        // Wait two blocks, so that the restarted node takes part again.
         until_blocks(engine, engine.blocks.len() + 2, progress)?;
         let moment = engine.now + block * (2 * phase + 1) / (2 * CRASHES);
         engine.run_until(moment, |_| false);
@@ -477,7 +479,7 @@ fn crash_once(
     Ok(Recovery { down_ms: ms(back - crashed), gap_ms: ms(gap), catch_up_ms: ms(catch_up) })
 }
 
-/// Two digits behind the point are more than a prediction is worth.
+/// Rounds to two decimal places. The model is no more precise.
 fn round(value: f64) -> f64 {
     (value * 100.0).round() / 100.0
 }

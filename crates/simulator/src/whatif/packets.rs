@@ -14,8 +14,9 @@ use super::Message;
 use super::costs::Costs;
 use super::engine::{Engine, Event, Job, Threads, node_of, peer};
 
-/// The payload of one TCP segment and its Ethernet, IP and TCP headers, in bytes.
+/// Payload of one TCP segment at an MTU of 1,500, in bytes.
 const SEGMENT: u64 = 1_448;
+/// The Ethernet, IP and TCP headers of a segment, in bytes.
 const SEGMENT_OVERHEAD: u64 = 66;
 /// Overhead of a packet on a stream, in bytes: header with the group (21), yamux (12), Noise (18).
 const STREAM_OVERHEAD: u64 = 51;

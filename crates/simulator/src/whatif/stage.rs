@@ -1,8 +1,7 @@
-//! A group as if its committee had been formed already.
+//! Sets up a group whose committee already exists.
 //!
-//! Forming a committee costs the square of its size in messages of its own, and what is asked here
-//! is how it orders. So each node is opened in a view that nobody decided: the keys are made as in
-//! a key generation that went well, in one place.
+//! Forming a committee takes a quadratic number of messages and is not what the model predicts. So
+//! each node opens in a ready-made view, with keys from a key generation that runs locally.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +31,7 @@ use crate::whatif::{Core, open_store};
 /// A note of a journal.
 type Note = (Topic, Vec<u8>, Arc<[u8]>);
 
-/// What every node of a group is opened with.
+/// The initial data of all nodes of a group.
 pub(crate) struct Stage<K> {
     /// Notes that hold the genesis documents.
     pub notes: Vec<Note>,
@@ -99,7 +98,7 @@ pub(crate) fn view(
     }
 }
 
-/// Sets the stage for a group whose owner is the first member.
+/// Creates the initial data of a group whose owner is the first member.
 ///
 /// # Panics
 /// If the owner's node cannot make its genesis documents on an empty disk.

@@ -14,11 +14,11 @@ use super::costs::Costs;
 use super::engine::{Engine, Threads};
 use crate::disk::Wear;
 
-/// Inputs a group's thread takes in one turn, as in the node.
+/// Maximum number of inputs in one turn, as in the node.
 const TURN_INPUTS: usize = 4_096;
 
 impl Engine {
-    /// Takes a turn with what is in the inbox; what it costs.
+    /// Takes a turn with the inputs in the inbox, and returns its cost in ns.
     pub fn turn(&mut self, at: usize) -> u64 {
         let now = self.clock();
         let (processor, _) = self.place(at, Threads::Group);
@@ -28,7 +28,7 @@ impl Engine {
         let Some(driver) = &mut node.driver else { return 0 };
         let taken = node.inbox.len().min(TURN_INPUTS);
         let mut inputs: Vec<_> = node.inbox.drain(..taken).collect();
-        // A turn that leaves something takes its share of the price.
+        // A turn that takes part of the inbox pays a proportional part of its cost.
         let price = if node.inbox.is_empty() {
             node.price
         } else {
@@ -68,7 +68,8 @@ impl Engine {
             + Costs::bytes(costs.open_kib, work.opened_bytes)
     }
 
-    /// What a turn did by its own account: shards, votes, frames signed.
+    /// The cost of the erasure coding, votes and frame signatures that a turn's trace and outputs
+    /// show.
     fn said(&self, turn: &Turn) -> u64 {
         let mut cost = 0;
         for trace in &turn.trace {
@@ -94,7 +95,7 @@ impl Engine {
     }
 }
 
-/// Blocks that others have sent, and that may be applied.
+/// The ids of the blocks that other nodes have sent in these inputs.
 fn offered(inputs: &[Input<Message>]) -> BTreeSet<BlockId> {
     let blocks = inputs.iter().filter_map(|input| match input {
         Input::Inbound(_, Inbound::Blocks(blocks)) => Some(blocks),
@@ -104,7 +105,7 @@ fn offered(inputs: &[Input<Message>]) -> BTreeSet<BlockId> {
     headers.map(|header| header.id).collect()
 }
 
-/// Trxs in those that a turn has made final and not decided itself.
+/// Number of trxs in the received blocks that a turn has applied without deciding them itself.
 fn fetched(turn: &Turn, offered: &BTreeSet<BlockId>) -> u64 {
     let decided = |block: &Block| {
         let said = format!("block {} of ", block.header.id);
@@ -122,7 +123,7 @@ fn fetched(turn: &Turn, offered: &BTreeSet<BlockId>) -> u64 {
     count
 }
 
-/// Trxs in the blocks that a turn made final whose signatures the node had not checked before.
+/// Number of trxs in a turn's final blocks whose signatures the node had not verified before.
 fn unchecked(turn: &Turn, checked: Option<&BTreeSet<TrxId>>) -> u64 {
     let Some(checked) = checked else { return 0 };
     let mut count = 0;

@@ -1,16 +1,16 @@
-//! Signed Raft in a world: whole members over their real ledger files, operators that change the
-//! members, clients that wait for their answers and try again elsewhere. Nobody lies here.
+//! Simulates signed Raft: real members over real ledger files, an operator that changes the
+//! membership, and clients that retry on other nodes. No member is Byzantine.
 //!
-//! | module | what it tells |
+//! | module | job |
 //! |---|---|
-//! | `clients` | sessions of clients: what they want, and when they ask again |
-//! | `disaster` | the group is lost but for one disk, and recovered |
+//! | `clients` | the requests, sessions and retries of clients |
+//! | `disaster` | checks a recovery from one disk at the end of every seed |
 //! | `founder` | a group has grown and loses its leader as soon as a node reports the growth |
-//! | `harm` | what a disk may suffer, and which node is lost with it |
+//! | `harm` | disk damage and the loss of nodes |
 //! | `main_group` | the group as the main group of a parallel chain |
-//! | `members` | members: opened, given what arrives, heard |
-//! | `operator` | members added, removed, replaced |
-//! | `second_life` | the group is lost but for one disk, recovered, and goes on |
+//! | `members` | opens members and handles their inputs and outputs |
+//! | `operator` | adds, removes and replaces members |
+//! | `second_life` | recovers the group from one disk and runs all phases again |
 //! | `story` | the phases of a seed |
 
 mod clients;
@@ -56,15 +56,15 @@ use crate::faults::Harm;
 /// A world of signed Raft.
 pub type CftWorld = World<Cft>;
 
-/// What is played.
+/// The simulator's state for a signed-Raft group.
 pub struct Cft {
     group: GroupId,
     config: Config,
     secret: LedgerSecret,
     kind: Kind,
-    /// What the first node entered the service with.
+    /// The service secrets of the first node.
     service: ServiceSecrets,
-    /// The number of the keys of the first machine's node.
+    /// The number from which machine 0 derives its keys. The other machines count on from it.
     first_keys: u64,
     second_life: SecondLife,
     /// How many ms after the growth of the group the leader is lost; `None` if this seed does not lose it.
@@ -76,15 +76,15 @@ pub struct Cft {
     history: History,
     clients: Vec<clients::Client>,
     operator: operator::Operator,
-    /// Who waits for an answer, and at which machine.
+    /// The unanswered commands by ticket, each with its sender and machine.
     asked: BTreeMap<u64, (Asker, usize)>,
-    /// Operations that clients have begun.
+    /// Number of operations that clients have begun.
     begun: usize,
-    /// Operations that were begun before the group was recovered.
+    /// Number of operations that began before the group was recovered.
     former_begun: usize,
 }
 
-/// Who asked for something.
+/// The sender of a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Asker {
     /// A client: its number, the operation and the attempt.
@@ -95,34 +95,34 @@ enum Asker {
     Chain,
 }
 
-/// What happens beside what happens in every world.
+/// The events specific to signed Raft.
 pub enum CftHappening {
-    /// A client does something.
+    /// A client begins or retries an operation.
     Client {
-        /// Which one.
+        /// The client's index.
         client: usize,
     },
-    /// A client has waited long enough.
+    /// A client's request times out.
     Patience {
-        /// For this answer.
+        /// The request's ticket.
         ticket: u64,
     },
-    /// The operator does something.
+    /// The operator checks the membership and may change it.
     Operate,
 }
 
-/// What is known of a place beside its member.
+/// The simulator's own data about a member.
 #[derive(Default)]
 pub struct Record {
-    /// What the node's keystore has: what it was admitted with.
+    /// The secrets from its admission, which a real node keeps in its keystore.
     admission: Option<Admission>,
-    /// It has said that it must not go on.
+    /// Why the member has stopped itself, if it has.
     stopped: Option<String>,
     /// Its last turn could not be made durable.
     stalled: bool,
 }
 
-/// What is known of a machine.
+/// The condition of a machine's disk.
 #[derive(Default)]
 pub struct Health {
     /// Its disk is lost, and its node with it.
@@ -130,12 +130,13 @@ pub struct Health {
     /// Its disk may not have everything that its node wrote. The node runs on until it notices or
     /// is stopped.
     damaged: bool,
-    /// While writes may go astray, and nothing else has happened to it: those that had before.
+    /// The number of misdirected writes before the current fault began. `None` if writes are not
+    /// being misdirected, or the disk has other damage.
     strays: Option<usize>,
 }
 
 impl Health {
-    /// Its node has what it wrote.
+    /// Whether the disk has everything that the node has written.
     const fn is_good(&self) -> bool {
         !self.gone && !self.damaged
     }
@@ -217,21 +218,21 @@ impl Cft {
 }
 
 impl Cft {
-    /// The number of the keys of a machine's node.
+    /// The number from which a machine's node derives its keys.
     const fn keys_of(&self, machine: usize) -> u64 {
         self.first_keys + machine as u64
     }
 }
 
-/// What nobody waits for is put off for so long at most.
+/// How long a member may defer a write that no client waits for, in ms.
 const PUT_OFF_MS: u64 = 3;
 
-/// A member's protocol, if it is a member yet.
+/// A node's Raft state; `None` while it is still joining.
 fn raft_of(driver: &CftDriver<NodeKeys, Watched<FaultyDisk>>) -> Option<&Raft> {
     driver.member().map(|member| member.raft_state())
 }
 
-/// The node with keys of this number.
+/// The id of the node whose keys are derived from `number`.
 fn id_of(kind: Kind, number: u64) -> NodeId {
     NodeId(kind.keys(number).node().0)
 }
@@ -248,7 +249,8 @@ impl Play for Cft {
     /// Packets are not signed; the links that carry them are authenticated.
     const LINKS_NOTICE: bool = true;
 
-    /// Links are streams, on which nothing comes twice. The protocol itself bears it, though.
+    /// Links are streams and never duplicate packets. Only Raft messages are duplicated, because
+    /// Raft must tolerate that.
     fn repeats(packet: &Packet<Self::Checked>) -> bool {
         matches!(members::said(packet), Ok((_, Said::Raft { .. })))
     }

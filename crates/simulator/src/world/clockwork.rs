@@ -1,4 +1,4 @@
-//! Virtual time: what happens when, and to whom.
+//! The event queue and the machines' clocks.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,8 @@ use quorate_consensus::core::Time;
 use super::play::Play;
 use super::{BEGIN, Happening, MS, Place, World, peer};
 
-/// Rounds of turns that one moment may have. A message takes time, so only a member that asks again and again
-/// for its next turn at once has more.
+/// Maximum number of rounds of turns at one virtual instant. Messages take time, so only a member
+/// that keeps asking for an immediate wake-up exceeds it.
 const ROUNDS_OF_A_MOMENT: u32 = 10_000;
 
 /// A machine's clock against the world's: `shown = now + ahead + (now - since) * ppm / 10^6`.
@@ -20,14 +20,14 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    /// What it shows at `now`: both in microseconds since the world's beginning.
+    /// The clock's reading at the world's time `now`. Both are microseconds from the start.
     fn shows(&self, now: u64) -> u64 {
         let drift = (now - self.since) as i64 / 1_000_000 * self.ppm
             + (now - self.since) as i64 % 1_000_000 * self.ppm / 1_000_000;
         now.saturating_add_signed(self.ahead + drift)
     }
 
-    /// A moment at which it shows at least `shown`, at most a little later than the first.
+    /// The world's time at which the clock reaches `shown`, rounded up.
     fn moment(&self, shown: u64, now: u64) -> u64 {
         let missing = shown.saturating_sub(self.shows(now));
         let rate = (1_000_000 + self.ppm) as u64;
@@ -54,7 +54,8 @@ impl<P: Play> World<P> {
         self.at(self.now + ms * MS, happening);
     }
 
-    /// Lets things happen until `end` or until `done` says so; whether it said so.
+    /// Processes events until the time `end`, a violation, or until `done` holds. Returns `true`
+    /// only in the last case.
     pub(super) fn run_until(&mut self, end: u64, mut done: impl FnMut(&mut Self) -> bool) -> bool {
         let mut rounds = 0;
         while let Some(next) = self.queue.next_time() {
@@ -123,7 +124,7 @@ impl<P: Play> World<P> {
         }
     }
 
-    /// Puts something into a place's inbox.
+    /// Adds an input to a member's inbox, unless its machine is down.
     pub(super) fn give(&mut self, place: Place, input: P::Input) {
         let seat = self.seat_mut(place);
         if seat.member.is_some() {
@@ -132,7 +133,7 @@ impl<P: Play> World<P> {
         }
     }
 
-    /// Lets a place take a turn with all its inbox, now or once it can.
+    /// Lets a member take a turn with its whole inbox, now or when it is no longer busy or paused.
     fn feed(&mut self, place: Place) {
         let machine = &mut self.nodes[place.node];
         let seat = &mut machine.seats[place.group];
@@ -149,7 +150,7 @@ impl<P: Play> World<P> {
         self.turn(place, inputs);
     }
 
-    /// What a machine's clock shows.
+    /// The current reading of a machine's clock.
     pub(super) fn clock(&self, node: usize) -> Time {
         Time(BEGIN + self.nodes[node].clock.shows(self.now) / MS)
     }
@@ -157,7 +158,7 @@ impl<P: Play> World<P> {
     pub(super) fn schedule_wake(&mut self, place: Place) {
         if let Some(wake) = self.seat(place).wake {
             let shown = wake.0.saturating_sub(BEGIN).saturating_mul(MS);
-            // A wish for the end of time needs no event.
+            // A wake-up in the far future means never, and needs no event.
             if shown < u64::MAX / 4 {
                 let moment = self.nodes[place.node].clock.moment(shown, self.now);
                 self.at(moment, Happening::Wake { place });

@@ -1,4 +1,4 @@
-//! How blows strike, and how everything heals.
+//! Injects the scheduled faults, and ends all faults after the fault phase.
 
 use rand::RngExt;
 
@@ -8,7 +8,7 @@ use crate::disk::DiskFaults;
 use crate::faults::{Harm, Misfortune, Outage};
 
 impl<P: Play> World<P> {
-    /// The faulty phase begins: the blows of the schedule will strike, and joiners come.
+    /// Queues the timed faults and the starts of the joiners.
     pub(super) fn schedule_blows(&mut self) {
         for blow in 0..self.plan.schedule.len() {
             self.in_ms(self.plan.schedule[blow].at_ms, Happening::Blow(blow));
@@ -19,7 +19,7 @@ impl<P: Play> World<P> {
         }
     }
 
-    /// Lets a blow of the schedule strike.
+    /// Injects the fault with this index in the schedule.
     pub(super) fn strike(&mut self, blow: usize) {
         if !self.faulty {
             return;
@@ -104,7 +104,7 @@ impl<P: Play> World<P> {
         }
     }
 
-    /// The faults end: everything works again, and what was down starts.
+    /// Ends all faults and starts the machines that are down.
     pub(super) fn heal(&mut self) {
         self.faulty = false;
         self.island.1 = 0;
@@ -140,7 +140,7 @@ impl<P: Play> World<P> {
         machine.sync_us = machine.usual_sync_us;
     }
 
-    /// After a change of its clock a machine's wishes come due at other moments.
+    /// Reschedules a machine's wake-ups after its clock has changed.
     pub(super) fn wake_all(&mut self, node: usize) {
         for group in 0..self.plan.groups {
             self.schedule_wake(Place { node, group });

@@ -1,4 +1,5 @@
-//! The network: loses, delays, doubles, spoils, holds back and cuts off.
+//! The simulated network, which drops, delays, duplicates, corrupts and reorders packets, and
+//! partitions nodes.
 
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
@@ -11,22 +12,22 @@ use rand::RngExt;
 use super::play::Play;
 use super::{Happening, MS, Place, World, node_of};
 
-/// Delay of a packet without faults, at most, in ms.
+/// Maximum delay of a packet without faults, in ms.
 const QUIET_DELAY_MS: u64 = 10;
 
-/// A machine's line out.
+/// A machine's uplink.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Line {
-    /// What it carries in a ms while it is narrow.
+    /// Its bandwidth while it is throttled.
     pub bytes_per_ms: u64,
-    /// Until when it is narrow.
+    /// When the throttling ends.
     pub until: u64,
-    /// When the last packet given to it is out.
+    /// When it will have sent all queued packets.
     free_at: u64,
 }
 
 impl Line {
-    /// When a packet of `len` bytes is out, given to it at `now`.
+    /// Queues `len` bytes at `now`, and returns when they will have been sent.
     fn carry(&mut self, len: usize, now: u64) -> u64 {
         if self.until <= now || self.bytes_per_ms == 0 {
             return now;
@@ -36,7 +37,7 @@ impl Line {
     }
 }
 
-/// A packet on its way to some receivers, with what has been found out about it.
+/// A packet in flight, with the cached result of decoding and verifying it.
 pub struct Packet<K> {
     content: wire::Packet,
     checked: RefCell<Option<K>>,
@@ -47,7 +48,8 @@ impl<K> Packet<K> {
         Rc::new(Self { content: content.into(), checked: RefCell::new(None) })
     }
 
-    /// This very packet among those that a turn has sent already, or a new one.
+    /// Returns the packet with this content from `sent`, or adds a new one, so that receivers share
+    /// its cache.
     pub(super) fn among(sent: &mut Vec<Rc<Self>>, content: impl Into<wire::Packet>) -> Rc<Self> {
         let content = content.into();
         if let Some(packet) = sent.iter().find(|packet| packet.content.is(&content)) {
@@ -58,22 +60,22 @@ impl<K> Packet<K> {
         packet
     }
 
-    /// Its bytes, signed now if nobody has asked for them before.
+    /// Its bytes. The packet is signed when they are first needed.
     pub(super) fn bytes(&self) -> &Arc<[u8]> {
         self.content.bytes()
     }
 
-    /// What it is a copy of.
+    /// The packet as its sender made it.
     pub(super) const fn content(&self) -> &wire::Packet {
         &self.content
     }
 
-    /// What has been found out about it.
+    /// The cached result of decoding and verifying it.
     pub(super) fn checked(&self) -> RefMut<'_, Option<K>> {
         self.checked.borrow_mut()
     }
 
-    /// A copy that is not byte for byte the same.
+    /// A copy whose bytes `alter` has changed.
     fn altered(&self, alter: impl FnOnce(&mut [u8])) -> Rc<Self> {
         let mut bytes = self.bytes().to_vec();
         alter(&mut bytes);
@@ -82,7 +84,7 @@ impl<K> Packet<K> {
 }
 
 impl<P: Play> World<P> {
-    /// Puts a packet on its ways.
+    /// Routes a packet to all machines that `to` addresses.
     pub(super) fn put(&mut self, from: Place, to: &Address, packet: &Rc<Packet<P::Checked>>) {
         let group = from.group;
         match to {

@@ -1,4 +1,4 @@
-//! Machines: started, fed, cut off from power.
+//! Starts and crashes machines, and runs their members' turns.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use super::{Happening, MS, Place, World};
 use crate::faults::{Harm, Outage};
 use crate::properties::limits;
 
-/// How long a machine whose disk failed while it started waits before it tries again.
+/// Delay before a machine retries a start that a disk error has interrupted, in ms.
 const START_AGAIN_MS: u64 = 500;
 
 impl fmt::Display for Place {
@@ -44,7 +44,7 @@ impl<P: Play> World<P> {
         }
     }
 
-    /// Its disk failed while it started: what was opened is closed again.
+    /// Aborts a start after a disk error, and schedules another attempt.
     fn start_later(&mut self, node: usize) {
         if self.violation.is_none() {
             let outage = Outage { fuse: None, back_after_ms: START_AGAIN_MS, harm: Harm::None };
@@ -52,7 +52,7 @@ impl<P: Play> World<P> {
         }
     }
 
-    /// The power goes now.
+    /// Cuts a machine's power now, and schedules its restart.
     pub(super) fn crash(&mut self, node: usize, outage: Outage) {
         P::stops(self, node);
         let machine = &mut self.nodes[node];
@@ -71,7 +71,7 @@ impl<P: Play> World<P> {
         self.in_ms(outage.back_after_ms, Happening::Restart { node });
     }
 
-    /// A place takes a turn. While its disk syncs, nothing leaves and the next turn waits.
+    /// Runs a member's turn. Its outputs and its next turn wait until its disk has synced.
     pub(super) fn turn(&mut self, place: Place, inputs: Vec<P::Input>) {
         let now = self.clock(place.node);
         let machine = &mut self.nodes[place.node];
@@ -81,7 +81,7 @@ impl<P: Play> World<P> {
         let (mut turn, wrote) = P::turn(member, &mut seat.env, inputs);
         P::left(self, place, &mut turn);
         if self.nodes[place.node].disk.is_dead() {
-            // What the turn would have said in the end never left the machine.
+            // The power failed during the turn, so its remaining outputs are lost.
             return self.power_is_cut(place.node);
         }
         let machine = &self.nodes[place.node];
@@ -96,7 +96,7 @@ impl<P: Play> World<P> {
         self.dispatch(place, turn);
     }
 
-    /// What a turn said leaves; then its machine does what nobody waits for.
+    /// Releases the outputs of a turn, then lets the member do its deferred writes.
     pub(super) fn dispatch(&mut self, place: Place, turn: P::Turn) {
         P::dispatch(self, place, turn);
         let machine = &mut self.nodes[place.node];
@@ -112,7 +112,7 @@ impl<P: Play> World<P> {
         }
     }
 
-    /// The fuse of its disk has burnt down.
+    /// Crashes a machine whose disk has reached its scheduled power loss.
     fn power_is_cut(&mut self, node: usize) {
         let outage = self.nodes[node].outage.take();
         self.counts.add("power_cut_in_a_turn");
@@ -121,7 +121,7 @@ impl<P: Play> World<P> {
         self.crash(node, outage);
     }
 
-    /// The buffers of a correct member, after a turn.
+    /// Checks a correct member's buffers against their limits.
     fn measure(&mut self, place: Place) {
         let machine = &self.nodes[place.node];
         let Some(member) = &machine.seats[place.group].member else { return };

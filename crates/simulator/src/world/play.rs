@@ -1,8 +1,7 @@
-//! What is played in a world: what sits on its machines, what their users do, what is checked.
+//! What the simulator must know about a protocol.
 //!
-//! The world knows machines, clocks, packets, disks and blows. Everything that only one protocol
-//! knows is behind [`Play`], and the world calls it with itself in hand: a play may do everything
-//! that a world can do.
+//! The world provides machines, clocks, packets, disks and faults. [`Play`] has everything that is
+//! specific to a protocol. Most of its hooks receive the whole world.
 
 use std::rc::Rc;
 
@@ -15,100 +14,100 @@ use super::network::Packet;
 use super::{Place, World};
 use crate::faults::Harm;
 
-/// What became of the attempt to start a machine.
+/// The result of starting a machine.
 pub enum Start<T> {
-    /// All its members are open; their first turns.
+    /// All its members have opened, with these first turns.
     Up(Vec<(Place, T)>),
-    /// Its disk fails: it is tried again later.
+    /// Its disk has failed, and the world will retry.
     Later,
-    /// It will never run again as what it was; its operators know.
+    /// The node is permanently lost, as the injected damage allows.
     Gone,
-    /// It should have started.
+    /// It has failed for this reason although it should start, which is a violation.
     Broken(String),
 }
 
-/// A protocol, seen from a world.
+/// The types and hooks through which the world runs a protocol.
 pub trait Play: Sized {
-    /// One group's member on one machine, with what it keeps on the disk.
+    /// One group's member on one machine, with its storage.
     type Member;
-    /// What a member is given.
+    /// An input of a member.
     type Input;
-    /// What a turn of a member gives the world.
+    /// The outputs of a member's turn.
     type Turn;
-    /// What happens beside what happens in every world.
+    /// The protocol's own events.
     type Happening;
-    /// What has been found out about a packet on its way.
+    /// The cached result of decoding and verifying a packet.
     type Checked;
-    /// What is known of a place beside its member.
+    /// The protocol's own data about each member.
     type Record: Default;
-    /// What is known of a machine beside what every machine has.
+    /// The protocol's record of the damage to each machine.
     type Health: Default;
 
-    /// Whether links notice that a packet was altered: then it never arrives.
+    /// Whether links detect corrupted packets and drop them.
     const LINKS_NOTICE: bool = false;
 
-    /// Whether a packet may come twice, or once more much later.
+    /// Whether the network may duplicate or replay this packet.
     fn repeats(_: &Packet<Self::Checked>) -> bool {
         true
     }
 
-    /// A wake-up asked for is due.
+    /// The input for a wake-up that is due.
     fn wake() -> Self::Input;
-    /// A peer is connected.
+    /// The input for a newly connected peer.
     fn connected(peer: PeerRef) -> Self::Input;
-    /// Makes a packet one of the next wire version.
+    /// Rewrites a packet's header to the next wire version.
     fn foreign(packet: &mut [u8]);
-    /// A member takes a turn; and whether it wrote to its disk.
+    /// Runs a member's turn. Also returns whether it wrote to its disk.
     fn turn(
         member: &mut Self::Member,
         env: &mut Env,
         inputs: Vec<Self::Input>,
     ) -> (Self::Turn, bool);
-    /// How full a member's buffers are.
+    /// Reports how full a member's buffers are.
     fn footprint(member: &Self::Member, into: &mut Footprint);
 
-    /// Opens everything on a machine that is about to start.
+    /// Opens all members of a machine that starts.
     fn open(world: &mut World<Self>, node: usize) -> Start<Self::Turn>;
-    /// A member has been opened; nothing of its first turn has left.
+    /// Runs after a member has opened, before the outputs of its first turn are released.
     fn opened(world: &mut World<Self>, place: Place, first: &Self::Turn);
-    /// A member has taken a turn, which its machine may not have survived: what left while the disk
-    /// was being written is on its way.
+    /// Sends the packets that a turn releases before its disk has synced. It runs even if the power
+    /// failed in the turn.
     fn left(_: &mut World<Self>, _place: Place, _turn: &mut Self::Turn) {}
-    /// A member has taken a turn and its machine has survived it; nothing else of it has left.
+    /// Runs after a turn that the machine has survived, before its other outputs are released.
     fn taken(_: &mut World<Self>, _place: Place, _turn: &Self::Turn) {}
     /// Sends what a turn released, and shows it to the checkers.
     fn dispatch(world: &mut World<Self>, place: Place, turn: Self::Turn);
-    /// What a member does after its turn has been dispatched, or, if it is `lazy`, later; when it wants
-    /// another one because of that.
+    /// Lets a member do the writes that follow a turn, which it may defer if `lazy`. Returns when
+    /// it needs a wake-up for them.
     fn settle(_: &mut Self::Member, _now: Time, _lazy: bool) -> Option<Time> {
         None
     }
-    /// A packet is there.
+    /// Delivers a packet to a member.
     fn arrive(world: &mut World<Self>, from: usize, to: Place, packet: &Rc<Packet<Self::Checked>>);
-    /// Something happens that this play has scheduled.
+    /// Handles one of the protocol's own events.
     fn happen(world: &mut World<Self>, happening: Self::Happening);
 
-    /// A machine is about to lose power.
+    /// Runs just before a machine loses power.
     fn stops(world: &mut World<Self>, node: usize);
-    /// A machine has lost power, and its disk has suffered what it had to suffer.
+    /// Runs after a power loss and the disk damage that comes with it.
     fn stopped(world: &mut World<Self>, node: usize);
-    /// Lets a disk suffer, if it may.
+    /// Damages a disk, if the protocol's fault model allows it.
     fn harm(world: &mut World<Self>, node: usize, harm: Harm);
-    /// A machine is to misdirect writes for a while: whether it may.
+    /// Returns whether a machine may misdirect writes for a while.
     fn goes_astray(world: &mut World<Self>, node: usize) -> bool;
-    /// A machine's disk works again.
+    /// Runs when a machine's disk faults end.
     fn mended(world: &mut World<Self>, node: usize);
-    /// After the faults: whether operators have stopped a running machine, to repair it.
+    /// Lets the operator stop a damaged machine after the fault phase. Returns whether it did.
     fn operate(world: &mut World<Self>, node: usize) -> bool;
-    /// Whether a packet between two machines never comes, for reasons of the play.
+    /// Whether the protocol's own routing drops a packet between two machines.
     fn misses(_: &mut World<Self>, _from: usize, _to: usize) -> bool {
         false
     }
 
-    /// Where a member stands, for whoever looks for the reason of a violation.
+    /// Describes a member's state for the report of a violation.
     fn stands(world: &World<Self>, place: Place) -> String;
-    /// The end: what is too costly for every step.
+    /// Runs the final checks, which are too expensive for every turn.
     fn examine(world: &mut World<Self>);
-    /// What was decided, how much, and the digest of everything that happened.
+    /// The number of decisions and the digest of the run.
     fn came_to(&self) -> (u64, Digest);
 }

@@ -1,18 +1,18 @@
-//! HoneyBadgerBFT in a world: replicas of several groups over the real store, producers that
-//! betray, changes of the consensus, clients that post and read.
+//! Simulates `poa` and `bft` groups: replicas over the real store, Byzantine producers, consensus
+//! changes, and clients that post and read.
 //!
-//! | module | what it tells |
+//! | module | job |
 //! |---|---|
 //! | `alarm` | no group that makes progress reports that it stands still |
-//! | `betrayal` | traitors at work |
+//! | `betrayal` | chooses and runs the Byzantine producers |
 //! | `churn` | members that announce, join and leave while the owner changes the consensus |
 //! | `conflicts` | clients whose trxs exclude each other, and how those trxs end |
-//! | `harm` | what a disk may suffer, and what is owed all the same |
+//! | `harm` | disk damage, and the guarantees that remain |
 //! | `main_group` | the group as the main group of a parallel chain |
-//! | `members` | replicas: opened, given what arrives, heard |
-//! | `set_back` | the story of a producer that runs from an old copy of its disk |
-//! | `story` | the phases of a seed: set-up, faults, heal; and the story of a removal |
-//! | `watch` | what nodes say goes to the checkers |
+//! | `members` | opens replicas and handles their inputs and outputs |
+//! | `set_back` | restarts a producer from an old copy of its disk |
+//! | `story` | the phases of a seed; scenarios that remove a producer or renew keys |
+//! | `watch` | passes what nodes report to the checkers |
 
 mod alarm;
 mod betrayal;
@@ -55,13 +55,13 @@ use crate::properties::Ledger;
 use crate::traitor::twins::Twins;
 use crate::traitor::{self, Actor};
 
-/// A world in which `C` orders.
+/// A world whose groups run the ordering core `C`.
 pub type PoaWorld<C> = World<Poa<C>>;
 
-/// What is played.
+/// The simulator's state for `poa` and `bft` groups.
 pub struct Poa<C> {
     groups: Vec<Group>,
-    /// What traitors are up to, by machine.
+    /// The state of each traitor, by machine.
     plots: BTreeMap<usize, betrayal::Plot>,
     twins: Vec<Twins>,
     /// Whether committees may vote to rotate every few blocks.
@@ -69,26 +69,26 @@ pub struct Poa<C> {
     core: std::marker::PhantomData<C>,
 }
 
-/// What happens beside what happens in every world.
+/// The events specific to `poa` and `bft` groups.
 pub enum PoaHappening {
     /// A client posts.
     Post {
-        /// To this group.
+        /// The group's index.
         group: usize,
     },
     /// A client reads.
     Read {
-        /// Of this group.
+        /// The group's index.
         group: usize,
     },
     /// The owner changes the consensus of all groups to this protocol.
     Change {
-        /// How blocks are to be ordered.
+        /// The new protocol.
         protocol: Protocol,
     },
     /// All producers vote about their committee.
     Vote {
-        /// For another one after so many blocks each time; `None`: for another one now.
+        /// The rotation interval to vote for, in blocks; `None` votes for a rotation now.
         rotate_after: Option<u64>,
     },
     /// An operator removes the old blocks of a node.
@@ -96,26 +96,26 @@ pub enum PoaHappening {
         /// The node.
         node: usize,
     },
-    /// A traitor does something on its own.
+    /// A traitor's timer ticks.
     Beat {
         /// The traitor.
         node: usize,
     },
 }
 
-/// What is known of a place beside its replica.
+/// The simulator's own data about a replica.
 #[derive(Default)]
 pub struct Record {
     views: Vec<Arc<View>>,
-    /// Last block it said is final, since its disk was last harmed.
+    /// The last block that it has reported as final since its disk was last damaged.
     head: BlockId,
-    /// The head it must come to again after harm.
+    /// The head that it had before the damage, and must reach again.
     owes: BlockId,
     /// Whether it lacks the first blocks, because it has removed them or began with a state.
     lacks_first: bool,
 }
 
-/// What is known of a group.
+/// The simulator's data and checkers for one group.
 struct Group {
     descriptor: GroupDescriptor,
     ledger: Ledger,
@@ -126,7 +126,7 @@ struct Group {
     ends: conflicts::Ends,
     ready: BTreeSet<usize>,
     installed: BTreeSet<usize>,
-    /// Views that nodes have known: equal ones are one, so that they are quickly compared.
+    /// The interned views, so that equal views compare by pointer.
     views: Vec<Arc<View>>,
 }
 

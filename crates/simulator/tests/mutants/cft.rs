@@ -1,5 +1,5 @@
-//! The checker is checked: every deliberate bug of a member of signed Raft, and those of its core
-//! that a whole member can show, must be caught, and the seed that catches it must hold without it.
+//! Mutation tests of signed Raft. The simulator must catch each deliberate bug of a member, and
+//! those of its core that a whole member exposes. The catching seed must pass without the bug.
 //!
 //! `cargo nextest run --workspace --features quorate-simulator/mutants --test mutants cft --no-capture`
 
@@ -11,7 +11,7 @@ use quorate_simulator::{Crypto, Options, Protocol, guarded, plan};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-/// Most seeds tried for a mutant.
+/// Maximum number of seeds in which a mutant must be caught.
 const SEEDS: u64 = 300;
 
 fn seed_plan(faults: Option<&Faults>, nodes: usize, seed: u64) -> Plan {

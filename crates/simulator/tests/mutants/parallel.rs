@@ -30,7 +30,7 @@ fn a_title_is_compared_as_a_whole() {
     assert_eq!(taken(&"store".parse().expect("a title"), &[trx]), []);
 }
 
-/// What catches each mutant.
+/// The test that catches each mutant.
 const CATCHERS: [(Mutant, fn()); 9] = [
     (Mutant::ParFinalOfOne, scenarios::t3_three_of_four_agree_and_the_fourth_is_told),
     (Mutant::ParTwoThirds, two_of_three_do_not_agree),

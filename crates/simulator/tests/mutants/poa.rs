@@ -1,5 +1,5 @@
-//! The checker is checked: every deliberate bug of [`Mutant::ALL`] and [`Mutant::BFT`] must be caught, each where it can do
-//! harm, and the seed that catches it must hold without the bug.
+//! Mutation tests of `poa` and `bft`. The simulator must catch each bug of [`Mutant::ALL`] and
+//! [`Mutant::BFT`] under the faults that expose it. The catching seed must pass without the bug.
 //!
 //! `cargo nextest run --workspace --features quorate-simulator/mutants --test mutants --no-capture`
 
@@ -14,9 +14,10 @@ use quorate_testbed::keyed::{self, KeyedGeneration};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-/// Seeds are tried from here on.
+/// The first seed to try.
 const FIRST: u64 = 1;
-/// A committee that a mutant has split differs, gets stuck, or tosses coins for ever.
+/// The properties that may fail when a mutant splits a committee, which then forks, stalls or never
+/// terminates.
 const SAFETY: &[&str] = &[
     "agreement",
     "total_order",
@@ -27,42 +28,42 @@ const SAFETY: &[&str] = &[
     "no_acknowledged_loss",
     "one_voice",
 ];
-/// What a disk that keeps less than it said leads to.
+/// The properties that may fail when the store loses data that it has reported as durable.
 const STORAGE: &[&str] =
     &["durability", "starts_again", "agreement", "no_panic", "no_acknowledged_loss"];
 
-/// What is played.
+/// The scenario that a seed runs.
 #[derive(Clone, Copy)]
 enum Story {
-    /// Faults, then heal.
+    /// The fault phase, then healing.
     Usual,
-    /// The same producers get new keys while old frames still come.
+    /// The producers get new keys while old frames still arrive.
     Renewal,
-    /// Faults, heal, then clients whose trxs exclude each other.
+    /// The fault phase and healing, then conflicting trxs.
     Conflicts,
 }
 
-/// Where a mutant is hunted, and what may catch it.
+/// The conditions under which a mutant runs, and the properties that may catch it.
 #[derive(Clone)]
 struct Hunt {
     protocol: Protocol,
     nodes: usize,
     traitors: Vec<Treason>,
-    /// Most seeds tried.
+    /// Maximum number of seeds in which the mutant must be caught.
     seeds: u64,
     story: Story,
     faults: Option<Faults>,
     caught_by: &'static [&'static str],
 }
 
-/// Seeds of the usual swarm of faults with `nodes` producers.
+/// Runs `poa` with `nodes` producers under the usual mix of faults.
 fn among(nodes: usize, caught_by: &'static [&'static str]) -> Hunt {
     let traitors = Vec::new();
     let (protocol, story, faults) = (Protocol::Poa, Story::Usual, None);
     Hunt { protocol, nodes, traitors, seeds: 100, story, faults, caught_by }
 }
 
-/// The same with a leader.
+/// As [`among`], for `bft`.
 fn led(nodes: usize, caught_by: &'static [&'static str]) -> Hunt {
     Hunt { protocol: Protocol::Bft, seeds: 100, ..among(nodes, caught_by) }
 }
@@ -147,9 +148,10 @@ fn hunt(mutant: Mutant, hunt: &Hunt) {
     panic!("{mutant:?} was not caught by {} seeds", hunt.seeds);
 }
 
-/// Seen by tests of their own. `StatusUnasked` does harm in a whole network only if a producer loses its notes and
-/// the end of its ledger at once, and what was said before comes after that. The others do only if a member is cut
-/// off in the moment in which it alone has decided, and the next leader is a traitor.
+/// The mutants that have their own tests, because seeds rarely expose them. `StatusUnasked` needs a
+/// producer that loses its notes and the end of its ledger at once, and then receives old statuses.
+/// The others need a member that is cut off just when it alone has decided, and a traitor as the
+/// next leader.
 const ELSEWHERE: [Mutant; 4] = [
     Mutant::StatusUnasked,
     Mutant::BftFirstRegencyIsNone,
@@ -157,7 +159,7 @@ const ELSEWHERE: [Mutant; 4] = [
     Mutant::BftNeverBound,
 ];
 
-/// One test for each mutant, and one that none is left out.
+/// Defines a test for each mutant, and one that checks that the list is complete.
 macro_rules! hunts {
     ($($(#[$meta:meta])* $name:ident: $mutant:ident => $hunt:expr;)*) => {
         $(

@@ -3,9 +3,10 @@
 //! clients and values. All requests go to the leader, writes wait for the commit, and reads are
 //! linearizable.
 //!
-//! Both are spoken to in their own best protocol, many clients on a connection: etcd in gRPC, ours on
-//! streams (or over HTTP/1.1 or HTTP/2, [`quorate_cli::args::KvWire`]). The generator runs in this process and shares the machine
-//! with what it measures; what it costs is shown beside.
+//! Each system gets its fastest transport, with many clients on a connection: gRPC for etcd,
+//! websocket streams for quorate (or HTTP, see [`quorate_cli::args::KvWire`]). The generator runs
+//! in this process and shares the machine with the servers, so the report also shows its processor
+//! time.
 
 mod etcd;
 mod failover;

@@ -1,5 +1,5 @@
-//! Sessions of clients. A client asks one thing at a time, at whatever machine it likes; if nothing
-//! comes back it asks again elsewhere, where it may.
+//! The simulated clients. Each sends one request at a time to a random machine, and retries after a
+//! timeout if that is safe.
 
 use std::sync::Arc;
 
@@ -11,11 +11,11 @@ use super::{Asker, CftHappening, CftWorld, Place, raft_of};
 use crate::cft::history::{Next, Wish};
 use crate::world::{Happening, MS};
 
-/// How long a client waits for an answer.
+/// A client's request timeout, in ms.
 const PATIENCE_MS: u64 = 3_000;
-/// How often a client asks the same thing, while the faults strike.
+/// Maximum number of attempts at an operation during the fault phase.
 const TRIES: u32 = 12;
-/// Keys that clients write to.
+/// Number of keys in each map; few, so that clients conflict.
 const KEYS: u8 = 5;
 /// Maps that clients write to: one is encrypted in the ledger.
 const MAPS: [&str; 2] = ["public:table", "table"];
@@ -23,22 +23,22 @@ const MAPS: [&str; 2] = ["public:table", "table"];
 /// A client.
 #[derive(Debug, Default)]
 pub(super) struct Client {
-    /// The operation it is at, and how often it has asked.
+    /// Its current operation, and the number of attempts so far.
     at: Option<(usize, u32)>,
-    /// The answer it waits for.
+    /// The ticket of its pending request.
     waits: Option<u64>,
-    /// The last transaction that it has seen, if it minds.
+    /// The last transaction that it has seen, if it uses a session.
     session: Option<TxId>,
-    /// Whether it minds.
+    /// Whether it uses a session.
     minds: bool,
-    /// Its operation must be done: it asks for ever.
+    /// Whether it must commit one more write, which it retries without limit.
     pub(super) insists: bool,
-    /// What it insisted on has been done.
+    /// Whether that write is committed.
     pub(super) content: bool,
 }
 
 impl CftWorld {
-    /// Clients begin to ask.
+    /// Starts all clients.
     pub(super) fn clients_begin(&mut self) {
         for client in 0..self.play.clients.len() {
             self.play.clients[client].minds = self.clients.random_bool(0.5);
@@ -53,12 +53,12 @@ impl CftWorld {
         self.at(later, Happening::Play(CftHappening::Client { client }));
     }
 
-    /// A client begins something, or asks again.
+    /// Lets a client begin or retry an operation.
     pub(super) fn client_acts(&mut self, client: usize) {
         if self.play.clients[client].waits.is_some() {
             return;
         }
-        // While the faults strike a client knows no better; later it asks members.
+        // During the fault phase a client may ask any running node; afterwards only members.
         let members = self.play.checker.newest();
         let serves = |node: &usize| {
             self.is_up(*node)
@@ -106,7 +106,7 @@ impl CftWorld {
         (map.into(), vec![b'a' + self.clients.random_range(0..KEYS)])
     }
 
-    /// What a client wants at a machine.
+    /// Draws a client's next request to `node`.
     fn wish(&mut self, client: usize, node: usize) -> Wish {
         if self.play.clients[client].insists {
             let (map, key) = self.place_of_key();
@@ -150,7 +150,7 @@ impl CftWorld {
         match self.clients.random_range(0..6) {
             0 => Op::Delete { map, key },
             1 | 2 => {
-                // What it believes to be there is what this machine believes.
+                // The client expects the value that this node has locally.
                 let seat = self.seat(Place { node, group: 0 });
                 let ledger = seat.member.as_ref().map(|driver| driver.ledger());
                 let expected = ledger.and_then(|ledger| ledger.local_value(&map, &key).ok()?);
@@ -160,7 +160,7 @@ impl CftWorld {
         }
     }
 
-    /// Somebody is answered.
+    /// Handles a node's answer to a client or the operator.
     pub(super) fn answered(&mut self, ticket: u64, result: &Result<Reply, Error>) {
         let Some((asker, node)) = self.play.asked.remove(&ticket) else {
             return self.fail("truthful_answers", format!("question {ticket} is answered twice"));
@@ -177,7 +177,7 @@ impl CftWorld {
             Err(violation) => return self.check(Err(violation)),
         };
         if self.play.clients[client].waits != Some(ticket) {
-            // It has lost its patience before.
+            // The client has already timed out.
             return;
         }
         self.play.clients[client].waits = None;
@@ -219,7 +219,7 @@ impl CftWorld {
         }
     }
 
-    /// A client has waited long enough.
+    /// Handles the timeout of a client's request.
     pub(super) fn loses_patience(&mut self, ticket: u64) {
         let waits = |client: &Client| client.waits == Some(ticket);
         let Some(client) = self.play.clients.iter().position(waits) else { return };
@@ -229,7 +229,7 @@ impl CftWorld {
         self.client_goes_on(client, number, Next::Unknown, &silence);
     }
 
-    /// A machine stops: whoever waits for it hears that the connection is closed.
+    /// Fails the pending requests to a machine that stops, as a closed connection would.
     pub(super) fn hangs_up(&mut self, node: usize) {
         let asked = std::mem::take(&mut self.play.asked);
         let (lost, left) = asked.into_iter().partition(|(_, (_, at))| *at == node);
@@ -244,12 +244,12 @@ impl CftWorld {
         }
     }
 
-    /// All clients have done what they wanted.
+    /// Whether every client has committed its last write and is idle.
     pub(super) fn clients_are_content(&self) -> bool {
         self.play.clients.iter().all(|client| client.content && client.at.is_none())
     }
 
-    /// From now on each client insists on one more write.
+    /// Makes each client retry one more write until it is committed.
     pub(super) fn clients_insist(&mut self) {
         for client in 0..self.play.clients.len() {
             self.play.clients[client].insists = true;
@@ -257,7 +257,7 @@ impl CftWorld {
         }
     }
 
-    /// Somebody looks at what a machine says of itself and of transactions.
+    /// Asks a node for the status of a random transaction, and checks the answer.
     fn look_around(&mut self, node: usize) {
         let place = Place { node, group: 0 };
         let known = self.play.checker.committed().len() as u64;
@@ -275,7 +275,7 @@ impl CftWorld {
         self.check(result);
     }
 
-    /// Something that nobody waits for.
+    /// Sends a command of the operator.
     pub(super) fn order(&mut self, node: usize, command: Command) {
         self.ask(node, Asker::Operator, command);
     }

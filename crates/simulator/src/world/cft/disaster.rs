@@ -1,5 +1,5 @@
-//! The end of every seed: all machines but one are lost for good, and the group is recovered from
-//! what that one has on its disk, up to its last signature. [7.6]
+//! At the end of every seed the simulator recovers the group from a copy of one disk, up to its
+//! last signature, as if all other machines were lost. \[7.6\]
 
 use quorate_consensus::core::Env;
 use quorate_consensus::raft::Seqno;
@@ -13,14 +13,15 @@ use super::{CftWorld, members, raft_of};
 use crate::cft::watched;
 use crate::properties::Violation;
 
-/// Turns in which a node alone must have committed that it recovered.
+/// Number of turns within which the single node must commit the recovery. It needs no messages for
+/// that.
 const TURNS: u64 = 20;
 
 impl CftWorld {
-    /// Loses everything but one disk, and recovers.
+    /// Recovers the group from a random healthy disk, and checks the result.
     pub(super) fn survive_on_one(&mut self) {
-        // In a second life a node that has not read as far as the recovery has a ledger of the service
-        // of before; the operator, who has the key of the newest one, does not choose it.
+        // After an earlier recovery, a node that has not replicated it still has the old service's
+        // ledger. An operator with the new service key would not choose that node.
         let cut = self.play.second_life.cut();
         let has_signed = |node: &usize| {
             let shadow = self.play.checker.member(*node);
@@ -42,19 +43,19 @@ impl CftWorld {
         self.check(result);
     }
 
-    /// What must hold: no committed write that the disk has is lost, the view rises by 2, receipts
-    /// from before hold, and the service goes on under a key that vouches for the one of before.
+    /// Recovers from a node's disk. Checks that its committed writes survive, the view rises by 2,
+    /// old receipts verify, and the new service key endorses the old one.
     fn recover_from(&self, node: usize, seed: u64) -> Result<(), (&'static str, String)> {
         let broken = |text: String| ("recovery", text);
         let disk = self.nodes[node].disk.copy().dir("g0");
         let opened = watched::open(disk, members::options(seed));
         let (log, found) = opened.map_err(|error| broken(error.to_string()))?;
         let (base, view) = (log.inner().base(), found.view);
-        // What everybody agrees on, as far as this disk has it.
+        // The part of the committed log that this disk has.
         let shadow = self.play.checker.member(node);
         let committed = self.play.checker.committed();
         let held = committed.iter().take_while(|made| shadow.holds(made)).count() as Seqno;
-        // What follows the last signature there is cut.
+        // The recovery drops the entries after the last signature.
         let held = (1..=held).rev().find(|at| shadow.is_signature(*at)).unwrap_or(0);
         let (kind, number) = (self.play.kind, u64::from(u32::MAX));
         let (rng, now) = (ChaCha20Rng::seed_from_u64(seed), self.clock(node));
@@ -102,7 +103,7 @@ impl CftWorld {
                 Ok(json) => json,
                 other => return Err(broken(format!("receipt of {tx}: {other:?}"))),
             };
-            // It leads from the old service to the new one.
+            // The receipt's endorsements link the old service to the new one.
             let proven = kind.check_receipt(json.as_bytes(), &service.service_certificate);
             let proven = proven.map_err(|error| broken(format!("receipt of {tx}: {error}")))?;
             if proven.0.is_some_and(|entry| entry != made.digest) {

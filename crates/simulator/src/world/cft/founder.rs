@@ -13,7 +13,7 @@ use crate::world::MS;
 
 /// Share of the seeds in which the leader is lost.
 const SHARE: f64 = 0.25;
-/// Longest time from the report to the loss.
+/// Maximum time from the report to the loss, in ms.
 const LATER_MS: u64 = 100;
 /// Smallest group that can go on without one member.
 const FEWEST: usize = 3;
@@ -45,7 +45,7 @@ impl CftWorld {
         self.run_until(end, |world| world.leader().is_some())
     }
 
-    /// Whether any node reports so many members and that the change is complete.
+    /// Whether any node reports `members` trusted nodes and a completed change.
     fn reports(&self, members: usize) -> bool {
         self.nodes.iter().filter_map(|machine| machine.seats[0].member.as_ref()).any(|driver| {
             let Ok(nodes) = driver.ledger().nodes() else { return false };

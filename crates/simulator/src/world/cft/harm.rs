@@ -1,16 +1,16 @@
-//! What a disk may suffer beyond the loss of unsynced writes. In a group that tolerates crashes a
-//! node whose disk is damaged is lost: it must notice, and come back as another node. It may happen
-//! to so many that the others can go on.
+//! Disk damage beyond the loss of unsynced writes. Raft tolerates only crashes, so a node must
+//! detect a damaged disk and be replaced by a new node. The simulator damages a disk only if the
+//! other nodes still form a quorum.
 //!
-//! | what happens | what must hold |
+//! | damage | required behaviour |
 //! |---|---|
-//! | everything is gone | the node is lost; a new one on a new machine asks to join |
-//! | a bit flips, a tail is lost, while the machine is down | the node refuses to start and is lost, or makes no difference |
-//! | a bit flips, writes go astray, while the node runs | it says and shows nothing but what was written; once it is stopped, as above. One that complains is replaced |
+//! | the disk is erased | the node is lost; a new one on a new machine asks to join |
+//! | a flipped bit or a truncated file while the machine is down | the node refuses to start and is lost, or the damage has no effect |
+//! | a flipped bit or misdirected writes while the node runs | it sends and serves only what it has written; after it stops, as above. The operator replaces a node that reports damage |
 //!
-//! Two damages are not noticed: the last frame of the journal looks as if the power had gone while
-//! it was written, and what the last signature says is covered by none that follows. They count as
-//! noticed: the operator knows of the bad disk.
+//! A node cannot detect two kinds of damage: a damaged last frame of the journal looks like a torn
+//! write, and no later signature covers the last one. The simulator assumes that the operator knows
+//! of the bad disk in these cases.
 
 use quorate_consensus::core::Env;
 use quorate_consensus::raft::Seqno;
@@ -59,7 +59,7 @@ impl CftWorld {
             })
     }
 
-    /// Lets a disk suffer, if it may.
+    /// Damages a disk, if the group can tolerate losing its node.
     pub(super) fn harm(&mut self, node: usize, harm: Harm) {
         if harm == Harm::None || self.nodes[node].health.gone || !self.may_be_lost(node) {
             return;
@@ -89,7 +89,7 @@ impl CftWorld {
         }
     }
 
-    /// A machine is to misdirect writes for a while, if it may: whether it may.
+    /// Returns whether a machine may misdirect writes, and if so marks its disk as damaged.
     pub(super) fn goes_astray(&mut self, node: usize) -> bool {
         let may = !self.nodes[node].health.gone && self.may_be_lost(node);
         let machine = &mut self.nodes[node];
@@ -100,7 +100,7 @@ impl CftWorld {
         may
     }
 
-    /// Its writes go where they should again: if none went astray, nothing has happened.
+    /// Ends a period of misdirected writes. If none occurred, the disk counts as healthy again.
     pub(super) fn is_straight(&mut self, node: usize) {
         let machine = &mut self.nodes[node];
         if machine.health.strays.take() == Some(machine.disk.strays().len()) {
@@ -108,7 +108,8 @@ impl CftWorld {
         }
     }
 
-    /// A machine is down: if its disk is not what its node wrote, the node is lost.
+    /// Checks the disk of a stopped machine. If it differs from what the node wrote, the node is
+    /// lost.
     pub(super) fn compare_disk(&mut self, node: usize) {
         if !self.nodes[node].health.damaged || self.nodes[node].health.gone {
             return;
@@ -123,8 +124,7 @@ impl CftWorld {
         }
     }
 
-    /// The operators stop a node that has met damage, and put another one in its place; whether they
-    /// did.
+    /// Stops a node that has detected damage, so that it gets replaced. Returns whether it did.
     pub(super) fn replace_if_it_complains(&mut self, node: usize) -> bool {
         let machine = &self.nodes[node];
         let driver = machine.seats[0].member.as_ref();
@@ -151,14 +151,14 @@ impl CftWorld {
         let first = found.last_idx + 1 - entries.len() as u64;
         let changed = (first..)
             .zip(&entries)
-            // What the last turn replaced may be there, or not, if the power went in it.
+            // After a power loss in a turn, the uncommitted entries may be the old or the new ones.
             .filter(|(seqno, _)| !shadow.uncertain || *seqno <= shadow.promised)
             .find(|(seqno, bytes)| shadow.entry(*seqno).is_some_and(|own| own.bytes != **bytes));
-        // With its last frame a log loses that entries were replaced, and has the former ones.
+        // If the lost last frame had replaced entries, the log has the earlier ones again.
         let former = changed.is_some_and(|(_, bytes)| self.play.checker.knows(bytes));
         let changed = changed.map(|(seqno, _)| seqno);
         let (view, vote, last) = (found.view, found.voted_for, found.last_idx);
-        // The log believes its files: whoever replays them compares digests.
+        // The log trusts its files. Only a member that replays them compares digests.
         let (config, begin, keys) = self.manner(node, found.last_idx == 0);
         let (now, rng) = (self.clock(node), ChaCha20Rng::seed_from_u64(0));
         let mut env = Env { now, rng };
@@ -188,7 +188,7 @@ impl CftWorld {
         true
     }
 
-    /// A node is lost; sooner or later another machine asks to join in its place.
+    /// Marks a node as lost, and schedules the start of a new machine that will ask to join.
     pub(super) fn lose(&mut self, node: usize) {
         self.tell(|| format!("n{node} is lost"));
         self.counts.add("node_lost");

@@ -1,4 +1,4 @@
-//! Members: opened over their real ledger files, given what arrives, heard.
+//! Opens members over their real ledger files, delivers their inputs and dispatches their outputs.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -28,15 +28,15 @@ use crate::world::network::Packet;
 use crate::world::play::Start;
 use crate::world::{node_of, peer};
 
-/// Size of a journal in bytes: so small that it begins anew within a seed.
+/// Size of a journal in bytes; small so that it fills up within a seed.
 const JOURNAL_SIZE: u64 = 32 << 10;
-/// Bytes of entries kept in memory: so few that others are read from files.
+/// Size of the entry cache in bytes; small so that members also read entries from files.
 const CACHE_SIZE: usize = 2 << 10;
 
-/// What a packet says, read once for all who look at it.
+/// A decoded packet, cached for its receivers and the checkers.
 pub type Checked = Result<(GroupId, Said), CodecError>;
 
-/// How the log of every node is opened.
+/// The storage options of every node's log.
 pub(super) fn options(seed: u64) -> Options {
     Options {
         journal_size: JOURNAL_SIZE,
@@ -73,7 +73,7 @@ impl CftWorld {
         let (view, voted_for, commit) = (recovered.view, recovered.voted_for, recovered.commit_idx);
         let found = Found { view, voted_for, commit, base, entries };
         match self.play.checker.reopened(node, &found) {
-            // Its disk has lost what it had since it was compared.
+            // The disk has lost data since `compare_disk` checked it.
             Err(violation) if self.nodes[node].health.damaged => {
                 return self.does_not_start(place, &violation.detail);
             }
@@ -116,7 +116,7 @@ impl CftWorld {
         Start::Broken(format!("{place}: {error}"))
     }
 
-    /// How a node is opened, whose log is empty or not.
+    /// The configuration, start mode and keys of a node. `is_empty` says whether its log is empty.
     pub(super) fn manner(&self, node: usize, is_empty: bool) -> (Config, Begin, NodeKeys) {
         let machine = &self.nodes[node];
         let seat = &machine.seats[0];
@@ -156,7 +156,7 @@ impl CftWorld {
         self.play.has_owner.then(|| (GENESIS_BLOCK.to_vec(), block())).into_iter().collect()
     }
 
-    /// A member has taken a turn; nothing of it has left.
+    /// Checks a member after a turn, before its outputs are released.
     pub(super) fn look_at(&mut self, place: Place, turn: &Turn) {
         let node = place.node;
         let seat = &mut self.nodes[node].seats[0];
@@ -182,7 +182,8 @@ impl CftWorld {
         self.check(result);
     }
 
-    /// A machine is about to stop: what its last turn made durable counts.
+    /// Records the durable writes of a machine that is about to stop, and fails its pending
+    /// requests.
     pub(super) fn stops(&mut self, node: usize) {
         let machine = &self.nodes[node];
         let seat = &machine.seats[0];
@@ -198,7 +199,7 @@ impl CftWorld {
         self.hangs_up(node);
     }
 
-    /// A caller on the machine wants something; the number of the question.
+    /// Gives a node a command, and returns its ticket.
     pub(super) fn ask(&mut self, node: usize, asker: Asker, command: Command) -> u64 {
         self.tickets += 1;
         let ticket = self.tickets;
@@ -222,7 +223,7 @@ impl CftWorld {
         self.send(place, turn.outputs);
     }
 
-    /// Does what a member wants done.
+    /// Carries out a member's outputs.
     pub(super) fn send(&mut self, place: Place, outputs: Vec<Output>) {
         let mut sent = Vec::new();
         for output in outputs {
@@ -245,7 +246,7 @@ impl CftWorld {
         }
     }
 
-    /// What a member is about to say, for the checkers.
+    /// Checks a packet that a member is about to send.
     fn hear(&mut self, place: Place, to: &Address, packet: &Rc<Packet<Checked>>) {
         match said(packet) {
             Ok((group, Said::Raft { from, to: whom, messages })) => {
@@ -273,7 +274,7 @@ impl CftWorld {
         }
     }
 
-    /// A packet is there: what it says goes into the inbox.
+    /// Decodes a delivered packet into the member's inbox.
     pub(super) fn take_in(&mut self, from: usize, to: Place, packet: &Packet<Checked>) {
         if self.seat(to).member.is_none() {
             return;
@@ -318,7 +319,7 @@ impl CftWorld {
         }
     }
 
-    /// Where a member stands, in a line.
+    /// Describes a member's state in one line.
     pub(super) fn stands(&self, place: Place) -> String {
         let shadow = self.play.checker.member(place.node);
         let disk =

@@ -1,5 +1,5 @@
-//! Members added, removed and replaced, while clients ask and faults strike. The operator makes no
-//! change that the nodes that are left could not finish.
+//! The simulated operator, who adds, removes and replaces members during the faults. It requests
+//! only changes that the healthy nodes can complete.
 
 use std::collections::BTreeSet;
 
@@ -12,23 +12,24 @@ use super::{CftHappening, CftWorld, Place};
 use crate::cft::made::Members;
 use crate::world::{Happening, MS};
 
-/// Pause between two looks, at most.
+/// Maximum pause between two rounds of the operator, in ms.
 const PAUSE_MS: u64 = 1_500;
-/// How long a change that was asked for may be on its way.
+/// How long a requested change may still take effect, in ms, for example after a delayed packet.
 const ON_ITS_WAY_MS: u64 = 20_000;
-/// How long the operator waits for an answer.
+/// Number of rounds for which the operator waits for an answer.
 const PATIENCE: u32 = 4;
 
-/// What the operator is up to.
+/// The operator's state.
 #[derive(Debug, Default)]
 pub(super) struct Operator {
-    /// Waits for an answer; looks since then.
+    /// Number of rounds since its pending request; `None` if it has none.
     waits: Option<u32>,
-    /// Changes members as it likes; otherwise only adds who asks.
+    /// Whether it makes random changes. Otherwise it only adds pending nodes and deals with lost
+    /// ones.
     pub(super) restless: bool,
-    /// Has done, so often.
+    /// Number of its requests that have succeeded.
     pub(super) changes: u64,
-    /// Changes that were asked for, and when: some leader may make them yet.
+    /// The changes that it has requested, with their times. A leader may still make them.
     asked: Vec<(u64, MemberChange)>,
 }
 
@@ -42,7 +43,7 @@ impl CftWorld {
         self.play.operator.waits = None;
         match result {
             Ok(_) => self.play.operator.changes += 1,
-            // A change that is stuck is given up sometimes.
+            // The operator sometimes aborts a change that is stuck.
             Err(error) if error.code == Code::ChangeInProgress => {
                 if self.clients.random_bool(0.2) {
                     let live = self.answering();
@@ -68,8 +69,8 @@ impl CftWorld {
         self.order(node, command);
     }
 
-    /// These members, and what they may become by the changes that were asked for lately: by one of
-    /// them, by all, or by all that let nodes leave.
+    /// `members`, and the configurations that recent requests could make of it: each alone, all
+    /// together, or only the removals.
     pub(super) fn may_become(&self, members: &Members) -> Vec<Members> {
         let asked = self.play.operator.asked.iter().rev();
         let lately = asked.take_while(|(at, _)| self.now < at + ON_ITS_WAY_MS * MS);
@@ -92,7 +93,7 @@ impl CftWorld {
         (0..self.nodes.len()).filter(answers).collect()
     }
 
-    /// The operator looks at some node, and does something.
+    /// Runs one round: reads the members at a random node, and may request a change.
     pub(super) fn operator_acts(&mut self) {
         self.operator_soon();
         if let Some(looks) = &mut self.play.operator.waits {
@@ -119,19 +120,19 @@ impl CftWorld {
         self.play.checker.machine(id).is_some_and(|node| !self.nodes[node].health.gone)
     }
 
-    /// Whether it has everything that it should have, too.
+    /// Whether a node's disk is neither lost nor damaged.
     fn is_well(&self, id: &NodeId) -> bool {
         self.play.checker.machine(id).is_some_and(|node| self.nodes[node].health.is_good())
     }
 
-    /// Whether so many of these nodes are well that they can go on after the faults.
+    /// Whether a majority of these nodes is healthy.
     pub(super) fn can_go_on<'a>(&self, members: impl IntoIterator<Item = &'a NodeId>) -> bool {
         let members: BTreeSet<_> = members.into_iter().collect();
         let well = members.iter().filter(|id| self.is_well(id)).count();
         well > members.len() / 2
     }
 
-    /// Whether these can go on, and whatever they may become.
+    /// Whether this configuration has a healthy majority, also after recently requested changes.
     fn may_be_left(&self, members: &[NodeId]) -> bool {
         let members: Members = members.iter().map(|id| (*id, ())).collect();
         self.may_become(&members).iter().all(|members| self.can_go_on(members.keys()))
@@ -146,7 +147,7 @@ impl CftWorld {
         let pending: Vec<NodeId> = pending.into_iter().filter(|id| self.is_well(id)).collect();
         let sick = trusted.iter().find(|id| !self.is_there(id)).copied();
         if !self.play.operator.restless && sick.is_none() {
-            // One that learns already will be a member without more.
+            // A learner becomes a member without another request.
             let learns = |id: &NodeId| nodes.iter().any(|node| node.node_id == *id && node.learner);
             let next = pending.iter().find(|id| !learns(id)).or(pending.first())?;
             return Some(Command::Member(MemberChange::Add(*next)));

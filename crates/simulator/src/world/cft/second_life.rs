@@ -1,15 +1,15 @@
-//! The group is lost but for one disk, recovered from it, and goes on \[7.6\]: the nodes of before have
-//! gone for good, the machines that are there are new nodes. Everything else is as in the first life,
-//! and the same properties hold, with what was recovered as the beginning.
+//! Some seeds lose all disks but one, recover the group from it \[7.6\], and run all phases again
+//! with new nodes. This is the seed's *second life*. The same properties apply, starting from the
+//! recovered log.
 //!
-//! | what | how it follows |
+//! | property | how it is checked |
 //! |---|---|
 //! | committed entries up to the cut stay | they are the checker's committed log |
-//! | receipts of the first life lead to the new service | receipts of before the cut are asked for at the end |
-//! | transactions that were cut are invalid for ever | the history knows each that anybody was told of |
-//! | no view is led twice, no id used twice | leaders and entries of before are remembered |
+//! | receipts of the first life verify with the new service | the final checks request receipts from before the cut |
+//! | dropped transactions stay invalid | the history has every id that a client has received |
+//! | no view or id is used twice | the checker keeps the earlier leaders and entries |
 //!
-//! Chance has a stream of its own here: what a seed did before it had a second life it does for ever.
+//! This module has its own random generator, so that old seeds keep their first half.
 
 use quorate_consensus::raft::Seqno;
 use quorate_ledger::ccf::signature::ServiceSecrets;
@@ -23,26 +23,26 @@ use crate::world::{MS, Machine, Plan};
 
 /// Share of the seeds with a second life.
 const SHARE: f64 = 0.25;
-/// How long clients go on before everything is lost, at most: so long that something is under way.
+/// Maximum time that clients write before the disaster, in ms, so that it interrupts some writes.
 const LAST_MOMENTS_MS: u64 = 400;
-/// The number of the first new node's keys: above those of all nodes of before.
+/// Offset of the new nodes' key numbers, above those of all earlier nodes.
 const KEYS: u64 = 1 << 20;
 
-/// What is known of a seed's second life.
+/// The state of a seed's second life.
 pub(super) struct SecondLife {
     rng: ChaCha8Rng,
     wanted: bool,
-    /// The last entry of the first life, in the second one.
+    /// Seqno of the last recovered entry; `None` before the disaster.
     cut: Option<Seqno>,
-    /// The service of the first life, in the second one.
+    /// The secrets of the old service; `None` before the disaster.
     former: Option<ServiceSecrets>,
 }
 
-/// What vouches for the service of before: an endorsement, and its key's statement.
+/// The endorsement of the old service key, and that key's signature over the new certificate.
 type Link = (String, Option<Vec<u8>>);
 
 impl SecondLife {
-    /// Whether a seed has one, and all its chance.
+    /// Seeds the generator, and draws whether this seed has a second life.
     pub(super) fn new(seed: u64) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6c69_6665);
         Self { wanted: rng.random_bool(SHARE), rng, cut: None, former: None }
@@ -52,12 +52,12 @@ impl SecondLife {
         self.wanted
     }
 
-    /// The service of the first life, in the second one.
+    /// The secrets of the old service; `None` before the disaster.
     pub(super) const fn former(&self) -> Option<&ServiceSecrets> {
         self.former.as_ref()
     }
 
-    /// The last entry of the first life; 0 in the first one.
+    /// Seqno of the last recovered entry; 0 before the disaster.
     pub(super) fn cut(&self) -> Seqno {
         self.cut.unwrap_or_default()
     }
@@ -85,9 +85,9 @@ impl CftWorld {
         }
     }
 
-    /// Whether the operator may choose this node's disk. He takes the one that keeps most, of the
-    /// newest view: from another one transactions could come back that were invalid, and a view of
-    /// before be led again.
+    /// Whether the operator may recover from this node's disk. It must be healthy, agree with the
+    /// committed log and know the newest view. Otherwise invalid transactions could return, or a
+    /// view could be used twice.
     fn may_survive(&self, node: usize) -> bool {
         let machine = &self.nodes[node];
         let record = &machine.seats[0].record;
@@ -108,7 +108,7 @@ impl CftWorld {
             && Some(shadow.view) >= self.play.checker.newest_view()
     }
 
-    /// All machines are lost; one disk is left, in another machine, and others come.
+    /// Replaces all machines by new ones, the first of which gets the disk of `survivor`.
     fn lose_all_but(&mut self, survivor: usize) {
         self.crash(survivor, Outage { fuse: None, back_after_ms: 0, harm: Harm::None });
         let cut = self.play.checker.member(survivor).last_signature();
@@ -137,7 +137,7 @@ impl CftWorld {
 
         let (now, clock) = (self.now, self.clock(0).0);
         if rng.random_bool(0.5) {
-            // The power goes while it recovers.
+            // The node loses power during the recovery.
             let (fuse, back_after_ms) = (rng.random_range(1..60), rng.random_range(1..2_000));
             self.nodes[0].disk.light_fuse(fuse);
             self.nodes[0].outage = Some(Outage { fuse: None, back_after_ms, harm: Harm::None });
@@ -157,8 +157,8 @@ impl CftWorld {
         play.clients = (0..rng.random_range(1..7)).map(|_| clients::Client::default()).collect();
     }
 
-    /// The new service's link to the one of before, if the first machine has to recover the group: it
-    /// does so until the recovery is in its log, signed.
+    /// The link from the old service to the new one, while the first machine still has to recover
+    /// the group: until its log has the signed recovery.
     pub(super) fn recovery(&self, node: usize, keys: &NodeKeys) -> Option<Link> {
         let cut = self.play.second_life.cut?;
         let former = self.play.second_life.former.as_ref()?;
@@ -166,8 +166,7 @@ impl CftWorld {
         (!is_there).then(|| keys.link(former, self.clock(node).0))
     }
 
-    /// In its second life the power goes a few times once the group is recovered, before there are
-    /// others; whether the first machine leads in the end.
+    /// Crashes the recovered node up to twice before others join. Returns whether it leads again.
     pub(super) fn is_shaken(&mut self, end: u64) -> bool {
         if self.play.second_life.cut.is_none() {
             return true;

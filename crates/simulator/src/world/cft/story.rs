@@ -1,4 +1,4 @@
-//! The phases of a seed: a service is made and its founders join; faults; heal.
+//! The phases of a seed: set-up, faults, healing and the final checks.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use quorate_replica::cft::api::Role;
 use super::{CftWorld, Place, raft_of};
 use crate::world::{MS, Outcome};
 
-/// Bound on the set-up without faults, in virtual ms.
+/// Timeout for the set-up, which has no faults, in virtual ms.
 const SETUP_MS: u64 = 120_000;
 
 impl CftWorld {
@@ -93,7 +93,7 @@ impl CftWorld {
         }
     }
 
-    /// Lets things happen until the first machine leads.
+    /// Runs until the first machine leads. Returns whether it does before `end`.
     pub(super) fn leads_alone(&mut self, end: u64) -> bool {
         self.run_until(end, |world| world.leader() == Some(0))
     }
@@ -106,7 +106,7 @@ impl CftWorld {
         (0..self.nodes.len()).filter(leads).max_by_key(|node| raft(*node).map(|r| r.view()))
     }
 
-    /// Whether all members that there are have everything that is committed.
+    /// Whether all surviving members have reached the group's commit index.
     fn members_agree(&self) -> bool {
         let committed = self.play.checker.committed().len() as u64;
         let members = self.play.checker.newest();
@@ -126,7 +126,7 @@ impl CftWorld {
         self.clients_are_content() && self.leader().is_some() && self.members_agree()
     }
 
-    /// The end: answers, states, files.
+    /// The final checks of answers, states and files.
     pub(super) fn examine(&mut self) {
         if self.violation.is_some() {
             return;
@@ -140,7 +140,7 @@ impl CftWorld {
         self.survive_on_one();
     }
 
-    /// The maps of each member, key by key, as of what it has committed.
+    /// Compares each member's committed maps with the model, key by key.
     fn compare_states(&mut self) {
         for node in 0..self.nodes.len() {
             let Some(driver) = &self.nodes[node].seats[0].member else { continue };
@@ -152,7 +152,7 @@ impl CftWorld {
                     let expected = self.play.checker.kv().get(map, key, commit);
                     match driver.ledger().committed_value(map, key) {
                         Ok(found) if found.as_ref() == expected => {}
-                        // A node that has not been admitted shows nothing.
+                        // A node that has not been admitted refuses reads.
                         Err(_) => {}
                         other => {
                             wrong = Some(format!(
@@ -168,7 +168,7 @@ impl CftWorld {
         }
     }
 
-    /// Committed chunks of one name are the same on all nodes.
+    /// Checks that committed chunks of the same name are identical on all nodes.
     fn compare_files(&mut self) {
         let mut known: BTreeMap<String, (usize, Vec<u8>)> = BTreeMap::new();
         for node in 0..self.nodes.len() {
@@ -194,7 +194,8 @@ impl CftWorld {
         self.counts.add_many("committed_chunks", known.len() as u64);
     }
 
-    /// Damage of the disks of nodes that run is noticed by the next start, or makes no difference.
+    /// Checks that a restart would detect the damage on running nodes' disks, unless it has no
+    /// effect.
     fn compare_disks(&mut self) {
         for node in 0..self.nodes.len() {
             if self.nodes[node].health.damaged && self.is_up(node) {
@@ -203,8 +204,7 @@ impl CftWorld {
         }
     }
 
-    /// Every ledger is accepted by the verifier that knows nothing but its files, and receipts of
-    /// committed transactions hold.
+    /// Validates the nodes' ledger files offline, and verifies a sample of their receipts.
     fn verify_ledgers(&mut self) {
         let kind = self.play.kind;
         for node in 0..self.nodes.len() {
@@ -212,12 +212,12 @@ impl CftWorld {
             let Some(commit) = raft_of(driver).map(Raft::commit_idx) else { continue };
             let base = driver.log().inner().base();
             let mut result = Ok(());
-            // One that has not read as far as the recovery knows the service of before only.
+            // A node that has not committed the recovery knows only the old service.
             let second_life = &self.play.second_life;
             let former = second_life.former().filter(|_| commit <= second_life.cut());
             let service = former.unwrap_or(&self.play.service).service_certificate.clone();
             let newest = (base + 1..=commit).rev().step_by(7).take(5);
-            // Of before the group was recovered.
+            // Also sample transactions from before the recovery.
             let cut = second_life.cut();
             let former = (base + 1..=cut.min(commit)).rev().step_by(11).take(3);
             for seqno in newest.chain(former) {
@@ -229,7 +229,7 @@ impl CftWorld {
                 let found = match answer {
                     Ok(json) => kind.check_receipt(json.as_bytes(), &service),
                     Err(_) if damaged && driver.log().inner().is_damaged() => continue,
-                    // One that nobody needs may not have met that its disk works again.
+                    // An idle node may not have noticed yet that its disk works again.
                     Err(_) if stalled => continue,
                     other => Err(format!("{other:?}")),
                 };

@@ -1,4 +1,5 @@
-//! Traitors at work: chosen, given their keys and twins, let loose on packets.
+//! Chooses the Byzantine producers, gives them their keys and twins, and runs their attacks on
+//! packets.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -19,13 +20,13 @@ use crate::traitor::{self, Actor, Treason};
 use crate::world::network::Packet;
 use crate::world::{Happening, MS, Machine};
 
-/// A traitor's means in one group.
+/// A traitor's keys and recorded packets in one group.
 struct Lot {
     purse: Purse,
     memory: Memory,
 }
 
-/// What a traitor is up to.
+/// A traitor's behaviour and state.
 pub(super) struct Plot {
     treason: Treason,
     rng: ChaCha8Rng,
@@ -33,7 +34,8 @@ pub(super) struct Plot {
 }
 
 impl<C: Actor> PoaWorld<C> {
-    /// From now on the planned producers (never the owner, who must lead changes) betray.
+    /// Makes random producers Byzantine, as the plan says. The owner stays correct, because it
+    /// leads consensus changes.
     pub(super) fn betray(&mut self) {
         let mut roles = BTreeMap::new();
         let mut candidates: Vec<usize> = (1..self.plan.producers).collect();
@@ -67,7 +69,7 @@ impl<C: Actor> PoaWorld<C> {
         traitor::cast(roles);
     }
 
-    /// A traitor's keys are read from a copy of its disk.
+    /// Reads a traitor's view keys from a copy of its disk.
     fn steal(&mut self, node: usize) {
         let machine = &self.nodes[node];
         let copy = machine.disk.copy();
@@ -80,7 +82,7 @@ impl<C: Actor> PoaWorld<C> {
         }
     }
 
-    /// A second machine begins where the traitor is.
+    /// Starts a second machine with the traitor's keys and a copy of its disk.
     fn bear_twin(&mut self, first: usize) {
         let second = self.nodes.len();
         let mut keys = ChaCha20Rng::seed_from_u64(self.rng.next_u64());
@@ -90,7 +92,7 @@ impl<C: Actor> PoaWorld<C> {
         twin.encrypt = original.encrypt.clone();
         twin.disk = original.disk.copy();
         twin.traitor = true;
-        // It has been started before: it creates no group.
+        // The twin counts as restarted, so it creates no group.
         twin.life = original.life;
         self.by_member.entry(twin.member.public()).or_default().push(second);
         self.nodes.push(twin);
@@ -98,13 +100,13 @@ impl<C: Actor> PoaWorld<C> {
         self.start(second);
     }
 
-    /// Whether a packet between these machines is not for this one of two twins.
+    /// Whether the routing of any twins drops a packet between these machines.
     pub(super) fn misses_twin(&mut self, from: usize, to: usize) -> bool {
         let rng = &mut self.rng;
         self.play.twins.iter().any(|twins| twins.miss(rng, from, to))
     }
 
-    /// Calls `act` with what a traitor has and sees at a place.
+    /// Calls `act` with a traitor's keys and knowledge in one group.
     fn at_vantage<T>(
         &mut self,
         place: Place,
@@ -120,7 +122,7 @@ impl<C: Actor> PoaWorld<C> {
         Some(act(*treason, &vantage, rng))
     }
 
-    /// What a packet of a traitor's replica becomes.
+    /// The packets that a traitor sends in place of one of its replica.
     pub(super) fn betrayed(
         &mut self,
         from: Place,
@@ -136,14 +138,14 @@ impl<C: Actor> PoaWorld<C> {
         }
     }
 
-    /// A traitor remembers what it hears and says.
+    /// Records a packet that a traitor sends or receives, for later replay.
     pub(super) fn overhear(&mut self, place: Place, packet: &Packet<Checked<C::Message>>) {
         if let Some(Plot { rng, lots, .. }) = self.play.plots.get_mut(&place.node) {
             lots[place.group].memory.keep(rng, packet.content());
         }
     }
 
-    /// A traitor does something on its own.
+    /// Runs a tick of a traitor's timer.
     pub(super) fn beat(&mut self, node: usize) {
         self.in_ms(BEAT_MS, Happening::Play(PoaHappening::Beat { node }));
         let Some(plot) = self.play.plots.get_mut(&node) else { return };

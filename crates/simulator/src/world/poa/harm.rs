@@ -1,11 +1,11 @@
-//! What a disk may suffer beyond the loss of unsynced writes, and what is owed all the same.
+//! Disk damage beyond the loss of unsynced writes, and the guarantees that remain.
 //!
-//! | what is hit | when it may be | what must hold |
+//! | damaged data | allowed if | required behaviour |
 //! |---|---|---|
-//! | blocks, certificates | another correct node has all of them, and no other node is short of blocks | it is noticed, or makes no difference; after a repair they come back from peers |
-//! | notes, secrets | as above; of producers only while traitors and forgetful ones are no more than `f`, never the owner's | the member, who may break its word without knowing, counts as one of the `f`; it comes back and follows |
-//! | indexes, snapshots, the witness | always | nobody sees a difference |
-//! | any of these, on a node that lacks the first blocks | as notes and secrets | the node says that its operator must let it join again, or makes no difference |
+//! | blocks, certificates | another correct node has all of them, and no other node lacks blocks | the node detects the damage, or it has no effect; after a repair the node fetches them from peers |
+//! | notes, secrets | as above, at most `f` producers are then Byzantine or have lost notes, and the node is not the owner | the member may contradict itself and counts as one of the `f`; it restarts and follows |
+//! | indexes, snapshots, the witness | always | the damage has no visible effect |
+//! | any of these, on a node that lacks the first blocks | as for notes and secrets | the node tells its operator to join the group again, or the damage has no effect |
 //!
 //! A misdirected write may hit everything at once. The reasons are in `docs/reference/threat-model.md`.
 
@@ -19,23 +19,23 @@ use crate::faults::{Harm, Outage};
 use crate::store::{Contents, Kind, kind_of};
 use crate::traitor::Actor;
 
-/// How long an operator takes to repair a node that complains.
+/// Downtime of a node while its operator repairs it, in ms.
 const REPAIR_MS: u64 = 200;
 
-/// What a machine's disk has suffered.
+/// The damage to a machine's disk.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Health {
-    /// It may have lost notes or keys of the view it is in: it counts as faulty.
+    /// Whether it may have lost notes or keys of its view, and so counts as faulty.
     forgetful: bool,
-    /// Notes were hit since it was started.
+    /// Whether notes were damaged since its last start.
     notes: bool,
-    /// Blocks were hit, and no repair has run since.
+    /// Whether blocks were damaged since the last repair.
     blocks: bool,
-    /// The node has complained.
+    /// Whether the node has reported corrupt data.
     complained: bool,
-    /// Misdirected writes before the last loss of power.
+    /// Number of misdirected writes before the last power loss.
     strays: usize,
-    /// Forgetful, notes and blocks as they were before writes could go astray.
+    /// `forgetful`, `notes` and `blocks` from before the current period of misdirected writes.
     before: Option<[bool; 3]>,
 }
 
@@ -45,14 +45,15 @@ impl Health {
         !self.forgetful && !self.blocks
     }
 
-    /// Whether blocks or certificates were hit, and no repair has run since.
+    /// Whether blocks or certificates were damaged since the last repair.
     pub(super) const fn lacks_blocks(&self) -> bool {
         self.blocks
     }
 }
 
 impl<C: Actor> PoaWorld<C> {
-    /// The owner, without which nothing can be changed, is spared.
+    /// Whether a node may lose its notes without exceeding `f` faulty producers. The owner never
+    /// may, because consensus changes need it.
     pub(super) fn may_forget(&self, node: usize) -> bool {
         let faulty = |node: usize| self.nodes[node].traitor || self.nodes[node].health.forgetful;
         let lost = (0..self.plan.producers).filter(|node| faulty(*node)).count();
@@ -88,7 +89,7 @@ impl<C: Actor> PoaWorld<C> {
         self.may_forget(node) && self.may_lose(node, &heads)
     }
 
-    /// What all groups of a machine's disk hold; nothing if it is damaged already.
+    /// The contents of each group's store on a machine; `None` if one is already corrupt.
     fn contents(&self, node: usize) -> Option<Vec<Contents>> {
         let copy = self.nodes[node].disk.copy();
         self.each_dir(&copy).map(|dir| Contents::read(&dir).ok()).collect()
@@ -98,7 +99,7 @@ impl<C: Actor> PoaWorld<C> {
         (0..self.play.groups.len()).map(|group| disk.dir(&format!("g{group}")))
     }
 
-    /// Lets a disk suffer, if it may.
+    /// Damages a disk, as far as the table above allows.
     pub(super) fn harm(&mut self, node: usize, harm: Harm) {
         match harm {
             Harm::None => {}
@@ -175,7 +176,7 @@ impl<C: Actor> PoaWorld<C> {
         self.settle_losses(node);
     }
 
-    /// A machine is to misdirect writes for a while, if it may: whether it may.
+    /// Returns whether a machine may misdirect writes, and if so marks its disk as damaged.
     pub(super) fn goes_astray(&mut self, node: usize) -> bool {
         let may = self.may_lose_all(node);
         if may {
@@ -187,7 +188,8 @@ impl<C: Actor> PoaWorld<C> {
         may
     }
 
-    /// Its writes go where they should again: if none went astray, it is as it was.
+    /// Ends a period of misdirected writes. If none occurred, the disk gets its earlier health
+    /// back.
     pub(super) fn is_straight(&mut self, node: usize) {
         let strays = self.nodes[node].disk.strays().len();
         let health = &mut self.nodes[node].health;
@@ -198,7 +200,8 @@ impl<C: Actor> PoaWorld<C> {
         }
     }
 
-    /// The power is gone: from now on its node owes what it had, and may not have it.
+    /// After a crash with damage, records which head the node must reach again and which of its
+    /// acknowledgements are void.
     pub(super) fn settle_losses(&mut self, node: usize) {
         let strays = self.nodes[node].disk.strays().len();
         if strays > self.nodes[node].health.strays {
@@ -216,26 +219,26 @@ impl<C: Actor> PoaWorld<C> {
             for group in &mut self.play.groups {
                 group.ends.accepted.retain(|_, at| *at != node);
             }
-            // An acknowledgement promises no more than the disk it was written to.
+            // An acknowledgement is only as durable as the disk that stored it.
             self.play.groups.iter_mut().for_each(|group| group.ledger.forgive(node));
         }
     }
 
-    /// Whether the operator looks through the disk before the node starts: if it has complained,
-    /// and every other time that something is wrong without a complaint.
+    /// Whether the operator repairs the disk before a start: always if the node has reported
+    /// damage, and in half of the cases of unreported damage.
     pub(super) fn is_examined(&mut self, node: usize) -> bool {
         let Health { blocks, complained, .. } = self.nodes[node].health;
         complained || (blocks && self.rng.random_bool(0.5))
     }
 
-    /// All groups of a machine have been repaired.
+    /// Records that all groups of a machine have been repaired.
     pub(super) fn is_repaired(&mut self, node: usize) {
         let health = &mut self.nodes[node].health;
         health.blocks = false;
         health.complained = false;
     }
 
-    /// Notes whether a node that is about to stop has met damage.
+    /// Records whether a node has detected corrupt data.
     pub(super) fn hear_complaints(&mut self, node: usize) {
         let machine = &mut self.nodes[node];
         let drivers = machine.seats.iter().filter_map(|seat| seat.member.as_ref());
@@ -243,7 +246,8 @@ impl<C: Actor> PoaWorld<C> {
         machine.health.complained |= complains;
     }
 
-    /// The operator stops a running node that complains, to repair it; whether it does.
+    /// Stops a running node that has reported damage, so that its next start repairs it. Returns
+    /// whether it did.
     pub(super) fn operate(&mut self, node: usize) -> bool {
         self.hear_complaints(node);
         if !self.is_up(node) || !self.nodes[node].health.complained {

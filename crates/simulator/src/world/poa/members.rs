@@ -1,4 +1,4 @@
-//! Replicas: opened over the real store, given what arrives, heard.
+//! Opens replicas over the real store, delivers their inputs and dispatches their outputs.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -29,29 +29,29 @@ use crate::world::play::Start;
 
 /// Why a group could not be opened.
 enum Failed {
-    /// The disk fails: it is tried again later.
+    /// The disk has failed, and the world will retry.
     Disk,
-    /// What is on it is damaged.
+    /// The stored data are corrupt.
     Damaged(String),
 }
 
-/// What the signatures of a packet vouch for, for receivers that know these views. To check it is a
-/// pure function, and costly: it is done once for all of them.
+/// The result of verifying a packet against these views. Verification is deterministic and
+/// expensive, so receivers with the same views share it.
 pub struct Checked<M> {
     views: Vec<Arc<View>>,
     found: Result<Inbound<M>, PacketError>,
 }
 
-/// What a packet's signatures vouch for, for a receiver that is in `group` and knows `views`. A
-/// packet is sent to receivers of one group only. In a world that remembers what it has signed, one
-/// that nobody has altered is not signed at all: its sender would have.
+/// Verifies a packet for a receiver that is in `group` and knows `views`. All receivers of a packet
+/// are in one group. If the thread remembers its own signatures, an unaltered packet is neither
+/// signed nor verified.
 fn verified<C: Actor>(
     packet: &Rc<Packet<Checked<C::Message>>>,
     group: GroupId,
     views: &[Arc<View>],
 ) -> Result<Inbound<C::Message>, PacketError> {
     let mut checked = packet.checked();
-    // Whoever gets it last need not leave anything to others.
+    // The last receiver can take the cached result instead of cloning it.
     let last = Rc::strong_count(packet) == 1;
     if let Some(before) = checked.take_if(|before| last && before.views == views) {
         return before.found;
@@ -65,8 +65,8 @@ fn verified<C: Actor>(
     } else {
         wire::verify(packet.bytes(), &context)
     };
-    // Both ways are gone: a block's trxs are checked here, as for a member that is behind, or by the
-    // member itself.
+    // Cover both code paths: half of the blocks are verified here, as during catch-up, and the
+    // replica verifies the rest.
     if let Ok(Inbound::Blocks(blocks)) = &mut found {
         let here = blocks.iter_mut().filter(|block| block.bytes().0.len().is_multiple_of(2));
         here.for_each(|block| block.check(&context, BlockId(0)));
@@ -80,7 +80,7 @@ fn verified<C: Actor>(
     found
 }
 
-/// What a correct member says goes to whoever looks whether it keeps its word.
+/// Passes the protocol messages of a correct member to the check for equivocation.
 fn overhear<C: Actor>(group: GroupId, views: &[Arc<View>], frame: &CommitteeFrame<C::Message>) {
     let Some(view) = views.iter().find(|view| view.number == frame.view) else { return };
     let correct = |view: &View| {
@@ -97,7 +97,7 @@ fn overhear<C: Actor>(group: GroupId, views: &[Arc<View>], frame: &CommitteeFram
     }
 }
 
-/// So often do the nodes of a short story store their state, if a node joins late.
+/// Blocks between stored states if a node joins late; few, because a seed makes few blocks.
 const LATE_SNAPSHOT_BLOCKS: u64 = 4;
 
 impl<C: Actor> PoaWorld<C> {
@@ -133,8 +133,8 @@ impl<C: Actor> PoaWorld<C> {
         Start::Up(turns)
     }
 
-    /// Opens a group on a machine, after a repair if it needs one or `repair` says so: its first
-    /// turn, and whether there was a repair.
+    /// Opens a group on a machine, after a repair if the store is corrupt or `repair` is set.
+    /// Returns its first turn and whether it was repaired.
     fn open(&mut self, place: Place, repair: bool) -> Result<(Turn, bool), Failed> {
         let seed = self.rng.next_u64();
         let now = self.clock(place.node);
@@ -152,7 +152,7 @@ impl<C: Actor> PoaWorld<C> {
         seat.env = Env { now, rng: ChaCha20Rng::seed_from_u64(seed) };
         let Opened { store, mut recovered, repaired } = match store::open(&disk, seed, repair) {
             Ok(opened) => opened,
-            // A disk that misdirects writes may spoil the very repair: the operator tries again.
+            // Misdirected writes may corrupt the repair itself, so the operator retries.
             Err(_) if disk.fails() => return Err(Failed::Disk),
             Err(error) => return Err(Failed::Damaged(error.to_string())),
         };
@@ -170,7 +170,7 @@ impl<C: Actor> PoaWorld<C> {
         }
     }
 
-    /// A client posts at some correct node that answers.
+    /// Submits a post to a random correct node that is running.
     pub(super) fn post(&mut self, group: usize) {
         self.play.groups[group].posted += 1;
         let live: Vec<usize> = (0..self.nodes.len())
@@ -188,7 +188,7 @@ impl<C: Actor> PoaWorld<C> {
         self.command(Place { node, group }, command);
     }
 
-    /// A caller on the machine wants something.
+    /// Gives a replica a command.
     pub(super) fn command(&mut self, place: Place, command: Command) {
         self.tickets += 1;
         self.note_command(place, &command);
@@ -247,7 +247,7 @@ impl<C: Actor> PoaWorld<C> {
         self.names_nobody(place);
     }
 
-    /// A place sends a packet; what a traitor's replica sends may become another one.
+    /// Sends a replica's packet. A traitor may rewrite it first.
     fn send(&mut self, from: Place, to: &Address, packet: &Rc<Packet<Checked<C::Message>>>) {
         if self.nodes[from.node].traitor {
             for packet in self.betrayed(from, packet) {
@@ -258,7 +258,7 @@ impl<C: Actor> PoaWorld<C> {
         }
     }
 
-    /// A packet is there: what its signatures vouch for goes into the inbox.
+    /// Verifies a delivered packet and adds it to the replica's inbox.
     pub(super) fn take_in(
         &mut self,
         from: usize,

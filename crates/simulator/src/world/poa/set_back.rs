@@ -1,6 +1,6 @@
-//! Another story: at any moment of a busy group, a producer's machine is set back to an earlier copy of its
-//! disk, as by a snapshot of a virtual machine. The checkers hold the producer to everything that it ever
-//! said (`one_voice`), there must be one block of each number, and the group must go on.
+//! A scenario that rolls a producer of a busy group back to an earlier copy of its disk, like a
+//! restored snapshot of a virtual machine. The producer must not contradict its earlier messages
+//! (`one_voice`), and the group must neither fork nor stall.
 
 use quorate_replica::api::{Command, Silence};
 use rand::RngExt;
@@ -9,13 +9,13 @@ use super::{Place, PoaHappening, PoaWorld};
 use crate::traitor::Actor;
 use crate::world::{Happening, MS, Outcome};
 
-/// Longest time from the copy to the loss, in ms.
+/// Maximum age of the copy at the rollback, in ms.
 const AGE_MS: u64 = 6_000;
-/// How long an operator takes to confirm that nothing newer exists.
+/// Time that the operator takes to confirm that no newer blocks exist, in ms.
 const WORD_MS: u64 = 5_000;
 
 impl<C: Actor> PoaWorld<C> {
-    /// Runs the story.
+    /// Runs the scenario.
     #[must_use]
     pub fn run_set_back(mut self) -> Outcome {
         let recovery_ms = self.set_a_producer_back();

@@ -1,4 +1,5 @@
-//! The phases of a seed: set-up without faults, faults, heal. And other stories.
+//! The phases of a seed (set-up, faults, healing), and the scenarios that remove a producer or
+//! renew keys.
 
 use prost::Message as _;
 use quorate_crypto::member::MemberPublicKey;
@@ -14,7 +15,7 @@ use crate::faults::{Harm, Outage};
 use crate::traitor::Actor;
 use crate::world::{Happening, MS, Outcome};
 
-/// Bound on the set-up (announce, change of the consensus) without faults, in virtual ms.
+/// Timeout for the set-up (announcements and consensus change), which has no faults, in virtual ms.
 const SETUP_MS: u64 = 120_000;
 /// First epoch of a view of all producers.
 pub(super) const FIRST_EPOCH: u64 = 100;
@@ -30,16 +31,16 @@ impl<C: Actor> PoaWorld<C> {
         self.outcome(recovery_ms)
     }
 
-    /// Another story: a producer dies for good, the owner removes it from the committee, posts go on,
-    /// and when it comes back it follows.
+    /// Runs the scenario in which a producer goes down and the owner removes it from the committee.
+    /// Posts must continue, and the node must follow when it returns.
     #[must_use]
     pub fn run_removal(mut self) -> Outcome {
         let recovery_ms = self.remove_a_dead_producer();
         self.outcome(recovery_ms)
     }
 
-    /// Another story: the producers get new keys while clients post and the faults of the network
-    /// strike, and the new view counts its epochs from the same number as the old one.
+    /// Runs the scenario in which the producers get new keys under load and network faults. The new
+    /// view reuses the epoch numbers of the old one.
     #[must_use]
     pub fn run_renewal(mut self) -> Outcome {
         let recovery_ms = self.renew_the_keys();
@@ -111,7 +112,8 @@ impl<C: Actor> PoaWorld<C> {
         Some((self.now - healed) / MS)
     }
 
-    /// Changes at any time of the faulty phase: of the committee by its own votes, of keys and protocol by the owner.
+    /// Schedules committee votes, and the owner's changes of keys and protocol, at random times of
+    /// the fault phase.
     fn schedule_changes(&mut self) {
         for _ in 0..self.plan.changes {
             let happening = match self.rng.random_range(0..4) {
@@ -144,7 +146,7 @@ impl<C: Actor> PoaWorld<C> {
         }
     }
 
-    /// All nodes that can vote do. Outside a `bft` view they are refused.
+    /// Makes every running node vote. Outside a `bft` view the votes are refused.
     pub(super) fn vote(&mut self, rotate_after: Option<u64>) {
         for place in self.places() {
             let driver = self.seat(place).member.as_ref();
@@ -176,8 +178,8 @@ impl<C: Actor> PoaWorld<C> {
         self.fail(property, text);
     }
 
-    /// The owner creates the groups, everybody joins and announces, the consensus is changed from
-    /// the owner alone to all producers.
+    /// The owner creates the groups, the founders join, the producers announce themselves, and a
+    /// consensus change makes them the committee.
     pub(super) fn set_up(&mut self) {
         let founders = self.plan.founders();
         for node in 0..founders {
@@ -206,7 +208,7 @@ impl<C: Actor> PoaWorld<C> {
         }
     }
 
-    /// The owner wants the first `producers` nodes to produce, in all groups.
+    /// Makes the owner change the committee of every group to the first `producers` nodes.
     pub(super) fn change_to(
         &mut self,
         producers: usize,

@@ -1,4 +1,4 @@
-//! What nodes say goes to the checkers; and what clients read, and what is looked at in the end.
+//! Passes the nodes' notices and the clients' reads to the checkers, and runs the final checks.
 
 use std::sync::Arc;
 
@@ -23,16 +23,17 @@ use crate::properties::state::States;
 use crate::traitor::Actor;
 use crate::world::{Happening, MS};
 
-/// Reads after a post, at moments within [`READ_WITHIN_MS`].
+/// Number of reads after each post, at random times within [`READ_WITHIN_MS`].
 const READS: usize = 3;
+/// Time after a post in which its reads happen, in ms, so that some precede its block.
 const READ_WITHIN_MS: u64 = 2_000;
-/// Posts asked for in one read.
+/// Number of posts that one read requests.
 const NEWEST: usize = 8;
 
 /// Faults after which a disk may hold bytes that cannot be read.
 const DAMAGE: [&str; 3] = ["bit_flip", "truncated_tail", "misdirected_write"];
 
-/// What is checked of a group beside its ledger.
+/// A group's checkers, apart from that of its ledger.
 pub(super) struct Checks {
     pub(super) origins: Origins,
     states: States,
@@ -50,7 +51,7 @@ impl Checks {
         }
     }
 
-    /// A block that no node has shown before is final.
+    /// Checks a newly final block.
     fn ordered(&mut self, view: &View, block: &Block) -> Result<(), Violation> {
         let submitted = self.origins.ordered(block)?;
         self.states.ordered(view, block)?;
@@ -59,8 +60,8 @@ impl Checks {
 }
 
 impl<C: Actor> PoaWorld<C> {
-    /// A restarted node must know at least what it had said is final; what became final in the turn
-    /// that the crash cut off was never said, so it is looked at now.
+    /// Checks that a restarted node still has all blocks that it has reported as final. Also checks
+    /// the blocks that it stored but could not report before the crash.
     pub(super) fn compare_with_before(&mut self, place: Place, first: &Turn) {
         if self.nodes[place.node].traitor {
             return;
@@ -75,7 +76,7 @@ impl<C: Actor> PoaWorld<C> {
         let found = BlockId(driver.status().head.0 - fresh);
         let disk = &self.nodes[place.node].disk;
         let read = |id| match driver.ledger().block(BlockId(id)) {
-            // The disk fails, but what it has is final.
+            // Retry without injected errors, because the stored block is final and must be checked.
             Err(QueryError::Storage(_)) => disk.at_its_best(|| driver.ledger().block(BlockId(id))),
             other => other,
         };
@@ -87,7 +88,7 @@ impl<C: Actor> PoaWorld<C> {
             self.fail("durability", text);
         }
         if before == BlockId(0) {
-            // Its disk was damaged, or it never had anything.
+            // Its disk was damaged, or it has never had a block.
             self.play.groups[place.group].checks.history.damaged(place.node);
         }
         self.seat_mut(place).record.head = found;
@@ -159,7 +160,7 @@ impl<C: Actor> PoaWorld<C> {
         }
     }
 
-    /// A correct node says that a block is final.
+    /// Checks a block that a correct node reports as final, and the node's state after it.
     fn committed(&mut self, place: Place, block: &Block, certificate: &Certificate) {
         let id = block.header.id;
         if id != self.seat(place).record.head.next() {
@@ -175,7 +176,7 @@ impl<C: Actor> PoaWorld<C> {
         self.compare_state(place);
     }
 
-    /// A correct node has shown a block as final: it is compared with what others have shown.
+    /// Compares a correct node's final block with those of the others.
     fn is_final(&mut self, place: Place, block: &Block, certificate: &Certificate) {
         let traitors: Vec<_> =
             self.nodes.iter().filter(|n| n.traitor).map(|n| n.member.public()).collect();
@@ -206,7 +207,7 @@ impl<C: Actor> PoaWorld<C> {
         }
     }
 
-    /// The state of a correct node against that of the others after the same block.
+    /// Compares a correct node's state with the reference state after the same block.
     fn compare_state(&mut self, place: Place) {
         let Some(driver) = &self.seat(place).member else { return };
         let head = driver.replica().status().head;
@@ -216,7 +217,7 @@ impl<C: Actor> PoaWorld<C> {
         self.check(result);
     }
 
-    /// A client is about to have something done.
+    /// Tells the checkers of a command before the node receives it.
     pub(super) fn note_command(&mut self, place: Place, command: &Command) {
         let (ticket, now) = (self.tickets, self.now);
         let member = self.nodes[place.node].member.public();
@@ -234,7 +235,7 @@ impl<C: Actor> PoaWorld<C> {
         }
     }
 
-    /// Clients read for a while.
+    /// Schedules the reads that follow a post.
     pub(super) fn read_soon(&mut self, group: usize) {
         for _ in 0..READS {
             let later = self.clients.random_range(0..READ_WITHIN_MS * MS);
@@ -242,13 +243,13 @@ impl<C: Actor> PoaWorld<C> {
         }
     }
 
-    /// A client reads something at some correct node that answers.
+    /// Makes and checks a random read at a random node, if that is correct and idle.
     pub(super) fn read(&mut self, group: usize) {
         let node = self.clients.random_range(0..self.nodes.len());
         let (kind, pick) = (self.clients.random_range(0..4), self.clients.next_u64());
         let place = Place { node, group };
         let (machine, seat) = (&self.nodes[node], self.seat(place));
-        // What a turn that ends now releases may not have left yet.
+        // A turn that ends at this instant may not have released its outputs yet.
         let busy = seat.busy_until >= self.now || machine.paused_until > self.now;
         let Some(driver) = seat.member.as_ref().filter(|_| !busy && !machine.traitor) else {
             return;
@@ -282,7 +283,7 @@ impl<C: Actor> PoaWorld<C> {
         };
         let read = match (shown, if_missing) {
             (Ok(read), _) | (Err(QueryError::NotFound(_)), Some(read)) => read,
-            // It has nothing yet, or says that it cannot read its disk: it shows nothing wrong.
+            // The node is not ready or cannot read its disk. An error is not a wrong answer.
             (Err(_), _) => return,
         };
         self.tell(|| format!("{place} shows a client, at head {head}, {read:?}"));
@@ -292,12 +293,13 @@ impl<C: Actor> PoaWorld<C> {
         self.check(result);
     }
 
-    /// The offline verifier looks at what a correct node shows; `whole`: at all of it.
+    /// Runs the offline verifier on a correct node's views and proofs, and with `whole` also on its
+    /// blocks.
     fn verify(&mut self, place: Place, whole: bool) {
         let machine = &self.nodes[place.node];
         let Some(driver) = &machine.seats[place.group].member else { return };
         let who = place.to_string();
-        // Damage may be noticed by this very look.
+        // These queries may be the first to hit the damage.
         let damages = machine.disk.counts();
         let damaged = machine.disk.fails() || DAMAGE.iter().any(|kind| damages.contains_key(kind));
         let witness = Witness::new(&who, driver, damaged);
@@ -310,7 +312,7 @@ impl<C: Actor> PoaWorld<C> {
         self.check(result);
     }
 
-    /// The end: what is too costly for every step.
+    /// Runs the final checks, which are too expensive for every turn.
     pub(super) fn examine(&mut self) {
         for place in self.places() {
             if self.violation.is_none() && !self.nodes[place.node].traitor {
@@ -324,7 +326,7 @@ impl<C: Actor> PoaWorld<C> {
         }
     }
 
-    /// Where a replica stands.
+    /// Describes a replica's state in one line.
     pub(super) fn stands(&self, place: Place) -> String {
         let seat = self.seat(place);
         let stands = match &seat.member {

@@ -37,7 +37,8 @@ fn world() -> TestWorld {
 
 const PLACE: Place = Place { node: 1, group: 0 };
 
-/// What the verifier says of the node at [`PLACE`], whose answers are changed on their way.
+/// Verifies the node at [`PLACE`] while `change` falsifies its answers. Returns the violation, or
+/// an empty text.
 fn judge<'a>(world: &'a TestWorld, change: impl FnOnce(&mut Witness<'a>)) -> String {
     let driver = world.seat(PLACE).member.as_ref().expect("it runs");
     let mut witness = Witness::new("n1/g0", driver, false);
