@@ -46,7 +46,7 @@ ifeq ($(origin PROGRAM),file)
 endif
 
 test: ## Every test, those with real processes included.
-	.ci/setup build proxy
+	.ci/setup build proxy age
 	cargo build --locked --bins
 	@if cargo nextest --version >/dev/null 2>&1; then \
 	    QUORATE_BIN=$(CURDIR)/target/debug/quorate cargo nextest run --locked --workspace; \

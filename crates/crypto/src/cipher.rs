@@ -8,8 +8,6 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use aes_gcm::aead::{Aead, KeyInit, Payload};
-use aes_gcm::{Aes256Gcm, Nonce};
 use aws_lc_rs::aead::{self, AES_256_GCM, LessSafeKey, UnboundKey};
 use rand_core::CryptoRng;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -97,12 +95,11 @@ pub struct OpenError;
 pub fn seal(key: &SymmetricKey, rng: &mut impl CryptoRng, aad: &[u8], plaintext: &[u8]) -> Vec<u8> {
     let mut nonce = [0; NONCE];
     rng.fill_bytes(&mut nonce);
-    let sealed = Aes256Gcm::new(&key.0.into())
-        .encrypt(&Nonce::from(nonce), Payload { msg: plaintext, aad })
-        .expect("a text of less than 64 GiB seals");
-    let mut out = Vec::with_capacity(NONCE + sealed.len());
+    let mut out = Vec::with_capacity(OVERHEAD + plaintext.len());
     out.extend_from_slice(&nonce);
-    out.extend_from_slice(&sealed);
+    out.extend_from_slice(plaintext);
+    let tag = GcmKey::new(key).seal_in_place(nonce, aad, &mut out[NONCE..]);
+    out.extend_from_slice(&tag);
     out
 }
 
@@ -112,9 +109,8 @@ pub fn seal(key: &SymmetricKey, rng: &mut impl CryptoRng, aad: &[u8], plaintext:
 /// [`OpenError`].
 pub fn open(key: &SymmetricKey, aad: &[u8], sealed: &[u8]) -> Result<Vec<u8>, OpenError> {
     let (nonce, text) = sealed.split_first_chunk::<NONCE>().ok_or(OpenError)?;
-    Aes256Gcm::new(&key.0.into())
-        .decrypt(&Nonce::from(*nonce), Payload { msg: text, aad })
-        .map_err(|_| OpenError)
+    let (text, tag) = text.split_last_chunk::<TAG>().ok_or(OpenError)?;
+    GcmKey::new(key).open(*nonce, aad, text, tag)
 }
 
 /// A key made ready once, for texts that carry their nonce elsewhere and stand in a larger buffer

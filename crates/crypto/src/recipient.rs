@@ -6,16 +6,15 @@
 //! * [`seal_with_password`] writes an age file under a password: secrets at rest;
 //! * [`seal_to`] is a single X25519 exchange with AES-256-GCM, for key generation dealings.
 //!
-//! age draws its keys and nonces from the operating system, so the ciphertext of the first two
+//! Keys and nonces of age files come from the operating system, so the ciphertext of the first two
 //! differs from run to run whatever the caller's generator: nothing the simulator digests may
 //! contain it. [`seal_to`] takes the generator, and is reproducible.
 
+mod age;
+
 use std::fmt;
-use std::io::{Read as _, Write as _};
-use std::iter;
 use std::str::FromStr;
 
-use age::secrecy::SecretString;
 use bech32::primitives::decode::CheckedHrpstring;
 use bech32::{Bech32, Hrp};
 use rand_core::CryptoRng;
@@ -37,13 +36,6 @@ pub const SEAL_TO_OVERHEAD: usize = 32 + cipher::OVERHEAD;
 /// and 256 MiB.
 pub const DEFAULT_WORK_FACTOR: u8 = 18;
 
-/// How every age file begins.
-const HEADER: &[u8] = b"age-encryption.org/v1\n";
-/// How the part for one member begins in the header of an age file.
-const PART: &[u8] = b"-> X25519 ";
-/// How the last line of the header begins.
-const HEADER_END: &[u8] = b"---";
-
 /// Why something could not be encrypted or decrypted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecipientError {
@@ -59,7 +51,7 @@ pub enum RecipientError {
     /// The work factor is 0 or above [`MAX_WORK_FACTOR`].
     #[error("password work factor {0} is not between 1 and {MAX_WORK_FACTOR}")]
     WorkFactor(u8),
-    /// age could not encrypt.
+    /// The operating system gave no randomness.
     #[error("encryption failed: {0}")]
     Encrypt(String),
     /// The text is malformed or altered, or the key or password is the wrong one.
@@ -120,11 +112,6 @@ impl EncryptKey {
         let shared = self.secret.diffie_hellman(&PublicKey::from(other.0));
         shared.was_contributory().then(|| shared.to_bytes())
     }
-
-    fn identity(&self) -> age::x25519::Identity {
-        let text = self.to_secret_text();
-        text.parse().expect("age reads its own form of a secret key")
-    }
 }
 
 impl fmt::Debug for EncryptKey {
@@ -142,11 +129,6 @@ impl EncryptPublicKey {
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8; 32] {
         &self.0
-    }
-
-    fn recipient(&self) -> Result<age::x25519::Recipient, RecipientError> {
-        let text = self.to_string();
-        text.parse().map_err(|_| RecipientError::Key("public"))
     }
 }
 
@@ -207,14 +189,14 @@ fn bech32_key(text: &str, prefix: Hrp) -> Option<Zeroizing<[u8; 32]>> {
 /// Whether these bytes begin like an age file, so that they are no plain text.
 #[must_use]
 pub fn is_age_file(bytes: &[u8]) -> bool {
-    bytes.starts_with(HEADER)
+    bytes.starts_with(age::VERSION.as_bytes())
 }
 
 /// Writes an age file that each of `recipients` can read.
 ///
 /// # Errors
 /// [`RecipientError::NoRecipients`], [`RecipientError::TooManyRecipients`];
-/// [`RecipientError::Encrypt`] if age refuses.
+/// [`RecipientError::Encrypt`].
 pub fn encrypt_to(
     recipients: &[EncryptPublicKey],
     plaintext: &[u8],
@@ -225,9 +207,7 @@ pub fn encrypt_to(
     if recipients.len() > MAX_RECIPIENTS {
         return Err(RecipientError::TooManyRecipients(recipients.len()));
     }
-    let recipients =
-        recipients.iter().map(EncryptPublicKey::recipient).collect::<Result<Vec<_>, _>>()?;
-    write_age(recipients.iter().map(|r| r as &dyn age::Recipient), plaintext)
+    age::encrypt_to(recipients, plaintext)
 }
 
 /// Reads an age file made by [`encrypt_to`] (or by age) for this key among others.
@@ -236,69 +216,28 @@ pub fn encrypt_to(
 /// [`RecipientError::Decrypt`]; [`RecipientError::TooManyRecipients`] if the file is for more
 /// members than [`encrypt_to`] allows.
 pub fn decrypt_with(key: &EncryptKey, file: &[u8]) -> Result<Vec<u8>, RecipientError> {
-    let header = file.split(|byte| *byte == b'\n').take_while(|line| !line.starts_with(HEADER_END));
-    let parts = header.filter(|line| line.starts_with(PART)).count();
-    if parts > MAX_RECIPIENTS {
-        return Err(RecipientError::TooManyRecipients(parts));
-    }
-    read_age(&key.identity(), file)
+    age::decrypt_with(key, file)
 }
 
 /// Writes an age file under a password. `work_factor` is log2 of scrypt's N, by default
 /// [`DEFAULT_WORK_FACTOR`]; a lower one is for tests.
 ///
 /// # Errors
-/// [`RecipientError::WorkFactor`]; [`RecipientError::Encrypt`] if age refuses.
+/// [`RecipientError::WorkFactor`]; [`RecipientError::Encrypt`].
 pub fn seal_with_password(
     password: &str,
     plaintext: &[u8],
     work_factor: Option<u8>,
 ) -> Result<Vec<u8>, RecipientError> {
-    let factor = work_factor.unwrap_or(DEFAULT_WORK_FACTOR);
-    if !(1..=MAX_WORK_FACTOR).contains(&factor) {
-        return Err(RecipientError::WorkFactor(factor));
-    }
-    let mut recipient = age::scrypt::Recipient::new(SecretString::from(password.to_owned()));
-    recipient.set_work_factor(factor);
-    write_age(iter::once(&recipient as &dyn age::Recipient), plaintext)
+    age::encrypt_by_password(password, work_factor.unwrap_or(DEFAULT_WORK_FACTOR), plaintext)
 }
 
 /// Reads what [`seal_with_password`] wrote (or age, up to [`MAX_WORK_FACTOR`]).
 ///
 /// # Errors
-/// [`RecipientError::Decrypt`].
+/// [`RecipientError::Decrypt`]; [`RecipientError::WorkFactor`] if the file names one out of range.
 pub fn open_with_password(password: &str, file: &[u8]) -> Result<Vec<u8>, RecipientError> {
-    let mut identity = age::scrypt::Identity::new(SecretString::from(password.to_owned()));
-    identity.set_max_work_factor(MAX_WORK_FACTOR);
-    read_age(&identity, file)
-}
-
-fn write_age<'a>(
-    recipients: impl Iterator<Item = &'a dyn age::Recipient>,
-    plaintext: &[u8],
-) -> Result<Vec<u8>, RecipientError> {
-    let encryptor = age::Encryptor::with_recipients(recipients)
-        .map_err(|error| RecipientError::Encrypt(error.to_string()))?;
-    let mut file = Vec::new();
-    let write = || {
-        let mut writer = encryptor.wrap_output(&mut file)?;
-        writer.write_all(plaintext)?;
-        writer.finish()
-    };
-    match write() {
-        Ok(_) => Ok(file),
-        Err(error) => Err(RecipientError::Encrypt(error.to_string())),
-    }
-}
-
-fn read_age(identity: &dyn age::Identity, file: &[u8]) -> Result<Vec<u8>, RecipientError> {
-    let mut plaintext = Vec::new();
-    age::Decryptor::new_buffered(file)
-        .and_then(|decryptor| decryptor.decrypt(iter::once(identity)))
-        .map_err(|error| RecipientError::Decrypt(error.to_string()))?
-        .read_to_end(&mut plaintext)
-        .map_err(|error| RecipientError::Decrypt(error.to_string()))?;
-    Ok(plaintext)
+    age::decrypt_by_password(password, file)
 }
 
 /// Seals `plaintext` to one member: an ephemeral X25519 key from `rng`, SHA-256 of the exchange as

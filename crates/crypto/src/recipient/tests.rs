@@ -35,14 +35,12 @@ fn public_key_text() {
 }
 
 #[test]
-fn secret_key_text_is_age_s() {
+fn secret_key_text() {
     let key = key(1);
     let text = key.to_secret_text();
     assert!(text.starts_with("AGE-SECRET-KEY-1"));
     let again = EncryptKey::from_secret_text(&text).unwrap();
     assert_eq!(again.public(), key.public());
-    let of_age: age::x25519::Identity = text.parse().unwrap();
-    assert_eq!(of_age.to_public().to_string(), key.public().to_string());
     assert!(EncryptKey::from_secret_text(EXAMPLE).is_err());
     assert!(!format!("{key:?}").contains(text.as_str()));
 }
@@ -70,7 +68,7 @@ fn files_to_too_many_members_are_neither_written_nor_read() {
     assert_eq!(decrypt_with(&key(1), &file).unwrap(), b"text");
     // Another program may write one more part.
     let part = [b"-> X25519 ".as_slice(), &[b'A'; 43], b"\n", &[b'A'; 43], b"\n"].concat();
-    let longer = [HEADER, part.as_slice(), &file[HEADER.len()..]].concat();
+    let longer = [age::VERSION.as_bytes(), part.as_slice(), &file[age::VERSION.len()..]].concat();
     assert_eq!(decrypt_with(&key(1), &longer), Err(too_many));
 }
 
