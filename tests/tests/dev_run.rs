@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use quorate_tests::{binary, json_of};
+use quorate_tests::{binary, json_of, network, run};
 use serde_json::{Value, json};
 
 const STEPS: [&str; 12] = [
@@ -147,4 +147,21 @@ fn a_kill_leaves_nothing_either() {
     child.kill().expect("quorate is running");
     child.wait().expect("quorate ends");
     assert_nothing_left(tmp.path());
+}
+
+#[test]
+fn a_killed_node_keeps_its_port_until_it_starts_again() {
+    run(async {
+        let mut cluster = network();
+        cluster.start(1, 0).await.expect("the network starts");
+        let api = cluster.node("p1").info().api.clone();
+        let address = api.trim_start_matches("http://").parse().expect("an address");
+        cluster.node_mut("p1").kill();
+        let other = tokio::net::TcpSocket::new_v4().expect("a socket");
+        assert!(other.bind(address).is_err(), "another process could take the port");
+        assert!(std::net::TcpStream::connect(address).is_err(), "the node seems to run");
+        cluster.node_mut("p1").start().expect("it starts again");
+        cluster.ready().await.expect("it is ready again");
+        assert_eq!(cluster.node("p1").info().api, api);
+    });
 }

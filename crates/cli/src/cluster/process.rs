@@ -6,6 +6,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
+use std::net::Ipv4Addr;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -13,6 +14,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tokio::net::TcpSocket;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -115,6 +117,8 @@ pub struct NodeProcess {
     child: Option<Child>,
     pending: Option<oneshot::Receiver<Result<Ready, String>>>,
     ready: Option<Ready>,
+    /// Sockets that hold its ports while it is down.
+    reserved: Vec<TcpSocket>,
 }
 
 impl NodeProcess {
@@ -123,7 +127,7 @@ impl NodeProcess {
     /// # Errors
     /// [`ProcessError`] if it cannot be started.
     pub fn spawn(spec: NodeSpec) -> Result<Self, ProcessError> {
-        let mut node = Self { spec, child: None, pending: None, ready: None };
+        let mut node = Self { spec, child: None, pending: None, ready: None, reserved: Vec::new() };
         node.start()?;
         Ok(node)
     }
@@ -217,6 +221,7 @@ impl NodeProcess {
         match timeout(READY_LIMIT, pending).await {
             Ok(Ok(Ok(ready))) => {
                 self.ready = Some(ready);
+                self.reserved.clear();
                 Ok(())
             }
             Ok(Ok(Err(why))) => Err(self.error(why)),
@@ -236,6 +241,10 @@ impl NodeProcess {
             // An error means that it has ended already.
             let _ = child.kill();
             let _ = child.wait();
+            if self.spec.listen.is_none() {
+                let addresses = [self.api_listen(), self.p2p_listen()];
+                self.reserved = addresses.iter().filter_map(|address| reserve(address)).collect();
+            }
         }
     }
 
@@ -340,6 +349,20 @@ impl Drop for NodeProcess {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+/// Binds the loopback port at the end of `address`, so that the system does not give it to another
+/// process that asks for a free port. The socket does not listen: peers are refused, and Linux lets
+/// the node bind the port again.
+fn reserve(address: &str) -> Option<TcpSocket> {
+    if !cfg!(target_os = "linux") {
+        return None;
+    }
+    let port: u16 = address.rsplit([':', '/']).next()?.parse().ok()?;
+    let socket = TcpSocket::new_v4().ok()?;
+    socket.set_reuseaddr(true).ok()?;
+    socket.bind((Ipv4Addr::LOCALHOST, port).into()).ok()?;
+    Some(socket)
 }
 
 /// Reads the ready line or the error in its place. Then drains the pipe, so that the child never
