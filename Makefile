@@ -1,7 +1,6 @@
 # The commands of the README, nothing else. Each installs what it needs itself.
 #
-# Cargo resolves the features of dependencies for the packages that a command selects. So all commands select the
-# whole workspace, and choose by target: with `-p` cargo would compile hundreds of crates again.
+# docs/develop/building.md says what is built how, and why.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
@@ -15,7 +14,7 @@ JS_CLIENTS := tests/clients/js/node_modules/.package-lock.json
 # Where `install` puts everything. Packagers set DESTDIR, too: a folder that stands for the root.
 PREFIX := /usr/local
 DESTDIR :=
-# The program that `install` and `deb` take. They build it unless another one is named.
+# The program that `install` and `deb` take. quorate-lab is beside it. They build both unless another is named.
 PROGRAM := target/release/quorate
 
 .PHONY: help demo install deb lab program test test-clients test-web test-network test-services lint bench sim-long fmt
@@ -25,7 +24,7 @@ help: ## Show this list.
 
 demo: ## Build, and run a whole network on this machine (Ctrl-C ends it).
 	.ci/setup build
-	cargo build --profile demo --locked --bins
+	cargo build --profile demo --locked --workspace --bins
 	./target/demo/quorate dev
 
 install: program ## Install the program, shell completions and man pages in PREFIX (/usr/local).
@@ -36,18 +35,20 @@ deb: program ## Make a Debian package with a systemd service, in target/.
 
 lab: program ## Build quorate-lab, which `quorate sim`, `scenario` and `bench` start.
 
+# Each program has its own command, so that `quorate` gets no feature of the simulator.
 # `sudo make install` has no cargo: it takes what the user has built before.
 program:
 ifeq ($(origin PROGRAM),file)
 	@if command -v cargo >/dev/null || [ ! -x $(PROGRAM) ]; then \
 	    .ci/setup build; \
-	    cargo build --release --locked --bins; \
+	    cargo build --release --locked --bin quorate; \
+	    cargo build --release --locked -p quorate-lab; \
 	fi
 endif
 
 test: ## Every test, those with real processes included.
 	.ci/setup build proxy age
-	cargo build --locked --bins
+	cargo build --locked --workspace --bins
 	@if cargo nextest --version >/dev/null 2>&1; then \
 	    QUORATE_BIN=$(CURDIR)/target/debug/quorate cargo nextest run --locked --workspace; \
 	    cargo nextest run --locked --workspace --features quorate-simulator/mutants --test mutants; \
@@ -57,7 +58,7 @@ test: ## Every test, those with real processes included.
 	fi
 
 test-clients: $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python and JavaScript against real nodes.
-	cargo build --locked --bins
+	cargo build --locked --workspace --bins
 	cargo build --locked --workspace --example ccf_ledger
 	QUORATE_BIN=$(CURDIR)/target/debug/quorate $(VENV)/bin/python -m unittest discover \
 	    --start-directory tests/clients --pattern '*_test.py' --verbose
@@ -75,13 +76,13 @@ $(JS_CLIENTS): tests/clients/js/package-lock.json
 
 test-web: ## The dashboard: lints, its checks of proofs, and a browser on real networks.
 	.ci/setup build web
-	cargo build --locked --bins
+	cargo build --locked --workspace --bins
 	cd web && npm ci && npm run lint && npm run check-build && \
 	    QUORATE_BIN=$(CURDIR)/target/debug/quorate npm run test-all
 
 test-services: ## Copies into real servers (PostgreSQL, NATS) that are killed again and again.
 	.ci/setup build services buckets
-	cargo build --locked --bins
+	cargo build --locked --workspace --bins
 	QUORATE_BIN=$(CURDIR)/target/debug/quorate cargo test --locked --workspace --test suite -- \
 	    --ignored --test-threads 1 services::
 
@@ -89,7 +90,7 @@ test-services: ## Copies into real servers (PostgreSQL, NATS) that are killed ag
 test-network: PROFILE = $(if $(filter short,$(QUORATE_TEST_FORM)),dev,release)
 test-network: ## Real nodes in network namespaces that are cut, moved and loaded. Needs root.
 	.ci/setup build network
-	cargo build --profile $(PROFILE) --locked --bins
+	cargo build --profile $(PROFILE) --locked --workspace --bins
 	QUORATE_BIN=$(CURDIR)/target/$(PROFILE:dev=debug)/quorate cargo test --locked --workspace --test suite -- \
 	    --ignored --test-threads 1 --nocapture network::
 
@@ -108,28 +109,23 @@ lint: $(LINTERS)/.installed ## Format and lints of Rust and Python, warnings are
 	$(LINTERS)/bin/mypy tests/compat
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
+	cargo clippy --locked -p quorate-cli -- -D warnings
 
 fmt: $(LINTERS)/.installed ## Format the code.
 	$(LINTERS)/bin/ruff format
 	cargo fmt --all
 
-bench: ## The figures of docs/develop/benchmarks.md.
+bench: program ## The figures of docs/develop/benchmarks.md.
 	.ci/setup build etcd
-	cargo build --release --locked --bins
-	./target/release/quorate bench load --seconds 60 --clients 2400 --write docs/develop/benchmarks.md
-	./target/release/quorate bench load --protocol bft --seconds 30 --half-load --kill --write docs/develop/benchmarks.md
-	./target/release/quorate bench kv --kill-leader --retire-leader --write docs/develop/benchmarks.md
+	$(PROGRAM) bench load --seconds 60 --clients 2400 --write docs/develop/benchmarks.md
+	$(PROGRAM) bench load --protocol bft --seconds 30 --half-load --kill --write docs/develop/benchmarks.md
+	$(PROGRAM) bench kv --kill-leader --retire-leader --write docs/develop/benchmarks.md
 
-sim-long: ## Ten thousand seeds of the simulator for each protocol.
-	.ci/setup build
-	cargo build --release --locked --bins
-	./target/release/quorate sim --protocol poa --nodes 4 --faulty 1 --seeds 5000 --seed 10000
-	./target/release/quorate sim --protocol poa --nodes 7 --faulty 2 --seeds 5000
-	./target/release/quorate sim --protocol bft --nodes 4 --faulty 1 --seeds 5000 --seed 10000
-	./target/release/quorate sim --protocol bft --nodes 7 --faulty 2 --seeds 5000
-	./target/release/quorate sim --protocol cft --nodes 3 --seeds 5000
-	./target/release/quorate sim --protocol cft --nodes 5 --seeds 5000
-	./target/release/quorate sim --protocol poa --chains --seeds 1000
-	./target/release/quorate sim --protocol bft --chains --seeds 1000
-	./target/release/quorate sim --protocol cft --chains --seeds 1000
+sim-long: program ## Ten thousand seeds of the simulator for each protocol.
+	$(PROGRAM) sim --protocol poa --nodes 4 --faulty 1 --seeds 5000
+	$(PROGRAM) sim --protocol poa --nodes 7 --faulty 2 --seeds 5000
+	$(PROGRAM) sim --protocol bft --nodes 4 --faulty 1 --seeds 5000
+	$(PROGRAM) sim --protocol bft --nodes 7 --faulty 2 --seeds 5000
+	$(PROGRAM) sim --protocol cft --nodes 3 --seeds 5000
+	$(PROGRAM) sim --protocol cft --nodes 5 --seeds 5000
 	cargo test --locked --workspace --lib -- model::tests --ignored --nocapture

@@ -179,49 +179,55 @@ fn pure_crates_ban_clocks_hash_maps_threads_and_os_randomness() {
     }
 }
 
-#[test]
-fn deliberate_bugs_stay_in_the_simulators_tests() {
-    const FEATURE: &str = "mutants";
-    const MAY_HAVE_IT: [&str; 5] = ["ledger", "consensus", "replica", "storage", "simulator"];
-    let metadata = metadata();
-    for package in metadata.workspace_packages() {
-        let Some(name) = short(&package.name) else { continue };
-        let has_it = MAY_HAVE_IT.contains(&name);
-        for (feature, parts) in &package.features {
-            let turns_on = parts.iter().any(|part| part.ends_with(FEATURE));
-            assert!(
-                !turns_on || (has_it && feature == FEATURE),
-                "{name} turns deliberate bugs on by its feature {feature}"
-            );
-        }
-        assert_eq!(package.features.contains_key(FEATURE), has_it, "{name}");
-        for dependency in &package.dependencies {
-            assert!(
-                !dependency.features.iter().any(|f| f == FEATURE),
-                "{name} wants {} with deliberate bugs",
-                dependency.name
-            );
-        }
-    }
-    // And so the program is built without them.
-    for node in &metadata.resolve.expect("cargo resolves the workspace").nodes {
-        let on = node.features.iter().any(|feature| feature.as_str() == FEATURE);
-        assert!(!on, "{} is built with deliberate bugs", node.id);
-    }
+/// What `cargo build` compiles for a selection of packages: lines of the form `name version [features]`.
+fn compiled(selection: &[&str]) -> BTreeSet<String> {
+    let output = std::process::Command::new(env!("CARGO"))
+        .args(["tree", "--locked", "--edges=normal,build", "--prefix=none", "--format={p} [{f}]"])
+        .arg("--color=never")
+        .args(selection)
+        .current_dir(root())
+        .output()
+        .expect("cargo starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let lines = String::from_utf8(output.stdout).expect("cargo writes text");
+    lines.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+}
+
+/// The features of our own crates that are on in such a build.
+fn our_features(selection: &[&str]) -> Vec<String> {
+    let lines = compiled(selection);
+    let lists = lines.iter().filter_map(|line| short(line)?.strip_suffix(']')?.rsplit_once('['));
+    lists.flat_map(|(_, list)| list.split_terminator(',')).map(str::to_owned).collect()
 }
 
 #[test]
-fn nobody_but_the_simulator_stands_in_for_signatures() {
-    for name in ["ledger", "consensus", "replica", "storage", "node", "cli"] {
-        let files = rust_files(&root().join("crates").join(name));
-        assert!(!files.is_empty(), "{name} has no source files");
-        for file in files {
-            let text = std::fs::read_to_string(&file).expect("a source file can be read");
-            for word in ["made::", "crypto::made", "stand_in"] {
-                assert!(!text.contains(word), "{} names {word}", file.display());
-            }
-        }
-    }
+fn the_product_has_no_simulator_and_cannot_replace_signatures() {
+    let product = compiled(&[]);
+    let has = |name: &str| product.iter().any(|line| line.starts_with(name));
+    assert!(has("quorate-cli "));
+    assert!(!has("quorate-simulator ") && !has("quorate-testbed ") && !has("quorate-lab "));
+    assert_eq!(our_features(&[]), [""; 0]);
+}
+
+#[test]
+fn only_tests_are_built_with_deliberate_bugs() {
+    assert_eq!(our_features(&["--workspace"]), ["simulation"]);
+}
+
+#[test]
+fn make_builds_the_product_in_a_command_of_its_own() {
+    let makefile = std::fs::read_to_string(root().join("Makefile")).expect("there is a Makefile");
+    let builds = makefile.lines().filter_map(|line| line.split_once("--release --locked "));
+    let selections: BTreeSet<_> = builds.filter_map(|(_, rest)| rest.split(';').next()).collect();
+    assert_eq!(selections, ["--bin quorate", "-p quorate-lab"].into());
+}
+
+/// A feature that differs makes cargo compile that package again, with all that depend on it.
+#[test]
+fn both_programs_share_their_compiled_dependencies() {
+    let (product, lab) = (compiled(&[]), compiled(&["-p", "quorate-lab"]));
+    let twice: Vec<_> = product.difference(&lab).filter(|line| short(line).is_none()).collect();
+    assert!(twice.is_empty(), "quorate-lab needs other features of {twice:#?}");
 }
 
 #[test]

@@ -5,7 +5,7 @@
 //! Merkle tree), in DER, or over a message, as R and S side by side (COSE) or in DER (X.509).
 //!
 //! A signature draws randomness of its own, unless the key was made in a thread that wants the same
-//! signatures every time ([`crate::made::repeat`]): then its nonces are those of RFC 6979, at ten
+//! signatures every time (`made::repeat`): then its nonces are those of RFC 6979, at ten
 //! times the cost.
 
 use std::fmt;

@@ -6,7 +6,7 @@
 //! | [`mac`] | HMAC-SHA-256 |
 //! | [`member`] | secp256k1 keys of group members: signatures of trxs, requests, announces; Ethereum addresses |
 //! | [`ethereum`] | Ethereum transactions signed with these keys |
-//! | [`made`] | signatures that were made in this thread need not be checked in it |
+//! | `made` | cheap stand-ins for signatures; only with the feature `simulation` |
 //! | [`ec`] | ECDSA keys of the nodes and services of `cft` groups |
 //! | [`x509`] | their certificates |
 //! | [`cose`] | COSE signatures of their ledgers' roots, and receipts |
@@ -27,7 +27,11 @@ pub mod hash;
 pub mod keygen;
 pub mod limits;
 pub mod mac;
+#[cfg(any(test, feature = "simulation"))]
 pub mod made;
+#[cfg(not(any(test, feature = "simulation")))]
+#[path = "made/absent.rs"]
+mod made;
 pub mod member;
 pub mod recipient;
 pub mod threshold;

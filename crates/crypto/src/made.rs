@@ -10,8 +10,8 @@
 //! A simulator goes further for most of its seeds: it has [`stand_in`] put a hash of its own in
 //! place of each signature, of members and of views, and of each exchange of keys that a dealing is
 //! sealed with. What is then accepted is worth nothing outside
-//! that thread. This crate has no such hash, and a test of the workspace sees to it that nobody but
-//! the simulator names this module.
+//! that thread. This module needs the feature `simulation`, which the program `quorate` is built
+//! without (`tests/tests/architecture.rs`).
 //!
 //! ECDSA on P-256 is the one signature here that draws randomness. For a seed to be the same twice
 //! a simulator has it [`repeat`]ed; what is accepted does not change.
