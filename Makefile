@@ -17,7 +17,14 @@ DESTDIR :=
 # The program that `install` and `deb` take. quorate-lab is beside it. They build both unless another is named.
 PROGRAM := target/release/quorate
 
-.PHONY: help demo install deb lab program test test-clients test-web test-network test-services lint bench sim-long fmt
+# Tests are built once and whole. While you edit, plain cargo commands build incrementally.
+export CARGO_INCREMENTAL ?= 0
+export CARGO_PROFILE_DEV_CODEGEN_UNITS ?= 1
+TESTED := $(CURDIR)/target/debug/quorate
+# A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
+SUITE := $(CURDIR)/target/debug/suite
+
+.PHONY: help demo install deb lab program test-build test test-clients test-web test-network test-services lint bench sim-long fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -46,23 +53,26 @@ ifeq ($(origin PROGRAM),file)
 	fi
 endif
 
-test: ## Every test, those with real processes included.
-	.ci/setup build proxy age
-	cargo build --locked --workspace --bins
+# Both programs, all tests and the examples, with one set of features.
+test-build:
+	.ci/setup build
+	cargo build --locked --workspace --bins --tests --examples --message-format json-render-diagnostics | \
+	    sed -nE '/quorate-tests@.*"name":"suite"/s/.*"executable":"([^"]+)".*/\1/p' | \
+	    xargs -d '\n' -I {} ln -sf {} $(SUITE)
+
+# One test more than there are cores, because many tests wait for timers.
+test: test-build ## Every test, those with real processes included.
+	.ci/setup proxy age
 	@if cargo nextest --version >/dev/null 2>&1; then \
-	    QUORATE_BIN=$(CURDIR)/target/debug/quorate cargo nextest run --locked --workspace; \
-	    cargo nextest run --locked --workspace --features quorate-simulator/mutants --test mutants; \
+	    QUORATE_BIN=$(TESTED) cargo nextest run --locked --workspace --tests --test-threads $$(($$(nproc) + 1)); \
 	else \
-	    QUORATE_BIN=$(CURDIR)/target/debug/quorate cargo test --locked --workspace --lib --bins --tests; \
-	    cargo test --locked --workspace --features quorate-simulator/mutants --test mutants; \
+	    QUORATE_BIN=$(TESTED) cargo test --locked --workspace --tests; \
 	fi
 
-test-clients: $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python and JavaScript against real nodes.
-	cargo build --locked --workspace --bins
-	cargo build --locked --workspace --example ccf_ledger
-	QUORATE_BIN=$(CURDIR)/target/debug/quorate $(VENV)/bin/python -m unittest discover \
+test-clients: test-build $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python and JavaScript against real nodes.
+	QUORATE_BIN=$(TESTED) $(VENV)/bin/python -m unittest discover \
 	    --start-directory tests/clients --pattern '*_test.py' --verbose
-	cd tests/clients/js && QUORATE_BIN=$(CURDIR)/target/debug/quorate npm test
+	cd tests/clients/js && QUORATE_BIN=$(TESTED) npm test
 
 $(CLIENTS): tests/clients/requirements.txt
 	.ci/setup build python
@@ -74,25 +84,26 @@ $(JS_CLIENTS): tests/clients/js/package-lock.json
 	.ci/setup node
 	cd tests/clients/js && npm ci
 
-test-web: ## The dashboard: lints, its checks of proofs, and a browser on real networks.
+test-web: test-build ## The dashboard: lints, its checks of proofs, and a browser on real networks.
 	.ci/setup build web
-	cargo build --locked --workspace --bins
 	cd web && npm ci && npm run lint && npm run check-build && \
-	    QUORATE_BIN=$(CURDIR)/target/debug/quorate npm run test-all
+	    QUORATE_BIN=$(TESTED) npm run test-all
 
-test-services: ## Copies into real servers (PostgreSQL, NATS) that are killed again and again.
-	.ci/setup build services buckets
-	cargo build --locked --workspace --bins
-	QUORATE_BIN=$(CURDIR)/target/debug/quorate cargo test --locked --workspace --test suite -- \
-	    --ignored --test-threads 1 services::
+test-services: test-build ## PostgreSQL, NATS and MinIO (needs micromamba) under kills, pauses and failovers.
+	.ci/setup services buckets
+	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --test-threads 1 services::
 
-# The long form loads fifteen nodes at once. Without optimisation they would not get far on a few cores.
-test-network: PROFILE = $(if $(filter short,$(QUORATE_TEST_FORM)),dev,release)
-test-network: ## Real nodes in network namespaces that are cut, moved and loaded. Needs root.
-	.ci/setup build network
-	cargo build --profile $(PROFILE) --locked --workspace --bins
-	QUORATE_BIN=$(CURDIR)/target/$(PROFILE:dev=debug)/quorate cargo test --locked --workspace --test suite -- \
-	    --ignored --test-threads 1 --nocapture network::
+# The short form mostly waits for cuts to end. The long form loads fifteen nodes at once, which
+# needs the optimised program and all cores.
+test-network: test-build ## Real nodes in network namespaces that are cut, moved and loaded. Needs root.
+	.ci/setup network
+ifeq ($(QUORATE_TEST_FORM),short)
+	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --test-threads 2 --show-output network:: --skip under_load
+	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --nocapture network::nothing_is_lost_under_load
+else
+	cargo build --release --locked --bin quorate
+	cd tests && QUORATE_BIN=$(CURDIR)/target/release/quorate $(SUITE) --ignored --test-threads 1 --nocapture network::
+endif
 
 $(LINTERS)/.installed: .ci/linters.txt
 	.ci/setup python
@@ -100,7 +111,8 @@ $(LINTERS)/.installed: .ci/linters.txt
 	$(LINTERS)/bin/pip install --quiet --disable-pip-version-check -r $<
 	touch $@
 
-# mypy takes the two folders separately, because each has a module `node`.
+# mypy takes the two folders separately, because each has a module `node`. The second clippy
+# sees the code as `quorate` has it, without the features of simulator and tests.
 lint: $(LINTERS)/.installed ## Format and lints of Rust and Python, warnings are errors.
 	.ci/setup build
 	$(LINTERS)/bin/ruff format --check
@@ -121,11 +133,12 @@ bench: program ## The figures of docs/develop/benchmarks.md.
 	$(PROGRAM) bench load --protocol bft --seconds 30 --half-load --kill --write docs/develop/benchmarks.md
 	$(PROGRAM) bench kv --kill-leader --retire-leader --write docs/develop/benchmarks.md
 
-sim-long: program ## Ten thousand seeds of the simulator for each protocol.
+sim-long: program ## Ten thousand seeds of the simulator for each protocol, and the long forms of tests.
 	$(PROGRAM) sim --protocol poa --nodes 4 --faulty 1 --seeds 5000
 	$(PROGRAM) sim --protocol poa --nodes 7 --faulty 2 --seeds 5000
 	$(PROGRAM) sim --protocol bft --nodes 4 --faulty 1 --seeds 5000
 	$(PROGRAM) sim --protocol bft --nodes 7 --faulty 2 --seeds 5000
 	$(PROGRAM) sim --protocol cft --nodes 3 --seeds 5000
 	$(PROGRAM) sim --protocol cft --nodes 5 --seeds 5000
-	cargo test --locked --workspace --lib -- model::tests --ignored --nocapture
+	QUORATE_TEST_FORM=long cargo test --locked --workspace --test simulation
+	cargo test --locked --workspace --tests -- model:: --ignored --nocapture

@@ -167,7 +167,8 @@ fn a_reader_that_stands_still_does_not_hold_a_node_up() {
         let mut node = Node::start(node(dir.path(), &["--log", "trace"]));
         let mut log = node.log.take().expect("a pipe");
         until("a full pipe and a full queue", LIMIT, || async {
-            node.works().await;
+            // Each group waits for an epoch, so several at once fill the log sooner.
+            futures::future::join_all((0..8).map(|_| node.works())).await;
             match lost_lines(&node.api).await {
                 0 => Look::NotYet("no line is lost".to_owned()),
                 lost => Look::Done(lost),

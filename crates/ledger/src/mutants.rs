@@ -279,6 +279,7 @@ mod awake {
     }
 
     /// Whether this bug is awake in this thread.
+    #[inline]
     #[must_use]
     pub fn mutated(mutant: Mutant) -> bool {
         AWAKE.get() == Some(mutant)

@@ -36,7 +36,8 @@ fn four_producers() {
 
 #[test]
 fn four_producers_with_a_traitor() {
-    alone(4, 1, 5_000, 2);
+    // Seed 5,000 runs the real cryptography, which takes most of a minute for all knobs.
+    alone(4, 1, if crate::is_long() { 5_000 } else { 5_001 }, 2);
 }
 
 /// Regression seeds for bugs that a single kind of fault has revealed.

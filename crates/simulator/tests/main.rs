@@ -3,6 +3,7 @@
 
 mod cft;
 mod knobs;
+mod mutants;
 mod parallel;
 mod raft_model;
 mod raft_play;
@@ -13,9 +14,12 @@ mod seeds;
 mod set_back;
 mod treasons;
 
-/// The number of seeds to run: `seeds`, or half as many in the short form of the tests, which CI
-/// runs.
+/// Whether the tests run in their long form, as in `make sim-long`.
+fn is_long() -> bool {
+    std::env::var("QUORATE_TEST_FORM").as_deref() == Ok("long")
+}
+
+/// How many of `seeds` a test runs: all in the long form, otherwise a quarter.
 fn share(seeds: u64) -> u64 {
-    let short = std::env::var("QUORATE_TEST_FORM").as_deref() == Ok("short");
-    if short { seeds.div_ceil(2) } else { seeds }
+    if is_long() { seeds } else { seeds.div_ceil(4) }
 }

@@ -1,4 +1,4 @@
-//! The seeds of `make test`: whole networks under faults, at least 2,000 of them. One seed in
+//! Whole networks under faults, at least 2,000 of them in the long form. One seed in
 //! twenty runs the real threshold cryptography.
 
 use quorate_simulator::{Crypto, Options, Protocol, Report, run};

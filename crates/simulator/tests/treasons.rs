@@ -84,7 +84,7 @@ fn two_of_seven() {
 #[test]
 fn one_of_four_of_each_kind_where_somebody_leads() {
     for treason in Treason::ALL {
-        for seed in 1..4 {
+        for seed in 1..=crate::share(3) {
             let outcome = run_in(Protocol::Bft, 4, &[treason], seed, seed % 2 == 0);
             assert_eq!(outcome.violation, None, "{treason:?}, seed {seed}");
         }

@@ -10,7 +10,7 @@ use quorate_ledger::parallel::{Outcome, Point, Results, agreement};
 use quorate_ledger::proto::{MapWriteBatch, ParallelPart};
 use quorate_simulator::{Protocol, run_seed};
 
-use crate::parallel_scenarios as scenarios;
+use crate::parallel as scenarios;
 
 fn two_of_three_do_not_agree() {
     let outcome = |hash| Outcome {
