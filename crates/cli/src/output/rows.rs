@@ -130,7 +130,8 @@ fn beginning(ids: &BTreeSet<&str>) -> usize {
 impl fmt::Display for TextTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // comfy-table knows the width only if standard output is a terminal.
-        f.write_str(&self.fitted(Table::new().width()))
+        let size = console::Term::stdout().size_checked();
+        f.write_str(&self.fitted(size.map(|(_, columns)| columns)))
     }
 }
 
