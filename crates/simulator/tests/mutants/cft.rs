@@ -1,7 +1,7 @@
 //! Mutation tests of signed Raft. The simulator must catch each deliberate bug of a member, and
 //! those of its core that a whole member exposes. The catching seed must pass without the bug.
 //!
-//! `cargo nextest run --workspace --features quorate-simulator/mutants --test mutants cft --no-capture`
+//! `cargo nextest run --workspace --test simulation mutants::cft --no-capture`
 
 use quorate_ledger::mutants::{Mutant, activate};
 use quorate_simulator::cft::keys::Kind;

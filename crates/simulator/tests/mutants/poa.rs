@@ -1,7 +1,7 @@
 //! Mutation tests of `poa` and `bft`. The simulator must catch each bug of [`Mutant::ALL`] and
 //! [`Mutant::BFT`] under the faults that expose it. The catching seed must pass without the bug.
 //!
-//! `cargo nextest run --workspace --features quorate-simulator/mutants --test mutants --no-capture`
+//! `cargo nextest run --workspace --test simulation mutants:: --no-capture`
 
 use std::time::Instant;
 
