@@ -31,8 +31,8 @@ help: ## Show this list.
 
 demo: ## Build, and run a whole network on this machine (Ctrl-C ends it).
 	.ci/setup build
-	cargo build --profile demo --locked --workspace --bins
-	./target/demo/quorate dev
+	cargo build --release --locked --bin quorate
+	./target/release/quorate dev
 
 install: program ## Install the program, shell completions and man pages in PREFIX (/usr/local).
 	packaging/install "$(PROGRAM)" "$(DESTDIR)$(PREFIX)"
