@@ -134,11 +134,14 @@ bench: program ## The figures of docs/develop/benchmarks.md.
 	$(PROGRAM) bench kv --kill-leader --retire-leader --write docs/develop/benchmarks.md
 
 sim-long: program ## Ten thousand seeds of the simulator for each protocol, and the long forms of tests.
-	$(PROGRAM) sim --protocol poa --nodes 4 --faulty 1 --seeds 5000
+	$(PROGRAM) sim --protocol poa --nodes 4 --faulty 1 --seeds 5000 --seed 10000
 	$(PROGRAM) sim --protocol poa --nodes 7 --faulty 2 --seeds 5000
-	$(PROGRAM) sim --protocol bft --nodes 4 --faulty 1 --seeds 5000
+	$(PROGRAM) sim --protocol bft --nodes 4 --faulty 1 --seeds 5000 --seed 10000
 	$(PROGRAM) sim --protocol bft --nodes 7 --faulty 2 --seeds 5000
 	$(PROGRAM) sim --protocol cft --nodes 3 --seeds 5000
 	$(PROGRAM) sim --protocol cft --nodes 5 --seeds 5000
+	$(PROGRAM) sim --protocol poa --chains --seeds 1000
+	$(PROGRAM) sim --protocol bft --chains --seeds 1000
+	$(PROGRAM) sim --protocol cft --chains --seeds 1000
 	QUORATE_TEST_FORM=long cargo test --locked --workspace --test simulation
 	cargo test --locked --workspace --tests -- model:: --ignored --nocapture
