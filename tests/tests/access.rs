@@ -16,7 +16,7 @@ use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
 use quorate_cli::api::{Api, ApiError};
 use quorate_cli::cluster::{Cluster, Group, Role, note};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_crypto::ec::EcKey;
 use quorate_crypto::x509::{Validity, issue_node, issue_service};
 use quorate_ledger::seed::Seed;
@@ -339,8 +339,8 @@ impl Proxy {
         let proxy = Self { process, port, tls: TlsConnector::from(Arc::new(tls)) };
         until("the proxy", LIMIT, || async {
             match TcpStream::connect(("127.0.0.1", port)).await {
-                Ok(_) => Look::Done(()),
-                Err(error) => Look::NotYet(error.to_string()),
+                Ok(_) => Polled::Done(()),
+                Err(error) => Polled::NotYet(error.to_string()),
             }
         })
         .await

@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Group, Role, note};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{binary, json_of, network, quorate_with, run};
 use serde_json::json;
 
@@ -83,7 +83,7 @@ fn the_only_producer_comes_back_with_its_ledger() {
         until("it has the blocks of the archive", LIMIT, || async {
             let status = api.own(&group.id, "status").await.unwrap_or_default();
             let done = status["head"].as_u64() >= sent["groups"][&group.id]["last"].as_u64();
-            if done { Look::Done(()) } else { Look::NotYet(status.to_string()) }
+            if done { Polled::Done(()) } else { Polled::NotYet(status.to_string()) }
         })
         .await
         .expect("in time");

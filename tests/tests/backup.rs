@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use quorate_cli::api::{Api, Change};
+use quorate_cli::api::{Api, ConsensusChange};
 use quorate_cli::cluster::{Cluster, Group, note, same_blocks};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{json_of, network, quorate_with, run};
 use serde_json::{Value, json};
 
@@ -21,7 +21,7 @@ async fn status(api: &Api, group: &str) -> Value {
 async fn wait_for(api: &Api, group: &str, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
     until(what, LIMIT, || async {
         let status = status(api, group).await;
-        if holds(&status) { Look::Done(status) } else { Look::NotYet(status.to_string()) }
+        if holds(&status) { Polled::Done(status) } else { Polled::NotYet(status.to_string()) }
     })
     .await
     .unwrap_or_else(|late| panic!("{late}"))
@@ -54,7 +54,7 @@ async fn formed(producers: usize, users: usize) -> (Cluster, Group) {
     }
     if producers > 1 {
         group.announce(&names[1..]).await.expect("producers are announced");
-        let change = Change {
+        let change = ConsensusChange {
             producers: names.iter().map(|name| group.member(name).key.clone()).collect(),
             start_from_epoch: 1,
             epoch_tick: 500,

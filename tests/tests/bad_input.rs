@@ -5,9 +5,9 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_cli::api::{Api, ApiError, Change};
+use quorate_cli::api::{Api, ApiError, ConsensusChange};
 use quorate_cli::cluster::{Cluster, Group, Role, ServiceGroup, note, same_blocks};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_lab::bench::signed::{PostTemplate, Signed, posts};
 use quorate_ledger::seed::Seed;
 use quorate_tests::{network, run};
@@ -178,7 +178,7 @@ fn what_does_not_fit_the_pool_is_refused_with_a_code_and_nothing_accepted_is_los
         let mut group = Group::create(cluster.node("p1"), "bad input").await.expect("a group");
         group.join(cluster.node("p2")).await.expect("a node joins");
         group.announce(&["p2".to_owned()]).await.expect("a producer is announced");
-        let change = Change {
+        let change = ConsensusChange {
             producers: group.members.iter().map(|member| member.key.clone()).collect(),
             start_from_epoch: 1,
             epoch_tick: 500,
@@ -218,9 +218,9 @@ fn what_does_not_fit_the_pool_is_refused_with_a_code_and_nothing_accepted_is_los
         cluster.ready().await.expect("it is ready again");
         until("an empty pool", LIMIT, || async {
             match api.own(&group.id, "status").await {
-                Ok(status) if status["pool"] == 0 => Look::Done(()),
-                Ok(status) => Look::NotYet(status.to_string()),
-                Err(error) => Look::NotYet(error.to_string()),
+                Ok(status) if status["pool"] == 0 => Polled::Done(()),
+                Ok(status) => Polled::NotYet(status.to_string()),
+                Err(error) => Polled::NotYet(error.to_string()),
             }
         })
         .await
@@ -288,8 +288,8 @@ fn a_full_disk_stops_acknowledgements_and_space_brings_them_back() {
         std::fs::remove_file(&ballast).expect("space comes back");
         let after = until("posts accepted again", LIMIT, || async {
             match api.post_content(&group.id, &note("after")).await {
-                Ok(trx) => Look::Done(trx),
-                Err(error) => Look::NotYet(error.to_string()),
+                Ok(trx) => Polled::Done(trx),
+                Err(error) => Polled::NotYet(error.to_string()),
             }
         });
         acknowledged.push(after.await.expect("the node resumes"));

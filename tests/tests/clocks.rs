@@ -4,9 +4,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use quorate_cli::api::{Api, ApiError, Change};
+use quorate_cli::api::{Api, ApiError, ConsensusChange};
 use quorate_cli::cluster::{Cluster, Group, Role, note};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::Value;
 
@@ -97,9 +97,9 @@ fn members_a_day_behind_and_ahead_post_and_their_clocks_are_named() {
             let said = until("a comparison with all peers", LIMIT, || async {
                 let clock = clock(api, &group.id).await;
                 if clock["compared_with"] == 4 {
-                    Look::Done(clock)
+                    Polled::Done(clock)
                 } else {
-                    Look::NotYet(clock.to_string())
+                    Polled::NotYet(clock.to_string())
                 }
             })
             .await
@@ -149,7 +149,7 @@ fn a_producer_whose_clock_is_ahead_goes_on_producing() {
         let mut group = Group::create(cluster.node("p1"), "ahead").await.expect("a group");
         group.join(cluster.node("p2")).await.expect("it joins");
         group.announce(&["p2".to_owned()]).await.expect("it is announced");
-        let change = Change {
+        let change = ConsensusChange {
             producers: group.members.iter().map(|member| member.key.clone()).collect(),
             start_from_epoch: 1,
             epoch_tick: 500,
@@ -180,8 +180,8 @@ fn a_member_whose_clock_is_too_far_behind_is_told_so() {
         let owner = group.owner().api.clone();
         until("a comparison of clocks", LIMIT, || async {
             match clock(&owner, &group.id).await {
-                found if found["compared_with"] == 1 => Look::Done(()),
-                found => Look::NotYet(found.to_string()),
+                found if found["compared_with"] == 1 => Polled::Done(()),
+                found => Polled::NotYet(found.to_string()),
             }
         })
         .await
@@ -196,8 +196,8 @@ fn a_member_whose_clock_is_too_far_behind_is_told_so() {
         let lost = &group.member("lost").api;
         let (code, message) = until("a refusal", LIMIT, || async {
             match lost.post_content(&group.id, &note("when?")).await {
-                Err(ApiError::Refused { code, message, .. }) => Look::Done((code, message)),
-                other => Look::NotYet(format!("{other:?}")),
+                Err(ApiError::Refused { code, message, .. }) => Polled::Done((code, message)),
+                other => Polled::NotYet(format!("{other:?}")),
             }
         })
         .await

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_cli::api::Change;
+use quorate_cli::api::ConsensusChange;
 use quorate_cli::cluster::{Cluster, Group, note};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{binary, json_of, network, quorate, run, vectors};
 use serde_json::{Value, json};
 
@@ -130,7 +130,7 @@ async fn world() -> Fixture {
     let mut group = Group::create(cluster.node("p1"), "commands").await.expect("a group");
     group.join(cluster.node("u1")).await.expect("u1 joins");
     group.announce(&["u1".to_owned()]).await.expect("u1 is announced");
-    let change = Change {
+    let change = ConsensusChange {
         producers: group.members.iter().map(|m| m.key.clone()).collect(),
         start_from_epoch: 1,
         epoch_tick: 500,
@@ -340,8 +340,8 @@ fn a_node_that_lacks_old_blocks_says_so() {
         assert_eq!(run_json(&join).0, 0);
         until("it has the last blocks", LIMIT, || async {
             match status("u1", "head").await {
-                head if head >= 260 => Look::Done(()),
-                head => Look::NotYet(format!("head is {head}")),
+                head if head >= 260 => Polled::Done(()),
+                head => Polled::NotYet(format!("head is {head}")),
             }
         })
         .await

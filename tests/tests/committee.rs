@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_cli::api::Change;
+use quorate_cli::api::ConsensusChange;
 use quorate_cli::cluster::{Cluster, Group, note};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
 
@@ -35,7 +35,7 @@ async fn orders(group: &Group, node: &str) {
         let key = &group.member(node).key;
         let members = shown["members"].as_array().cloned().unwrap_or_default();
         let sits = members.iter().any(|m| m["member"] == json!(key) && m["place"].is_u64());
-        if sits { Look::Done(()) } else { Look::NotYet(shown.to_string()) }
+        if sits { Polled::Done(()) } else { Polled::NotYet(shown.to_string()) }
     })
     .await
     .expect("in time");
@@ -53,7 +53,7 @@ fn a_member_is_voted_in_takes_a_seat_and_the_history_verifies_offline() {
         }
         group.announce(&["p2", "p3", "u1"].map(str::to_owned)).await.expect("announced");
         let producers = ["p1", "p2", "p3"];
-        let change = Change {
+        let change = ConsensusChange {
             producers: producers.map(|name| group.member(name).key.clone()).to_vec(),
             start_from_epoch: 1,
             epoch_tick: 500,
@@ -74,8 +74,8 @@ fn a_member_is_voted_in_takes_a_seat_and_the_history_verifies_offline() {
         vote(&cluster, &["p1", "p2", "u1"], &["committee", "set", &id, "--rotate-after", "1000"]);
         until("the setting", LIMIT, || async {
             match committee(&group, "p1").await["rotate_after"].as_u64() {
-                Some(1000) => Look::Done(()),
-                other => Look::NotYet(format!("{other:?}")),
+                Some(1000) => Polled::Done(()),
+                other => Polled::NotYet(format!("{other:?}")),
             }
         })
         .await

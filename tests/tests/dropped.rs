@@ -4,7 +4,7 @@ use std::process::Output;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use quorate_cli::api::Change;
+use quorate_cli::api::ConsensusChange;
 use quorate_cli::cluster::{Cluster, Group, note};
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
@@ -93,7 +93,7 @@ fn of_payments_with_the_same_money_one_takes_effect_and_the_others_say_so() {
         group.join(cluster.node("p2")).await.expect("it joins");
         group.announce(&["p2".to_owned()]).await.expect("announced");
         let keys = ["p1", "p2"].map(|name| group.member(name).key.clone());
-        let change = Change {
+        let change = ConsensusChange {
             producers: keys.to_vec(),
             start_from_epoch: 1,
             epoch_tick: 500,

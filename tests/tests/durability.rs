@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use quorate_cli::api::Change;
+use quorate_cli::api::ConsensusChange;
 use quorate_cli::cluster::{Cluster, Group, Poster, Role, same_blocks};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{network, run};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -22,7 +22,7 @@ async fn start(producers: usize) -> (Cluster, Group) {
     }
     if producers > 1 {
         group.announce(&names[1..]).await.expect("producers are announced");
-        let change = Change {
+        let change = ConsensusChange {
             producers: names.iter().map(|name| group.member(name).key.clone()).collect(),
             start_from_epoch: 1,
             epoch_tick: 500,
@@ -39,8 +39,8 @@ async fn more(poster: &Poster, count: usize) {
     let wanted = poster.count() + count;
     until("acknowledged posts", LIMIT, || async {
         match poster.count() {
-            now if now >= wanted => Look::Done(()),
-            now => Look::NotYet(format!("{now} of {wanted}; {}", poster.posted().trouble)),
+            now if now >= wanted => Polled::Done(()),
+            now => Polled::NotYet(format!("{now} of {wanted}; {}", poster.posted().trouble)),
         }
     })
     .await

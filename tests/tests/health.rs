@@ -4,9 +4,9 @@
 use std::process::Command;
 use std::time::Duration;
 
-use quorate_cli::api::{Api, Change};
+use quorate_cli::api::{Api, ConsensusChange};
 use quorate_cli::cluster::{Cluster, Group, Role, ServiceGroup};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{binary, json_of, network, quorate, run};
 use serde_json::{Value, json};
 
@@ -28,16 +28,16 @@ async fn status(api: &Api, group: &str) -> Value {
 async fn waits(api: &Api, group: &str, wanted: bool) -> Value {
     until("the group's `waiting_for`", LIMIT, || async {
         match status(api, group).await["waiting_for"].clone() {
-            found if found.is_null() != wanted => Look::Done(found),
-            found => Look::NotYet(found.to_string()),
+            found if found.is_null() != wanted => Polled::Done(found),
+            found => Polled::NotYet(found.to_string()),
         }
     })
     .await
     .expect("it says so in time")
 }
 
-fn change(group: &Group, names: &[&str]) -> Change {
-    Change {
+fn change(group: &Group, names: &[&str]) -> ConsensusChange {
+    ConsensusChange {
         producers: names.iter().map(|name| group.member(name).key.clone()).collect(),
         start_from_epoch: 1,
         epoch_tick: 500,
@@ -139,8 +139,8 @@ fn a_change_that_timed_out_names_who_did_not_answer() {
         let other = &group.member("p2").api;
         until("the same proof on the other node", LIMIT, || async {
             match other.proof(&group.id, "last").await {
-                Ok(found) if found == proof => Look::Done(()),
-                other => Look::NotYet(format!("{other:?}")),
+                Ok(found) if found == proof => Polled::Done(()),
+                other => Polled::NotYet(format!("{other:?}")),
             }
         })
         .await
@@ -155,8 +155,8 @@ fn a_change_that_timed_out_names_who_did_not_answer() {
             let log = std::fs::read_to_string(cluster.node("p1").log_path()).expect("a log");
             let named = |line: &&str| line.contains("cannot be reached") && line.contains(&gone);
             match log.lines().find(named) {
-                Some(line) => Look::Done(line.to_owned()),
-                None => Look::NotYet("not named".to_owned()),
+                Some(line) => Polled::Done(line.to_owned()),
+                None => Polled::NotYet("not named".to_owned()),
             }
         })
         .await

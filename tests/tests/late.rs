@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Group};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{json_of, network, quorate, quorate_with, run};
 use serde_json::{Value, json};
 
@@ -26,7 +26,7 @@ async fn status(cluster: &Cluster, node: &str, group: &Group, name: &str) -> u64
 async fn reaches(cluster: &Cluster, node: &str, group: &Group, name: &str, least: u64) {
     until("the node has come so far", LIMIT, || async {
         let now = status(cluster, node, group, name).await;
-        if now >= least { Look::Done(()) } else { Look::NotYet(format!("{name} is {now}")) }
+        if now >= least { Polled::Done(()) } else { Polled::NotYet(format!("{name} is {now}")) }
     })
     .await
     .expect("in time");
@@ -177,9 +177,9 @@ fn a_member_gets_blocks_only_with_the_permission() {
         until("it is refused", LIMIT, || async {
             let status = joiner.own(&group.id, "status").await.unwrap_or_default();
             if status["refused"].is_string() {
-                Look::Done(())
+                Polled::Done(())
             } else {
-                Look::NotYet(status.to_string())
+                Polled::NotYet(status.to_string())
             }
         })
         .await

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Role, ServiceGroup};
 use quorate_cli::service::{Consistency, TxStatus, WriteOptions};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
 
@@ -87,8 +87,8 @@ fn a_joiner_that_died_keeps_nobody_out() {
             let members = group.node("p1").service.members().await.expect("members");
             let node = members.nodes.iter().find(|node| node.node_id == dead).expect("it asked");
             match node.silent_seconds() {
-                Some(_) => Look::Done(()),
-                None => Look::NotYet(format!("silent for {:?} ms", node.silent_ms)),
+                Some(_) => Polled::Done(()),
+                None => Polled::NotYet(format!("silent for {:?} ms", node.silent_ms)),
             }
         })
         .await

@@ -10,7 +10,7 @@ mod lab;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_cli::api::Change;
+use quorate_cli::api::ConsensusChange;
 use quorate_cli::cluster::{Group, GroupNode, PostResults, Poster, Role, ServiceGroup, note};
 use quorate_cli::wait::{look, until};
 use tokio::task::JoinSet;
@@ -121,7 +121,7 @@ async fn form(lab: &Lab, producers: &[&str]) -> Group {
     if producers.len() > 1 {
         let names: Vec<String> = producers.iter().map(|name| (*name).to_owned()).collect();
         group.announce(&names[1..]).await.expect("producers are announced");
-        let change = Change {
+        let change = ConsensusChange {
             producers: names.iter().map(|name| group.member(name).key.clone()).collect(),
             start_from_epoch: 1,
             epoch_tick: 500,

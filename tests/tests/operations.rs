@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quorate_cli::api::Api;
 use quorate_cli::cluster::{Group, Ready, Role, note};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{binary, json_of, network, quorate, run};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, kill_process};
@@ -80,8 +80,8 @@ impl Node {
         let trx = self.api.post_content(&group, &note("hello")).await.expect("accepted");
         until("a post in a block", LIMIT, || async {
             match self.api.trx(&group, &trx).await {
-                Ok(Some(_)) => Look::Done(()),
-                other => Look::NotYet(format!("{other:?}")),
+                Ok(Some(_)) => Polled::Done(()),
+                other => Polled::NotYet(format!("{other:?}")),
             }
         })
         .await
@@ -94,8 +94,8 @@ impl Node {
         drop(self.child.stdin.take());
         let ended = until("the end of the node", LIMIT, || {
             let look = match self.child.try_wait() {
-                Ok(Some(status)) => Look::Done(status),
-                other => Look::NotYet(format!("{other:?}")),
+                Ok(Some(status)) => Polled::Done(status),
+                other => Polled::NotYet(format!("{other:?}")),
             };
             async move { look }
         })
@@ -170,8 +170,8 @@ fn a_reader_that_stands_still_does_not_hold_a_node_up() {
             // Each group waits for an epoch, so several at once fill the log sooner.
             futures::future::join_all((0..8).map(|_| node.works())).await;
             match lost_lines(&node.api).await {
-                0 => Look::NotYet("no line is lost".to_owned()),
-                lost => Look::Done(lost),
+                0 => Polled::NotYet("no line is lost".to_owned()),
+                lost => Polled::Done(lost),
             }
         })
         .await

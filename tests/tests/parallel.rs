@@ -4,9 +4,9 @@ mod ledger;
 
 use std::time::Duration;
 
-use quorate_cli::api::Change;
+use quorate_cli::api::ConsensusChange;
 use quorate_cli::cluster::{Cluster, Group, NodeProcess, NodeSpec, Role, ServiceGroup};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{binary, json_of, network, quorate, run};
 use serde_json::{Value, json};
 
@@ -27,10 +27,14 @@ async fn written(cluster: &Cluster, group: &str, on: &str, value: &str, seen_by:
             let shown = at(cluster, node, &["para", "status", group, "store"]);
             let here = &shown["here"];
             if here["state"] != "up_to_date" || here["final"] != here["height"] {
-                return Look::NotYet(shown.to_string());
+                return Polled::NotYet(shown.to_string());
             }
             let found = at(cluster, node, &["para", "get", group, "store", "stock", "apples"]);
-            if found["value"] == value { Look::Done(()) } else { Look::NotYet(found.to_string()) }
+            if found["value"] == value {
+                Polled::Done(())
+            } else {
+                Polled::NotYet(found.to_string())
+            }
         })
         .await
         .expect("in time");
@@ -49,7 +53,7 @@ fn members_agree_though_one_dies_and_one_comes_late() {
         group.announce(&["p2", "p3", "p4"].map(str::to_owned)).await.expect("announced");
         let producers = ["p1", "p2", "p3", "p4"];
         let keys = producers.map(|name| group.member(name).key.clone());
-        let change = Change {
+        let change = ConsensusChange {
             producers: keys.to_vec(),
             start_from_epoch: 1,
             epoch_tick: 500,
@@ -64,9 +68,9 @@ fn members_agree_though_one_dies_and_one_comes_late() {
         until("all members know the chain", LIMIT, || async {
             let chains = producers.map(|node| at(&cluster, node, &["para", "list", &id]));
             if chains.iter().all(|list| list["chains"][0]["here"].is_object()) {
-                Look::Done(())
+                Polled::Done(())
             } else {
-                Look::NotYet(format!("{chains:?}"))
+                Polled::NotYet(format!("{chains:?}"))
             }
         })
         .await
@@ -84,9 +88,9 @@ fn members_agree_though_one_dies_and_one_comes_late() {
             let shown = at(&cluster, "u1", &["para", "status", &id, "store"]);
             let here = &shown["here"];
             if here["state"] == "no_member" && here["final"] == here["height"] {
-                Look::Done(())
+                Polled::Done(())
             } else {
-                Look::NotYet(shown.to_string())
+                Polled::NotYet(shown.to_string())
             }
         })
         .await
@@ -137,9 +141,9 @@ pub async fn found(cluster: &Cluster, id: &str, nodes: &[&str]) {
         let chains: Vec<_> =
             nodes.iter().map(|node| at(cluster, node, &["para", "list", id])).collect();
         if chains.iter().all(|list| list["chains"][0]["here"]["state"] == "up_to_date") {
-            Look::Done(())
+            Polled::Done(())
         } else {
-            Look::NotYet(format!("{chains:?}"))
+            Polled::NotYet(format!("{chains:?}"))
         }
     })
     .await
@@ -169,7 +173,7 @@ fn a_chain_over_a_cft_group_goes_back_with_a_lost_leader() {
         });
         until("the leader's chain has the value", LIMIT, || async {
             let found = at(&cluster, &leader, &["para", "get", &id, "store", "stock", "apples"]);
-            if found["value"] == "2" { Look::Done(()) } else { Look::NotYet(found.to_string()) }
+            if found["value"] == "2" { Polled::Done(()) } else { Polled::NotYet(found.to_string()) }
         })
         .await
         .expect("in time");
@@ -224,7 +228,7 @@ fn a_chain_over_a_cft_group_goes_back_with_a_lost_leader() {
             let shown = at(&cluster, "p2", &["para", "status", &id, "store"]);
             let here = &shown["here"];
             let waiting = here["committed"] == here["height"] && here["height"] == 8;
-            if waiting { Look::Done(shown) } else { Look::NotYet(shown.to_string()) }
+            if waiting { Polled::Done(shown) } else { Polled::NotYet(shown.to_string()) }
         })
         .await
         .map(|shown| assert_eq!(shown["here"]["final"], 5, "{shown}"))
@@ -256,9 +260,9 @@ fn members_that_disagree_make_blocks_and_nothing_final() {
             let said = shown["next"]["commits"].as_array().map_or(0, Vec::len);
             let here = &shown["here"];
             if said == 2 && here["height"] == 3 && here["committed"] == 3 {
-                Look::Done(shown)
+                Polled::Done(shown)
             } else {
-                Look::NotYet(shown.to_string())
+                Polled::NotYet(shown.to_string())
             }
         })
         .await
@@ -275,7 +279,7 @@ fn members_that_disagree_make_blocks_and_nothing_final() {
             let shown = at(&cluster, "p1", &["para", "status", &id, "store"]);
             let here = &shown["here"];
             let stopped = here["state"] == "never_agreed" && here["height"] == HALT_AFTER;
-            if stopped { Look::Done(()) } else { Look::NotYet(shown.to_string()) }
+            if stopped { Polled::Done(()) } else { Polled::NotYet(shown.to_string()) }
         })
         .await
         .expect("in time");
@@ -299,9 +303,9 @@ fn members_that_disagree_make_blocks_and_nothing_final() {
         until("the repaired member knows the chain", LIMIT, || async {
             let output = quorate(&["para", "recommit", &id, "store", "--api", &api]);
             if output.status.success() {
-                Look::Done(())
+                Polled::Done(())
             } else {
-                Look::NotYet(format!("{output:?}"))
+                Polled::NotYet(format!("{output:?}"))
             }
         })
         .await
@@ -309,7 +313,7 @@ fn members_that_disagree_make_blocks_and_nothing_final() {
         until("both agree", LIMIT, || async {
             let shown = at(&cluster, "p1", &["para", "status", &id, "store"]);
             let done = shown["final"]["height"] == 7 && shown["here"]["state"] == "up_to_date";
-            if done { Look::Done(()) } else { Look::NotYet(shown.to_string()) }
+            if done { Polled::Done(()) } else { Polled::NotYet(shown.to_string()) }
         })
         .await
         .expect("in time");

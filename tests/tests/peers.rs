@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Group, Role, ServiceGroup};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
 
@@ -60,9 +60,9 @@ fn a_seed_leads_to_the_group_and_the_missing_are_named() {
             let (_, list) = json_run(&["peer", "list", "--api", &user]);
             let shown = member(&list, &key).clone();
             if shown["reason"] == "refused" {
-                Look::Done(shown)
+                Polled::Done(shown)
             } else {
-                Look::NotYet(list.to_string())
+                Polled::NotYet(list.to_string())
             }
         };
         let shown = until("a reason", LIMIT, refused).await.expect("the missing member is named");
@@ -93,7 +93,7 @@ fn a_bootstrap_node_of_another_network_is_named_in_the_log() {
         let named = || async {
             let log = std::fs::read_to_string(cluster.node("u1").log_path()).expect("a log");
             let told = log.contains("a bootstrap node is of no use") && log.contains("staten");
-            if told { Look::Done(()) } else { Look::NotYet(log) }
+            if told { Polled::Done(()) } else { Polled::NotYet(log) }
         };
         until("the reason", LIMIT, named).await.expect("the log says why there are no peers");
         cluster.stop().await.expect("the nodes stop well");
@@ -126,7 +126,7 @@ async fn warns_of(cluster: &Cluster, count: usize) {
     until("the warnings", LIMIT, async || {
         let node = cluster.node("p1").api().node().await.expect("an answer");
         let missing = node["unreachable"].as_array().expect("a list");
-        if missing.len() == count { Look::Done(()) } else { Look::NotYet(node.to_string()) }
+        if missing.len() == count { Polled::Done(()) } else { Polled::NotYet(node.to_string()) }
     })
     .await
     .expect("in time");

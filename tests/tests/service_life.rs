@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use quorate_cli::api::ApiError;
 use quorate_cli::cluster::{Cluster, NodeProcess, NodeSpec, Role, ServiceGroup};
 use quorate_cli::service::{Consistency, TxStatus, WriteOptions};
-use quorate_cli::wait::{Look, look, until};
+use quorate_cli::wait::{Polled, look, until};
 use quorate_tests::{binary, json_of, network, quorate, run};
 use serde_json::Value;
 
@@ -65,11 +65,15 @@ fn the_service_knows_where_a_node_is_after_it_moved() {
         until("the new address in the ledger", LIMIT, || async {
             let members = match leader.service.members().await {
                 Ok(members) => members,
-                Err(error) => return Look::NotYet(error.to_string()),
+                Err(error) => return Polled::NotYet(error.to_string()),
             };
             let found = members.nodes.iter().find(|member| member.node_id == other.node_id);
             let address = found.and_then(|member| member.address.clone()).unwrap_or_default();
-            if api == format!("http://{address}") { Look::Done(()) } else { Look::NotYet(address) }
+            if api == format!("http://{address}") {
+                Polled::Done(())
+            } else {
+                Polled::NotYet(address)
+            }
         })
         .await
         .expect("the leader writes it down");
@@ -261,9 +265,9 @@ fn a_full_disk_stops_writes_and_not_reads() {
         std::fs::remove_file(&ballast).expect("space comes back");
         until("writes committed again", LIMIT, || async {
             match service.put(MAP, "l", b"new".to_vec(), &options).await {
-                Ok(written) if written.status == TxStatus::Committed => Look::Done(()),
-                Ok(written) => Look::NotYet(format!("{written:?}")),
-                Err(error) => Look::NotYet(error.to_string()),
+                Ok(written) if written.status == TxStatus::Committed => Polled::Done(()),
+                Ok(written) => Polled::NotYet(format!("{written:?}")),
+                Err(error) => Polled::NotYet(error.to_string()),
             }
         })
         .await

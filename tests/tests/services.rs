@@ -12,7 +12,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Group, Poster, ServiceGroup};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{binary, network, quorate, run};
 use serde_json::Value;
 
@@ -91,9 +91,9 @@ async fn copy_through_crashes(
     until("everything is copied", LIMIT, || async {
         let (told, there) = (offsets(&api, &group.id), copied(&group.id).await);
         if told.len() >= accepted.len() && told == there {
-            Look::Done(())
+            Polled::Done(())
         } else {
-            Look::NotYet(format!("{} of {}, {} told", there.len(), accepted.len(), told.len()))
+            Polled::NotYet(format!("{} of {}, {} told", there.len(), accepted.len(), told.len()))
         }
     })
     .await
@@ -177,9 +177,9 @@ impl Database {
                 .is_ok_and(|status| status.success());
             async move {
                 if is_ready {
-                    Look::Done(())
+                    Polled::Done(())
                 } else {
-                    Look::NotYet("it does not answer".to_owned())
+                    Polled::NotYet("it does not answer".to_owned())
                 }
             }
         })
@@ -300,8 +300,8 @@ fn a_stream_of_nats_gets_each_event_once_whatever_crashes() {
         );
         until("the server serves", LIMIT, || async {
             match async_nats::connect(&url).await {
-                Ok(_) => Look::Done(()),
-                Err(error) => Look::NotYet(error.to_string()),
+                Ok(_) => Polled::Done(()),
+                Err(error) => Polled::NotYet(error.to_string()),
             }
         })
         .await
@@ -367,8 +367,8 @@ async fn copy_encrypted(place: &Path, sink: &[&str], again: [&str; 2], refused: 
     }
     until("the posts are in blocks", LIMIT, || async {
         match offsets(&api, &group.id).len() {
-            3 => Look::Done(()),
-            found => Look::NotYet(format!("{found} of 3")),
+            3 => Polled::Done(()),
+            found => Polled::NotYet(format!("{found} of 3")),
         }
     })
     .await

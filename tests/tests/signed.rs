@@ -11,7 +11,7 @@ use quorate_cli::args::WrittenArgs;
 use quorate_cli::cluster::{Cluster, Role, ServiceGroup};
 use quorate_cli::commands::{seed, signed};
 use quorate_cli::service::{Condition, Consistency, Service, TxStatus, WriteOptions};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{json_of, network, quorate, run};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -214,9 +214,9 @@ fn all_nodes_are_replaced_under_load() {
             until("the old node being removable", LIMIT, || async {
                 let leader = group.leader().await.expect("a leader");
                 match leader.service.removable().await {
-                    Ok(list) if list["nodes"].to_string().contains(&gone) => Look::Done(()),
-                    Ok(list) => Look::NotYet(list.to_string()),
-                    Err(error) => Look::NotYet(error.to_string()),
+                    Ok(list) if list["nodes"].to_string().contains(&gone) => Polled::Done(()),
+                    Ok(list) => Polled::NotYet(list.to_string()),
+                    Err(error) => Polled::NotYet(error.to_string()),
                 }
             })
             .await
@@ -277,9 +277,9 @@ fn a_node_that_rejoins_is_another_one_and_takes_its_own_place() {
         until("the old node being removable", LIMIT, || async {
             let leader = group.leader().await.expect("a leader");
             match leader.service.removable().await {
-                Ok(list) if list["nodes"].to_string().contains(&old) => Look::Done(()),
-                Ok(list) => Look::NotYet(list.to_string()),
-                Err(error) => Look::NotYet(error.to_string()),
+                Ok(list) if list["nodes"].to_string().contains(&old) => Polled::Done(()),
+                Ok(list) => Polled::NotYet(list.to_string()),
+                Err(error) => Polled::NotYet(error.to_string()),
             }
         })
         .await

@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Group, ServiceGroup};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{binary, json_of, network, quorate, run};
 use serde_json::{Value, json};
 
@@ -42,9 +42,9 @@ fn a_stream_is_the_same_on_every_node_and_from_every_place() {
                 .clone()
                 .map(|events| events.iter().filter(|event| event["event"] == "post").count());
             if count == [posts.len(); 2] {
-                Look::Done(())
+                Polled::Done(())
             } else {
-                Look::NotYet(format!("{told:?}"))
+                Polled::NotYet(format!("{told:?}"))
             }
         })
         .await
@@ -115,9 +115,9 @@ fn a_watch_goes_on_where_it_was_when_its_node_comes_back() {
         let sees = async |values: &[&str]| {
             until("the watch has seen it", LIMIT, || async {
                 if seen() == values {
-                    Look::Done(())
+                    Polled::Done(())
                 } else {
-                    Look::NotYet(format!("{:?}", seen()))
+                    Polled::NotYet(format!("{:?}", seen()))
                 }
             })
             .await
@@ -226,7 +226,7 @@ fn a_receipt_says_what_was_written_and_a_ledger_where_it_begins() {
             let seqno = |name: String| {
                 name.strip_suffix(".committed")?.split('_').nth(1)?.parse::<u64>().ok()
             };
-            names.filter_map(seqno).min().map_or(Look::NotYet("none".to_owned()), Look::Done)
+            names.filter_map(seqno).min().map_or(Polled::NotYet("none".to_owned()), Polled::Done)
         })
         .await
         .expect("in time");

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Group, NodeProcess, Role};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{network, run, vectors};
 use serde_json::{Value, json};
 
@@ -137,8 +137,8 @@ async fn check_changed(node: &NodeProcess, group: &Group, trx_id: &str) -> Vec<V
     let path = format!("/api/v1/trx/{id}/{trx_id}");
     let trx = until(&format!("the CONSENSUS trx on {}", node.name()), LIMIT, || async {
         match get(node, &path, "{}").await {
-            (200, trx) => Look::Done(trx),
-            (status, value) => Look::NotYet(format!("{status} {value}")),
+            (200, trx) => Polled::Done(trx),
+            (status, value) => Polled::NotYet(format!("{status} {value}")),
         }
     })
     .await
@@ -165,9 +165,9 @@ async fn check_changed(node: &NodeProcess, group: &Group, trx_id: &str) -> Vec<V
     let now = until(&format!("the new configuration on {}", node.name()), LIMIT, || async {
         let now = ok(node, &path, "{}").await;
         if now["trx_epoch_interval"] == 3000 {
-            Look::Done(now)
+            Polled::Done(now)
         } else {
-            Look::NotYet(now.to_string())
+            Polled::NotYet(now.to_string())
         }
     })
     .await

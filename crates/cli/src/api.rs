@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::args::Global;
-use crate::error::{CliError, Kind};
+use crate::error::{CliError, ErrorKind};
 use crate::tls;
 
 /// Timeout for the start of a response, and between two parts of it. It exceeds the node's own
@@ -98,10 +98,10 @@ impl From<ApiError> for CliError {
                 let usual = "start a node with `quorate node run`, or name a running one with --api URL or \
                              QUORATE_API";
                 let advice = tls::advice(&reason, "SSL_CERT_FILE=FILE");
-                Self::new(Kind::Unreachable, message).hint(advice.as_deref().unwrap_or(usual))
+                Self::new(ErrorKind::Unreachable, message).hint(advice.as_deref().unwrap_or(usual))
             }
             ApiError::Refused { status, code, cause, hint, .. } => {
-                let error = Self::new(Kind::Refused, message)
+                let error = Self::new(ErrorKind::Refused, message)
                     .with(json!({ "status": status, "reason": code }));
                 match cause.map_or_else(|| hint_for_code(status, &code), hint_for_cause) {
                     Some(hint) => error.hint(hint),
@@ -220,7 +220,7 @@ pub struct ProducerInfo {
 
 /// The parameters of an `updconsensus` request.
 #[derive(Clone, Debug)]
-pub struct Change {
+pub struct ConsensusChange {
     /// The new committee.
     pub producers: Vec<String>,
     /// The new committee's first epoch.
@@ -235,7 +235,7 @@ pub struct Change {
 
 /// The optional parameters of a consensus change.
 #[derive(Clone, Debug, Default)]
-pub struct Terms {
+pub struct ChangeOptions {
     /// The new committee's protocol; `None` keeps the current one.
     pub protocol: Option<String>,
     /// Newest format that its blocks may have; `None`: the newest that all participants know.
@@ -249,7 +249,7 @@ const REPLAYED: &str = "x-quorate-replayed";
 
 /// A successful HTTP response with its unparsed body.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct RawResponse {
     /// HTTP status, a success.
     pub status: u16,
     /// The transaction id, if the request has read or written the store of a service.
@@ -355,7 +355,7 @@ impl Api {
         path: &str,
         body: Vec<u8>,
         headers: &[(&str, &str)],
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<RawResponse, ApiError> {
         let mut request = self.http.request(method, format!("{}{path}", self.base)).body(body);
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -400,7 +400,11 @@ impl Api {
         }
     }
 
-    async fn send(&self, path: &str, request: reqwest::RequestBuilder) -> Result<Answer, ApiError> {
+    async fn send(
+        &self,
+        path: &str,
+        request: reqwest::RequestBuilder,
+    ) -> Result<RawResponse, ApiError> {
         let response =
             self.within(REQUEST_TIMEOUT, self.open(request.timeout(Duration::MAX))).await??;
         let status = response.status();
@@ -409,7 +413,7 @@ impl Api {
         let replayed = header(REPLAYED).is_some();
         let body = self.body(response).await?;
         if status.is_success() {
-            return Ok(Answer { status: status.as_u16(), transaction_id, replayed, body });
+            return Ok(RawResponse { status: status.as_u16(), transaction_id, replayed, body });
         }
         Err(refusal(path, status, &body))
     }
@@ -672,8 +676,12 @@ impl Api {
     ///
     /// # Errors
     /// [`ApiError`].
-    pub async fn change_consensus(&self, group: &str, change: &Change) -> Result<Value, ApiError> {
-        self.change_consensus_on(group, change, &Terms::default()).await
+    pub async fn change_consensus(
+        &self,
+        group: &str,
+        change: &ConsensusChange,
+    ) -> Result<Value, ApiError> {
+        self.change_consensus_on(group, change, &ChangeOptions::default()).await
     }
 
     /// Starts a consensus change with the protocol and block format of `terms`.
@@ -683,8 +691,8 @@ impl Api {
     pub async fn change_consensus_on(
         &self,
         group: &str,
-        change: &Change,
-        terms: &Terms,
+        change: &ConsensusChange,
+        terms: &ChangeOptions,
     ) -> Result<Value, ApiError> {
         self.post(
             "/api/v1/group/updconsensus",

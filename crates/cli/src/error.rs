@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 /// Kinds of failure, each with an exit code of its own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
+pub enum ErrorKind {
     /// A check failed, or a wait timed out (1).
     Failed,
     /// The command line or an input file is invalid (2, like clap's errors).
@@ -19,7 +19,7 @@ pub enum Kind {
     Interrupted,
 }
 
-impl Kind {
+impl ErrorKind {
     /// The exit code.
     #[must_use]
     pub const fn exit_code(self) -> u8 {
@@ -48,7 +48,7 @@ impl Kind {
 #[error("{message}")]
 pub struct CliError {
     /// Kind, for the exit code.
-    pub kind: Kind,
+    pub kind: ErrorKind,
     /// What happened.
     pub message: String,
     /// What to do next.
@@ -60,20 +60,20 @@ pub struct CliError {
 impl CliError {
     /// An error of a kind.
     #[must_use]
-    pub fn new(kind: Kind, message: impl Into<String>) -> Self {
+    pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into(), hint: None, partial: Map::new() }
     }
 
     /// A failed check.
     #[must_use]
     pub fn failed(message: impl Into<String>) -> Self {
-        Self::new(Kind::Failed, message)
+        Self::new(ErrorKind::Failed, message)
     }
 
     /// A wrong input.
     #[must_use]
     pub fn usage(message: impl Into<String>) -> Self {
-        Self::new(Kind::Usage, message)
+        Self::new(ErrorKind::Usage, message)
     }
 
     /// A file that cannot be read or written.

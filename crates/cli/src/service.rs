@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::api::{Answer, Api, ApiError};
+use crate::api::{Api, ApiError, RawResponse};
 
 /// Status of a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
@@ -217,7 +217,7 @@ impl Service {
         path: &str,
         body: Vec<u8>,
         headers: &[(&str, &str)],
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<RawResponse, ApiError> {
         self.api.call(method, &format!("{}{path}", self.root), body, headers).await
     }
 
@@ -345,7 +345,7 @@ impl Service {
         map: &str,
         key: &str,
         consistency: Consistency,
-    ) -> Result<Option<Answer>, ApiError> {
+    ) -> Result<Option<RawResponse>, ApiError> {
         let path = format!("{}consistency={}", place(map, key), consistency.name());
         match self.call(Method::GET, &path, Vec::new(), &[]).await {
             Ok(answer) => Ok(Some(answer)),

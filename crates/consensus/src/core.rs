@@ -116,7 +116,7 @@ pub enum Backlog {
 
 /// Whether a core can use a batch now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Appetite {
+pub enum ProposalDemand {
     /// Not now: the batch of the epoch in progress has been proposed already.
     Full,
     /// A batch can be proposed. The replica does so when the epoch interval is over.
@@ -608,7 +608,7 @@ pub trait Core: Sized {
     fn step(&mut self, env: &mut Env, event: Event<Self::Message>) -> Step<Self::Message>;
 
     /// Whether a batch can be proposed now.
-    fn appetite(&self) -> Appetite;
+    fn appetite(&self) -> ProposalDemand;
 
     /// The epoch in progress: all before it are over for this member.
     fn epoch(&self) -> Epoch;

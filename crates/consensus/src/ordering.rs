@@ -10,7 +10,7 @@ use quorate_crypto::threshold::{NodeIndex, Threshold};
 use quorate_ledger::ids::Epoch;
 use quorate_ledger::view::{Protocol, View};
 
-use crate::core::{Appetite, Core, Env, Event, Leadership, Message, Setup, Step, Verified};
+use crate::core::{Core, Env, Event, Leadership, Message, ProposalDemand, Setup, Step, Verified};
 use crate::evidence::{Evidence, Fault};
 use crate::footprint::Footprint;
 use crate::honeybadger::{HoneyBadger, HoneyBadgerMessage};
@@ -109,7 +109,7 @@ where
         }
     }
 
-    fn appetite(&self) -> Appetite {
+    fn appetite(&self) -> ProposalDemand {
         match self {
             Self::HoneyBadger(core) => core.appetite(),
             Self::ModSmart(core) => core.appetite(),

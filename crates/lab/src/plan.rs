@@ -181,7 +181,7 @@ fn rows(predictions: &[Prediction]) -> quorate_cli::output::TextTable {
             (Some(count), _) => format!("{count} under way"),
             (None, rate) => format!("{}/s", rate.unwrap_or(0)),
         };
-        let crash = |of: fn(&quorate_simulator::whatif::Recovery) -> f64| {
+        let crash = |of: fn(&quorate_simulator::whatif::CrashImpact) -> f64| {
             p.recovery.as_ref().map_or("-".to_owned(), |recovery| format!("{:.0}", of(recovery)))
         };
         table.add_row([

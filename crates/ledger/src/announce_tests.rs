@@ -1,9 +1,9 @@
 use super::*;
-use crate::test_support::{World, member};
+use crate::test_support::{GroupFixture, member};
 
 #[test]
 fn a_built_announcement_is_accepted() {
-    let world = World::new();
+    let world = GroupFixture::new();
     let item = &world.documents.announce;
     let announced = verify(item, world.group).unwrap();
     assert_eq!(announced.member, world.owner.public());
@@ -21,7 +21,7 @@ fn a_built_announcement_is_accepted() {
 
 #[test]
 fn every_defect_is_found() {
-    let world = World::new();
+    let world = GroupFixture::new();
     let error = |change: fn(&mut AnnounceItem)| {
         let mut item = world.documents.announce.clone();
         change(&mut item);

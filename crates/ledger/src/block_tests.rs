@@ -2,26 +2,26 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::proto::TrxType;
-use crate::test_support::{World, check_codec, member, mutations};
+use crate::test_support::{GroupFixture, check_codec, member, mutations};
 
-fn sample() -> (World, Block, Certificate) {
-    sample_in(World::new())
+fn sample() -> (GroupFixture, Block, Certificate) {
+    sample_in(GroupFixture::new())
 }
 
 /// One of a later format: its view was made by a change of the consensus.
-fn newer_sample(format: Format) -> (World, Block, Certificate) {
-    let mut world = World::new();
+fn newer_sample(format: Format) -> (GroupFixture, Block, Certificate) {
+    let mut world = GroupFixture::new();
     world.contract.format = Some(format);
     world.change(&[member(20)]);
     sample_in(world)
 }
 
 /// One of each format.
-fn samples() -> [(World, Block, Certificate); 4] {
+fn samples() -> [(GroupFixture, Block, Certificate); 4] {
     [sample(), newer_sample(Format(2)), newer_sample(Format(3)), newer_sample(Format(4))]
 }
 
-fn sample_in(mut world: World) -> (World, Block, Certificate) {
+fn sample_in(mut world: GroupFixture) -> (GroupFixture, Block, Certificate) {
     let trxs = (0..3_u8).map(|i| world.trx(&member(3), TrxType::Post, &[i])).collect();
     let (block, certificate) = world.block(trxs);
     (world, block, certificate)
@@ -179,7 +179,7 @@ fn the_hash_covers_every_byte_of_the_header() {
 
 #[test]
 fn a_block_over_the_content_limit_is_refused() {
-    let mut world = World::new();
+    let mut world = GroupFixture::new();
     let big = vec![0; 250 * 1024];
     let trxs: Vec<_> = (0..4).map(|_| world.trx(&member(3), TrxType::Post, &big)).collect();
     let fits = world.block(trxs[..3].to_vec()).0;

@@ -1,11 +1,11 @@
 use super::*;
 use crate::block::BlockHeader;
 use crate::proto::TrxType;
-use crate::test_support::{World, check_codec, member};
+use crate::test_support::{GroupFixture, check_codec, member};
 
 /// A view of `n` producers, a block header of it, and all its votes.
-fn sample(n: u64) -> (World, BlockHeader, Vec<BlockVote>) {
-    let mut world = World::new();
+fn sample(n: u64) -> (GroupFixture, BlockHeader, Vec<BlockVote>) {
+    let mut world = GroupFixture::new();
     let members: Vec<_> = (20..20 + n).map(member).collect();
     world.change(&members);
     let post = world.trx(&member(3), TrxType::Post, b"{}");

@@ -1,18 +1,18 @@
 use quorate_crypto::bls::BlsGeneration;
 
 use super::*;
-use crate::test_support::{World, generate, id, member};
+use crate::test_support::{GroupFixture, generate, id, member};
 
 /// A world, a committee that the owner is not in, its request and its result.
 struct Sample {
-    world: World,
+    world: GroupFixture,
     members: Vec<MemberKey>,
     req: ChangeConsensusReq,
     bundle: ChangeConsensusResultBundle,
 }
 
 fn sample() -> Sample {
-    let mut world = World::new();
+    let mut world = GroupFixture::new();
     let members: Vec<_> = (20..24).map(member).collect();
     let req = world.request(&members, 1);
     let (bundle, _) = world.answers(&req, &members);
@@ -71,7 +71,7 @@ fn a_success_makes_a_view() {
 
 #[test]
 fn an_owner_in_the_list_answers_once_with_key_material() {
-    let mut world = World::new();
+    let mut world = GroupFixture::new();
     let members = vec![member(20), world.owner.clone()];
     let req = world.request(&members, 1);
     let (bundle, _) = world.answers(&req, &members);
@@ -260,7 +260,7 @@ fn results_have_the_texts_of_the_api() {
 
 #[test]
 fn the_genesis_bundle_is_the_owners_alone() {
-    let mut world = World::new();
+    let mut world = GroupFixture::new();
     let (owner, group) = (world.owner.clone(), world.group);
     let verify = |bundle: &_| verify_genesis_bundle(bundle, &owner.public(), group);
     let good = &world.documents.bundle;
@@ -297,7 +297,7 @@ fn bundles_of_both_forms_are_read() {
 
 /// Length of a dealer log in a committee of `n`, from the real key generation.
 fn log_length(n: u64) -> usize {
-    let mut world = World::new();
+    let mut world = GroupFixture::new();
     let members: Vec<_> = (100..100 + n).map(member).collect();
     let req = world.request(&members, 1);
     generate(&req, &world.owner, 2)[0].1.dealer_log.len()
@@ -309,7 +309,7 @@ fn the_largest_committee_fits_a_consensus_trx() {
     let (four, seven, ten) = (log_length(4), log_length(7), log_length(10));
     assert_eq!(seven - four, ten - seven);
     let log = four + (MAX_PRODUCERS - 4) * (seven - four).div_ceil(3);
-    let mut world = World::new();
+    let mut world = GroupFixture::new();
     let members: Vec<_> = (100..100 + MAX_PRODUCERS as u64).map(member).collect();
     let req = world.request(&members, 1);
     let material = KeyMaterial { view_key: vec![1; 32], dealer_log: vec![1; log] };

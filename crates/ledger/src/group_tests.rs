@@ -1,11 +1,11 @@
 use quorate_crypto::bls::BlsGeneration;
 
 use super::*;
-use crate::test_support::{World, check_codec, member};
+use crate::test_support::{GroupFixture, check_codec, member};
 
 #[test]
 fn documents_make_the_genesis_view() {
-    let world = World::new();
+    let world = GroupFixture::new();
     let documents = &world.documents;
     let view = documents.verify::<BlsGeneration>(&documents.genesis);
     assert_eq!(view.as_ref(), Ok(&world.views[0]));
@@ -16,7 +16,7 @@ fn documents_make_the_genesis_view() {
 
 #[test]
 fn documents_of_somebody_else_are_refused() {
-    let world = World::new();
+    let world = GroupFixture::new();
     let good = &world.documents;
     let refused = |documents: &GenesisDocuments| {
         documents.verify::<BlsGeneration>(&good.genesis).unwrap_err()
@@ -46,7 +46,7 @@ fn documents_of_somebody_else_are_refused() {
 
 #[test]
 fn a_genesis_block_survives_the_api_form() {
-    let genesis = World::new().documents.genesis;
+    let genesis = GroupFixture::new().documents.genesis;
     let shown = genesis.to_proto();
     assert_eq!(GenesisBlock::from_proto(&shown).as_ref(), Ok(&genesis));
     assert_eq!(shown.block_hash, genesis.hash().0);

@@ -9,7 +9,7 @@ struct Outer {
     memo: String,
     list: Vec<Inner>,
     inner: Option<Inner>,
-    kind: Option<Kind>,
+    kind: Option<ConsensusKind>,
 }
 
 #[derive(Deserialize, PartialEq, Debug, Default)]
@@ -22,7 +22,7 @@ struct Inner {
 
 #[derive(Deserialize, PartialEq, Debug)]
 #[serde(rename_all = "lowercase")]
-enum Kind {
+enum ConsensusKind {
     Poa,
 }
 
@@ -41,7 +41,7 @@ fn keys_match_in_any_case_at_any_depth() {
         memo: "a".to_owned(),
         list: vec![Inner { group_id: "g".to_owned(), time_stamp: 7 }],
         inner: Some(Inner { group_id: "h".to_owned(), time_stamp: 0 }),
-        kind: Some(Kind::Poa),
+        kind: Some(ConsensusKind::Poa),
     };
     assert_eq!(read, expected);
 }

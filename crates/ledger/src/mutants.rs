@@ -266,7 +266,7 @@ pub const fn mutated(_: Mutant) -> bool {
 }
 
 #[cfg(feature = "mutants")]
-pub use self::awake::{Awake, activate, mutated};
+pub use self::awake::{MutantGuard, activate, mutated};
 
 #[cfg(feature = "mutants")]
 mod awake {
@@ -288,14 +288,14 @@ mod awake {
     /// Keeps a bug awake in this thread until it is dropped.
     #[derive(Debug)]
     #[must_use = "the bug falls asleep when this is dropped"]
-    pub struct Awake(Option<Mutant>);
+    pub struct MutantGuard(Option<Mutant>);
 
     /// Wakes a bug in this thread; the one that was awake before sleeps meanwhile.
-    pub fn activate(mutant: Mutant) -> Awake {
-        Awake(AWAKE.replace(Some(mutant)))
+    pub fn activate(mutant: Mutant) -> MutantGuard {
+        MutantGuard(AWAKE.replace(Some(mutant)))
     }
 
-    impl Drop for Awake {
+    impl Drop for MutantGuard {
         fn drop(&mut self) {
             AWAKE.set(self.0);
         }

@@ -3,14 +3,14 @@ use quorate_crypto::bls::BlsGeneration;
 use super::*;
 use crate::ids::BlockId;
 use crate::proto::TrxType;
-use crate::test_support::{World, check_codec, member};
+use crate::test_support::{GroupFixture, check_codec, member};
 
 /// Three posts in view 0, a change, three posts in view 1: a world and four receipts, the third
 /// that of the handover block.
-fn sample() -> (World, Vec<Receipt>) {
-    let mut world = World::new();
+fn sample() -> (GroupFixture, Vec<Receipt>) {
+    let mut world = GroupFixture::new();
     let mut receipts = Vec::new();
-    let post = |world: &mut World, place: usize| {
+    let post = |world: &mut GroupFixture, place: usize| {
         let trxs: Vec<_> = (0..3).map(|i| world.trx(&member(3), TrxType::Post, &[i])).collect();
         let id = trxs[place].id().unwrap();
         let (block, certificate) = world.block(trxs);
@@ -99,7 +99,7 @@ fn every_defect_is_found() {
 fn a_block_outside_its_view_is_refused() {
     let (mut world, _) = sample();
     // The old committee goes on after the handover block.
-    let mut old = World::new();
+    let mut old = GroupFixture::new();
     old.head = (BlockId(40), world.head.1);
     let trx = old.trx(&member(3), TrxType::Post, b"late");
     let id = trx.id().unwrap();

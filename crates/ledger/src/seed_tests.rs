@@ -3,7 +3,7 @@ use std::sync::LazyLock;
 use proptest::prelude::*;
 
 use super::*;
-use crate::test_support::{World, member};
+use crate::test_support::{GroupFixture, member};
 
 fn urls() -> Vec<ChainUrl> {
     vec![
@@ -12,7 +12,7 @@ fn urls() -> Vec<ChainUrl> {
     ]
 }
 
-static WORLD: LazyLock<World> = LazyLock::new(World::new);
+static WORLD: LazyLock<GroupFixture> = LazyLock::new(GroupFixture::new);
 
 fn sample() -> Seed {
     Seed::new(WORLD.descriptor(), urls(), None)

@@ -1,17 +1,17 @@
 use super::*;
 use crate::format::Format;
-use crate::test_support::{World, member};
+use crate::test_support::{GroupFixture, member};
 
 #[test]
 fn the_posts_and_ids_of_a_block_are_found_without_reading_all_of_it() {
-    finds_all(World::new());
-    let mut newer = World::new();
+    finds_all(GroupFixture::new());
+    let mut newer = GroupFixture::new();
     newer.change(&[member(20)]);
     assert_ne!(newer.view().format, Format::FIRST);
     finds_all(newer);
 }
 
-fn finds_all(mut world: World) {
+fn finds_all(mut world: GroupFixture) {
     let mut trx = |who, kind, text: &[u8]| world.trx(&member(who), kind, text);
     let trxs = vec![
         trx(3, TrxType::Post, b"one"),

@@ -43,7 +43,7 @@ pub fn id(number: u8) -> Uuid {
 }
 
 /// A group, its owner and the secrets of its current committee.
-pub struct World {
+pub struct GroupFixture {
     pub group: GroupId,
     pub owner: MemberKey,
     pub cipher: SymmetricKey,
@@ -93,7 +93,7 @@ pub fn generate(
     keys.into_iter().zip(material.collect::<Vec<_>>()).collect()
 }
 
-impl World {
+impl GroupFixture {
     /// A group with its genesis view.
     pub fn new() -> Self {
         let owner = member(1);

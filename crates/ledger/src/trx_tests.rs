@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::proto::{MapWrite, TrxStorageType};
-use crate::test_support::{NOW, World, check_codec, id, member, rng};
+use crate::test_support::{GroupFixture, NOW, check_codec, id, member, rng};
 
 fn group() -> GroupId {
     GroupId::from_random([0xcd; 16])
@@ -108,7 +108,7 @@ fn an_address_is_a_sender_too() {
 
 #[test]
 fn payloads_open_with_the_group_key_alone() {
-    let world = World::new();
+    let world = GroupFixture::new();
     let sealed = encrypt_payload(&world.cipher, &mut rng(1), b"payload");
     assert_eq!(decrypt_payload(&world.cipher, &sealed).as_deref(), Ok(b"payload".as_slice()));
     assert!(decrypt_payload(&SymmetricKey([1; 32]), &sealed).is_err());

@@ -3,15 +3,15 @@ use quorate_crypto::bls::BlsGeneration;
 use super::*;
 use crate::change::Contract;
 use crate::proto::TrxType;
-use crate::test_support::{World, check_codec, member};
+use crate::test_support::{GroupFixture, check_codec, member};
 
 fn members(range: std::ops::Range<u64>) -> Vec<quorate_crypto::member::MemberKey> {
     range.map(member).collect()
 }
 
 /// Owner alone, four producers without the owner, one of them and the owner.
-fn sample() -> World {
-    let mut world = World::new();
+fn sample() -> GroupFixture {
+    let mut world = GroupFixture::new();
     world.change(&members(20..24));
     let owner = world.owner.clone();
     world.change(&[member(22), owner]);
@@ -58,7 +58,11 @@ fn views_links_and_chains_have_one_encoding() {
 }
 
 /// A change to these members, of whom the first knows format 1 alone if `old`; the view's format.
-fn changed(world: &mut World, old: bool, members: &[quorate_crypto::member::MemberKey]) -> u8 {
+fn changed(
+    world: &mut GroupFixture,
+    old: bool,
+    members: &[quorate_crypto::member::MemberKey],
+) -> u8 {
     world.known = if old { vec![Format::FIRST] } else { Vec::new() };
     world.change(members);
     world.view().format.0
@@ -66,7 +70,7 @@ fn changed(world: &mut World, old: bool, members: &[quorate_crypto::member::Memb
 
 #[test]
 fn a_change_raises_the_format_when_all_participants_know_the_newer_one() {
-    let mut world = World::new();
+    let mut world = GroupFixture::new();
     assert_eq!(world.view().format, Format::FIRST, "the genesis view");
     assert_eq!(changed(&mut world, true, &members(20..24)), 1);
     // The owner is no producer here, but it must be able to follow the ledger.
@@ -107,7 +111,7 @@ fn the_format_never_goes_back() {
 
 #[test]
 fn a_change_to_another_protocol_needs_participants_that_know_it() {
-    let mut world = World::new();
+    let mut world = GroupFixture::new();
     let owner = world.owner.clone();
     world.contract = Contract { protocol: Some(Protocol::Bft), format: Some(Format::FIRST) };
     world.known = vec![Format::WITH_RESULTS];
@@ -117,7 +121,7 @@ fn a_change_to_another_protocol_needs_participants_that_know_it() {
     let error = ChangeError::Format { member: next[0].public(), format: Format::WITH_NEXT_VIEW };
     let expected = ChainError::Change { view: ViewNumber(1), error };
     assert_eq!(link_error(&mut world, &owner, TrxType::Consensus, bundle), expected);
-    world = World::new();
+    world = GroupFixture::new();
     world.contract.protocol = Some(Protocol::Bft);
     assert_eq!(changed(&mut world, false, &next), 3);
     assert_eq!(world.view().protocol, Protocol::Bft);
@@ -174,7 +178,7 @@ fn a_changed_chain_is_refused() {
 
 /// The error of a link whose handover block holds this trx.
 fn link_error(
-    world: &mut World,
+    world: &mut GroupFixture,
     signer: &quorate_crypto::member::MemberKey,
     kind: TrxType,
     bundle: ChangeConsensusResultBundle,
@@ -221,8 +225,8 @@ fn protocols_have_names_and_numbers() {
 }
 
 /// A committee of four with a leader, and the link by which it makes the next view.
-fn succession() -> (World, Succession) {
-    let mut world = World::new();
+fn succession() -> (GroupFixture, Succession) {
+    let mut world = GroupFixture::new();
     world.contract.protocol = Some(Protocol::Bft);
     world.change(&members(20..24));
     let now = world.view().clone();

@@ -72,12 +72,12 @@ impl Canonical for Written {
 mod tests {
     use super::*;
     use crate::proto::TrxType;
-    use crate::test_support::{World, check_codec};
+    use crate::test_support::{GroupFixture, check_codec};
 
     /// Blocks of the test world have written nothing.
     #[test]
     fn what_a_block_has_written_is_proved_to_others() {
-        let mut world = World::new();
+        let mut world = GroupFixture::new();
         let owner = world.owner.clone();
         let trx = world.trx(&owner, TrxType::Post, b"{}");
         let (block, certificate) = world.block(vec![trx]);

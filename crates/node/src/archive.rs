@@ -31,8 +31,8 @@ use parking_lot::Mutex;
 use quorate_ledger::ids::{BlockId, GroupId};
 
 use self::parts::Parts;
-use self::place::Place;
-use crate::backup::{BackupError, Contents, Ledgers, Role, SETTINGS, io, save};
+use self::place::ArchiveStore;
+use crate::backup::{BackupError, Contents, GroupRole, Ledgers, SETTINGS, io, save};
 use crate::config::{ArchiveConfig, Secret};
 use crate::groups::blocks::Group;
 use crate::keystore::Keystore;
@@ -249,7 +249,7 @@ fn backup_name(node: &Node) -> String {
 
 /// Sends what is new of each group. Fails only if the archive itself cannot be used; then the other groups would have
 /// to wait for it in vain.
-async fn send_groups(node: &Node, place: &Place) -> Result<(), ArchiveError> {
+async fn send_groups(node: &Node, place: &ArchiveStore) -> Result<(), ArchiveError> {
     let archive = &node.inner().archive;
     archive.groups.lock().retain(|group, _| node.group(*group).is_some());
     for group in node.groups() {
@@ -275,7 +275,7 @@ async fn send_groups(node: &Node, place: &Place) -> Result<(), ArchiveError> {
 
 /// Returns the last block in the archive, and the state from which this node would be restored.
 async fn send_group(
-    place: &Place,
+    place: &ArchiveStore,
     group: &Group,
     late: bool,
     node: &str,
@@ -288,7 +288,7 @@ async fn send_group(
 }
 
 /// Saves the node's keys, groups and settings in the archive.
-async fn save_node(node: &Node, place: &Place) -> Result<(), ArchiveError> {
+async fn save_node(node: &Node, place: &ArchiveStore) -> Result<(), ArchiveError> {
     let failed = |why: String| ArchiveError::Place { to: place.name().to_owned(), why };
     let saver = node.clone();
     let saved = tokio::task::spawn_blocking(move || {
@@ -306,7 +306,10 @@ async fn save_node(node: &Node, place: &Place) -> Result<(), ArchiveError> {
 ///
 /// # Errors
 /// [`ArchiveError::Nodes`] if it is not clear which node is meant.
-pub async fn backup_of(place: &Place, wanted: Option<&str>) -> Result<Vec<u8>, ArchiveError> {
+pub async fn backup_of(
+    place: &ArchiveStore,
+    wanted: Option<&str>,
+) -> Result<Vec<u8>, ArchiveError> {
     let nodes = place.list(NODES).await?;
     let mut fitting = nodes.iter().filter(|node| node.starts_with(wanted.unwrap_or_default()));
     let found = match (fitting.next(), fitting.next()) {
@@ -326,7 +329,7 @@ pub async fn backup_of(place: &Place, wanted: Option<&str>) -> Result<Vec<u8>, A
 /// [`BackupError::Archive`] if something is missing or damaged that the node cannot get from others, or an error of the
 /// restored keystore.
 pub async fn bring_back(
-    place: &Place,
+    place: &ArchiveStore,
     password: &Secret,
     contents: &mut Contents,
     data_dir: &Path,
@@ -337,7 +340,7 @@ pub async fn bring_back(
         let group: GroupId = saved.id.parse().map_err(|_| BackupError::Damaged)?;
         let dir = data_dir.join("groups").join(group.to_string());
         let last = saved.archived.unwrap_or_default();
-        if saved.role == Role::OnlyServiceNode {
+        if saved.role == GroupRole::OnlyServiceNode {
             saved.ledger = files::bring_back(place, group, last, &dir).await?;
             if saved.ledger.is_some() {
                 crate::backup::service::adopt(&dir, &keystore, group)?;
@@ -356,7 +359,9 @@ pub async fn bring_back(
                 Err(error) => return Err(error),
             }
         }
-        if saved.joined && matches!(saved.role, Role::OnlyProducer | Role::OnlyProducerStopped) {
+        if saved.joined
+            && matches!(saved.role, GroupRole::OnlyProducer | GroupRole::OnlyProducerStopped)
+        {
             blocks::check(place, group, saved.ledger.unwrap_or_default(), last).await?;
         }
     }
@@ -364,7 +369,7 @@ pub async fn bring_back(
 }
 
 /// Makes the settings of a restored node name the archive where it is now.
-async fn follow(place: &Place, data_dir: &Path) -> Result<(), BackupError> {
+async fn follow(place: &ArchiveStore, data_dir: &Path) -> Result<(), BackupError> {
     let (path, to) = (data_dir.join(SETTINGS), place.full_name());
     let text = std::fs::read_to_string(&path).map_err(io(&path))?;
     let mut settings: toml::Table = text.parse().map_err(|_| BackupError::Damaged)?;

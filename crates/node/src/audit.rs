@@ -20,7 +20,7 @@ const PREVIOUS: &str = "audit.1.jsonl";
 
 /// One administrative act.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
+pub struct AuditRecord {
     /// When it was done (RFC 3339, UTC).
     pub time: String,
     /// What was done, for example `revoke token`.
@@ -35,7 +35,7 @@ pub struct Record {
     pub details: Value,
 }
 
-impl Record {
+impl AuditRecord {
     /// An act that a caller without a token does now.
     #[must_use]
     pub fn new(act: &str, caller: impl Into<String>, details: Value) -> Self {
@@ -69,7 +69,7 @@ impl Record {
     }
 }
 
-fn append(dir: &Path, record: &Record, max_file: u64) -> io::Result<()> {
+fn append(dir: &Path, record: &AuditRecord, max_file: u64) -> io::Result<()> {
     let _lock = private_file::lock(dir, "audit.lock")?;
     if fs::metadata(dir.join(CURRENT)).is_ok_and(|file| file.len() >= max_file) {
         fs::rename(dir.join(CURRENT), dir.join(PREVIOUS))?;
@@ -92,15 +92,15 @@ fn append(dir: &Path, record: &Record, max_file: u64) -> io::Result<()> {
 ///
 /// # Errors
 /// If a file cannot be read.
-pub fn latest(dir: &Path, count: usize) -> io::Result<Vec<Record>> {
-    let mut records: Vec<Record> = Vec::new();
+pub fn latest(dir: &Path, count: usize) -> io::Result<Vec<AuditRecord>> {
+    let mut records: Vec<AuditRecord> = Vec::new();
     for name in [CURRENT, PREVIOUS] {
         let bytes = match fs::read(dir.join(name)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             other => other?,
         };
         let lines = bytes.rsplit(|byte| *byte == b'\n');
-        let whole = lines.filter_map(|line| serde_json::from_slice::<Record>(line).ok());
+        let whole = lines.filter_map(|line| serde_json::from_slice::<AuditRecord>(line).ok());
         records.extend(whole.take(count - records.len()));
     }
     records.reverse();
@@ -121,7 +121,7 @@ mod tests {
     fn the_log_keeps_two_files() {
         let dir = tempfile::tempdir().expect("a directory");
         for act in ["a", "b", "c"] {
-            append(dir.path(), &Record::new(act, "test", json!({})), 1).expect("written");
+            append(dir.path(), &AuditRecord::new(act, "test", json!({})), 1).expect("written");
         }
         assert_eq!(acts(dir.path(), 10), ["b", "c"]);
         assert_eq!(acts(dir.path(), 1), ["c"]);
@@ -131,7 +131,7 @@ mod tests {
     fn half_a_line_does_not_take_the_next_record_with_it() {
         let dir = tempfile::tempdir().expect("a directory");
         fs::write(dir.path().join(CURRENT), "{\"time\":").expect("written");
-        Record::new("a\nb", "test", json!({})).store(dir.path()).expect("written");
+        AuditRecord::new("a\nb", "test", json!({})).store(dir.path()).expect("written");
         assert_eq!(acts(dir.path(), 10), ["a\nb"]);
     }
 }

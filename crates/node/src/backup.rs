@@ -124,7 +124,7 @@ pub struct Saved {
     /// The member's key.
     pub member: String,
     /// The node's role in the group.
-    pub role: Role,
+    pub role: GroupRole,
     /// The last block in the backup, if it has the group's ledger; for a `cft` group the first transaction of
     /// the last ledger file.
     pub ledger: Option<u64>,
@@ -142,7 +142,7 @@ pub struct Saved {
 /// The role of a node in a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Role {
+pub enum GroupRole {
     /// It posts and reads.
     User,
     /// It is one of four producers or more. The others can order without it.
@@ -175,13 +175,15 @@ pub enum Ledgers {
 impl Ledgers {
     /// Whether the backup has the ledger of a group in which the node has this role.
     #[must_use]
-    pub const fn has(self, role: Role) -> bool {
+    pub const fn has(self, role: GroupRole) -> bool {
         match self {
             Self::None => false,
-            Self::All => !matches!(role, Role::Service),
+            Self::All => !matches!(role, GroupRole::Service),
             Self::Needed => matches!(
                 role,
-                Role::OnlyProducer | Role::OnlyProducerStopped | Role::OnlyServiceNode
+                GroupRole::OnlyProducer
+                    | GroupRole::OnlyProducerStopped
+                    | GroupRole::OnlyServiceNode
             ),
         }
     }

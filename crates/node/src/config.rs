@@ -436,7 +436,7 @@ impl NodeConfig {
     }
 
     fn set(&mut self, place: &str, key: &str, value: Value) -> Result<(), ConfigError> {
-        let at = At { place, key };
+        let at = SettingLocation { place, key };
         match key {
             "data_dir" => self.data_dir = PathBuf::from(at.text(value)?),
             "keystore.dir" => self.keystore.dir = Some(PathBuf::from(at.text(value)?)),
@@ -516,12 +516,12 @@ impl NodeConfig {
 }
 
 /// The place of a value, for its error.
-struct At<'a> {
+struct SettingLocation<'a> {
     place: &'a str,
     key: &'a str,
 }
 
-impl At<'_> {
+impl SettingLocation<'_> {
     fn wrong(&self, why: impl Into<String>) -> ConfigError {
         ConfigError::Value {
             place: self.place.to_owned(),

@@ -49,7 +49,7 @@ use crate::telemetry;
 use crate::verify::Verifier;
 pub use address::address_of;
 pub use files::lock;
-pub(crate) use files::{Files, Record, make_private};
+pub(crate) use files::{Files, GroupRecord, make_private};
 use groups::stop_group;
 
 use crate::limits::MAX_GROUPS;
@@ -183,7 +183,7 @@ pub struct NewGroup {
 }
 
 /// Why a node ends: who has asked for it, or which mistake in the program was the reason.
-pub type End = Result<String, String>;
+pub type ExitReason = Result<String, String>;
 
 /// The state that all parts of a node share.
 pub struct Inner {
@@ -194,7 +194,7 @@ pub struct Inner {
     pub(crate) identity: MemberKey,
     pub(crate) events: broadcast::Sender<Committed>,
     pub(crate) drops: Drops,
-    pub(crate) stop: watch::Sender<Option<End>>,
+    pub(crate) stop: watch::Sender<Option<ExitReason>>,
     pub(crate) api_addr: SocketAddr,
     pub(crate) started: Instant,
     pub(crate) keystore: Arc<Keystore>,
@@ -385,7 +385,7 @@ impl Node {
     ///
     /// # Errors
     /// A mistake in the program. The node should be started again.
-    pub async fn ended(&self) -> End {
+    pub async fn ended(&self) -> ExitReason {
         let mut stop = self.inner.stop.subscribe();
         let end = stop.wait_for(Option::is_some).await.ok().and_then(|end| end.clone());
         end.unwrap_or_else(|| Ok("the node has stopped".to_owned()))
@@ -405,7 +405,7 @@ impl Node {
         });
         // The API records the stops that its callers ask for.
         if unasked {
-            let record = audit::Record::new("stop node", "signal", serde_json::json!({}));
+            let record = audit::AuditRecord::new("stop node", "signal", serde_json::json!({}));
             record.store_or_warn(&self.inner.config.data_dir).await;
         }
         let server = self.inner.server.lock().take();

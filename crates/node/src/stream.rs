@@ -1,6 +1,6 @@
 //! Follows the ledger of a group or parallel chain from any entry on, without gaps.
 //!
-//! A [`Reader`] reads what is final, and then waits for new entries. It reads only as fast as its
+//! A [`LedgerCursor`] reads what is final, and then waits for new entries. It reads only as fast as its
 //! owner takes the entries, so a slow owner misses nothing. [`events`] describes what has happened.
 //! Its bytes are the same on every node, but for posts of private groups, which not every node can
 //! read.
@@ -34,14 +34,14 @@ const EXAMINING: Duration = Duration::from_millis(100);
 
 /// A ledger that a stream can follow.
 #[derive(Clone)]
-pub enum Ledger {
+pub enum StreamedLedger {
     /// That of a group.
     Group(Hosted),
     /// That of a parallel chain.
     Chain(Arc<Follower>),
 }
 
-impl Ledger {
+impl StreamedLedger {
     /// The number of the last final entry on this node.
     #[must_use]
     pub fn head(&self) -> u64 {
@@ -71,7 +71,7 @@ pub fn final_height(chain: &Follower) -> Result<u64, AskError> {
 
 /// A final entry of a ledger.
 #[derive(Clone, Debug)]
-pub enum Entry {
+pub enum FinalEntry {
     /// A block of a group whose producers make blocks.
     Block {
         /// The block.
@@ -98,7 +98,7 @@ pub enum Entry {
     },
 }
 
-impl Entry {
+impl FinalEntry {
     /// The number of the block, or the sequence number of the transaction.
     #[must_use]
     pub fn number(&self) -> u64 {
@@ -122,13 +122,13 @@ impl Entry {
 }
 
 /// Tells when a group has more final entries.
-enum Growth {
+enum CommitSignal {
     Blocks(GroupId, broadcast::Receiver<Committed>),
     Log(watch::Receiver<u64>),
     Chain(watch::Receiver<Finality>),
 }
 
-impl Growth {
+impl CommitSignal {
     /// Waits for more entries. Returns `false` if the group is closed.
     async fn wait(&mut self) -> bool {
         match self {
@@ -146,22 +146,24 @@ impl Growth {
 }
 
 /// A place in a ledger.
-pub struct Reader {
-    ledger: Ledger,
+pub struct LedgerCursor {
+    ledger: StreamedLedger,
     next: u64,
-    found: VecDeque<Entry>,
-    growth: Growth,
+    found: VecDeque<FinalEntry>,
+    growth: CommitSignal,
 }
 
-impl Reader {
+impl LedgerCursor {
     /// A reader that begins with entry `next`. `blocks` reports the blocks of all groups of the
     /// node.
     #[must_use]
-    pub fn new(ledger: Ledger, next: u64, blocks: broadcast::Receiver<Committed>) -> Self {
+    pub fn new(ledger: StreamedLedger, next: u64, blocks: broadcast::Receiver<Committed>) -> Self {
         let growth = match &ledger {
-            Ledger::Group(group @ Hosted::Group(_)) => Growth::Blocks(group.id(), blocks),
-            Ledger::Group(Hosted::Service(service)) => Growth::Log(service.commits()),
-            Ledger::Chain(chain) => Growth::Chain(chain.finality_changes()),
+            StreamedLedger::Group(group @ Hosted::Group(_)) => {
+                CommitSignal::Blocks(group.id(), blocks)
+            }
+            StreamedLedger::Group(Hosted::Service(service)) => CommitSignal::Log(service.commits()),
+            StreamedLedger::Chain(chain) => CommitSignal::Chain(chain.finality_changes()),
         };
         Self { ledger, next: next.max(1), found: VecDeque::new(), growth }
     }
@@ -172,7 +174,7 @@ impl Reader {
     ///
     /// # Errors
     /// [`AskError`]. [`is_missing`] tells whether this node has never had the entry, or no longer has it.
-    pub async fn next(&mut self, waits: bool) -> Result<Option<Entry>, AskError> {
+    pub async fn next(&mut self, waits: bool) -> Result<Option<FinalEntry>, AskError> {
         loop {
             if let Some(entry) = self.found.pop_front() {
                 self.next = entry.number() + 1;
@@ -193,7 +195,9 @@ impl Reader {
     pub async fn skip_missing(&mut self) -> Result<RangeInclusive<u64>, AskError> {
         let missing = self.next;
         self.next = match &self.ledger {
-            Ledger::Group(Hosted::Group(group)) => group.live().status.first.0.max(missing + 1),
+            StreamedLedger::Group(Hosted::Group(group)) => {
+                group.live().status.first.0.max(missing + 1)
+            }
             ledger => {
                 let (mut lacks, mut has) = (missing, ledger.head() + 1);
                 while has - lacks > 1 {
@@ -225,7 +229,7 @@ pub fn is_missing(error: &AskError) -> bool {
 ///
 /// # Errors
 /// [`AskError`].
-pub async fn entry(ledger: &Ledger, number: u64) -> Result<Option<Entry>, AskError> {
+pub async fn entry(ledger: &StreamedLedger, number: u64) -> Result<Option<FinalEntry>, AskError> {
     if number == 0 {
         return Ok(None);
     }
@@ -236,18 +240,18 @@ pub async fn entry(ledger: &Ledger, number: u64) -> Result<Option<Entry>, AskErr
     }
 }
 
-async fn read(ledger: &Ledger, next: u64) -> Result<VecDeque<Entry>, AskError> {
+async fn read(ledger: &StreamedLedger, next: u64) -> Result<VecDeque<FinalEntry>, AskError> {
     match ledger {
-        Ledger::Group(group) => read_group(group, next).await,
-        Ledger::Chain(chain) if next > final_height(chain)? => Ok(VecDeque::new()),
-        Ledger::Chain(chain) => {
+        StreamedLedger::Group(group) => read_group(group, next).await,
+        StreamedLedger::Chain(chain) if next > final_height(chain)? => Ok(VecDeque::new()),
+        StreamedLedger::Chain(chain) => {
             let (block, writes) = chain.read(move |ledger| ledger.written(next)).await?;
-            Ok([Entry::Derived { block: Box::new(block), writes }].into())
+            Ok([FinalEntry::Derived { block: Box::new(block), writes }].into())
         }
     }
 }
 
-async fn read_group(group: &Hosted, next: u64) -> Result<VecDeque<Entry>, AskError> {
+async fn read_group(group: &Hosted, next: u64) -> Result<VecDeque<FinalEntry>, AskError> {
     let wrong = |error: &dyn std::fmt::Display| {
         AskError::Query(QueryError::Storage(format!("entry {next} of the ledger: {error}")))
     };
@@ -258,7 +262,7 @@ async fn read_group(group: &Hosted, next: u64) -> Result<VecDeque<Entry>, AskErr
                 let block = Block::from_bytes(&stored.block).map_err(|error| wrong(&error))?;
                 let writes = stored.writes.as_deref().map(WriteSet::from_bytes).transpose();
                 let writes = writes.map_err(|error| wrong(&error))?;
-                Ok(Entry::Block { block: Box::new(block), writes, stored })
+                Ok(FinalEntry::Block { block: Box::new(block), writes, stored })
             };
             stored.into_iter().map(entry).collect()
         }
@@ -272,7 +276,7 @@ async fn read_group(group: &Hosted, next: u64) -> Result<VecDeque<Entry>, AskErr
             let entry = |bytes: Arc<[u8]>| {
                 let transaction = Transaction::decode(&bytes, &secret);
                 let transaction = Box::new(transaction.map_err(|error| wrong(&error))?);
-                Ok(Entry::Transaction { transaction, bytes })
+                Ok(FinalEntry::Transaction { transaction, bytes })
             };
             entries.into_iter().map(entry).collect()
         }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
 use crate::config::LogConfig;
-use writer::{Event, Lines};
+use writer::{EventWriter, Lines};
 
 /// How long [`flush`] waits for a log that cannot be written.
 const FLUSH_LIMIT: Duration = Duration::from_secs(1);
@@ -53,7 +53,7 @@ pub fn init(log: &LogConfig) -> Result<(), TelemetryError> {
     let builder = tracing_subscriber::fmt()
         .with_env_filter(level::filter(&log.level)?)
         .with_ansi(std::io::stderr().is_terminal())
-        .with_writer(|| Event(&LINES));
+        .with_writer(|| EventWriter(&LINES));
     let done = if log.json { builder.json().try_init() } else { builder.try_init() };
     done.map_err(|_| TelemetryError::Twice)?;
     let mention = |lost: u64| {

@@ -18,8 +18,8 @@ use quorate_replica::api::{Input, PeerRef};
 use quorate_replica::wire::{self, Inbound, InboundBlock, PacketError};
 
 use crate::groups::blocks::{Message, Port};
-use crate::p2p::{Incoming, Network, Source, Verdict};
-use queue::{Next, Queue};
+use crate::p2p::{Incoming, Network, PacketSource, Verdict};
+use queue::{NextWork, Queue};
 
 use crate::limits::MAX_VERIFY_THREADS;
 pub use recent::Recent;
@@ -79,7 +79,7 @@ impl Shared {
 struct Trxs {
     port: Arc<Port>,
     bytes: Vec<u8>,
-    source: Source,
+    source: PacketSource,
 }
 
 struct Inner {
@@ -140,7 +140,7 @@ impl Verifier {
 }
 
 /// Whether this node passes the packet on if it is valid.
-const fn is_passed_on(source: &Source) -> bool {
+const fn is_passed_on(source: &PacketSource) -> bool {
     source.gossip.is_some() && !source.spread
 }
 
@@ -148,16 +148,16 @@ impl Inner {
     fn run(&self) {
         loop {
             match self.next() {
-                Next::Job(Job::Packet(port, incoming)) => self.packet(port, incoming),
-                Next::Job(Job::Blocks(shared)) => shared.work(),
-                Next::Trxs(trxs) => {
+                NextWork::Job(Job::Packet(port, incoming)) => self.packet(port, incoming),
+                NextWork::Job(Job::Blocks(shared)) => shared.work(),
+                NextWork::Trxs(trxs) => {
                     self.trxs(trxs);
                     // This thread may now get other work, so another one has to take the next trxs.
                     if self.queue.lock().checked() {
                         self.wake.notify_one();
                     }
                 }
-                Next::Wait | Next::End => return,
+                NextWork::Wait | NextWork::End => return,
             }
         }
     }
@@ -209,7 +209,7 @@ impl Inner {
     }
 
     /// Checks a packet and tells the network the verdict. `None` if the packet was refused.
-    fn check(&self, port: &Port, bytes: &[u8], source: Source) -> Option<Inbound<Message>> {
+    fn check(&self, port: &Port, bytes: &[u8], source: PacketSource) -> Option<Inbound<Message>> {
         let context = port.context();
         match wire::verify::<Message>(bytes, &context) {
             Ok(inbound) => {
@@ -243,11 +243,11 @@ impl Inner {
     }
 
     /// Waits for the next work of a thread.
-    fn next(&self) -> Next<Job, Trxs> {
+    fn next(&self) -> NextWork<Job, Trxs> {
         let mut queue = self.queue.lock();
         loop {
             match queue.next() {
-                Next::Wait => self.wake.wait(&mut queue),
+                NextWork::Wait => self.wake.wait(&mut queue),
                 next => return next,
             }
         }

@@ -10,7 +10,7 @@ use quorate_crypto::keygen::KeyGeneration;
 use quorate_ledger::stored;
 
 use crate::api::{CommandError, GroupConfig, GroupStatus, Input, Notice, Output};
-use crate::driver::{Driver, Turn};
+use crate::driver::{Driver, TurnOutput};
 use crate::machine::Machine;
 use crate::query::BlockLedger;
 use crate::replica::{Assumed, OpenError, Replica};
@@ -105,7 +105,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockDriver<C, J> {
         config: GroupConfig,
         recovered: Recovered,
         journal: J,
-    ) -> Result<(Self, Turn), OpenError> {
+    ) -> Result<(Self, TurnOutput), OpenError> {
         Self::begin(env, config, recovered, journal, None)
     }
 
@@ -119,7 +119,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockDriver<C, J> {
         recovered: Recovered,
         journal: J,
         assumed: Assumed<<C::Generation as KeyGeneration>::Keys>,
-    ) -> Result<(Self, Turn), OpenError> {
+    ) -> Result<(Self, TurnOutput), OpenError> {
         Self::begin(env, config, recovered, journal, Some(assumed))
     }
 
@@ -129,7 +129,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockDriver<C, J> {
         recovered: Recovered,
         journal: J,
         assumed: Option<Assumed<<C::Generation as KeyGeneration>::Keys>>,
-    ) -> Result<(Self, Turn), OpenError> {
+    ) -> Result<(Self, TurnOutput), OpenError> {
         let (replica, step) = Replica::open(env, config, recovered, &journal, assumed)?;
         let durable = replica.status();
         let mut driver =

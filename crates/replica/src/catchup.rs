@@ -43,7 +43,7 @@ pub struct Question {
 
 /// How a peer has behaved. The peer with the smallest value is asked next.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
-struct Conduct {
+struct PeerScore {
     /// How many fetches in a row the peer has not answered well.
     failures: u32,
     /// The number of the last fetch that was sent to this peer.
@@ -55,7 +55,7 @@ struct Conduct {
 pub struct Catchup {
     claims: BTreeMap<PeerRef, BlockId>,
     /// How peers that were asked have answered.
-    records: BTreeMap<PeerRef, Conduct>,
+    records: BTreeMap<PeerRef, PeerScore>,
     asked: u64,
     fetch: Option<Fetch>,
     batch: u32,
@@ -149,7 +149,7 @@ impl Catchup {
     }
 
     /// The record of a peer. If there are too many records, the best one is dropped.
-    fn record(&mut self, peer: &PeerRef) -> &mut Conduct {
+    fn record(&mut self, peer: &PeerRef) -> &mut PeerScore {
         if self.records.len() >= MAX_CLAIMS && !self.records.contains_key(peer) {
             let best = self.records.iter().min_by_key(|(_, record)| **record);
             if let Some(best) = best.map(|(peer, _)| peer.clone()) {

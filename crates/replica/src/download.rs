@@ -14,7 +14,7 @@ use crate::limits::{SEGMENT_MS, SEGMENTS_ASKED, SEGMENTS_LATE};
 
 /// A member that has the state.
 #[derive(Clone, Copy, Debug, Default)]
-struct Source {
+struct StateProvider {
     /// Segments that it was asked for, those included that it has sent.
     given: usize,
     /// Segments that it has not sent yet.
@@ -43,13 +43,13 @@ pub struct Download {
     parts: Vec<Option<Arc<[u8]>>>,
     /// The segments asked for: of whom, and until when.
     asked: BTreeMap<usize, (PeerRef, Time)>,
-    sources: BTreeMap<PeerRef, Source>,
+    sources: BTreeMap<PeerRef, StateProvider>,
 }
 
 impl Download {
     /// Nothing has arrived yet. Each of the peers has said that it has the state.
     pub fn new(segments: Segments, peers: impl IntoIterator<Item = PeerRef>) -> Self {
-        let sources = peers.into_iter().map(|peer| (peer, Source::default())).collect();
+        let sources = peers.into_iter().map(|peer| (peer, StateProvider::default())).collect();
         let parts = vec![None; segments.count()];
         Self { segments, parts, asked: BTreeMap::new(), sources }
     }
@@ -93,7 +93,7 @@ impl Download {
     fn next_source(&self) -> Option<PeerRef> {
         let given: usize = self.sources.values().map(|source| source.given).sum();
         let most = 2 * given / self.sources.len().max(1) + SEGMENTS_ASKED;
-        let free = |source: &Source| source.open < SEGMENTS_ASKED && source.given < most;
+        let free = |source: &StateProvider| source.open < SEGMENTS_ASKED && source.given < most;
         let sources = self.sources.iter().filter(|(_, source)| free(source));
         sources.min_by_key(|(_, source)| source.given).map(|(peer, _)| peer.clone())
     }

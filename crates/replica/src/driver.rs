@@ -17,7 +17,7 @@ use crate::machine::Machine;
 
 /// The result of one turn.
 #[derive(Debug)]
-pub struct Turn<O = crate::api::Output> {
+pub struct TurnOutput<O = crate::api::Output> {
     /// What the caller has to dispatch, in this order. The records that these outputs depend on are
     /// durable.
     pub outputs: Vec<O>,
@@ -41,16 +41,16 @@ pub struct Stats {
 }
 
 /// A step that the disk has refused.
-struct Kept<O> {
+struct StalledStep<O> {
     step: Step<Infallible, O>,
     reason: String,
     retry_at: Time,
 }
 
-impl<O> Kept<O> {
-    fn turn(&self, outputs: Vec<O>) -> Turn<O> {
+impl<O> StalledStep<O> {
+    fn turn(&self, outputs: Vec<O>) -> TurnOutput<O> {
         let stalled = Some(self.reason.clone());
-        Turn { outputs, wake: Some(self.retry_at), stalled, trace: Vec::new() }
+        TurnOutput { outputs, wake: Some(self.retry_at), stalled, trace: Vec::new() }
     }
 }
 
@@ -58,7 +58,7 @@ impl<O> Kept<O> {
 pub struct Driver<M: Machine<J>, J> {
     pub(crate) machine: M,
     journal: J,
-    kept: Option<Kept<M::Output>>,
+    kept: Option<StalledStep<M::Output>>,
     stats: Stats,
 }
 
@@ -68,7 +68,7 @@ impl<M: Machine<J>, J: Journal<Error: Display>> Driver<M, J> {
     }
 
     /// Takes all inputs as one turn: merges their steps, writes once, then releases everything.
-    pub fn turn(&mut self, env: &mut Env, inputs: M::Inputs<'_>) -> Turn<M::Output> {
+    pub fn turn(&mut self, env: &mut Env, inputs: M::Inputs<'_>) -> TurnOutput<M::Output> {
         let due = self.kept.take_if(|kept| kept.retry_at <= env.now);
         let retried = due.map(|kept| self.finish(env, kept.step));
         if let Some(kept) = &self.kept {
@@ -122,7 +122,7 @@ impl<M: Machine<J>, J: Journal<Error: Display>> Driver<M, J> {
         &mut self,
         env: &Env,
         step: Step<Infallible, M::Output>,
-    ) -> Turn<M::Output> {
+    ) -> TurnOutput<M::Output> {
         let writes = !step.records().is_empty();
         match self.journal.persist(step) {
             Ok(mut released) => {
@@ -131,13 +131,13 @@ impl<M: Machine<J>, J: Journal<Error: Display>> Driver<M, J> {
                 let trace = std::mem::take(&mut released.trace);
                 let (_, mut outputs, _) = released.into_parts();
                 outputs.extend(reports);
-                Turn { outputs, wake: self.machine.wake(), stalled: None, trace }
+                TurnOutput { outputs, wake: self.machine.wake(), stalled: None, trace }
             }
             Err((error, step)) => {
                 self.stats.failures += 1;
                 let (reason, retry_at) = (error.to_string(), env.now.after(STALL_RETRY_MS));
                 self.machine.stalled(step.records(), &reason);
-                self.kept.insert(Kept { step, reason, retry_at }).turn(Vec::new())
+                self.kept.insert(StalledStep { step, reason, retry_at }).turn(Vec::new())
             }
         }
     }

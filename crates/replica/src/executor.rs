@@ -52,7 +52,7 @@ pub use layout::{
     known_request, last_nonce, permitted, proof, proofs, views,
 };
 pub use rules::{
-    Admitted, Ground, Payload, Refusal, admit, configurable, is_success, permit, read_payload,
+    Admitted, Payload, Refusal, RuleContext, admit, configurable, is_success, permit, read_payload,
     sign_app_config, sign_chain_config,
 };
 
@@ -60,7 +60,7 @@ use self::committee::Roster;
 use crate::proposal::{Proposal, block_time};
 
 /// What the rules need to know of the ledger and the pool.
-pub struct Ledger<'a, E> {
+pub struct LedgerLookup<'a, E> {
     /// Whether exactly these bytes have passed TRX-1 before, because they wait in the pool.
     pub checked: &'a dyn Fn(&TrxId, &[u8]) -> bool,
     /// Whether a trx of this id is in the ledger up to the parent.
@@ -103,7 +103,11 @@ impl Candidate {
 }
 
 /// EXE-7: the sort key of a trx within its block.
-fn place(ground: &Ground<'_>, trx: &Trx, admitted: &Admitted) -> (bool, bool, String, i64, TrxId) {
+fn place(
+    ground: &RuleContext<'_>,
+    trx: &Trx,
+    admitted: &Admitted,
+) -> (bool, bool, String, i64, TrxId) {
     (
         admitted.payload.ends_view(),
         admitted.sender.is(&ground.descriptor.owner),
@@ -131,12 +135,12 @@ pub struct Parent {
 /// The error of `ledger.packaged` if the index of the ledger could not be read. Then nothing was
 /// decided.
 pub fn plan<G, E>(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     view: &View,
     parent: Parent,
     epoch: Epoch,
     batches: &BTreeMap<NodeIndex, Vec<u8>>,
-    ledger: &Ledger<'_, E>,
+    ledger: &LedgerLookup<'_, E>,
 ) -> Result<Planned, E>
 where
     G: KeyGeneration,
@@ -221,11 +225,11 @@ impl Faults {
 }
 
 fn candidate<G, E>(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     view: &View,
     timestamp: i64,
     bytes: &[u8],
-    ledger: &Ledger<'_, E>,
+    ledger: &LedgerLookup<'_, E>,
 ) -> Result<Result<Candidate, Refusal>, E>
 where
     G: KeyGeneration,
@@ -242,12 +246,12 @@ type Judged = (Admitted, Option<View>);
 
 /// EXE-3: checks a trx, with TRX-3 and the rules for consensus results.
 fn judge<G, E>(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     view: &View,
     timestamp: i64,
     trx: &Trx,
     checked: bool,
-    ledger: &Ledger<'_, E>,
+    ledger: &LedgerLookup<'_, E>,
 ) -> Result<Result<Judged, Refusal>, E>
 where
     G: KeyGeneration,
@@ -276,7 +280,7 @@ where
 /// # Errors
 /// [`Refusal`].
 pub fn admit_payload(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     view: &View,
     timestamp: i64,
     admitted: &Admitted,
@@ -287,7 +291,7 @@ pub fn admit_payload(
 /// [`admit_payload`] with the roster and the records of the chains in `state`.
 fn admit_payload_in(
     state: &dyn Maps,
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     view: &View,
     timestamp: i64,
     admitted: &Admitted,
@@ -305,7 +309,7 @@ fn admit_payload_in(
 
 /// EXE-5 to EXE-8: chooses, sorts and executes the trxs of the block.
 fn assemble(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     position: &Position<'_>,
     mut candidates: Vec<Candidate>,
     evidence: Vec<Evidence>,
@@ -318,7 +322,7 @@ fn assemble(
     let mut requests = Requests::default();
     candidates.retain(|c| requests.is_first(&c.admitted.payload));
     candidates.sort_by_key(Candidate::urgency);
-    let mut load = Load::new(position.view);
+    let mut load = BlockUsage::new(position.view);
     candidates.retain(|c| load.fits(c.size, &c.admitted.payload));
     candidates.sort_by_cached_key(|c| place(ground, &c.trx, &c.admitted));
     let mut trxs = Vec::with_capacity(candidates.len());
@@ -355,14 +359,14 @@ impl Requests {
 }
 
 /// EXE-6: how much a block has already taken.
-struct Load {
+struct BlockUsage {
     format: Format,
     content: usize,
     count: usize,
     writes: usize,
 }
 
-impl Load {
+impl BlockUsage {
     fn new(view: &View) -> Self {
         let writes = if view.protocol.elects_committees() { committee::CLOSING_WRITES } else { 0 };
         Self { format: view.format, content: 0, count: 0, writes }
@@ -433,11 +437,11 @@ pub enum ReplayError {
 /// The error of `ledger.packaged` if the index of the ledger could not be read. Then nothing was
 /// decided.
 pub fn replay<G, E>(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     view: &View,
     parent: Parent,
     block: &Block,
-    ledger: &Ledger<'_, E>,
+    ledger: &LedgerLookup<'_, E>,
 ) -> Result<Result<Replayed, ReplayError>, E>
 where
     G: KeyGeneration,
@@ -448,7 +452,7 @@ where
     if block.trxs.is_empty() {
         return Ok(Err(ReplayError::Size));
     }
-    let (mut load, mut requests) = (Load::new(view), Requests::default());
+    let (mut load, mut requests) = (BlockUsage::new(view), Requests::default());
     let mut admitted: Vec<Admitted> = Vec::with_capacity(block.trxs.len());
     let mut next_view = None;
     let mut last = None;
@@ -509,7 +513,7 @@ fn position_of<'a>(view: &'a View, block: &Block) -> Position<'a> {
 ///
 /// # Errors
 /// [`ReplayError`] if the result differs from what the header says.
-pub fn redo(ground: &Ground<'_>, view: &View, block: &Block) -> Result<WriteSet, ReplayError> {
+pub fn redo(ground: &RuleContext<'_>, view: &View, block: &Block) -> Result<WriteSet, ReplayError> {
     let mut admitted = Vec::with_capacity(block.trxs.len());
     for (place, trx) in block.trxs.iter().enumerate() {
         let read = || {

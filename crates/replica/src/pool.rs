@@ -5,7 +5,7 @@
 //!   client hears that it is accepted, and the pool never evicts it. It stays until a certified
 //!   block has it, or until the replica drops it because the rules refuse it or it has expired.
 //!   Until then the node sends it again and again with growing pauses, alternating between
-//!   two [`Way`]s, unless a backlog explains why it waits ([`pace`]).
+//!   two [`SendRoute`]s, unless a backlog explains why it waits ([`pace`]).
 //! - *Gossiped* trxs come from other nodes. Only producers keep them, only in memory, and in at
 //!   most three quarters of the pool. They may be dropped at any time, because their senders send
 //!   them again.
@@ -63,7 +63,7 @@ const EXTRA: u32 = 16;
 
 /// What determines which producer proposes which trx.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Lot {
+pub struct ProposerSlot {
     /// This producer's position.
     pub me: u16,
     /// Number of producers.
@@ -72,7 +72,7 @@ pub struct Lot {
     pub epoch: u64,
 }
 
-impl Lot {
+impl ProposerSlot {
     /// Whether a trx is assigned to this producer. A simple 64-bit mixing function is enough: a
     /// sender who picks an id that is assigned to a faulty producer in many epochs in a row delays
     /// only its own trx.
@@ -103,14 +103,14 @@ pub enum Added {
 /// peers can fail for as long as a connection lasts, and some producers may be reachable only through other
 /// peers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Way {
+pub enum SendRoute {
     /// Gossip to the whole group.
     Gossip,
     /// A stream to some of the producers.
     Producers,
 }
 
-impl Way {
+impl SendRoute {
     const fn other(self) -> Self {
         match self {
             Self::Gossip => Self::Producers,
@@ -120,13 +120,13 @@ impl Way {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Kind {
+enum TrxOrigin {
     Own {
         came: Arrival,
         /// The pause after the next transmission.
         pause_ms: u64,
         /// The way of the next transmission.
-        way: Way,
+        way: SendRoute,
         /// How often this node has sent it again.
         repeats: u32,
     },
@@ -134,9 +134,9 @@ enum Kind {
 }
 
 #[derive(Clone, Debug)]
-struct Entry {
+struct PoolEntry {
     trx: CheckedTrx,
-    kind: Kind,
+    kind: TrxOrigin,
     place: u64,
     /// Own: when the trx is sent next. Gossiped: when it is dropped.
     timer: Time,
@@ -146,7 +146,7 @@ struct Entry {
 #[derive(Clone, PartialEq, Debug)]
 pub enum Due {
     /// Send this own trx again, in this way (sign it again first if it expires soon).
-    Resend(CheckedTrx, Way),
+    Resend(CheckedTrx, SendRoute),
     /// The pool dropped a gossiped trx, because no producer ordered it in time.
     Dropped(TrxId),
     /// Nothing: this own trx waits in a backlog, and sending it again would only add to the load.
@@ -157,7 +157,7 @@ pub enum Due {
 #[derive(Clone, Debug, Default)]
 pub struct Pool {
     limits: PoolLimits,
-    entries: BTreeMap<TrxId, Entry>,
+    entries: BTreeMap<TrxId, PoolEntry>,
     order: BTreeMap<u64, TrxId>,
     timers: BTreeSet<(Time, TrxId)>,
     next_place: u64,
@@ -222,7 +222,7 @@ impl Pool {
     /// Whether this trx waits here and was accepted from a client of this node.
     #[must_use]
     pub fn is_own(&self, id: &TrxId) -> bool {
-        self.entries.get(id).is_some_and(|entry| entry.kind != Kind::Gossiped)
+        self.entries.get(id).is_some_and(|entry| entry.kind != TrxOrigin::Gossiped)
     }
 
     /// Whether any own trx waits here.
@@ -241,8 +241,8 @@ impl Pool {
         self.order.values().filter_map(|id| {
             let entry = &self.entries[id];
             match entry.kind {
-                Kind::Own { repeats, .. } => Some((&entry.trx, repeats)),
-                Kind::Gossiped => None,
+                TrxOrigin::Own { repeats, .. } => Some((&entry.trx, repeats)),
+                TrxOrigin::Gossiped => None,
             }
         })
     }
@@ -260,7 +260,7 @@ impl Pool {
     /// [`PoolFull`].
     pub fn add_own(&mut self, now: Time, id: TrxId, trx: CheckedTrx) -> Result<Added, PoolFull> {
         let place = match self.entries.get(&id) {
-            Some(entry) if entry.kind != Kind::Gossiped => return Ok(Added::Known),
+            Some(entry) if entry.kind != TrxOrigin::Gossiped => return Ok(Added::Known),
             // This trx had come by gossip before, for example because the client was restarted.
             // From now on it must not be lost.
             Some(entry) => Some(entry.place),
@@ -273,7 +273,8 @@ impl Pool {
         }
         self.take(&id);
         let came = self.pace.arrival(now);
-        let kind = Kind::Own { came, pause_ms: RESEND_MS, way: Way::Producers, repeats: 0 };
+        let kind =
+            TrxOrigin::Own { came, pause_ms: RESEND_MS, way: SendRoute::Producers, repeats: 0 };
         self.insert(id, trx, kind, now.after(RESEND_MS), place);
         Ok(Added::New)
     }
@@ -283,7 +284,7 @@ impl Pool {
     pub fn restore(&mut self, now: Time, id: TrxId, trx: CheckedTrx) {
         self.take(&id);
         let came = self.pace.arrival(now);
-        let kind = Kind::Own { came, pause_ms: RESEND_MS, way: Way::Gossip, repeats: 0 };
+        let kind = TrxOrigin::Own { came, pause_ms: RESEND_MS, way: SendRoute::Gossip, repeats: 0 };
         self.insert(id, trx, kind, now, None);
     }
 
@@ -310,7 +311,7 @@ impl Pool {
         if let Some(entry) = self.entries.get(&id) {
             let newer = trx.trx.sender_pubkey == entry.trx.trx.sender_pubkey
                 && trx.trx.time_stamp > entry.trx.trx.time_stamp;
-            if entry.kind != Kind::Gossiped || !newer {
+            if entry.kind != TrxOrigin::Gossiped || !newer {
                 return Ok(Added::Known);
             }
             // The sender has signed the trx again because it would expire.
@@ -327,11 +328,18 @@ impl Pool {
             return Err(PoolFull);
         }
         self.take(&id);
-        self.insert(id, trx, Kind::Gossiped, now.after(POOL_VOLATILE_MS), place);
+        self.insert(id, trx, TrxOrigin::Gossiped, now.after(POOL_VOLATILE_MS), place);
         Ok(Added::New)
     }
 
-    fn insert(&mut self, id: TrxId, trx: CheckedTrx, kind: Kind, timer: Time, place: Option<u64>) {
+    fn insert(
+        &mut self,
+        id: TrxId,
+        trx: CheckedTrx,
+        kind: TrxOrigin,
+        timer: Time,
+        place: Option<u64>,
+    ) {
         let place = place.unwrap_or_else(|| {
             self.next_place += 1;
             self.next_place
@@ -339,19 +347,19 @@ impl Pool {
         self.bytes += trx.bytes.len();
         self.changes += usize::from(is_change(&trx));
         match kind {
-            Kind::Own { came, .. } => self.pace.add(came, trx.bytes.len()),
-            Kind::Gossiped => {
+            TrxOrigin::Own { came, .. } => self.pace.add(came, trx.bytes.len()),
+            TrxOrigin::Gossiped => {
                 self.gossiped += 1;
                 self.gossiped_bytes += trx.bytes.len();
             }
         }
         self.order.insert(place, id);
         self.timers.insert((timer, id));
-        let old = self.entries.insert(id, Entry { trx, kind, place, timer });
+        let old = self.entries.insert(id, PoolEntry { trx, kind, place, timer });
         assert!(old.is_none(), "a trx is removed before it is replaced");
     }
 
-    fn take(&mut self, id: &TrxId) -> Option<Entry> {
+    fn take(&mut self, id: &TrxId) -> Option<PoolEntry> {
         let entry = self.entries.remove(id)?;
         self.order.remove(&entry.place);
         self.timers.remove(&(entry.timer, *id));
@@ -359,8 +367,8 @@ impl Pool {
         self.bytes -= size;
         self.changes -= usize::from(is_change(&entry.trx));
         match entry.kind {
-            Kind::Own { came, .. } => self.pace.remove(came, size),
-            Kind::Gossiped => {
+            TrxOrigin::Own { came, .. } => self.pace.remove(came, size),
+            TrxOrigin::Gossiped => {
                 self.gossiped -= 1;
                 self.gossiped_bytes -= size;
             }
@@ -373,7 +381,7 @@ impl Pool {
     pub fn remove(&mut self, id: &TrxId) -> bool {
         let Some(entry) = self.take(id) else { return false };
         self.fairness.take(entry.place);
-        let Kind::Own { came, .. } = entry.kind else { return false };
+        let TrxOrigin::Own { came, .. } = entry.kind else { return false };
         self.pace.ordered(came, entry.trx.bytes.len());
         true
     }
@@ -387,8 +395,10 @@ impl Pool {
 
     /// The own trxs, or else the gossiped ones, in the order of their ids.
     pub fn of_kind(&self, own: bool) -> impl Iterator<Item = (&TrxId, &CheckedTrx)> {
-        let wanted =
-            self.entries.iter().filter(move |(_, entry)| (entry.kind != Kind::Gossiped) == own);
+        let wanted = self
+            .entries
+            .iter()
+            .filter(move |(_, entry)| (entry.kind != TrxOrigin::Gossiped) == own);
         wanted.map(|(id, entry)| (id, &entry.trx))
     }
 
@@ -427,7 +437,7 @@ impl Pool {
         let ids: Vec<_> = self
             .entries
             .iter()
-            .filter(|(_, entry)| entry.kind == Kind::Gossiped)
+            .filter(|(_, entry)| entry.kind == TrxOrigin::Gossiped)
             .map(|(id, _)| *id)
             .collect();
         for id in ids {
@@ -446,7 +456,7 @@ impl Pool {
             return Some(Due::Dropped(id));
         }
         let entry = self.entries.get_mut(&id).expect("a timer belongs to an entry");
-        let Kind::Own { came, pause_ms, way, repeats } = entry.kind else {
+        let TrxOrigin::Own { came, pause_ms, way, repeats } = entry.kind else {
             self.discard(&id);
             return Some(Due::Dropped(id));
         };
@@ -460,7 +470,7 @@ impl Pool {
         }
         let pause_ms = (pause_ms * 2).min(RESEND_MAX_MS);
         let repeats = repeats.saturating_add(1);
-        entry.kind = Kind::Own { came, pause_ms, way: way.other(), repeats };
+        entry.kind = TrxOrigin::Own { came, pause_ms, way: way.other(), repeats };
         Some(Due::Resend(entry.trx.clone(), way))
     }
 
@@ -472,7 +482,7 @@ impl Pool {
             self.timers.range((soon.after(1), TrxId(uuid::Uuid::nil()))..).copied().collect();
         for (time, id) in later {
             let entry = self.entries.get_mut(&id).expect("a timer belongs to an entry");
-            if let Kind::Own { pause_ms, .. } = &mut entry.kind {
+            if let TrxOrigin::Own { pause_ms, .. } = &mut entry.kind {
                 *pause_ms = RESEND_MS;
                 entry.timer = soon;
                 self.timers.remove(&(time, id));
@@ -526,7 +536,7 @@ impl Pool {
     /// to others, at random, so that a faulty producer cannot suppress those assigned to it. Trxs that had
     /// expired at `time_ns`, the time of the last block, are left out: no later block takes them.
     #[must_use]
-    pub fn select(&self, rng: &mut ChaCha20Rng, lot: Lot, time_ns: i64) -> Vec<Arc<[u8]>> {
+    pub fn select(&self, rng: &mut ChaCha20Rng, lot: ProposerSlot, time_ns: i64) -> Vec<Arc<[u8]>> {
         let mut window = Vec::new();
         let mut bytes = 0;
         for id in self.order.values() {

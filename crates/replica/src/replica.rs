@@ -46,7 +46,7 @@ use quorate_ledger::view::View;
 
 use crate::api::{Address, GroupConfig, GroupStatus, Input, Output, PeerRef};
 use crate::author::Author;
-use crate::executor::Ground;
+use crate::executor::RuleContext;
 use crate::wire::{self, Inbound, Packet};
 use changing::Changing;
 use ledger::Ledger;
@@ -209,8 +209,8 @@ impl<C: Core> Replica<C> {
         self.changing.footprint(into);
     }
 
-    pub(crate) fn ground<'a>(config: &'a GroupConfig, chain: &'a Chain) -> Ground<'a> {
-        Ground { descriptor: &config.descriptor, state: &chain.state }
+    pub(crate) fn ground<'a>(config: &'a GroupConfig, chain: &'a Chain) -> RuleContext<'a> {
+        RuleContext { descriptor: &config.descriptor, state: &chain.state }
     }
 
     /// The time for a trx that this member signs, in nanoseconds. It is never before the last

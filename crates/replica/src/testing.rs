@@ -32,10 +32,10 @@ use crate::api::{
     Address, Command, CommandError, GroupConfig, Input, Notice, Output, PeerRef, Reply, Ticket,
 };
 use crate::blocks::BlockDriver;
-use crate::driver::Turn;
+use crate::driver::TurnOutput;
 use crate::limits::SNAPSHOT_BLOCKS;
 use crate::query::BlockLedger;
-use crate::query::search::Wanted;
+use crate::query::search::SearchCriteria;
 use crate::replica::OpenError;
 use crate::wire::{Inbound, VerifyContext, verify};
 
@@ -334,7 +334,7 @@ impl Net {
         }
     }
 
-    fn dispatch(&mut self, from: usize, turn: Turn) {
+    fn dispatch(&mut self, from: usize, turn: TurnOutput) {
         let node = &mut self.nodes[from];
         let ahead = node.ahead_ms;
         self.network.set_timer(from, turn.wake.map(|at| Time(at.0.saturating_add_signed(-ahead))));
@@ -477,7 +477,7 @@ impl Node {
     }
 
     /// The decrypted posts that a search finds, [`UNREADABLE`] for those that this node cannot read.
-    pub fn search(&self, wanted: Wanted) -> Vec<String> {
+    pub fn search(&self, wanted: SearchCriteria) -> Vec<String> {
         let search = self.ledger().search(wanted).expect("a search");
         let posts = search.posts_in(self.driver().journal()).expect("readable blocks");
         let text = |content: Option<Vec<u8>>| {
@@ -491,7 +491,7 @@ impl Node {
 
     /// All decrypted posts from the first one on.
     pub fn posts(&self) -> Vec<String> {
-        self.search(Wanted { num: 1_000, ..Wanted::default() })
+        self.search(SearchCriteria { num: 1_000, ..SearchCriteria::default() })
     }
 
     fn notice(&mut self, notice: Notice) {

@@ -352,7 +352,7 @@ impl From<CodecError> for PacketError {
 }
 
 /// Tells whether a trx whose encoding has this SHA-256 has been verified before.
-pub type Known = Arc<dyn Fn(&Digest) -> bool + Send + Sync>;
+pub type VerifiedLookup = Arc<dyn Fn(&Digest) -> bool + Send + Sync>;
 
 /// What [`verify`] needs to know.
 #[derive(Clone)]
@@ -363,7 +363,7 @@ pub struct VerifyContext {
     pub views: Vec<Arc<View>>,
     /// Finds trxs that were verified before, if the caller remembers them. Their signatures are not
     /// checked again.
-    pub known: Option<Known>,
+    pub known: Option<VerifiedLookup>,
 }
 
 impl fmt::Debug for VerifyContext {

@@ -48,7 +48,7 @@ pub struct DiskFaults {
 
 /// A disk's I/O counters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Wear {
+pub struct IoCounters {
     /// Number of syncs. Files that are synced together count once.
     pub syncs: u64,
     /// Bytes written.
@@ -70,7 +70,7 @@ struct DiskState {
     counts: BTreeMap<&'static str, u64>,
     /// The misdirected writes, each as the intended file and the file that it hit.
     strays: Vec<(String, String)>,
-    wear: Wear,
+    wear: IoCounters,
 }
 
 /// A handle on a directory of a simulated disk. The world keeps a handle on the root to inject
@@ -236,7 +236,7 @@ impl FaultyDisk {
             used: 0,
             counts: BTreeMap::new(),
             strays: Vec::new(),
-            wear: Wear::default(),
+            wear: IoCounters::default(),
         };
         Self { disk: Arc::new(Mutex::new(state)), root: String::new() }
     }
@@ -320,7 +320,7 @@ impl FaultyDisk {
 
     /// The I/O counters so far.
     #[must_use]
-    pub fn wear(&self) -> Wear {
+    pub fn wear(&self) -> IoCounters {
         self.state().wear
     }
 
@@ -406,7 +406,7 @@ impl FaultyDisk {
             used: state.used,
             counts: BTreeMap::new(),
             strays: Vec::new(),
-            wear: Wear::default(),
+            wear: IoCounters::default(),
         };
         Self { disk: Arc::new(Mutex::new(copy)), root: self.root.clone() }
     }

@@ -182,7 +182,7 @@ impl Faults {
 
 /// The damage that a crash does to a disk, beyond losing unsynced writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Harm {
+pub enum DiskDamage {
     /// No further damage.
     None,
     /// A bit of some file has flipped.
@@ -201,13 +201,13 @@ pub struct Outage {
     /// Time from the power loss to the restart, in ms.
     pub back_after_ms: u64,
     /// The damage to the node's disk.
-    pub harm: Harm,
+    pub harm: DiskDamage,
 }
 
 /// A timed fault. `ms` is its duration, or the size of a clock jump.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "the fields are what the knobs say")]
-pub enum Misfortune {
+pub enum Fault {
     /// Nodes lose power, one or all.
     Crash(BTreeMap<usize, Outage>),
     /// The nodes in `side` are cut off from the others.
@@ -240,99 +240,99 @@ pub enum Misfortune {
 
 /// A fault with its start time.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Blow {
+pub struct ScheduledFault {
     /// Milliseconds after the start of the fault phase.
     pub at_ms: u64,
     /// The fault to inject.
-    pub misfortune: Misfortune,
+    pub misfortune: Fault,
 }
 
 /// Draws the timed faults for `nodes` nodes and a fault phase of `ms` milliseconds.
 #[must_use]
-pub fn schedule(rng: &mut ChaCha8Rng, faults: &Faults, nodes: usize, ms: u64) -> Vec<Blow> {
+pub fn schedule(
+    rng: &mut ChaCha8Rng,
+    faults: &Faults,
+    nodes: usize,
+    ms: u64,
+) -> Vec<ScheduledFault> {
     let mut blows = Vec::new();
     for second in 1..ms / 1_000 {
-        let mut add = |misfortune| blows.push(Blow { at_ms: second * 1_000, misfortune });
+        let mut add = |misfortune| blows.push(ScheduledFault { at_ms: second * 1_000, misfortune });
         if struck(rng, faults.crash_all) {
             let all = (0..nodes).map(|node| (node, outage(rng, faults, 0.5, 12, 2_000)));
-            add(Misfortune::Crash(all.collect()));
+            add(Fault::Crash(all.collect()));
         }
         let node = rng.random_range(0..nodes);
         if struck(rng, faults.crash) {
             let outage = outage(rng, faults, 0.7, 30, 6_000);
-            add(Misfortune::Crash(BTreeMap::from([(node, outage)])));
+            add(Fault::Crash(BTreeMap::from([(node, outage)])));
         }
         if struck(rng, faults.partition) {
             let side = (0..nodes).filter(|_| rng.random_bool(0.5)).collect();
-            add(Misfortune::Partition { side, ms: rng.random_range(500..5_000) });
+            add(Fault::Partition { side, ms: rng.random_range(500..5_000) });
         }
         if struck(rng, faults.one_way) {
             let (from, to) = (rng.random_range(0..nodes), rng.random_range(0..nodes));
-            add(Misfortune::OneWay { from, to, ms: rng.random_range(500..5_000) });
+            add(Fault::OneWay { from, to, ms: rng.random_range(500..5_000) });
         }
         let node = rng.random_range(0..nodes);
         if struck(rng, faults.clog) {
-            add(Misfortune::Clog { node, ms: rng.random_range(500..4_000) });
+            add(Fault::Clog { node, ms: rng.random_range(500..4_000) });
         }
         if struck(rng, faults.slow_link) {
-            add(Misfortune::SlowLink { node, ms: rng.random_range(500..4_000) });
+            add(Fault::SlowLink { node, ms: rng.random_range(500..4_000) });
         }
         let node = rng.random_range(0..nodes);
         if struck(rng, faults.bandwidth) {
             let bytes_per_ms = rng.random_range(4..200);
-            add(Misfortune::Bandwidth { node, bytes_per_ms, ms: rng.random_range(500..4_000) });
+            add(Fault::Bandwidth { node, bytes_per_ms, ms: rng.random_range(500..4_000) });
         }
         if struck(rng, faults.pause) {
-            add(Misfortune::Pause { node, ms: rng.random_range(200..4_000) });
+            add(Fault::Pause { node, ms: rng.random_range(200..4_000) });
         }
         let node = rng.random_range(0..nodes);
         if struck(rng, faults.clock_jump) {
-            add(Misfortune::ClockJump { node, ms: rng.random_range(1..2_000) });
+            add(Fault::ClockJump { node, ms: rng.random_range(1..2_000) });
         }
         if struck(rng, faults.clock_drift) {
-            add(Misfortune::ClockDrift { node, ppm: rng.random_range(-50_000..50_000) });
+            add(Fault::ClockDrift { node, ppm: rng.random_range(-50_000..50_000) });
         }
         if struck(rng, faults.wire_version) {
-            add(Misfortune::WireVersion { node, ms: rng.random_range(500..4_000) });
+            add(Fault::WireVersion { node, ms: rng.random_range(500..4_000) });
         }
         disk_blows(rng, faults, nodes, &mut add);
     }
     blows
 }
 
-fn disk_blows(
-    rng: &mut ChaCha8Rng,
-    faults: &Faults,
-    nodes: usize,
-    add: &mut impl FnMut(Misfortune),
-) {
+fn disk_blows(rng: &mut ChaCha8Rng, faults: &Faults, nodes: usize, add: &mut impl FnMut(Fault)) {
     let node = rng.random_range(0..nodes);
     if struck(rng, faults.full_disk) {
-        add(Misfortune::FullDisk { node, ms: rng.random_range(500..4_000) });
+        add(Fault::FullDisk { node, ms: rng.random_range(500..4_000) });
     }
     let node = rng.random_range(0..nodes);
     if struck(rng, faults.slow_sync) {
         let sync_ms = rng.random_range(5..400);
-        add(Misfortune::SlowSync { node, sync_ms, ms: rng.random_range(500..4_000) });
+        add(Fault::SlowSync { node, sync_ms, ms: rng.random_range(500..4_000) });
     }
     let node = rng.random_range(0..nodes);
     if faults.read_error > 0.0 || faults.write_error > 0.0 || faults.misdirect > 0.0 {
-        add(Misfortune::BadDisk { node, ms: rng.random_range(500..3_000) });
+        add(Fault::BadDisk { node, ms: rng.random_range(500..3_000) });
     }
     if struck(rng, faults.rot) {
-        add(Misfortune::Rot { node: rng.random_range(0..nodes) });
+        add(Fault::Rot { node: rng.random_range(0..nodes) });
     }
 }
 
 fn outage(rng: &mut ChaCha8Rng, faults: &Faults, midway: f64, calls: u64, ms: u64) -> Outage {
     let harm = if struck(rng, faults.wipe) {
-        Harm::Wipe
+        DiskDamage::Wipe
     } else if struck(rng, faults.bit_flip) {
-        Harm::BitFlip
+        DiskDamage::BitFlip
     } else if struck(rng, faults.truncate) {
-        Harm::Truncate
+        DiskDamage::Truncate
     } else {
-        Harm::None
+        DiskDamage::None
     };
     Outage {
         fuse: rng.random_bool(midway).then(|| rng.random_range(1..calls)),

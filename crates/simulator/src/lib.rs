@@ -39,13 +39,13 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
-use crate::cft::keys::Kind;
+use crate::cft::keys::KeyScheme;
 use crate::faults::{Counts, Faults};
 use crate::properties::Violation;
 use crate::shrink::{Reduction, Shrunk};
-use crate::traitor::{BlockTraitor, PoaTraitor, Treason};
+use crate::traitor::{Attack, BlockTraitor, PoaTraitor};
 use crate::world::chains::{self, MainProtocol};
-use crate::world::{CftWorld, Outcome, Plan, PoaWorld, World};
+use crate::world::{CftWorld, Plan, PoaWorld, SeedResult, World};
 
 /// One in this many seeds runs the real cryptography, which is too slow for all of them.
 pub const REAL_EVERY: u64 = 20;
@@ -203,9 +203,8 @@ fn plan_cft(options: &Options, seed: u64) -> Plan {
 
 fn plan_poa(options: &Options, seed: u64) -> Plan {
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x706c_616e);
-    let traitors = (0..options.faulty)
-        .map(|_| Treason::ALL[rng.random_range(0..Treason::ALL.len())])
-        .collect();
+    let traitors =
+        (0..options.faulty).map(|_| Attack::ALL[rng.random_range(0..Attack::ALL.len())]).collect();
     let users = usize::from(rng.random_bool(0.5));
     let joiners = usize::from(rng.random_bool(0.3) || options.late);
     let faults = Faults::swarm(&mut rng);
@@ -248,13 +247,13 @@ fn plan_bft(options: &Options, seed: u64) -> Plan {
 
 /// Runs one seed.
 #[must_use]
-pub fn run_seed(options: &Options, seed: u64) -> Outcome {
+pub fn run_seed(options: &Options, seed: u64) -> SeedResult {
     run_plan(options, seed, plan(options, seed))
 }
 
 /// Runs one seed with a single knob of [`Faults::KNOBS`] at a high rate.
 #[must_use]
-pub fn run_knob(options: &Options, knob: &str, seed: u64) -> Outcome {
+pub fn run_knob(options: &Options, knob: &str, seed: u64) -> SeedResult {
     let usual = plan(options, seed);
     let faults = Faults::alone(knob);
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6b6e_6f62);
@@ -267,12 +266,12 @@ fn run_world<P: MainProtocol>(
     options: &Options,
     seed: u64,
     world: World<P>,
-    alone: fn(World<P>) -> Outcome,
-) -> Outcome {
+    alone: fn(World<P>) -> SeedResult,
+) -> SeedResult {
     if options.chains { chains::run_seed(seed, world) } else { alone(world) }
 }
 
-fn run_plan(options: &Options, seed: u64, plan: Plan) -> Outcome {
+fn run_plan(options: &Options, seed: u64, plan: Plan) -> SeedResult {
     let real = options.crypto == Crypto::Real || seed.is_multiple_of(REAL_EVERY);
     match (options.protocol, real) {
         (Protocol::Poa, true) => guarded(|| {
@@ -316,13 +315,18 @@ fn run_plan(options: &Options, seed: u64, plan: Plan) -> Outcome {
         (Protocol::Cft, true) => {
             let _memory = made::repeat();
             guarded(|| {
-                run_world(options, seed, CftWorld::new(seed, plan, Kind::Real), CftWorld::run)
+                run_world(options, seed, CftWorld::new(seed, plan, KeyScheme::Real), CftWorld::run)
             })
         }
         (Protocol::Cft, false) => {
             let _memory = options.chains.then(|| made::stand_in(keyed::signature));
             guarded(|| {
-                run_world(options, seed, CftWorld::new(seed, plan, Kind::Hashed), CftWorld::run)
+                run_world(
+                    options,
+                    seed,
+                    CftWorld::new(seed, plan, KeyScheme::Hashed),
+                    CftWorld::run,
+                )
             })
         }
     }
@@ -330,12 +334,12 @@ fn run_plan(options: &Options, seed: u64, plan: Plan) -> Outcome {
 
 /// Runs a simulation, and reports a panic as a violation of `no_panic`.
 #[must_use]
-pub fn guarded(run: impl FnOnce() -> Outcome) -> Outcome {
+pub fn guarded(run: impl FnOnce() -> SeedResult) -> SeedResult {
     conduct::begin();
     std::panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|payload| {
         let text = payload.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
-        Outcome {
+        SeedResult {
             violation: Some(Violation::new("no_panic", text.unwrap_or("a panic without a text"))),
             decisions: 0,
             virtual_ms: 0,
@@ -376,7 +380,7 @@ pub fn replay_reduced(options: &Options, seed: u64, reduction: &Reduction) -> St
 }
 
 /// Runs all seeds of the options; `progress` is called after each with its outcome.
-pub fn run(options: &Options, progress: impl FnMut(u64, &Outcome)) -> Report {
+pub fn run(options: &Options, progress: impl FnMut(u64, &SeedResult)) -> Report {
     run_reduced(options, &Reduction::default(), progress)
 }
 
@@ -384,7 +388,7 @@ pub fn run(options: &Options, progress: impl FnMut(u64, &Outcome)) -> Report {
 pub fn run_reduced(
     options: &Options,
     reduction: &Reduction,
-    mut progress: impl FnMut(u64, &Outcome),
+    mut progress: impl FnMut(u64, &SeedResult),
 ) -> Report {
     let mut counts = Counts::default();
     let mut report = Report {

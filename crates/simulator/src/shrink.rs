@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::faults::{Faults, Misfortune};
+use crate::faults::{Fault, Faults};
 use crate::properties::Violation;
 use crate::world::Plan;
 
@@ -61,28 +61,28 @@ impl Reduction {
 
 /// Removes from a fault the nodes that the plan no longer has. Returns whether it still affects a
 /// node.
-fn strikes(misfortune: &mut Misfortune, nodes: usize) -> bool {
+fn strikes(misfortune: &mut Fault, nodes: usize) -> bool {
     match misfortune {
-        Misfortune::Crash(outages) => {
+        Fault::Crash(outages) => {
             outages.retain(|node, _| *node < nodes);
             !outages.is_empty()
         }
-        Misfortune::Partition { side, .. } => {
+        Fault::Partition { side, .. } => {
             side.retain(|node| *node < nodes);
             !side.is_empty()
         }
-        Misfortune::OneWay { from, to, .. } => *from < nodes && *to < nodes,
-        Misfortune::Clog { node, .. }
-        | Misfortune::SlowLink { node, .. }
-        | Misfortune::Bandwidth { node, .. }
-        | Misfortune::Pause { node, .. }
-        | Misfortune::ClockJump { node, .. }
-        | Misfortune::ClockDrift { node, .. }
-        | Misfortune::WireVersion { node, .. }
-        | Misfortune::FullDisk { node, .. }
-        | Misfortune::SlowSync { node, .. }
-        | Misfortune::BadDisk { node, .. }
-        | Misfortune::Rot { node, .. } => *node < nodes,
+        Fault::OneWay { from, to, .. } => *from < nodes && *to < nodes,
+        Fault::Clog { node, .. }
+        | Fault::SlowLink { node, .. }
+        | Fault::Bandwidth { node, .. }
+        | Fault::Pause { node, .. }
+        | Fault::ClockJump { node, .. }
+        | Fault::ClockDrift { node, .. }
+        | Fault::WireVersion { node, .. }
+        | Fault::FullDisk { node, .. }
+        | Fault::SlowSync { node, .. }
+        | Fault::BadDisk { node, .. }
+        | Fault::Rot { node, .. } => *node < nodes,
     }
 }
 

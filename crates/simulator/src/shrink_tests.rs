@@ -1,11 +1,11 @@
 use quorate_ledger::view::Protocol;
 
 use super::*;
-use crate::faults::{Blow, Harm, Outage};
+use crate::faults::{DiskDamage, Outage, ScheduledFault};
 
-fn crash(node: usize, at_ms: u64) -> Blow {
-    let outage = Outage { fuse: None, back_after_ms: 100, harm: Harm::None };
-    Blow { at_ms, misfortune: Misfortune::Crash([(node, outage)].into()) }
+fn crash(node: usize, at_ms: u64) -> ScheduledFault {
+    let outage = Outage { fuse: None, back_after_ms: 100, harm: DiskDamage::None };
+    ScheduledFault { at_ms, misfortune: Fault::Crash([(node, outage)].into()) }
 }
 
 fn plan() -> Plan {
@@ -34,7 +34,7 @@ fn plan() -> Plan {
 fn fails(plan: &Plan) -> Option<Violation> {
     let crashes = |node: usize| {
         plan.schedule.iter().position(|blow| match &blow.misfortune {
-            Misfortune::Crash(outages) => outages.contains_key(&node),
+            Fault::Crash(outages) => outages.contains_key(&node),
             _ => false,
         })
     };

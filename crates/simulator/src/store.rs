@@ -27,7 +27,7 @@ const JOURNAL_SIZE: u64 = 64 << 10;
 pub type TrxIds = fn(&[u8]) -> Vec<[u8; 16]>;
 
 /// A store just opened.
-pub struct Opened {
+pub struct OpenedStore {
     /// The store.
     pub store: GroupStore<FaultyDisk>,
     /// The state from which the replica restarts.
@@ -48,7 +48,7 @@ fn options(seed: u64, trx_ids: TrxIds) -> Options {
 ///
 /// # Errors
 /// If the disk fails, or the store is still corrupt after the repair.
-pub fn open(disk: &FaultyDisk, seed: u64, repair: bool) -> Result<Opened, OpenError> {
+pub fn open(disk: &FaultyDisk, seed: u64, repair: bool) -> Result<OpenedStore, OpenError> {
     open_with(disk, seed, repair, trx_ids)
 }
 
@@ -61,20 +61,20 @@ pub fn open_with(
     seed: u64,
     repair: bool,
     trx_ids: TrxIds,
-) -> Result<Opened, OpenError> {
+) -> Result<OpenedStore, OpenError> {
     if repair {
         check::repair(&mut disk.clone())?;
     }
     match GroupStore::open(disk.clone(), options(seed, trx_ids)) {
         Err(OpenError::Corrupt(_)) if !repair => open_with(disk, seed, true, trx_ids),
         Err(error) => Err(error),
-        Ok((store, recovered)) => Ok(Opened { store, recovered, repaired: repair }),
+        Ok((store, recovered)) => Ok(OpenedStore { store, recovered, repaired: repair }),
     }
 }
 
 /// Classifies a file by how its contents can be restored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
+pub enum FileClass {
     /// The member's statements and secrets, which no other member has.
     Notes,
     /// Blocks and certificates, which other members have, too.
@@ -85,17 +85,17 @@ pub enum Kind {
 
 /// Classifies the file at `path` on a machine's disk.
 #[must_use]
-pub fn kind_of(path: &str) -> Kind {
+pub fn kind_of(path: &str) -> FileClass {
     let name = path.split_once('/').map_or(path, |(_, name)| name);
     let starts = |kinds: [&str; 2]| kinds.iter().any(|kind| name.starts_with(kind));
     if name.ends_with(".corrupt") || name.ends_with(".tmp") {
-        Kind::Derived
+        FileClass::Derived
     } else if starts(["journal_", "vault/"]) {
-        Kind::Notes
+        FileClass::Notes
     } else if starts(["ledger_", "certificates_"]) {
-        Kind::Blocks
+        FileClass::Blocks
     } else {
-        Kind::Derived
+        FileClass::Derived
     }
 }
 

@@ -38,11 +38,11 @@ use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::{ChaCha8Rng, ChaCha20Rng};
 
 use crate::disk::FaultyDisk;
-use crate::faults::{Blow, Counts, Faults, Outage};
+use crate::faults::{Counts, Faults, Outage, ScheduledFault};
 use crate::properties::Violation;
-use crate::traitor::Treason;
+use crate::traitor::Attack;
 pub use cft::CftWorld;
-use play::Play;
+use play::SimulatedProtocol;
 pub use poa::PoaWorld;
 
 /// The virtual start time, in ms since the Unix epoch.
@@ -67,11 +67,11 @@ pub struct Plan {
     /// Number of nodes that join during the fault phase.
     pub joiners: usize,
     /// The behaviour of each Byzantine producer.
-    pub traitors: Vec<Treason>,
+    pub traitors: Vec<Attack>,
     /// The fault rates of the fault phase.
     pub faults: Faults,
     /// The timed faults of the fault phase.
-    pub schedule: Vec<Blow>,
+    pub schedule: Vec<ScheduledFault>,
     /// Length of the fault phase, in virtual ms.
     pub faulty_ms: u64,
     /// Timeout for the recovery after the fault phase, in virtual ms.
@@ -116,7 +116,7 @@ impl Plan {
 
 /// The result of one seed.
 #[derive(Clone, Debug)]
-pub struct Outcome {
+pub struct SeedResult {
     /// The first property that did not hold.
     pub violation: Option<Violation>,
     /// Number of final blocks or committed transactions.
@@ -133,32 +133,32 @@ pub struct Outcome {
 
 /// Identifies a member by its machine and its group.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Place {
+pub struct MemberId {
     node: usize,
     group: usize,
 }
 
-enum Happening<P: Play> {
+enum WorldEvent<P: SimulatedProtocol> {
     Deliver {
         from: usize,
-        to: Place,
-        packet: Rc<network::Packet<P::Checked>>,
+        to: MemberId,
+        packet: Rc<network::Packet<P::PacketCache>>,
     },
     Wake {
-        place: Place,
+        place: MemberId,
     },
     /// The member can take a turn again.
     Free {
-        place: Place,
+        place: MemberId,
     },
     /// A turn is durable and releases its outputs, unless the machine has restarted since.
     Release {
-        place: Place,
+        place: MemberId,
         life: u64,
-        turn: Box<P::Turn>,
+        turn: Box<P::TurnOutput>,
     },
     Connect {
-        place: Place,
+        place: MemberId,
         other: usize,
     },
     Restart {
@@ -172,11 +172,11 @@ enum Happening<P: Play> {
         until: u64,
     },
     /// An event of the simulated protocol.
-    Play(P::Happening),
+    Play(P::Event),
 }
 
 /// One group's member on one machine.
-struct Seat<P: Play> {
+struct MemberSlot<P: SimulatedProtocol> {
     env: Env,
     member: Option<P::Member>,
     wake: Option<Time>,
@@ -186,22 +186,22 @@ struct Seat<P: Play> {
     busy_until: u64,
     /// Whether its next turn is scheduled.
     waits: bool,
-    record: P::Record,
+    record: P::MemberData,
 }
 
 /// A simulated machine. All times are in microseconds of the world's clock.
-struct Machine<P: Play> {
+struct Machine<P: SimulatedProtocol> {
     member: MemberKey,
     encrypt: EncryptKey,
     disk: FaultyDisk,
-    seats: Vec<Seat<P>>,
+    seats: Vec<MemberSlot<P>>,
     /// Number of starts so far.
     life: u64,
     paused_until: u64,
     clogged_until: u64,
     slow_until: u64,
     foreign_until: u64,
-    line: network::Line,
+    line: network::Uplink,
     clock: clockwork::Clock,
     /// How long its disk takes to sync now, in microseconds.
     sync_us: u64,
@@ -215,13 +215,13 @@ struct Machine<P: Play> {
 }
 
 /// A simulated network whose groups run the protocol `P`.
-pub struct World<P: Play> {
+pub struct World<P: SimulatedProtocol> {
     plan: Plan,
     rng: ChaCha8Rng,
     now: u64,
-    queue: EventQueue<Happening<P>>,
+    queue: EventQueue<WorldEvent<P>>,
     /// The members that have received input at the current time.
-    due: BTreeSet<Place>,
+    due: BTreeSet<MemberId>,
     nodes: Vec<Machine<P>>,
     /// The clients' own random generator.
     clients: ChaCha8Rng,
@@ -253,7 +253,7 @@ fn node_of(peer: &PeerRef) -> usize {
     u64::from_be_bytes(bytes) as usize
 }
 
-impl<P: Play> World<P> {
+impl<P: SimulatedProtocol> World<P> {
     /// Builds the world of a seed. `stage` creates the protocol's state from the machines and the
     /// generator of keys.
     fn build(
@@ -291,7 +291,7 @@ impl<P: Play> World<P> {
         }
     }
 
-    fn outcome(mut self, recovery_ms: Option<u64>) -> Outcome {
+    fn outcome(mut self, recovery_ms: Option<u64>) -> SeedResult {
         P::examine(&mut self);
         let mut counts = self.counts;
         for node in &self.nodes {
@@ -300,7 +300,7 @@ impl<P: Play> World<P> {
             }
         }
         let (decisions, digest) = self.play.came_to();
-        Outcome {
+        SeedResult {
             violation: self.violation,
             decisions,
             virtual_ms: self.now / MS,
@@ -337,7 +337,7 @@ impl<P: Play> World<P> {
                 text.push_str(" paused");
             }
             for group in 0..machine.seats.len() {
-                text.push_str(&format!(" g{group} {}", P::stands(self, Place { node, group })));
+                text.push_str(&format!(" g{group} {}", P::stands(self, MemberId { node, group })));
             }
         }
         text
@@ -350,16 +350,16 @@ impl<P: Play> World<P> {
         }
     }
 
-    fn places(&self) -> impl Iterator<Item = Place> + use<P> {
+    fn places(&self) -> impl Iterator<Item = MemberId> + use<P> {
         let (nodes, groups) = (self.nodes.len(), self.plan.groups);
-        (0..nodes).flat_map(move |node| (0..groups).map(move |group| Place { node, group }))
+        (0..nodes).flat_map(move |node| (0..groups).map(move |group| MemberId { node, group }))
     }
 
-    fn seat(&self, place: Place) -> &Seat<P> {
+    fn seat(&self, place: MemberId) -> &MemberSlot<P> {
         &self.nodes[place.node].seats[place.group]
     }
 
-    fn seat_mut(&mut self, place: Place) -> &mut Seat<P> {
+    fn seat_mut(&mut self, place: MemberId) -> &mut MemberSlot<P> {
         &mut self.nodes[place.node].seats[place.group]
     }
 
@@ -369,17 +369,17 @@ impl<P: Play> World<P> {
     }
 }
 
-impl<P: Play> Machine<P> {
+impl<P: SimulatedProtocol> Machine<P> {
     fn new(plan: &Plan, rng: &mut ChaCha8Rng, keys: &mut ChaCha20Rng) -> Self {
         let usual_sync_us = if rng.random_bool(0.1) { 0 } else { rng.random_range(USUAL_SYNC_US) };
-        let seats = (0..plan.groups).map(|_| Seat {
+        let seats = (0..plan.groups).map(|_| MemberSlot {
             env: Env { now: Time(BEGIN), rng: ChaCha20Rng::seed_from_u64(rng.next_u64()) },
             member: None,
             wake: None,
             inbox: Vec::new(),
             busy_until: 0,
             waits: false,
-            record: P::Record::default(),
+            record: P::MemberData::default(),
         });
         Self {
             member: MemberKey::generate(keys),
@@ -391,7 +391,7 @@ impl<P: Play> Machine<P> {
             clogged_until: 0,
             slow_until: 0,
             foreign_until: 0,
-            line: network::Line::default(),
+            line: network::Uplink::default(),
             clock: clockwork::Clock::default(),
             sync_us: usual_sync_us,
             usual_sync_us,

@@ -2,7 +2,7 @@
 
 use quorate_crypto::made::{self, Memory};
 use quorate_replica::parallel::member::Reason;
-use quorate_simulator::cft::keys::Kind;
+use quorate_simulator::cft::keys::KeyScheme;
 use quorate_simulator::disk::DiskFaults;
 use quorate_simulator::faults::Faults;
 use quorate_simulator::traitor::BlockTraitor;
@@ -43,7 +43,7 @@ fn over_bft(
 /// A chain over a `cft` group of five nodes, whose clients use it every second.
 fn over_cft(seed: u64, intervals: &[u32]) -> (Memory, ChainWorld<Cft>) {
     let signatures = made::stand_in(keyed::signature);
-    let main = CftWorld::new(seed, without_faults(Protocol::Cft, 5), Kind::Hashed);
+    let main = CftWorld::new(seed, without_faults(Protocol::Cft, 5), KeyScheme::Hashed);
     let mut world = ChainWorld::new(seed, main, intervals);
     (world.round_ms, world.busy) = (Some(1_000), 1.0);
     (signatures, world)

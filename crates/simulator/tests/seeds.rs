@@ -62,7 +62,7 @@ fn four_honest_producers() {
 #[test]
 fn four_producers_with_a_traitor() {
     let report = hold(4, 1, 1, 200);
-    for treason in quorate_simulator::traitor::Treason::ALL {
+    for treason in quorate_simulator::traitor::Attack::ALL {
         assert!(report.faults.contains_key(treason.name()), "no {treason:?} in 200 seeds");
     }
 }

@@ -2,25 +2,25 @@
 //! checkers must detect when `f + 1` stop or split it.
 
 use quorate_simulator::faults::{self, Faults};
-use quorate_simulator::traitor::{BlockTraitor, PoaTraitor, Treason};
-use quorate_simulator::world::{Outcome, PoaWorld};
+use quorate_simulator::traitor::{Attack, BlockTraitor, PoaTraitor};
+use quorate_simulator::world::{PoaWorld, SeedResult};
 use quorate_simulator::{Crypto, Options, Protocol, guarded, plan};
 use quorate_testbed::keyed::KeyedGeneration;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 /// Runs a seed with these traitors. `quiet` turns all other faults off.
-fn run(nodes: usize, traitors: &[Treason], seed: u64, quiet: bool) -> Outcome {
+fn run(nodes: usize, traitors: &[Attack], seed: u64, quiet: bool) -> SeedResult {
     run_in(Protocol::Poa, nodes, traitors, seed, quiet)
 }
 
 fn run_in(
     protocol: Protocol,
     nodes: usize,
-    traitors: &[Treason],
+    traitors: &[Attack],
     seed: u64,
     quiet: bool,
-) -> Outcome {
+) -> SeedResult {
     let crypto = Crypto::Mixed;
     let options = Options {
         protocol,
@@ -48,7 +48,7 @@ fn run_in(
     }
 }
 
-fn borne(nodes: usize, traitors: &[Treason], seeds: std::ops::Range<u64>) {
+fn borne(nodes: usize, traitors: &[Attack], seeds: std::ops::Range<u64>) {
     for seed in seeds.start..seeds.start + crate::share(seeds.end - seeds.start) {
         // Every other seed has no other faults, so that only the traitors can cause a violation.
         let outcome = run(nodes, traitors, seed, seed % 2 == 0);
@@ -61,7 +61,7 @@ fn borne(nodes: usize, traitors: &[Treason], seeds: std::ops::Range<u64>) {
 
 #[test]
 fn one_of_four_of_each_kind() {
-    for treason in Treason::ALL {
+    for treason in Attack::ALL {
         borne(4, &[treason], 1..5);
     }
 }
@@ -69,21 +69,21 @@ fn one_of_four_of_each_kind() {
 /// A status with `u64::MAX` must not stop a producer that has a block to certify.
 #[test]
 fn false_statuses_of_one_in_four() {
-    borne(4, &[Treason::FalseHistorian], 5..17);
+    borne(4, &[Attack::FalseHistorian], 5..17);
 }
 
 #[test]
 fn two_of_seven() {
-    borne(7, &[Treason::Twins, Treason::Twins], 1..3);
-    borne(7, &[Treason::FalseHistorian, Treason::Amnesiac], 1..3);
-    borne(7, &[Treason::WrongBallots, Treason::Echo], 1..3);
-    borne(7, &[Treason::Twins, Treason::DoubleVoter], 1..3);
+    borne(7, &[Attack::Twins, Attack::Twins], 1..3);
+    borne(7, &[Attack::FalseHistorian, Attack::Amnesiac], 1..3);
+    borne(7, &[Attack::WrongBallots, Attack::Echo], 1..3);
+    borne(7, &[Attack::Twins, Attack::DoubleVoter], 1..3);
 }
 
 /// The first leader may be the traitor, or the next one.
 #[test]
 fn one_of_four_of_each_kind_where_somebody_leads() {
-    for treason in Treason::ALL {
+    for treason in Attack::ALL {
         for seed in 1..=crate::share(3) {
             let outcome = run_in(Protocol::Bft, 4, &[treason], seed, seed % 2 == 0);
             assert_eq!(outcome.violation, None, "{treason:?}, seed {seed}");
@@ -93,7 +93,7 @@ fn one_of_four_of_each_kind_where_somebody_leads() {
 
 #[test]
 fn one_too_many_where_somebody_leads_is_seen() {
-    for treason in [Treason::Silent, Treason::Equivocator] {
+    for treason in [Attack::Silent, Attack::Equivocator] {
         let two = [treason, treason];
         let seen = (1..25).find_map(|seed| run_in(Protocol::Bft, 4, &two, seed, true).violation);
         assert!(seen.is_some(), "two of four that {} went unnoticed", treason.name());
@@ -102,18 +102,18 @@ fn one_too_many_where_somebody_leads_is_seen() {
 
 #[test]
 fn names_are_unique_and_can_be_read() {
-    let names: std::collections::BTreeSet<_> = Treason::ALL.iter().map(|t| t.name()).collect();
-    assert_eq!(names.len(), Treason::ALL.len());
-    for treason in Treason::ALL {
-        assert_eq!(Treason::from_name(treason.name()), Some(treason));
+    let names: std::collections::BTreeSet<_> = Attack::ALL.iter().map(|t| t.name()).collect();
+    assert_eq!(names.len(), Attack::ALL.len());
+    for treason in Attack::ALL {
+        assert_eq!(Attack::from_name(treason.name()), Some(treason));
     }
-    assert_eq!(Treason::from_name("loyal"), None);
+    assert_eq!(Attack::from_name("loyal"), None);
 }
 
 /// The checkers must detect one traitor too many of each kind, without any other fault.
 #[test]
 fn one_too_many_of_a_kind_is_seen() {
-    for treason in Treason::ALL.into_iter().filter(|treason| treason.breaks_beyond_f()) {
+    for treason in Attack::ALL.into_iter().filter(|treason| treason.breaks_beyond_f()) {
         let seen = (1..13).find_map(|seed| run(4, &[treason, treason], seed, true).violation);
         assert!(seen.is_some(), "two of four that {} went unnoticed", treason.name());
     }

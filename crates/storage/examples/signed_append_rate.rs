@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use quorate_consensus::core::Durable as _;
-use quorate_consensus::raft::{Entry, Kind, LogRecord};
+use quorate_consensus::raft::{Entry, EntryKind, LogRecord};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_storage::cft::{Options, SignedLog};
 use quorate_storage::disk::RealDisk;
@@ -21,7 +21,7 @@ fn entry(seqno: u64, len: usize) -> LogRecord {
     let mut bytes = vec![1, u8::from(ends)];
     bytes.extend_from_slice(&((len - 8) as u64).to_le_bytes()[..6]);
     bytes.extend((8..len).map(|i| (i as u64 + seqno) as u8));
-    LogRecord::Append(Entry { view: 2, seqno, kind: Kind::Raw, bytes: bytes.into() })
+    LogRecord::Append(Entry { view: 2, seqno, kind: EntryKind::Raw, bytes: bytes.into() })
 }
 
 fn main() {

@@ -98,7 +98,7 @@ fn sort<T>(result: Result<T, StoreError>) -> Result<Result<T, Corruption>, DiskE
 }
 
 /// One chunk file, read through.
-struct Examined {
+struct ScannedChunk {
     name: ChunkName,
     file: String,
     bytes: Vec<u8>,
@@ -111,7 +111,7 @@ struct Examined {
     problems: Vec<Problem>,
 }
 
-impl Examined {
+impl ScannedChunk {
     fn next(&self) -> u64 {
         self.name.first + self.run.positions.len() as u64
     }
@@ -223,7 +223,7 @@ impl Examined {
 }
 
 /// Where entries are missing: `expected` and those after it.
-fn missing(prefix: &str, before: Option<&Examined>, expected: u64) -> Problem {
+fn missing(prefix: &str, before: Option<&ScannedChunk>, expected: u64) -> Problem {
     let (file, end) = match before.filter(|chunk| chunk.name.last.is_none()) {
         Some(chunk) => (chunk.file.clone(), chunk.run.end as u64),
         None => (ChunkName::open(expected).text(prefix), 0),
@@ -238,7 +238,7 @@ fn walk(
     disk: &impl Disk,
     prefix: &str,
     span: Option<Span>,
-) -> Result<(Vec<Examined>, Option<Problem>), DiskError> {
+) -> Result<(Vec<ScannedChunk>, Option<Problem>), DiskError> {
     let head = span.map(|span| span.next);
     // Open chunks from the head on are remains of an append that never returned.
     // Closed ones before the start are remains of a removal.
@@ -247,13 +247,13 @@ fn walk(
         Some(last) => start.is_none_or(|start| last >= start),
         None => head.is_none_or(|head| name.first < head),
     };
-    let mut chunks: Vec<Examined> = Vec::new();
+    let mut chunks: Vec<ScannedChunk> = Vec::new();
     for name in list_chunks(disk, prefix)?.into_iter().filter(counts) {
         let first = name.first;
         if let Some(before) = chunks.last_mut() {
             before.demand(prefix, first);
         }
-        chunks.push(Examined::new(disk, prefix, name, head)?);
+        chunks.push(ScannedChunk::new(disk, prefix, name, head)?);
     }
     if let (Some(last), Some(head)) = (chunks.last_mut(), head) {
         last.demand(prefix, head);
@@ -513,7 +513,7 @@ fn repair_chunks(
 fn put_aside(
     disk: &mut impl Disk,
     prefix: &str,
-    chunk: &Examined,
+    chunk: &ScannedChunk,
     done: &mut Repaired,
 ) -> Result<(), DiskError> {
     let copy = free_name(disk, &chunk.file)?;

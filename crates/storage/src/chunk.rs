@@ -137,7 +137,7 @@ struct Closed {
 }
 
 #[derive(Clone, Debug)]
-struct Open {
+struct OpenChunk {
     first: u64,
     positions: Vec<u32>,
     /// Where the next entry goes.
@@ -146,7 +146,7 @@ struct Open {
     allocated: u64,
 }
 
-impl Open {
+impl OpenChunk {
     fn next(&self) -> u64 {
         self.first + self.positions.len() as u64
     }
@@ -156,7 +156,7 @@ impl Open {
 #[derive(Debug, Default)]
 #[must_use = "staged entries count only when committed"]
 pub(crate) struct Staged {
-    chunks: Vec<Open>,
+    chunks: Vec<OpenChunk>,
     /// Files to sync before they may count.
     pub files: Vec<String>,
     /// Whether new names are to be synced, too.
@@ -169,7 +169,7 @@ pub(crate) struct ChunkLog {
     prefix: &'static str,
     chunk_size: u64,
     closed: Vec<Closed>,
-    open: Vec<Open>,
+    open: Vec<OpenChunk>,
     /// An append has failed. Bytes after the end of open chunks, and these files, may be left of
     /// it.
     suspect: bool,
@@ -179,7 +179,7 @@ pub(crate) struct ChunkLog {
 impl ChunkLog {
     /// Id after the last entry; `None` while there is none, when any id may come.
     pub fn head(&self) -> Option<u64> {
-        let open = self.open.last().map(Open::next);
+        let open = self.open.last().map(OpenChunk::next);
         open.max(self.closed.last().map(|chunk| chunk.last + 1))
     }
 
@@ -279,8 +279,8 @@ impl ChunkLog {
     }
 
     /// Which bytes go where: the chunks as they will be, and for each offset and bytes to write.
-    fn plan(&self, entries: &[(u64, &[u8])]) -> (Vec<Open>, Vec<(u64, Vec<u8>)>) {
-        let mut staged: Vec<Open> = Vec::new();
+    fn plan(&self, entries: &[(u64, &[u8])]) -> (Vec<OpenChunk>, Vec<(u64, Vec<u8>)>) {
+        let mut staged: Vec<OpenChunk> = Vec::new();
         let mut writes: Vec<(u64, Vec<u8>)> = Vec::new();
         if let Some(last) = self.open.last().filter(|o| !self.is_full(o.end)) {
             writes.push((last.end, Vec::new()));
@@ -290,7 +290,7 @@ impl ChunkLog {
             if staged.last().is_none_or(|chunk| self.is_full(chunk.end)) {
                 writes.push((0, vec![0; CHUNK_HEADER as usize]));
                 let end = CHUNK_HEADER;
-                staged.push(Open { first: *id, positions: Vec::new(), end, allocated: 0 });
+                staged.push(OpenChunk { first: *id, positions: Vec::new(), end, allocated: 0 });
             }
             let chunk = staged.last_mut().expect("just made sure");
             let (start, bytes) = writes.last_mut().expect("one per chunk");
@@ -483,7 +483,7 @@ impl ChunkLog {
             disk.sync(file)?;
             allocated = end;
         }
-        self.open.push(Open { first, positions: run.positions, end, allocated });
+        self.open.push(OpenChunk { first, positions: run.positions, end, allocated });
         Ok(())
     }
 }

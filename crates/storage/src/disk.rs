@@ -25,7 +25,7 @@ use rustix::fs::OFlags;
 use rustix::io::Errno;
 use thiserror::Error;
 
-use self::handles::{Handles, Mode, Opened};
+use self::handles::{Handles, Mode, OpenFile};
 use crate::limits::MAX_DIRECT_WRITE;
 
 /// Errors of a disk.
@@ -298,7 +298,7 @@ impl RealDisk {
         self.root.join(path)
     }
 
-    fn handle(&self, path: &str, create: bool) -> Result<Arc<Opened>> {
+    fn handle(&self, path: &str, create: bool) -> Result<Arc<OpenFile>> {
         if let Some(file) = self.handles.get(Mode::Cached, path) {
             return Ok(file);
         }

@@ -31,7 +31,7 @@ const ITEM: usize = 28;
 /// Id of a trx.
 pub(crate) type Key = [u8; 16];
 /// Block and position in it.
-pub(crate) type Place = (u64, u32);
+pub(crate) type TrxLocation = (u64, u32);
 
 /// Name of the index of a closed chunk.
 pub(crate) fn index_name(first: u64, last: u64) -> String {
@@ -89,7 +89,7 @@ impl ClosedIndex {
     }
 
     /// Makes the index and the bytes of its file. Of a trx found twice the first place counts.
-    fn build(first: u64, last: u64, trxs: &BTreeMap<Key, Place>) -> (Self, Vec<u8>) {
+    fn build(first: u64, last: u64, trxs: &BTreeMap<Key, TrxLocation>) -> (Self, Vec<u8>) {
         let items: Vec<_> = trxs.iter().filter(|(_, p)| (first..=last).contains(&p.0)).collect();
         let mut filter = Filter::new(items.len());
         items.iter().for_each(|(key, _)| filter.add(key));
@@ -156,7 +156,7 @@ impl ClosedIndex {
         Ok(bytes)
     }
 
-    fn find(&self, disk: &impl Disk, key: &Key) -> Result<Option<Place>, StoreError> {
+    fn find(&self, disk: &impl Disk, key: &Key) -> Result<Option<TrxLocation>, StoreError> {
         let after = self.fences.partition_point(|fence| fence <= key);
         let Some(page) = after.checked_sub(1) else { return Ok(None) };
         let bytes = self.page(disk, page)?;
@@ -176,7 +176,7 @@ impl ClosedIndex {
 /// The index of all trxs.
 #[derive(Debug, Default)]
 pub(crate) struct TrxIndex {
-    open: BTreeMap<Key, Place>,
+    open: BTreeMap<Key, TrxLocation>,
     closed: Vec<ClosedIndex>,
     /// The filter of the first [`CHUNKS`] closed chunks, of the next ones, and so on; `None` if an index was bad
     /// when the filter was to be made.
@@ -185,7 +185,7 @@ pub(crate) struct TrxIndex {
 
 /// The index page of a closed chunk is bad. The caller must search the chunk itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Unsure {
+pub(crate) struct BadIndexPage {
     pub first: u64,
     pub last: u64,
 }
@@ -239,8 +239,8 @@ impl TrxIndex {
         &self,
         disk: &impl Disk,
         key: &Key,
-        mut unsure: impl FnMut(Unsure) -> Result<Option<Place>, StoreError>,
-    ) -> Result<Option<Place>, StoreError> {
+        mut unsure: impl FnMut(BadIndexPage) -> Result<Option<TrxLocation>, StoreError>,
+    ) -> Result<Option<TrxLocation>, StoreError> {
         if let Some(place) = self.open.get(key) {
             return Ok(Some(*place));
         }
@@ -254,7 +254,7 @@ impl TrxIndex {
         for index in chunks.filter(|index| index.filter.may_have(probe)) {
             let found = match index.find(disk, key) {
                 Err(StoreError::Corrupt(_) | StoreError::Disk(DiskError::NotFound { .. })) => {
-                    unsure(Unsure { first: index.first, last: index.last })?
+                    unsure(BadIndexPage { first: index.first, last: index.last })?
                 }
                 other => other?,
             };

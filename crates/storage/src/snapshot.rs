@@ -15,7 +15,7 @@ use std::time::Duration;
 use quorate_ledger::checkpoint::{SEGMENT, Segments};
 use quorate_ledger::codec::Canonical as _;
 
-pub(crate) use self::aside::Aside;
+pub(crate) use self::aside::BackgroundWriter;
 use crate::background;
 use crate::chunk::read_all;
 use crate::disk::{Disk, DiskError};

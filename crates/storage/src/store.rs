@@ -159,7 +159,7 @@ pub struct GroupStore<D> {
     /// Files of removed blocks that are still there.
     pruned: Vec<String>,
     /// Writes snapshots on another thread; `None`: each append writes its own.
-    aside: Option<snapshot::Aside<D>>,
+    aside: Option<snapshot::BackgroundWriter<D>>,
     /// Snapshots that the other thread has written and that do not count yet.
     written: Vec<u64>,
     appends: u64,
@@ -170,7 +170,7 @@ pub struct GroupStore<D> {
 
 /// What one append is made of.
 #[derive(Default)]
-struct Plan<'a> {
+struct AppendPlan<'a> {
     blocks: Vec<(u64, &'a [u8])>,
     trxs: Vec<(u64, &'a [Key])>,
     certificates: Vec<(u64, &'a [u8])>,
@@ -324,8 +324,8 @@ impl<D: Disk> GroupStore<D> {
         Ok(())
     }
 
-    fn plan<'a>(&self, records: &'a [Record]) -> Result<Plan<'a>, StoreError> {
-        let mut plan = Plan::default();
+    fn plan<'a>(&self, records: &'a [Record]) -> Result<AppendPlan<'a>, StoreError> {
+        let mut plan = AppendPlan::default();
         let mut next_block = self.blocks.head();
         let mut next_certificate = self.certificates.head();
         let mut next_writes = self.writes.head();
@@ -384,7 +384,7 @@ impl<D: Disk> GroupStore<D> {
         Ok(plan)
     }
 
-    fn assert_same(&self, plan: &Plan<'_>, id: u64, bytes: &[u8]) -> Result<(), StoreError> {
+    fn assert_same(&self, plan: &AppendPlan<'_>, id: u64, bytes: &[u8]) -> Result<(), StoreError> {
         let same = match plan.blocks.iter().find(|b| b.0 == id) {
             Some((_, planned)) => *planned == bytes,
             None => self.blocks.get(&self.disk, id)?.as_deref() == Some(bytes),
@@ -465,7 +465,7 @@ impl<D: Disk> GroupStore<D> {
     }
 
     /// Writes new secrets; returns the files that won't count any more.
-    fn stage_secrets(&mut self, plan: &mut Plan<'_>) -> Result<Vec<String>, StoreError> {
+    fn stage_secrets(&mut self, plan: &mut AppendPlan<'_>) -> Result<Vec<String>, StoreError> {
         let mut dead = Vec::new();
         let version = self.journal.next();
         for (name, secret) in &plan.secrets {
@@ -578,7 +578,7 @@ impl<D: Disk> GroupStore<D> {
     /// Writes snapshots on another thread from now on, because a large one takes long. `disk` is another handle
     /// for the group's directory.
     pub fn write_snapshots_aside(&mut self, disk: D) {
-        self.aside = Some(snapshot::Aside::new(disk));
+        self.aside = Some(snapshot::BackgroundWriter::new(disk));
     }
 
     /// A live secret by its name.

@@ -3,7 +3,9 @@
 use std::convert::Infallible;
 
 use quorate_consensus::core::Durable;
-use quorate_consensus::raft::{Entry, Kept, LogRecord, NodeId, RaftMessage, Seqno, Snapshot, View};
+use quorate_consensus::raft::{
+    Entry, LogRecord, NodeId, PersistedState, RaftMessage, Seqno, Snapshot, View,
+};
 
 /// A log and a vote in memory. Writes never fail.
 #[derive(Clone, Debug, Default)]
@@ -21,14 +23,14 @@ pub struct RaftDisk {
 impl RaftDisk {
     /// What a node resumes with if it has stored `commit_idx` beside its records.
     #[must_use]
-    pub fn kept(&self, commit_idx: Seqno) -> Kept {
-        Kept {
+    pub fn kept(&self, commit_idx: Seqno) -> PersistedState {
+        PersistedState {
             view: self.vote.0,
             voted_for: self.vote.1,
             snapshot: self.snapshot.clone(),
             entries: self.log.iter().map(|entry| (entry.view, entry.kind.clone())).collect(),
             commit_idx: commit_idx.max(self.commit),
-            ..Kept::default()
+            ..PersistedState::default()
         }
     }
 

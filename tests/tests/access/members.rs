@@ -39,7 +39,7 @@ async fn revoked(cluster: &Cluster, name: &str) {
         let list: Value = api.get("/app/api/v1/token/list").await.expect("the list");
         let mut tokens = list["tokens"].as_array().expect("tokens").iter();
         let done = tokens.any(|one| one["name"] == name && one["revoked_at"].is_string());
-        if done { Look::Done(()) } else { Look::NotYet(list.to_string()) }
+        if done { Polled::Done(()) } else { Polled::NotYet(list.to_string()) }
     };
     until("the revocation", LIMIT, look).await.expect("in time");
 }

@@ -62,8 +62,8 @@ impl Store {
     async fn awaits(&self, node: &str, rest: &str, fits: impl Fn(&Value) -> bool) {
         until(&format!("store{rest} on {node}"), LIMIT, || async {
             match self.cluster.node(node).api().get::<Value>(&self.path(rest)).await {
-                Ok(value) if fits(&value) => Look::Done(()),
-                other => Look::NotYet(format!("{other:?}")),
+                Ok(value) if fits(&value) => Polled::Done(()),
+                other => Polled::NotYet(format!("{other:?}")),
             }
         })
         .await

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Group, Role};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{binary, json_of, network, root, run};
 use serde_json::{Value, json};
 
@@ -73,7 +73,11 @@ impl Store {
         until("the store", LIMIT, async || {
             let added =
                 store.admin("admin user add store node node-secret").output().expect("it starts");
-            if added.status.success() { Look::Done(()) } else { Look::NotYet(format!("{added:?}")) }
+            if added.status.success() {
+                Polled::Done(())
+            } else {
+                Polled::NotYet(format!("{added:?}"))
+            }
         })
         .await
         .expect("it starts");

@@ -3,7 +3,7 @@
 use std::process::{Command, Output};
 
 use quorate_cli::cluster::{Cluster, Group, ServiceGroup};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 use quorate_tests::{binary, network, quorate, quorate_with};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::value::RawValue;
@@ -124,7 +124,7 @@ pub async fn becomes(expected: &str, look: impl AsyncFn() -> String) {
 async fn wait(what: &str, look: impl AsyncFn() -> String, holds: impl Fn(&str) -> bool) {
     until(what, LIMIT, || async {
         let found = look().await;
-        if holds(&found) { Look::Done(()) } else { Look::NotYet(found) }
+        if holds(&found) { Polled::Done(()) } else { Polled::NotYet(found) }
     })
     .await
     .expect("in time");

@@ -1,7 +1,7 @@
 //! Commands that follow a group.
 
 use clap::Args;
-use quorate_node::stream::events::{Filter, Kind};
+use quorate_node::stream::events::{EventKind, Filter};
 
 use super::ServiceArgs;
 
@@ -46,7 +46,7 @@ impl Selection {
     /// The filter that a node applies for this selection.
     #[must_use]
     pub fn filter(&self) -> Filter {
-        let kind = |name: &String| Kind::ALL.into_iter().find(|kind| kind.name() == name);
+        let kind = |name: &String| EventKind::ALL.into_iter().find(|kind| kind.name() == name);
         Filter {
             kinds: self.kinds.iter().filter_map(kind).collect(),
             map: self.map.clone().filter(|map| !map.is_empty()),

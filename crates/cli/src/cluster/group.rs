@@ -7,16 +7,16 @@ use quorate_replica::change::limits::MAX_ATTEMPT_TICKS;
 use serde_json::Value;
 
 use super::NodeProcess;
-use crate::api::{Api, Change, ConsensusInfo};
+use crate::api::{Api, ConsensusChange, ConsensusInfo};
 use crate::error::{CliError, Result};
 use crate::output::text;
-use crate::wait::{Look, look, until};
+use crate::wait::{Polled, look, until};
 
 /// Timeout for steps that take a few epochs.
 const LIMIT: Duration = Duration::from_secs(60);
 
-impl From<crate::wait::Late> for CliError {
-    fn from(late: crate::wait::Late) -> Self {
+impl From<crate::wait::TimedOut> for CliError {
+    fn from(late: crate::wait::TimedOut) -> Self {
         Self::failed(late.to_string())
     }
 }
@@ -142,9 +142,9 @@ impl Group {
             let what = format!("{} knowing all announced producers", member.name);
             until(&what, LIMIT, || async {
                 match member.api.announced_producers(&self.id).await {
-                    Ok(known) if keys.iter().all(|k| known.contains(k)) => Look::Done(()),
-                    Ok(known) => Look::NotYet(format!("{} announced", known.len())),
-                    Err(error) => Look::NotYet(error.to_string()),
+                    Ok(known) if keys.iter().all(|k| known.contains(k)) => Polled::Done(()),
+                    Ok(known) => Polled::NotYet(format!("{} announced", known.len())),
+                    Err(error) => Polled::NotYet(error.to_string()),
                 }
             })
             .await?;
@@ -157,7 +157,7 @@ impl Group {
     ///
     /// # Errors
     /// If the owner's node refuses, or the change is not made in time.
-    pub async fn change(&self, change: &Change) -> Result<CompletedChange> {
+    pub async fn change(&self, change: &ConsensusChange) -> Result<CompletedChange> {
         let started = self.owner().api.change_consensus(&self.id, change).await?;
         let trx_id = text(&started, "trx_id").to_owned();
         let ticks = change.agreement_count * MAX_ATTEMPT_TICKS;
@@ -168,11 +168,11 @@ impl Group {
             until(&what, limit, || async {
                 // The change ends when its trx is ordered or a proof reports a failure.
                 match self.proofs(member).await {
-                    Ok(proofs) if ended_badly(proofs.get(known..)) => Look::Done(Ok(None)),
+                    Ok(proofs) if ended_badly(proofs.get(known..)) => Polled::Done(Ok(None)),
                     _ => match member.api.trx(&self.id, &trx_id).await {
-                        Ok(Some(trx)) => Look::Done(Ok(Some(trx))),
-                        Ok(None) => Look::NotYet("not ordered".to_owned()),
-                        Err(error) => Look::NotYet(error.to_string()),
+                        Ok(Some(trx)) => Polled::Done(Ok(Some(trx))),
+                        Ok(None) => Polled::NotYet("not ordered".to_owned()),
+                        Err(error) => Polled::NotYet(error.to_string()),
                     },
                 }
             })
@@ -182,9 +182,9 @@ impl Group {
             })?;
             until(&what, LIMIT, || async {
                 match member.api.consensus(&self.id).await {
-                    Ok(now) if now.keys() == change.producers => Look::Done(()),
-                    Ok(now) => Look::NotYet(format!("{} producers", now.producers.len())),
-                    Err(error) => Look::NotYet(error.to_string()),
+                    Ok(now) if now.keys() == change.producers => Polled::Done(()),
+                    Ok(now) => Polled::NotYet(format!("{} producers", now.producers.len())),
+                    Err(error) => Polled::NotYet(error.to_string()),
                 }
             })
             .await?;
@@ -224,9 +224,9 @@ impl Group {
             let what = format!("block {head} on {}", member.name);
             until(&what, LIMIT, || async {
                 match member.api.consensus(&self.id).await {
-                    Ok(now) if now.curr_block_id >= head => Look::Done(()),
-                    Ok(now) => Look::NotYet(format!("block {}", now.curr_block_id)),
-                    Err(error) => Look::NotYet(error.to_string()),
+                    Ok(now) if now.curr_block_id >= head => Polled::Done(()),
+                    Ok(now) => Polled::NotYet(format!("block {}", now.curr_block_id)),
+                    Err(error) => Polled::NotYet(error.to_string()),
                 }
             })
             .await?;

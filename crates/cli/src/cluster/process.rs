@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::api::Api;
-use crate::wait::{Look, until};
+use crate::wait::{Polled, until};
 
 /// How long a node may take from its start to its ready line.
 const READY_LIMIT: Duration = Duration::from_secs(30);
@@ -258,9 +258,9 @@ impl NodeProcess {
         drop(child.stdin.take());
         let ended = until("its end", STOP_LIMIT, || {
             let look = match child.try_wait() {
-                Ok(Some(status)) => Look::Done(status),
-                Ok(None) => Look::NotYet("still running".to_owned()),
-                Err(error) => Look::NotYet(error.to_string()),
+                Ok(Some(status)) => Polled::Done(status),
+                Ok(None) => Polled::NotYet("still running".to_owned()),
+                Err(error) => Polled::NotYet(error.to_string()),
             };
             async move { look }
         })

@@ -8,7 +8,7 @@ use super::NodeProcess;
 use crate::error::{CliError, Result};
 use crate::output::text;
 use crate::service::{MemberInfo, Members, Service};
-use crate::wait::{Look, look, until};
+use crate::wait::{Polled, look, until};
 
 /// Timeout for steps that take a few round trips or an election.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -51,9 +51,9 @@ impl ServiceGroup {
         let service = group.nodes[0].service.clone();
         until("the service opening", LIMIT, || async {
             match service.network().await {
-                Ok(network) if text(&network, "service_status") == "Open" => Look::Done(()),
-                Ok(network) => Look::NotYet(text(&network, "service_status").to_owned()),
-                Err(error) => Look::NotYet(error.to_string()),
+                Ok(network) if text(&network, "service_status") == "Open" => Polled::Done(()),
+                Ok(network) => Polled::NotYet(text(&network, "service_status").to_owned()),
+                Err(error) => Polled::NotYet(error.to_string()),
             }
         })
         .await?;
@@ -85,11 +85,11 @@ impl ServiceGroup {
         let what = format!("{} pending in the service", node.name());
         until(&what, LIMIT, || async {
             let Ok(members) = self.members().await else {
-                return Look::NotYet("no node answers".to_owned());
+                return Polled::NotYet("no node answers".to_owned());
             };
             match members.nodes.iter().find(|n| n.node_id == id) {
-                Some(_) => Look::Done(()),
-                None => Look::NotYet(format!("{} nodes", members.nodes.len())),
+                Some(_) => Polled::Done(()),
+                None => Polled::NotYet(format!("{} nodes", members.nodes.len())),
             }
         })
         .await?;
@@ -151,10 +151,10 @@ impl ServiceGroup {
             for (n, node) in self.nodes.iter().enumerate() {
                 let Ok(members) = node.service.members().await else { continue };
                 if members.leader().is_some_and(|l| l.node_id == node.node_id) {
-                    return Look::Done(n);
+                    return Polled::Done(n);
                 }
             }
-            Look::NotYet("nobody says to lead".to_owned())
+            Polled::NotYet("nobody says to lead".to_owned())
         })
         .await?;
         Ok(&self.nodes[found])
@@ -169,12 +169,12 @@ impl ServiceGroup {
         let what = format!("{count} trusted nodes");
         let members = until(&what, LIMIT, || async {
             match self.members().await {
-                Ok(m) if settled(&m) && m.of("Trusted").count() == count => Look::Done(m),
+                Ok(m) if settled(&m) && m.of("Trusted").count() == count => Polled::Done(m),
                 Ok(m) => {
                     let states: Vec<&str> = m.nodes.iter().map(|n| n.status.as_str()).collect();
-                    Look::NotYet(format!("{}, change {:?}", states.join(", "), m.change))
+                    Polled::NotYet(format!("{}, change {:?}", states.join(", "), m.change))
                 }
-                Err(error) => Look::NotYet(error.to_string()),
+                Err(error) => Polled::NotYet(error.to_string()),
             }
         })
         .await?;
@@ -199,18 +199,18 @@ impl ServiceGroup {
         until("the change of nodes", LIMIT, || async {
             let members = match self.members_without(remove).await {
                 Ok(members) => members,
-                Err(error) => return Look::NotYet(error.to_string()),
+                Err(error) => return Polled::NotYet(error.to_string()),
             };
             let status = |id: &String| members.nodes.iter().find(|n| n.node_id == *id);
             let trusted = |n: &MemberInfo| n.status == "Trusted";
             let is_in = add.iter().all(|id| status(id).is_some_and(trusted));
             let is_out = remove.iter().all(|id| !status(id).is_some_and(trusted));
             if settled(&members) && is_in && is_out {
-                return Look::Done(Ok(()));
+                return Polled::Done(Ok(()));
             }
             match change_state(&members) {
-                "Aborted" => Look::Done(Err(CliError::failed("the change was aborted"))),
-                state => Look::NotYet(state.to_owned()),
+                "Aborted" => Polled::Done(Err(CliError::failed("the change was aborted"))),
+                state => Polled::NotYet(state.to_owned()),
             }
         })
         .await?
@@ -248,9 +248,9 @@ impl ServiceGroup {
             let what = format!("seqno {head} committed on {name}");
             until(&what, LIMIT, || async {
                 match self.node(name).service.commit().await {
-                    Ok(id) if seqno(&id) >= head => Look::Done(()),
-                    Ok(id) => Look::NotYet(id),
-                    Err(error) => Look::NotYet(error.to_string()),
+                    Ok(id) if seqno(&id) >= head => Polled::Done(()),
+                    Ok(id) => Polled::NotYet(id),
+                    Err(error) => Polled::NotYet(error.to_string()),
                 }
             })
             .await?;

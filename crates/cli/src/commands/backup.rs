@@ -5,11 +5,11 @@ use std::io::{self, BufReader, BufWriter, IsTerminal as _, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use quorate_node::archive::place::Place;
+use quorate_node::archive::place::ArchiveStore;
 use quorate_node::archive::{self, ArchiveError};
 use quorate_node::backup::{
-    BackupError, Contents, LEFT_OUT, Ledgers, Role, SETTINGS, Saved, file, restore as restoring,
-    save as saving,
+    BackupError, Contents, GroupRole, LEFT_OUT, Ledgers, SETTINGS, Saved, file,
+    restore as restoring, save as saving,
 };
 use quorate_node::config::{NodeConfig, Overrides, Secret};
 use quorate_node::keystore::{Keystore, password_of};
@@ -252,7 +252,7 @@ async fn from_archive(
         };
         CliError::failed(error.to_string()).hint(hint)
     };
-    let place = Place::open(from).map_err(unusable)?;
+    let place = ArchiveStore::open(from).map_err(unusable)?;
     let backup = archive::backup_of(&place, node).await.map_err(unusable)?;
     let mut file = tempfile::NamedTempFile::new()
         .map_err(|e| CliError::file("write", &std::env::temp_dir(), &e))?;
@@ -272,39 +272,39 @@ fn next(group: &Saved, dir: &Path) -> (&'static str, Option<String>) {
     let Saved { id, member, ledger, .. } = group;
     match group.role {
         _ if !group.joined => ("was left before the backup", None),
-        Role::User => ("goes on by itself", None),
-        Role::Producer => (
+        GroupRole::User => ("goes on by itself", None),
+        GroupRole::Producer => (
             "follows by itself; the other producers go on. To produce again it needs new keys: on the \
              owner's node list all producers again",
             Some(format!(
                 "quorate consensus change {id} --producer {member} --producer ... --wait"
             )),
         ),
-        Role::SmallCommittee => {
+        GroupRole::SmallCommittee => {
             ("goes on by itself as soon as all other producers have answered it", None)
         }
-        Role::OnlyProducerStopped if ledger.is_some() => {
+        GroupRole::OnlyProducerStopped if ledger.is_some() => {
             ("goes on by itself, if the node has not run since the backup", None)
         }
-        Role::OnlyProducerStopped => (
+        GroupRole::OnlyProducerStopped => (
             "goes on by itself when it has the ledger from another member, if the node has not run \
              since the backup",
             None,
         ),
-        Role::OnlyProducer => (
+        GroupRole::OnlyProducer => (
             "accepts posts and orders none until you say that nothing newer exists. Connect every \
              member that may have newer blocks, wait until the head stands still, then",
             Some(format!("quorate restore --resume {id}")),
         ),
-        Role::OnlyServiceNode if ledger.is_some() => (
+        GroupRole::OnlyServiceNode if ledger.is_some() => (
             "has the ledger of the time of the backup, and nobody else has it. It stays closed until the \
              service has a new identity. Before the node starts",
             Some(format!("quorate recover --data-dir {} --group {id}", dir.display())),
         ),
-        Role::OnlyServiceNode => {
+        GroupRole::OnlyServiceNode => {
             ("is lost, unless there is a copy of its ledger: it is not in the backup", None)
         }
-        Role::Service => (
+        GroupRole::Service => (
             "comes back as a new node, without a vote, since the old one may have voted after the \
              backup. On a node of the service",
             Some(format!("quorate member replace OLD NEW --group {id}")),

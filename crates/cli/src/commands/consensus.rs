@@ -9,11 +9,11 @@ use serde_json::Value;
 
 use super::standing;
 use super::trx::write_json;
-use crate::api::{Api, ApiError, Change, Terms};
+use crate::api::{Api, ApiError, ChangeOptions, ConsensusChange};
 use crate::args::{ChangeArgs, ConsensusCommand};
 use crate::error::{CliError, Result};
 use crate::output::{Report, plain, print_note, show, spinner, table, text};
-use crate::wait::{Late, Look, until};
+use crate::wait::{Polled, TimedOut, until};
 
 /// How long the command retries a change whose producer "is not announced". The announcement's
 /// block may reach the owner's node shortly after the producer's.
@@ -119,7 +119,7 @@ fn voted_settings(roster: &Value) -> Vec<String> {
 }
 
 async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
-    let terms = Terms { protocol: args.protocol.clone(), block_format: args.block_format };
+    let terms = ChangeOptions { protocol: args.protocol.clone(), block_format: args.block_format };
     let named = [&args.producer, &args.add, &args.remove].into_iter().any(|keys| !keys.is_empty());
     let has_terms = terms.protocol.is_some() || terms.block_format.is_some();
     if !named && !has_terms && args.epoch_tick.is_none() {
@@ -128,7 +128,7 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
         ));
     }
     let now = api.consensus(&args.group).await?;
-    let change = Change {
+    let change = ConsensusChange {
         producers: committee(now.keys(), &args)?,
         start_from_epoch: args.start_from_epoch,
         epoch_tick: args.epoch_tick.unwrap_or(now.trx_epoch_interval),
@@ -145,9 +145,9 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     let start = async || api.change_consensus_on(&args.group, &change, &terms).await;
     let announced = until("the announcements", ANNOUNCED_WITHIN, async || match start().await {
         Err(ApiError::Refused { message, .. }) if message.contains("is not announced") => {
-            Look::NotYet(message)
+            Polled::NotYet(message)
         }
-        other => Look::Done(other),
+        other => Polled::Done(other),
     });
     let mut started = match announced.await {
         Ok(started) => started?,
@@ -181,18 +181,18 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     let look = || async {
         // The change ends when its trx is ordered or the history reports a new failure.
         if let Ok(Some(_)) = api.trx(&args.group, &trx).await {
-            return Look::Done("SUCCESS".to_owned());
+            return Polled::Done("SUCCESS".to_owned());
         }
         let history = match api.proof(&args.group, "history").await {
             Ok(history) => history,
-            Err(error) => return Look::NotYet(error.to_string()),
+            Err(error) => return Polled::NotYet(error.to_string()),
         };
         let proofs = history["proofs"].as_array().cloned().unwrap_or_default();
         match proofs.get(known..).and_then(<[Value]>::last) {
             Some(last) if text(last, "result") != "SUCCESS" => {
-                Look::Done(text(last, "result").to_owned())
+                Polled::Done(text(last, "result").to_owned())
             }
-            _ => Look::NotYet(format!("{} proofs", proofs.len())),
+            _ => Polled::NotYet(format!("{} proofs", proofs.len())),
         }
     };
     let mut ended = until("the end of the agreement", limit, look).await;
@@ -202,7 +202,7 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
         // No member is missing, so the agreement has lengthened its rounds and needs more time.
         let more = Duration::from_millis(ticks_ms.saturating_mul(MAX_ATTEMPT_TICKS - 1));
         let again = until("the end of the agreement", more, look).await;
-        ended = again.map_err(|late| Late { limit: limit + more, ..late });
+        ended = again.map_err(|late| TimedOut { limit: limit + more, ..late });
     }
     bar.finish_and_clear();
     let result = match ended {
@@ -242,7 +242,7 @@ fn advice(result: &str, proof: &Value, tick: u64) -> String {
 }
 
 /// The error for a change that has not ended in time, with the members that the group waits for.
-fn unfinished(late: Late, group: &str, status: &Value, mut started: Value) -> CliError {
+fn unfinished(late: TimedOut, group: &str, status: &Value, mut started: Value) -> CliError {
     let waiting = &status["waiting_for"];
     let missing = waiting["members"].as_array().into_iter().flatten();
     let missing: Vec<String> = missing.map(|member| plain(text(member, "key"))).collect();
@@ -299,13 +299,13 @@ mod tests {
 
     use super::{advice, committee, unfinished};
     use crate::args::{Cli, Command, ConsensusCommand};
-    use crate::wait::Late;
+    use crate::wait::TimedOut;
 
     #[test]
     fn a_change_that_takes_long_names_who_is_missing() {
         let after = |waiting: Value| {
             let (what, last) = ("the end".to_owned(), "; last answer: 5 proofs".to_owned());
-            let late = Late { what, limit: Duration::from_secs(40), last };
+            let late = TimedOut { what, limit: Duration::from_secs(40), last };
             let status = json!({ "waiting_for": waiting });
             unfinished(late, "G", &status, json!({ "trx_id": "T" })).to_json()
         };

@@ -9,7 +9,7 @@ use crate::api::Api;
 use crate::commands::peer;
 use crate::error::Result;
 use crate::output::{Report, show, spinner, text};
-use crate::wait::{Look, until};
+use crate::wait::{Polled, until};
 
 /// How long the command waits for a peer of the group. The node goes on looking after that.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -72,7 +72,7 @@ async fn reached(api: &Api, group: &str) -> u64 {
         peers.set(status["peers"].as_u64().unwrap_or(0));
         // A new `cft` node is not ready until an operator adds it, so do not wait for that.
         let usable = status["ready"] == true || status.get("role").is_some();
-        if peers.get() > 0 && usable { Look::Done(()) } else { Look::NotYet(String::new()) }
+        if peers.get() > 0 && usable { Polled::Done(()) } else { Polled::NotYet(String::new()) }
     };
     let _ = until("a peer of the group", LIMIT, look).await;
     peers.get()

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::api::{Api, ApiError};
 use crate::args::{Format, KvCommand, WriteFlags};
-use crate::error::{CliError, Kind, Result};
+use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, print_line, table};
 use crate::service::{Condition, Consistency, Service, TxStatus, WriteOptions, Written};
 
@@ -187,7 +187,7 @@ fn explain(error: ApiError) -> CliError {
     let error = CliError::from(error);
     match code.as_str() {
         "PreconditionFailed" => CliError {
-            kind: Kind::Failed,
+            kind: ErrorKind::Failed,
             ..error.hint("the key has another value: `quorate kv get` shows it")
         },
         "TransactionInvalid" => {

@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 use crate::api::{Api, ApiError};
 use crate::args::{ChangeFlags, Format, MemberCommand};
-use crate::error::{CliError, Kind, Result};
+use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, print_note, show, spinner, table, text};
 use crate::service::{MemberInfo, Members, Service};
-use crate::wait::{Look, until};
+use crate::wait::{Polled, until};
 
 /// Runs the command.
 ///
@@ -192,15 +192,15 @@ async fn follow(service: &Service, limit: Duration) -> Result<Value> {
     let ended = until("the change of members", limit, || async {
         let answer = match service.current_change().await {
             Ok(answer) => answer,
-            Err(error) => return Look::NotYet(error.to_string()),
+            Err(error) => return Polled::NotYet(error.to_string()),
         };
         let change = answer.get("change").cloned().unwrap_or(answer);
         match text(&change, "state") {
-            "Committed" | "Aborted" => Look::Done(change),
+            "Committed" | "Aborted" => Polled::Done(change),
             state => {
                 let progress = progress_text(service, &change).await;
                 bar.set_message(format!("{state}{progress}"));
-                Look::NotYet(format!("{state}{progress}"))
+                Polled::NotYet(format!("{state}{progress}"))
             }
         }
     })
@@ -235,10 +235,10 @@ async fn nominate(service: &Service, limit: Duration) -> Result<Report> {
     let bar = spinner("waiting for another leader");
     let after = until("another leader", limit, || async {
         match leader_id(service).await {
-            Ok(Some(id)) if Some(&id) != before.as_ref() => Look::Done(id),
-            Ok(Some(_)) => Look::NotYet("the same one leads".to_owned()),
-            Ok(None) => Look::NotYet("nobody is known to lead".to_owned()),
-            Err(error) => Look::NotYet(error.to_string()),
+            Ok(Some(id)) if Some(&id) != before.as_ref() => Polled::Done(id),
+            Ok(Some(_)) => Polled::NotYet("the same one leads".to_owned()),
+            Ok(None) => Polled::NotYet("nobody is known to lead".to_owned()),
+            Err(error) => Polled::NotYet(error.to_string()),
         }
     })
     .await;
@@ -270,7 +270,7 @@ pub fn confirm(question: &str, format: Format) -> Result<()> {
     let read = std::io::stdin().lock().read_line(&mut answer);
     match read {
         Ok(_) if matches!(answer.trim(), "y" | "Y" | "yes") => Ok(()),
-        _ => Err(CliError::new(Kind::Interrupted, "not confirmed; nothing was done")),
+        _ => Err(CliError::new(ErrorKind::Interrupted, "not confirmed; nothing was done")),
     }
 }
 
@@ -300,7 +300,7 @@ fn plan_text(plan: &Value, add: &[String], remove: &[String]) -> String {
 fn impossible(plan: &Value) -> CliError {
     let reason = show(plan, "reason");
     let reason = if reason.is_empty() { "the service says no".to_owned() } else { reason };
-    CliError::new(Kind::Refused, format!("this change cannot be made: {reason}"))
+    CliError::new(ErrorKind::Refused, format!("this change cannot be made: {reason}"))
         .hint("`quorate member list` shows the nodes and what is under way")
 }
 

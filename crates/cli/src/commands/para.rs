@@ -10,7 +10,7 @@ use crate::args::{Format, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMe
 use crate::error::{CliError, Result};
 use crate::output::{Report, show, table, text};
 use crate::service::{RawListed, Service};
-use crate::wait::{Look, until};
+use crate::wait::{Polled, until};
 
 /// Runs the command; `None` if it has printed everything already.
 ///
@@ -132,13 +132,13 @@ async fn result(
 async fn final_result(api: &Api, path: &str, limit: Duration) -> Result<Value> {
     let ended = until("the final result of the trx", limit, || async {
         match api.get::<Value>(path).await {
-            Ok(found) if found["final"] == true => Look::Done(Ok(found)),
-            Ok(found) => Look::NotYet(format!("block {} is not final", found["height"])),
+            Ok(found) if found["final"] == true => Polled::Done(Ok(found)),
+            Ok(found) => Polled::NotYet(format!("block {} is not final", found["height"])),
             Err(ApiError::Refused { code, .. }) if code == "not_found" => {
-                Look::NotYet("the chain does not have the trx".to_owned())
+                Polled::NotYet("the chain does not have the trx".to_owned())
             }
-            Err(error) if matches!(error.status(), Some(400..=404)) => Look::Done(Err(error)),
-            Err(error) => Look::NotYet(error.to_string()),
+            Err(error) if matches!(error.status(), Some(400..=404)) => Polled::Done(Err(error)),
+            Err(error) => Polled::NotYet(error.to_string()),
         }
     });
     let hint = "`quorate para status GROUP CHAIN` shows what the chain waits for";

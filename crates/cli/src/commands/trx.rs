@@ -19,7 +19,7 @@ use crate::api::Api;
 use crate::args::TrxCommand;
 use crate::error::{CliError, Result};
 use crate::output::{Report, one_line, show, spinner, table, text};
-use crate::wait::{Look, look, until};
+use crate::wait::{Polled, look, until};
 
 pub async fn run(api: &Api, command: TrxCommand) -> Result<Report> {
     match command {
@@ -73,7 +73,7 @@ pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Resu
     let bar = spinner("waiting for the block");
     let found = until(&format!("trx {trx} in a block"), limit, || async {
         match api.trx(group, trx).await {
-            Err(error) if error.is_dropped() => Look::Done(Err(error)),
+            Err(error) if error.is_dropped() => Polled::Done(Err(error)),
             other => look(other.map(|found| found.map(Ok))),
         }
     })

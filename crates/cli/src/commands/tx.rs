@@ -12,7 +12,7 @@ use crate::args::TxCommand;
 use crate::error::{CliError, Result};
 use crate::output::{Report, spinner, text};
 use crate::service::{Service, TxStatus};
-use crate::wait::{Late, Look, until};
+use crate::wait::{Polled, TimedOut, until};
 
 /// Timeout for the node to load the ledger entries of a receipt.
 const RECEIPT_LIMIT: Duration = Duration::from_secs(30);
@@ -43,15 +43,15 @@ async fn status(service: &Service, id: &str, wait: Option<Duration>) -> Result<R
         let ended = until(&format!("the end of transaction {id}"), limit, || async {
             match service.tx(id).await {
                 Ok(tx) if matches!(tx.status, TxStatus::Committed | TxStatus::Invalid) => {
-                    Look::Done(tx.status)
+                    Polled::Done(tx.status)
                 }
-                Ok(tx) => Look::NotYet(tx.status.name().to_owned()),
-                Err(error) => Look::NotYet(error.to_string()),
+                Ok(tx) => Polled::NotYet(tx.status.name().to_owned()),
+                Err(error) => Polled::NotYet(error.to_string()),
             }
         })
         .await;
         bar.finish_and_clear();
-        found = ended.map_err(|late: Late| {
+        found = ended.map_err(|late: TimedOut| {
             CliError::from(late)
                 .hint("`quorate member list` shows whether enough nodes run to commit anything")
         })?;
@@ -88,9 +88,9 @@ async fn receipt(
             service.receipt(id).await.map(|r| r.map(FetchedReceipt::Json))
         };
         match answer {
-            Ok(Some(found)) => Look::Done(Ok(found)),
-            Ok(None) => Look::NotYet("the node is loading it".to_owned()),
-            Err(error) => Look::Done(Err(error)),
+            Ok(Some(found)) => Polled::Done(Ok(found)),
+            Ok(None) => Polled::NotYet("the node is loading it".to_owned()),
+            Err(error) => Polled::Done(Err(error)),
         }
     })
     .await;

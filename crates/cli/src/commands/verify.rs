@@ -38,14 +38,14 @@ use crate::output::{self, Report};
 const MAX_FILE: u64 = 256 * 1024 * 1024;
 
 /// Verifies a file's JSON against the seed, if one is given.
-type Check = fn(&Value, Option<&Seed>) -> Result<Report>;
+type VerifyFn = fn(&Value, Option<&Seed>) -> Result<Report>;
 
 /// Runs the command.
 ///
 /// # Errors
 /// If the file cannot be read or fails verification.
 pub fn run(command: VerifyCommand) -> Result<Report> {
-    let (args, check): (VerifyArgs, Check) = match command {
+    let (args, check): (VerifyArgs, VerifyFn) = match command {
         VerifyCommand::Block(args) => (args, block),
         VerifyCommand::Proof(args) => (args, proof),
         VerifyCommand::Receipt { args, service_cert, written } => {

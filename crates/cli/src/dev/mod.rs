@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use crate::args::{DevArgs, Format};
 use crate::cluster::{Cluster, Role};
-use crate::error::{CliError, Kind, Result};
+use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, table};
 use crate::signals;
 
@@ -63,7 +63,7 @@ async fn play<O>(
     cluster.set_settings(play.settings);
     let result = tokio::select! {
         result = run(args, &mut cluster, &mut steps, &mut play.outcome) => result,
-        () = signals::stop() => Err(CliError::new(Kind::Interrupted, "stopped by a signal")),
+        () = signals::stop() => Err(CliError::new(ErrorKind::Interrupted, "stopped by a signal")),
     };
     if result.is_ok() && !args.exit {
         let next = (play.next_commands)(&play.outcome, &cluster) + &by_name(&binary);

@@ -14,7 +14,7 @@ use crate::args::DevArgs;
 use crate::cluster::{Cluster, Group, Role};
 use crate::commands::{para, seed, verify};
 use crate::error::{CliError, Result};
-use crate::wait::{Look, until};
+use crate::wait::{Polled, until};
 
 /// Timeout for steps that wait for a few blocks.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -107,9 +107,9 @@ async fn found(group: &Group) -> Result<((), String)> {
     for name in MEMBERS {
         until("the members follow the chain", LIMIT, || async {
             match chain(group, name).await {
-                Ok(chain) if chain["here"].is_object() => Look::Done(()),
-                Ok(chain) => Look::NotYet(chain.to_string()),
-                Err(error) => Look::NotYet(error.to_string()),
+                Ok(chain) if chain["here"].is_object() => Polled::Done(()),
+                Ok(chain) => Polled::NotYet(chain.to_string()),
+                Err(error) => Polled::NotYet(error.to_string()),
             }
         })
         .await?;
@@ -126,9 +126,9 @@ async fn put(group: &Group, value: &str) -> Result<u64> {
     let height = until("the write is in the chain", LIMIT, || async {
         let found: Result<Value, _> = api.get(&format!("{path}/trx/{trx}")).await;
         match found.map(|found| found["height"].as_u64()) {
-            Ok(Some(height)) => Look::Done(height),
-            Ok(None) => Look::NotYet("no height".to_owned()),
-            Err(error) => Look::NotYet(error.to_string()),
+            Ok(Some(height)) => Polled::Done(height),
+            Ok(None) => Polled::NotYet("no height".to_owned()),
+            Err(error) => Polled::NotYet(error.to_string()),
         }
     })
     .await?;
@@ -140,9 +140,9 @@ async fn settled(group: &Group, height: u64, nodes: &[&str]) -> Result<()> {
     for node in nodes {
         until(&format!("height {height} is final on {node}"), LIMIT, || async {
             match chain(group, node).await {
-                Ok(chain) if chain["here"]["final"].as_u64() >= Some(height) => Look::Done(()),
-                Ok(chain) => Look::NotYet(chain["here"].to_string()),
-                Err(error) => Look::NotYet(error.to_string()),
+                Ok(chain) if chain["here"]["final"].as_u64() >= Some(height) => Polled::Done(()),
+                Ok(chain) => Polled::NotYet(chain["here"].to_string()),
+                Err(error) => Polled::NotYet(error.to_string()),
             }
         })
         .await?;
@@ -161,9 +161,9 @@ async fn differs(group: &Group) -> Result<((), String)> {
     let faulty = MEMBERS[3];
     let said = until("the faulty member is told", LIMIT, || async {
         match chain(group, faulty).await {
-            Ok(chain) if chain["here"]["state"] == "differs" => Look::Done(chain["here"].clone()),
-            Ok(chain) => Look::NotYet(chain["here"].to_string()),
-            Err(error) => Look::NotYet(error.to_string()),
+            Ok(chain) if chain["here"]["state"] == "differs" => Polled::Done(chain["here"].clone()),
+            Ok(chain) => Polled::NotYet(chain["here"].to_string()),
+            Err(error) => Polled::NotYet(error.to_string()),
         }
     })
     .await?;
@@ -178,10 +178,10 @@ async fn kill(cluster: &mut Cluster, group: &Group) -> Result<((), String)> {
     let waits = until("the height waits", LIMIT, || async {
         match chain(group, "p1").await {
             Ok(chain) if chain["next"]["commits"].as_array().map(Vec::len) == Some(3) => {
-                Look::Done(chain)
+                Polled::Done(chain)
             }
-            Ok(chain) => Look::NotYet(chain["next"].to_string()),
-            Err(error) => Look::NotYet(error.to_string()),
+            Ok(chain) => Polled::NotYet(chain["next"].to_string()),
+            Err(error) => Polled::NotYet(error.to_string()),
         }
     })
     .await?;

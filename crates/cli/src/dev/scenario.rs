@@ -5,13 +5,13 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::{Demo, Steps, nodes_table};
-use crate::api::Change;
+use crate::api::ConsensusChange;
 use crate::args::DevArgs;
 use crate::cluster::{Cluster, Group, Poster, note, same_blocks};
 use crate::commands::{seed, verify};
 use crate::error::{CliError, Result};
 use crate::output::text;
-use crate::wait::{Look, until};
+use crate::wait::{Polled, until};
 
 /// How long posts may take to be ordered.
 const ORDER_LIMIT: Duration = Duration::from_secs(60);
@@ -156,7 +156,7 @@ pub(super) async fn change(
     before: usize,
 ) -> Result<((), String)> {
     let now = group.owner().api.consensus(&group.id).await?;
-    let change = Change {
+    let change = ConsensusChange {
         producers: names.iter().map(|name| group.member(name).key.clone()).collect(),
         start_from_epoch: now.curr_epoch + 100,
         epoch_tick: interval,
@@ -213,8 +213,8 @@ async fn kill(
     let posting = format!("{POSTS_WHILE_DOWN} posts accepted by the user node");
     until(&posting, ORDER_LIMIT, || async {
         match poster.count() {
-            count if count >= wanted => Look::Done(()),
-            count => Look::NotYet(format!("{} posts, {}", count - from, poster.posted().trouble)),
+            count if count >= wanted => Polled::Done(()),
+            count => Polled::NotYet(format!("{} posts, {}", count - from, poster.posted().trouble)),
         }
     })
     .await?;

@@ -17,7 +17,7 @@ use crate::commands::{seed, signed};
 use crate::error::{CliError, Result};
 use crate::output::text;
 use crate::service::{Consistency, TxStatus, WriteOptions};
-use crate::wait::{Look, look, until};
+use crate::wait::{Polled, look, until};
 
 /// Timeout for steps that take a few round trips.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -203,12 +203,14 @@ async fn kill(
         for name in &others {
             let service = &group.node(name).service;
             match service.put(MAP, &key(n), value(n), &options).await {
-                Ok(written) if written.status == TxStatus::Committed => return Look::Done(written),
+                Ok(written) if written.status == TxStatus::Committed => {
+                    return Polled::Done(written);
+                }
                 Ok(written) => said = written.status.name().to_owned(),
                 Err(error) => said = error.to_string(),
             }
         }
-        Look::NotYet(said)
+        Polled::NotYet(said)
     })
     .await?;
     let ms = u64::try_from(from.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -247,24 +249,24 @@ async fn ledgers(cluster: &Cluster, group: &ServiceGroup) -> Result<((), String)
         for node in &group.nodes {
             let ledger = match signed::read_ledger(&[dir_of(cluster, &node.name, &group.id)]) {
                 Ok(ledger) => ledger,
-                Err(error) => return Look::NotYet(format!("{}: {error}", node.name)),
+                Err(error) => return Polled::NotYet(format!("{}: {error}", node.name)),
             };
             if let Err(error) = ledger.belongs_to(&anchor) {
-                return Look::Done(Err(error));
+                return Polled::Done(Err(error));
             }
             let this = (ledger.last.to_string(), ledger.root);
             match &first {
                 None => first = Some(this),
                 Some(other) if *other == this => {}
                 Some(other) => {
-                    return Look::NotYet(format!(
+                    return Polled::NotYet(format!(
                         "{} ends at {}, not {}",
                         node.name, this.0, other.0
                     ));
                 }
             }
         }
-        Look::Done(Ok(first.unwrap_or_default()))
+        Polled::Done(Ok(first.unwrap_or_default()))
     })
     .await??;
     let what = format!(

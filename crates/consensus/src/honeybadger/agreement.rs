@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_crypto::threshold::{CombineError, Joint, NodeIndex, Threshold};
 use quorate_ledger::mutants::{Mutant, mutated};
 
-use super::Seat;
+use super::SlotContext;
 use super::coin::{Coin, Toss};
-use super::load::Load;
+use super::load::AgreementLoad;
 use super::message::{AgreementMessage, Values};
 use super::tally::Tally;
-use super::votes::{Kind, Vote};
+use super::votes::{Vote, VoteKind};
 use crate::core::{Step, Target};
 use crate::evidence::{Evidence, Fault};
 use crate::limits::FUTURE_ROUNDS;
@@ -28,7 +28,7 @@ const RELAY: u8 = 2;
 /// One member's side of the agreement on one proposer's proposal.
 #[derive(Clone)]
 pub struct Agreement<K> {
-    seat: Seat,
+    seat: SlotContext,
     coin: Coin<K>,
     /// The round in progress, once begun.
     round: u64,
@@ -55,7 +55,7 @@ pub struct Agreement<K> {
 impl<K: Threshold> Agreement<K> {
     /// Opens the agreement with what this member remembers, and says it again. Outputs the decision
     /// if it is remembered.
-    pub fn open(seat: Seat, coin: Coin<K>, votes: &[Vote]) -> (Self, AgreementStep) {
+    pub fn open(seat: SlotContext, coin: Coin<K>, votes: &[Vote]) -> (Self, AgreementStep) {
         let mut this = Self {
             seat,
             coin,
@@ -88,9 +88,9 @@ impl<K: Threshold> Agreement<K> {
     }
 
     /// How full its buffers are.
-    pub(super) fn load(&self) -> Load {
+    pub(super) fn load(&self) -> AgreementLoad {
         let (said, coins) = (self.said.len(), self.joints.len());
-        Load { tallies: self.tallies.len(), said, coins, served: self.served.len() }
+        AgreementLoad { tallies: self.tallies.len(), said, coins, served: self.served.len() }
     }
 
     /// Whether the agreement has had an input (or needs none any more).
@@ -100,7 +100,7 @@ impl<K: Threshold> Agreement<K> {
 
     /// Members whose vote or coin share this member lacks in the round in progress.
     pub(super) fn awaited(&self) -> BTreeSet<NodeIndex> {
-        let Seat { committee, me, .. } = self.seat;
+        let SlotContext { committee, me, .. } = self.seat;
         match self.tallies.get(&self.round) {
             Some(tally) if self.decided.is_none() => {
                 super::silent(committee, me, |member| tally.has_spoken(me, member))
@@ -381,7 +381,7 @@ impl<K: Threshold> Agreement<K> {
 
     fn say_bval(&mut self, round: u64, value: bool, mark: u8, step: &mut AgreementStep) {
         let line = if mark == ESTIMATE { "BA-1" } else { "BA-2" };
-        let kind = if value { Kind::BValTrue } else { Kind::BValFalse };
+        let kind = if value { VoteKind::BValTrue } else { VoteKind::BValFalse };
         step.record(self.seat.note(kind, round, &[mark]));
         self.spread(AgreementMessage::BVal { round, value }, step);
         self.trace(step, line, move || format!("round {round}: BVAL {}", u8::from(value)));
@@ -390,10 +390,10 @@ impl<K: Threshold> Agreement<K> {
     /// Makes a statement durable and sends it to all, this member included.
     fn say(&mut self, message: AgreementMessage, step: &mut AgreementStep) {
         let note = match &message {
-            AgreementMessage::Aux { round, value } => (Kind::Aux, *round, u8::from(*value)),
-            AgreementMessage::Conf { round, values } => (Kind::Conf, *round, values.bits()),
-            AgreementMessage::Term { value, from } => (Kind::Term, *from, u8::from(*value)),
-            AgreementMessage::Share { round, .. } => (Kind::CoinShare, *round, 1),
+            AgreementMessage::Aux { round, value } => (VoteKind::Aux, *round, u8::from(*value)),
+            AgreementMessage::Conf { round, values } => (VoteKind::Conf, *round, values.bits()),
+            AgreementMessage::Term { value, from } => (VoteKind::Term, *from, u8::from(*value)),
+            AgreementMessage::Share { round, .. } => (VoteKind::CoinShare, *round, 1),
             AgreementMessage::BVal { .. } | AgreementMessage::Coin { .. } => {
                 unreachable!("BVAL has its own mark, a coin is nobody's statement")
             }
@@ -495,27 +495,27 @@ impl<K: Threshold> Agreement<K> {
             let round = *round;
             let byte = *payload.first().unwrap_or_else(|| panic!("an own {kind:?} is empty"));
             let message = match kind {
-                Kind::BValFalse | Kind::BValTrue => {
+                VoteKind::BValFalse | VoteKind::BValTrue => {
                     if byte == ESTIMATE {
                         self.begun = true;
                         self.round = self.round.max(round);
                     }
-                    AgreementMessage::BVal { round, value: *kind == Kind::BValTrue }
+                    AgreementMessage::BVal { round, value: *kind == VoteKind::BValTrue }
                 }
-                Kind::Aux => AgreementMessage::Aux { round, value: byte == 1 },
-                Kind::Conf => {
+                VoteKind::Aux => AgreementMessage::Aux { round, value: byte == 1 },
+                VoteKind::Conf => {
                     let values = Values::from_bits(byte).expect("an own CONF can be read");
                     AgreementMessage::Conf { round, values }
                 }
-                Kind::Term => {
+                VoteKind::Term => {
                     self.decided = Some(byte == 1);
                     AgreementMessage::Term { value: byte == 1, from: round }
                 }
-                Kind::CoinShare => match self.coin.share(round) {
+                VoteKind::CoinShare => match self.coin.share(round) {
                     Some(share) => AgreementMessage::Share { round, share },
                     None => continue,
                 },
-                Kind::Proposal | Kind::Echo | Kind::Ready | Kind::Share => continue,
+                VoteKind::Proposal | VoteKind::Echo | VoteKind::Ready | VoteKind::Share => continue,
             };
             messages.push(message);
         }

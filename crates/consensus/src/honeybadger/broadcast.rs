@@ -9,10 +9,10 @@ use quorate_ledger::codec::{Reader, Writer};
 use quorate_ledger::merkle::leaf_hash;
 use quorate_ledger::mutants::{Mutant, mutated};
 
-use super::Seat;
+use super::SlotContext;
 use super::message::{BroadcastMessage, Fragment};
 use super::shards;
-use super::votes::{Kind, Vote};
+use super::votes::{Vote, VoteKind};
 use crate::core::{Step, Target};
 use crate::evidence::{Evidence, Fault};
 use crate::trace::Trace;
@@ -40,7 +40,7 @@ struct Echo {
 /// One member's side of the broadcast of one proposer.
 #[derive(Clone)]
 pub struct Broadcast {
-    seat: Seat,
+    seat: SlotContext,
     /// At the proposer: the fragments of all members.
     fragments: Vec<Fragment>,
     /// The first valid INIT; its ECHO has been said.
@@ -53,7 +53,7 @@ pub struct Broadcast {
 
 impl Broadcast {
     /// Opens the broadcast with what this member remembers, and says it again.
-    pub fn open(seat: Seat, votes: &[Vote]) -> (Self, BroadcastStep) {
+    pub fn open(seat: SlotContext, votes: &[Vote]) -> (Self, BroadcastStep) {
         let mut this = Self {
             seat,
             fragments: Vec::new(),
@@ -92,7 +92,7 @@ impl Broadcast {
         assert_eq!(self.seat.me, self.seat.proposer, "only the proposer proposes");
         assert!(!self.proposed(), "a proposer proposes once");
         let mut step = Step::new();
-        step.record(self.seat.note(Kind::Proposal, 0, value));
+        step.record(self.seat.note(VoteKind::Proposal, 0, value));
         self.fragments = shards::split(self.seat.committee, value);
         for (member, fragment) in self.seat.committee.members().zip(&self.fragments) {
             if member != self.seat.me {
@@ -123,7 +123,7 @@ impl Broadcast {
     /// Members whose messages this member lacks to deliver the proposal: the proposer if no ECHO or
     /// READY has arrived, else the members whose ECHO or READY is missing.
     pub(super) fn awaited(&self) -> BTreeSet<NodeIndex> {
-        let Seat { committee, me, proposer, .. } = self.seat;
+        let SlotContext { committee, me, proposer, .. } = self.seat;
         if self.delivered {
             BTreeSet::new()
         } else if self.echoes.is_empty() && self.readies.is_empty() {
@@ -175,7 +175,7 @@ impl Broadcast {
         let root = fragment.root;
         // The proposer's own shard comes out of its proposal, which is remembered whole.
         if !self.proposed() {
-            step.record(self.seat.note(Kind::Echo, 0, &write_fragment(&fragment)));
+            step.record(self.seat.note(VoteKind::Echo, 0, &write_fragment(&fragment)));
         }
         step.send(Target::All, BroadcastMessage::Echo(fragment.clone()));
         self.trace(step, "RBC-2", move || format!("ECHO {}", short(&root)));
@@ -256,7 +256,7 @@ impl Broadcast {
         why: String,
         step: &mut BroadcastStep,
     ) {
-        step.record(self.seat.note(Kind::Ready, 0, &root.0));
+        step.record(self.seat.note(VoteKind::Ready, 0, &root.0));
         step.send(Target::All, BroadcastMessage::Ready(root));
         self.trace(step, line, move || format!("READY {} after {why}", short(&root)));
         self.ready = Some(root);
@@ -300,18 +300,18 @@ impl Broadcast {
 
     fn remember(&mut self, vote: &Vote) {
         match vote.kind {
-            Kind::Proposal => {
+            VoteKind::Proposal => {
                 self.fragments = shards::split(self.seat.committee, &vote.payload);
                 let own = self.fragments[self.seat.me.get()].clone();
                 let leaf = leaf_hash(&own.shard);
                 self.count_own_echo(own, leaf);
             }
-            Kind::Echo => {
+            VoteKind::Echo => {
                 let fragment = read_fragment(&vote.payload).expect("an own ECHO can be read");
                 let leaf = leaf_hash(&fragment.shard);
                 self.count_own_echo(fragment, leaf);
             }
-            Kind::Ready => {
+            VoteKind::Ready => {
                 let root = Digest::from_slice(&vote.payload).expect("an own READY can be read");
                 self.ready = Some(root);
                 self.readies.insert(self.seat.me, root);

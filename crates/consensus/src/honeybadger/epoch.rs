@@ -13,10 +13,10 @@ use rand_chacha::ChaCha20Rng;
 
 use super::broadcast::Delivery;
 use super::coin::Coin;
-use super::load::Load;
+use super::load::AgreementLoad;
 use super::message::EpochMessage;
-use super::subset::{Included, Rest, Subset, SubsetStep};
-use super::votes::{Kind, Notes, Vote};
+use super::subset::{GiveUpPolicy, Included, Subset, SubsetStep};
+use super::votes::{Notes, Vote, VoteKind};
 use crate::committee::Committee;
 use crate::core::{Decision, Step, Target};
 use crate::evidence::{Evidence, Fault};
@@ -32,7 +32,7 @@ type EpochStep = Step<EpochMessage, Decision>;
 
 /// What is the same in all epochs of a view for one member.
 #[derive(Clone)]
-pub(super) struct Place<K> {
+pub(super) struct ViewContext<K> {
     pub group: GroupId,
     pub view: ViewNumber,
     pub committee: Committee,
@@ -40,7 +40,7 @@ pub(super) struct Place<K> {
     pub keys: K,
 }
 
-impl<K> Place<K> {
+impl<K> ViewContext<K> {
     /// Encoding of (group, view, epoch, proposer) in a domain. It names a coin, or what a proposal
     /// is encrypted for.
     fn name(&self, domain: &str, epoch: Epoch, proposer: NodeIndex) -> Vec<u8> {
@@ -59,7 +59,7 @@ impl<K> Place<K> {
 
 /// The state of decrypting one proposal.
 #[derive(Default)]
-struct Door {
+struct Decryption {
     /// The encrypted proposal, once it is in the subset.
     sealed: Option<Arc<[u8]>>,
     shares: BTreeMap<NodeIndex, Share>,
@@ -74,11 +74,11 @@ struct Door {
 
 /// One member's side of one epoch.
 pub(super) struct EpochState<K> {
-    place: Arc<Place<K>>,
+    place: Arc<ViewContext<K>>,
     epoch: Epoch,
     notes: Notes,
     subset: Subset<K>,
-    doors: Vec<Door>,
+    doors: Vec<Decryption>,
     /// Who is in, once the subset is known.
     included: Option<BTreeSet<NodeIndex>>,
     over: bool,
@@ -87,7 +87,7 @@ pub(super) struct EpochState<K> {
 impl<K: Threshold> EpochState<K> {
     /// Opens the epoch with the votes that this member remembers, and repeats them.
     pub(super) fn open(
-        place: Arc<Place<K>>,
+        place: Arc<ViewContext<K>>,
         epoch: Epoch,
         notes: Notes,
         votes: &[Vote],
@@ -97,11 +97,12 @@ impl<K: Threshold> EpochState<K> {
             name: place.name("quorate.coin.v1", epoch, proposer),
         };
         let (committee, me) = (place.committee, place.me);
-        let (subset, said) = Subset::open(committee, me, Rest::AfterQuorum, &notes, coin, votes);
-        let doors = committee.members().map(|_| Door::default()).collect();
+        let (subset, said) =
+            Subset::open(committee, me, GiveUpPolicy::AfterQuorum, &notes, coin, votes);
+        let doors = committee.members().map(|_| Decryption::default()).collect();
         let mut this = Self { place, epoch, notes, subset, doors, included: None, over: false };
         let mut step = Step::new();
-        for vote in votes.iter().filter(|vote| vote.kind == Kind::Share) {
+        for vote in votes.iter().filter(|vote| vote.kind == VoteKind::Share) {
             this.release_again(vote.proposer, &mut step);
         }
         this.on_subset(said, &mut step);
@@ -161,7 +162,7 @@ impl<K: Threshold> EpochState<K> {
     }
 
     /// The buffers of its agreements, the fullest of each kind.
-    pub(super) fn load(&self) -> Load {
+    pub(super) fn load(&self) -> AgreementLoad {
         self.subset.load()
     }
 
@@ -280,7 +281,7 @@ impl<K: Threshold> EpochState<K> {
         if self.doors[proposer.get()].released {
             return;
         }
-        step.record(self.notes.record(proposer, Kind::Share, 0, &[1]));
+        step.record(self.notes.record(proposer, VoteKind::Share, 0, &[1]));
         self.release_again(proposer, step);
         self.trace(step, "DEC-2", move || format!("proposer {proposer}: releases its share"));
     }

@@ -8,7 +8,7 @@ const SAID_IN_A_ROUND: usize = 6;
 
 /// What one agreement keeps, or the most of several.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct Load {
+pub(super) struct AgreementLoad {
     /// Rounds with votes.
     pub tallies: usize,
     /// Messages this member said.
@@ -19,7 +19,7 @@ pub(super) struct Load {
     pub served: usize,
 }
 
-impl Load {
+impl AgreementLoad {
     /// The larger of each.
     pub(super) fn max(self, other: Self) -> Self {
         Self {

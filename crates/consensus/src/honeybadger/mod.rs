@@ -99,7 +99,7 @@
 //!
 //! Epochs (this file):
 //! * **EP-1** A member takes part in the current epoch whether it has proposed or not. When `f + 1`
-//!   others have sent anything in it, the member proposes at once ([`Appetite::Hungry`]).
+//!   others have sent anything in it, the member proposes at once ([`ProposalDemand::Hungry`]).
 //! * **EP-2** Messages of the next [`FUTURE_EPOCHS`] epochs are kept in bounded space. They are
 //!   handled in the step after the one that decides, or at once if the epoch has begun. So no vote
 //!   of an epoch is recorded before the decision of the epoch before.
@@ -180,13 +180,13 @@ use quorate_ledger::ids::Epoch;
 pub use self::message::{HoneyBadgerMessage, ProofMessage};
 pub use self::proofs::{ProofAgreement, ProofOutcome};
 
-use self::epoch::{EpochState, Place};
+use self::epoch::{EpochState, ViewContext};
 use self::future::Future;
-use self::load::Load;
+use self::load::AgreementLoad;
 use self::message::{AgreementMessage, EpochMessage, SlotMessage};
-use self::votes::{Kind, Notes, Reading, Vote, remove};
+use self::votes::{Notes, ParsedNote, Vote, VoteKind, remove};
 use crate::committee::Committee;
-use crate::core::{Appetite, Core, Decision, Env, Event, Record, Setup, Step, Time, Topic};
+use crate::core::{Core, Decision, Env, Event, ProposalDemand, Record, Setup, Step, Time, Topic};
 use crate::evidence::{Evidence, Fault};
 use crate::footprint::Footprint;
 use crate::limits::{FUTURE_EPOCHS, PAST_EPOCHS, REPEAT_INTERVAL_MS};
@@ -195,11 +195,11 @@ use crate::trace::Trace;
 /// Reliable broadcast and binary agreement, public only so that tests can run each alone.
 #[doc(hidden)]
 pub mod parts {
-    pub use super::Seat;
+    pub use super::SlotContext;
     pub use super::agreement::{Agreement, ESTIMATE};
     pub use super::broadcast::{Broadcast, Delivery};
     pub use super::coin::Coin;
-    pub use super::votes::{Kind, Notes, Reading, Vote};
+    pub use super::votes::{Notes, ParsedNote, Vote, VoteKind};
 }
 
 type OwnStep = Step<HoneyBadgerMessage>;
@@ -207,7 +207,7 @@ type OwnStep = Step<HoneyBadgerMessage>;
 /// What identifies the broadcast and the agreement of one proposer at one member.
 #[derive(Clone)]
 #[doc(hidden)]
-pub struct Seat {
+pub struct SlotContext {
     /// The quorum sizes.
     pub committee: Committee,
     /// This member.
@@ -218,9 +218,9 @@ pub struct Seat {
     pub notes: Notes,
 }
 
-impl Seat {
+impl SlotContext {
     /// The journal record of a statement of this member about this proposer.
-    fn note(&self, kind: Kind, round: u64, payload: &[u8]) -> Record {
+    fn note(&self, kind: VoteKind, round: u64, payload: &[u8]) -> Record {
         self.notes.record(self.proposer, kind, round, payload)
     }
 }
@@ -240,7 +240,7 @@ const EPOCH_BYTES: usize = 8;
 /// The ordering protocol of `poa` groups: one member's side of one view. The text of this module
 /// defines it.
 pub struct HoneyBadger<G: KeyGeneration> {
-    place: Arc<Place<G::Keys>>,
+    place: Arc<ViewContext<G::Keys>>,
     /// The epoch in progress.
     epoch: Epoch,
     /// The epoch in progress and up to [`PAST_EPOCHS`] before it.
@@ -457,18 +457,18 @@ where
         let committee = Committee::new(view.producers.len());
         assert!(committee.contains(me), "a member is one of its committee");
         let keys = keys.expect("a committee of HoneyBadgerBFT has made a joint key");
-        let place = Place { group: view.group, view: view.number, committee, me, keys };
+        let place = ViewContext { group: view.group, view: view.number, committee, me, keys };
         let mut step = Step::new();
         let mut remembered: BTreeMap<Epoch, Vec<Vote>> = BTreeMap::new();
         for (key, bytes) in &votes {
             let Some(first) = key.first_chunk::<EPOCH_BYTES>() else { continue };
             let of = Epoch(u64::from_be_bytes(*first));
             match notes(of, view.number.0).read(key, bytes) {
-                Reading::Vote(vote) => remembered.entry(of).or_default().push(vote),
-                Reading::Stale => {
+                ParsedNote::Vote(vote) => remembered.entry(of).or_default().push(vote),
+                ParsedNote::Stale => {
                     step.record(remove(Topic::Vote, key));
                 }
-                Reading::Foreign => {}
+                ParsedNote::Foreign => {}
             }
         }
         let voted = remembered.keys().next_back().map_or(0, |voted| voted.0);
@@ -526,13 +526,13 @@ where
         step
     }
 
-    fn appetite(&self) -> Appetite {
+    fn appetite(&self) -> ProposalDemand {
         if self.epochs.get(&self.epoch).is_some_and(EpochState::proposed) {
-            Appetite::Full
+            ProposalDemand::Full
         } else if self.heard.len() >= self.place.committee.one_correct() {
-            Appetite::Hungry
+            ProposalDemand::Hungry
         } else {
-            Appetite::Ready
+            ProposalDemand::Ready
         }
     }
 
@@ -551,7 +551,11 @@ where
         into.add("answered_members", self.answered.len(), members);
         into.add("distrusted_members", self.distrusted.len(), members);
         self.future.footprint(into);
-        let load = self.epochs.values().map(EpochState::load).fold(Load::default(), Load::max);
+        let load = self
+            .epochs
+            .values()
+            .map(EpochState::load)
+            .fold(AgreementLoad::default(), AgreementLoad::max);
         load.footprint(members, into);
     }
 

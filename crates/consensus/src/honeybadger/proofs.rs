@@ -13,8 +13,8 @@ use quorate_crypto::threshold::NodeIndex;
 use super::broadcast::Delivery;
 use super::coin::{Coin, Unkeyed};
 use super::message::ProofMessage;
-use super::subset::{Included, Rest, Subset, SubsetStep};
-use super::votes::{Notes, Reading, Vote, remove};
+use super::subset::{GiveUpPolicy, Included, Subset, SubsetStep};
+use super::votes::{Notes, ParsedNote, Vote, remove};
 use crate::committee::Committee;
 use crate::core::{Env, Step, Topic, Verified};
 use crate::limits::MAX_PROPOSAL;
@@ -67,15 +67,16 @@ impl ProofAgreement {
         let mut own: Vec<Vote> = Vec::new();
         for (key, bytes) in votes {
             match notes.read(key, bytes) {
-                Reading::Vote(vote) => own.push(vote),
-                Reading::Stale => {
+                ParsedNote::Vote(vote) => own.push(vote),
+                ParsedNote::Stale => {
                     step.record(remove(topic, key));
                 }
-                Reading::Foreign => {}
+                ParsedNote::Foreign => {}
             }
         }
         let coin = |proposer| Coin::Public { seed: instance, proposer };
-        let (subset, said) = Subset::open(committee, me, Rest::OnDemand, &notes, coin, &own);
+        let (subset, said) =
+            Subset::open(committee, me, GiveUpPolicy::OnDemand, &notes, coin, &own);
         let mut this = Self { instance, committee, me, subset, over: false };
         this.adopt(said, &mut step);
         (this, step)

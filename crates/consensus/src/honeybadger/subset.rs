@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crypto::threshold::{NodeIndex, Threshold};
 
-use super::Seat;
+use super::SlotContext;
 use super::agreement::Agreement;
 use super::broadcast::{Broadcast, Delivery};
 use super::coin::Coin;
-use super::load::Load;
+use super::load::AgreementLoad;
 use super::message::{AgreementMessage, BroadcastMessage, SlotMessage};
 use super::votes::{Notes, Vote};
 use crate::committee::Committee;
@@ -18,7 +18,7 @@ use crate::trace::Trace;
 
 /// When to give up proposals that nobody has heard of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Rest {
+pub(super) enum GiveUpPolicy {
     /// As soon as `n - f` are in (an epoch needs no more).
     AfterQuorum,
     /// Only when the caller says so, because a consensus change needs all.
@@ -43,7 +43,7 @@ struct Slot<K> {
 #[derive(Clone)]
 pub(super) struct Subset<K> {
     committee: Committee,
-    rest: Rest,
+    rest: GiveUpPolicy,
     slots: Vec<Slot<K>>,
     given_up: bool,
     done: bool,
@@ -54,7 +54,7 @@ impl<K: Threshold> Subset<K> {
     pub(super) fn open(
         committee: Committee,
         me: NodeIndex,
-        rest: Rest,
+        rest: GiveUpPolicy,
         notes: &Notes,
         coin: impl Fn(NodeIndex) -> Coin<K>,
         votes: &[Vote],
@@ -63,7 +63,7 @@ impl<K: Threshold> Subset<K> {
         let mut step = Step::new();
         let mut outcomes = Vec::new();
         for proposer in committee.members() {
-            let seat = Seat { committee, me, proposer, notes: notes.clone() };
+            let seat = SlotContext { committee, me, proposer, notes: notes.clone() };
             let own: Vec<Vote> =
                 votes.iter().filter(|vote| vote.proposer == proposer).cloned().collect();
             let (broadcast, said) = Broadcast::open(seat.clone(), &own);
@@ -156,8 +156,11 @@ impl<K: Threshold> Subset<K> {
     }
 
     /// How much its agreements keep, the most of each.
-    pub(super) fn load(&self) -> Load {
-        self.slots.iter().map(|slot| slot.agreement.load()).fold(Load::default(), Load::max)
+    pub(super) fn load(&self) -> AgreementLoad {
+        self.slots
+            .iter()
+            .map(|slot| slot.agreement.load())
+            .fold(AgreementLoad::default(), AgreementLoad::max)
     }
 
     /// What this member said, for `to`.
@@ -243,7 +246,7 @@ impl<K: Threshold> Subset<K> {
     /// ACS-3 and ACS-4: gives up the rest when that is due; ends when all is known.
     fn settle(&mut self, step: &mut SubsetStep) {
         let ones = self.slots.iter().filter(|slot| slot.decided == Some(true)).count();
-        if self.rest == Rest::AfterQuorum && ones >= self.committee.correct() {
+        if self.rest == GiveUpPolicy::AfterQuorum && ones >= self.committee.correct() {
             self.input_rest(step);
         }
         if self.done || !self.slots.iter().all(Slot::settled) {

@@ -15,7 +15,7 @@ use crate::core::{Record, Topic};
 /// What was said.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[repr(u8)]
-pub enum Kind {
+pub enum VoteKind {
     /// The own proposal, whole.
     Proposal = 1,
     /// ECHO: root, path, shard.
@@ -38,7 +38,7 @@ pub enum Kind {
     Share = 10,
 }
 
-impl Kind {
+impl VoteKind {
     const ALL: [Self; 10] = [
         Self::Proposal,
         Self::Echo,
@@ -81,7 +81,7 @@ pub struct Vote {
     /// Whose broadcast or agreement.
     pub proposer: NodeIndex,
     /// What was said.
-    pub kind: Kind,
+    pub kind: VoteKind,
     /// Round of the agreement, or 0.
     pub round: u64,
     /// The statement.
@@ -89,7 +89,7 @@ pub struct Vote {
 }
 
 /// What a note of the journal turns out to be.
-pub enum Reading {
+pub enum ParsedNote {
     /// A vote.
     Vote(Vote),
     /// Under this prefix, but of an earlier view or agreement.
@@ -116,7 +116,7 @@ impl Notes {
     pub(super) fn record(
         &self,
         proposer: NodeIndex,
-        kind: Kind,
+        kind: VoteKind,
         round: u64,
         payload: &[u8],
     ) -> Record {
@@ -137,15 +137,15 @@ impl Notes {
     }
 
     /// Reads a note.
-    pub fn read(&self, key: &[u8], bytes: &[u8]) -> Reading {
-        let Some(suffix) = key.strip_prefix(&*self.prefix) else { return Reading::Foreign };
+    pub fn read(&self, key: &[u8], bytes: &[u8]) -> ParsedNote {
+        let Some(suffix) = key.strip_prefix(&*self.prefix) else { return ParsedNote::Foreign };
         if suffix.len() != SUFFIX {
-            return Reading::Foreign;
+            return ParsedNote::Foreign;
         }
-        let Some(kind) = Kind::from_byte(suffix[2]) else { return Reading::Foreign };
-        let Some(payload) = bytes.strip_prefix(&self.stamp) else { return Reading::Stale };
+        let Some(kind) = VoteKind::from_byte(suffix[2]) else { return ParsedNote::Foreign };
+        let Some(payload) = bytes.strip_prefix(&self.stamp) else { return ParsedNote::Stale };
         let round: [u8; 8] = suffix[3..].try_into().expect("the length was checked");
-        Reading::Vote(Vote {
+        ParsedNote::Vote(Vote {
             proposer: NodeIndex(u16::from_be_bytes([suffix[0], suffix[1]])),
             kind,
             round: u64::from_be_bytes(round),

@@ -13,7 +13,7 @@ use quorate_ledger::ids::Epoch;
 use quorate_ledger::view::View;
 
 use super::message::{Body, Collect, ModSmartMessage, Proof, Regency, Report, Signatures, Value};
-use super::notes::Kind;
+use super::notes::NoteKind;
 use super::signatures;
 use crate::core::Message;
 use crate::limits::{MAX_COMMITTEE, MAX_PROPOSAL, MAX_WRITE_SET};
@@ -293,9 +293,9 @@ impl Message for ModSmartMessage {
     /// The leader's own WRITE binds it to its PROPOSE. STOP binds nobody.
     fn binding(&self) -> Option<(Epoch, u64)> {
         let (kind, regency) = match &self.body {
-            Body::Write { regency, .. } => (Kind::Write, *regency),
-            Body::Accept { regency, .. } => (Kind::Accept, *regency),
-            Body::StopData { collect, .. } => (Kind::Report, collect.regency),
+            Body::Write { regency, .. } => (NoteKind::Write, *regency),
+            Body::Accept { regency, .. } => (NoteKind::Accept, *regency),
+            Body::StopData { collect, .. } => (NoteKind::Report, collect.regency),
             _ => return None,
         };
         Some((self.epoch, (kind as u64) << 56 | regency.0 & 0xff_ffff_ffff_ffff))

@@ -18,13 +18,13 @@ use crate::limits::REPEAT_INTERVAL_MS;
 const ASK_AFTER_MS: u64 = 200;
 
 /// What a member lacks, a value or the decision of the current epoch, and who has it.
-struct Lack {
+struct MissingValue {
     hash: Option<Digest>,
     holders: BTreeSet<NodeIndex>,
 }
 
 /// An open question.
-pub(super) struct Enquiry {
+pub(super) struct PendingFetch {
     /// When somebody is asked next.
     at: Time,
     /// How many have been asked.
@@ -33,12 +33,12 @@ pub(super) struct Enquiry {
 
 impl<G: KeyGeneration> ModSmart<G> {
     /// FWD-1.
-    fn lack(&self) -> Option<Lack> {
+    fn lack(&self) -> Option<MissingValue> {
         let (epoch, committee) = (self.epoch, self.place.committee);
         if let Some(ballot) = self.ballots.get(&epoch) {
             if let Some(proof) = ballot.proof(epoch, committee) {
                 let holders = proof.accepts.into_keys().collect();
-                return Some(Lack { hash: Some(proof.hash), holders });
+                return Some(MissingValue { hash: Some(proof.hash), holders });
             }
             if let Some(Choice::Bound(hash)) = self.choice()
                 && self.leads()
@@ -48,24 +48,24 @@ impl<G: KeyGeneration> ModSmart<G> {
             {
                 let wrote = collects.iter().filter(|(_, c)| c.report.write_set.contains_key(&hash));
                 let holders = wrote.map(|(member, _)| *member).collect();
-                return Some(Lack { hash: Some(hash), holders });
+                return Some(MissingValue { hash: Some(hash), holders });
             }
         }
         let later = self.ballots.range(epoch.next()..).flat_map(|(_, ballot)| ballot.voters());
         let proven = self.reign.proof.as_ref().filter(|proof| proof.epoch > epoch);
         let proven = proven.into_iter().flat_map(|proof| proof.accepts.keys().copied());
         let holders: BTreeSet<NodeIndex> = later.chain(proven).collect();
-        (holders.len() >= committee.one_correct()).then_some(Lack { hash: None, holders })
+        (holders.len() >= committee.one_correct()).then_some(MissingValue { hash: None, holders })
     }
 
     /// FWD-1: asks one member after the other for what this one lacks.
     pub(super) fn enquire(&mut self, now: Time, step: &mut OwnStep) {
-        let Some(Lack { hash, mut holders }) = self.lack() else {
+        let Some(MissingValue { hash, mut holders }) = self.lack() else {
             self.enquiry = None;
             return;
         };
         holders.remove(&self.place.me);
-        let first = Enquiry { at: now.after(ASK_AFTER_MS), asked: 0 };
+        let first = PendingFetch { at: now.after(ASK_AFTER_MS), asked: 0 };
         let enquiry = self.enquiry.get_or_insert(first);
         if enquiry.at <= now {
             let holder = holders.iter().nth(enquiry.asked % holders.len().max(1)).copied();

@@ -186,15 +186,17 @@ pub(crate) use self::codec::VERSION;
 pub use self::message::{ModSmartMessage, Regency};
 
 use self::ballot::Ballot;
-use self::forwarding::Enquiry;
+use self::forwarding::PendingFetch;
 use self::message::{Body, Proof, Value};
 use self::normal::decision;
 use self::notes::Note;
 use self::pacemaker::Pacemaker;
 use self::predicates::Choice;
-use self::synchronization::{Opening, Reign};
+use self::synchronization::{Opening, RegencyState};
 use crate::committee::Committee;
-use crate::core::{Appetite, Backlog, Core, Env, Event, Leadership, Setup, Step, Target, Time};
+use crate::core::{
+    Backlog, Core, Env, Event, Leadership, ProposalDemand, Setup, Step, Target, Time,
+};
 use crate::footprint::Footprint;
 use crate::limits::{FUTURE_EPOCHS, FUTURE_REGENCIES, PAST_EPOCHS, UNLIKELY_VALUES};
 use crate::trace::Trace;
@@ -202,7 +204,7 @@ use crate::trace::Trace;
 type OwnStep = Step<ModSmartMessage>;
 
 /// What is the same in all epochs of a view for one member.
-struct Place {
+struct ViewContext {
     view: Arc<View>,
     committee: Committee,
     me: NodeIndex,
@@ -212,7 +214,7 @@ struct Place {
 /// The ordering protocol of `bft` groups: one member's side of one view. The text of this module
 /// defines it.
 pub struct ModSmart<G: KeyGeneration> {
-    place: Place,
+    place: ViewContext,
     /// The epoch in progress.
     epoch: Epoch,
     /// The epoch in progress and up to [`FUTURE_EPOCHS`] after it.
@@ -221,10 +223,10 @@ pub struct ModSmart<G: KeyGeneration> {
     decided: BTreeMap<Epoch, (Proof, Value)>,
     /// Epochs of which the journal has notes.
     noted: BTreeSet<Epoch>,
-    reign: Reign,
+    reign: RegencyState,
     pacemaker: Pacemaker,
     backlog: Backlog,
-    enquiry: Option<Enquiry>,
+    enquiry: Option<PendingFetch>,
     /// When each member was last sent what it had missed.
     answered: BTreeMap<NodeIndex, Time>,
     generation: PhantomData<fn() -> G>,
@@ -368,12 +370,12 @@ impl<G: KeyGeneration> Core for ModSmart<G> {
         let last = last.map(|(epoch, of)| if of.over.is_some() { epoch.next() } else { *epoch });
         let epoch = last.map_or(asked, |last| last.max(asked));
         let mut this = Self {
-            place: Place { view, committee, me, key },
+            place: ViewContext { view, committee, me, key },
             epoch,
             ballots: BTreeMap::new(),
             decided: BTreeMap::new(),
             noted: remembered.keys().copied().collect(),
-            reign: Reign { regency, ..Reign::default() },
+            reign: RegencyState { regency, ..RegencyState::default() },
             pacemaker: Pacemaker::default(),
             backlog: Backlog::Empty,
             enquiry: None,
@@ -439,8 +441,8 @@ impl<G: KeyGeneration> Core for ModSmart<G> {
         step
     }
 
-    fn appetite(&self) -> Appetite {
-        if self.may_propose() { Appetite::Eager } else { Appetite::Full }
+    fn appetite(&self) -> ProposalDemand {
+        if self.may_propose() { ProposalDemand::Eager } else { ProposalDemand::Full }
     }
 
     fn epoch(&self) -> Epoch {

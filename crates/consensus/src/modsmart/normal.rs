@@ -7,7 +7,7 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::Epoch;
 
 use super::message::{Body, Proof, Regency, Value};
-use super::notes::{Note, Over};
+use super::notes::{EpochEnd, Note};
 use super::predicates::Choice;
 use super::signatures::sign_accept;
 use super::synchronization::Opening;
@@ -212,7 +212,7 @@ impl<G: KeyGeneration> ModSmart<G> {
         step: &mut OwnStep,
     ) {
         let open = self.reign.opening.is_some_and(|opening| opening.at <= epoch);
-        let over = Over { regency: self.reign.regency, open, decision };
+        let over = EpochEnd { regency: self.reign.regency, open, decision };
         self.note(epoch, &Note::Over(over), step);
     }
 }

@@ -20,7 +20,7 @@ use crate::core::{Record, Topic};
 /// What a note is about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
-pub(super) enum Kind {
+pub(super) enum NoteKind {
     /// WRITE.
     Write = 1,
     /// ACCEPT.
@@ -40,11 +40,11 @@ pub(super) enum Note {
     /// STOPDATA.
     Report(Regency),
     /// The end of the epoch.
-    Over(Over),
+    Over(EpochEnd),
 }
 
 /// How an epoch ended for a member.
-pub(super) struct Over {
+pub(super) struct EpochEnd {
     /// The regency in force.
     pub regency: Regency,
     /// Whether the regency is open for the next epoch (SYN-7).
@@ -62,7 +62,7 @@ pub(super) struct Remembered {
     pub values: BTreeMap<Digest, Value>,
     /// The highest regency that the member knew of.
     pub regency: Regency,
-    pub over: Option<Over>,
+    pub over: Option<EpochEnd>,
 }
 
 fn write_value(writer: &mut Writer, value: Option<&Value>) {
@@ -79,10 +79,10 @@ fn read_value(reader: &mut Reader<'_>) -> Result<Option<Value>, CodecError> {
 impl Note {
     fn key(&self, epoch: Epoch) -> Vec<u8> {
         let (kind, regency) = match self {
-            Self::Write(regency, ..) => (Kind::Write, *regency),
-            Self::Accept(regency, _) => (Kind::Accept, *regency),
-            Self::Report(regency) => (Kind::Report, *regency),
-            Self::Over(_) => (Kind::Over, Regency(0)),
+            Self::Write(regency, ..) => (NoteKind::Write, *regency),
+            Self::Accept(regency, _) => (NoteKind::Accept, *regency),
+            Self::Report(regency) => (NoteKind::Report, *regency),
+            Self::Over(_) => (NoteKind::Over, Regency(0)),
         };
         let mut key = epoch.0.to_be_bytes().to_vec();
         key.push(kind as u8);
@@ -102,7 +102,7 @@ impl Note {
             }
             Self::Accept(_, hash) => hash.write(&mut writer),
             Self::Report(_) => {}
-            Self::Over(Over { regency, open, decision }) => {
+            Self::Over(EpochEnd { regency, open, decision }) => {
                 regency.write(&mut writer);
                 writer.u8(u8::from(*open));
                 writer.u8(u8::from(decision.is_some()));
@@ -127,7 +127,7 @@ impl Note {
             1 => Self::Write(regency, Digest::read(&mut reader)?, read_value(&mut reader)?),
             2 => Self::Accept(regency, Digest::read(&mut reader)?),
             3 => Self::Report(regency),
-            4 => Self::Over(Over {
+            4 => Self::Over(EpochEnd {
                 regency: Regency::read(&mut reader)?,
                 open: read_bool(&mut reader)?,
                 decision: match read_bool(&mut reader)? {

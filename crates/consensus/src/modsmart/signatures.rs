@@ -83,12 +83,12 @@ pub fn sign_collect(
 }
 
 /// Collects signatures, to check them together.
-struct Check<'a> {
+struct SignatureBatch<'a> {
     view: &'a View,
     claims: Vec<Claim>,
 }
 
-impl Check<'_> {
+impl SignatureBatch<'_> {
     /// Adds a signature; `false` if the signer is not a member.
     fn add(
         &mut self,
@@ -158,7 +158,7 @@ impl Check<'_> {
 
 /// Whether all proofs in a message of `sender` are valid.
 pub(super) fn verify(message: &ModSmartMessage, view: &View, sender: NodeIndex) -> bool {
-    let mut check = Check { view, claims: Vec::new() };
+    let mut check = SignatureBatch { view, claims: Vec::new() };
     let epoch = message.epoch;
     let sound = match &message.body {
         Body::Accept { regency, hash, signature } => {

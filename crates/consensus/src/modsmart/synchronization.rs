@@ -47,7 +47,7 @@ impl Stop {
 
 /// The regency in force, and what leads to the next one.
 #[derive(Default)]
-pub(super) struct Reign {
+pub(super) struct RegencyState {
     pub regency: Regency,
     /// `None` while the members synchronize.
     pub opening: Option<Opening>,

@@ -3,7 +3,7 @@
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::message::NodeId;
-use super::{LogRecord, Output, Raft, Role, Seqno, Turn};
+use super::{LogRecord, Output, Raft, Role, Seqno, StepContext};
 
 impl Raft {
     /// The last entry that a member of a configuration certainly has, as its leader knows it.
@@ -27,7 +27,7 @@ impl Raft {
 
     /// RAFT-15: a leader commits what a quorum of every active configuration has, at a signature of
     /// its own view.
-    pub(super) fn update_commit(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn update_commit(&mut self, turn: &mut StepContext<'_>) {
         let Some(idx) = self.log.highest_committable(self.agreed()) else { return };
         if self.log.term(idx) == self.view || mutated(Mutant::RaftOldViewCounted) {
             self.commit(turn, idx);
@@ -36,7 +36,7 @@ impl Raft {
 
     /// RAFT-16: a follower commits the last signature that its leader has committed and that
     /// `bound`, the end of what the leader's message verified, covers.
-    pub(super) fn commit_if_possible(&mut self, turn: &mut Turn<'_>, bound: Seqno) {
+    pub(super) fn commit_if_possible(&mut self, turn: &mut StepContext<'_>, bound: Seqno) {
         if bound > self.log.commit_idx
             && self.log.term(bound) <= self.view
             && let Some(idx) = self.log.highest_committable(bound)
@@ -46,7 +46,7 @@ impl Raft {
     }
 
     /// RAFT-17: everything up to the signature at `idx` is committed.
-    pub(super) fn commit(&mut self, turn: &mut Turn<'_>, idx: Seqno) {
+    pub(super) fn commit(&mut self, turn: &mut StepContext<'_>, idx: Seqno) {
         if idx <= self.log.commit_idx {
             return;
         }
@@ -77,7 +77,7 @@ impl Raft {
     }
 
     /// RAFT-18: cuts the log after `idx`. Nothing committed is ever cut.
-    pub(super) fn rollback(&mut self, turn: &mut Turn<'_>, idx: Seqno) {
+    pub(super) fn rollback(&mut self, turn: &mut StepContext<'_>, idx: Seqno) {
         if idx < self.log.commit_idx {
             turn.trace("RAFT-18", || format!("refuses to roll back to {idx}"));
             return;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::message::NodeId;
 use super::retirement::Phase;
-use super::{Raft, Role, Seqno, Turn};
+use super::{Raft, Role, Seqno, StepContext};
 use crate::core::Time;
 
 /// A set of nodes whose quorum counts.
@@ -51,7 +51,7 @@ impl Raft {
     /// RAFT-20: a configuration enters the log at `idx`.
     pub(super) fn add_configuration(
         &mut self,
-        turn: &mut Turn<'_>,
+        turn: &mut StepContext<'_>,
         idx: Seqno,
         nodes: &BTreeSet<NodeId>,
     ) {
@@ -70,7 +70,7 @@ impl Raft {
 
     /// RAFT-21: members of active configurations become peers. A leader sends them a message at
     /// once.
-    pub(super) fn add_missing_peers(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn add_missing_peers(&mut self, turn: &mut StepContext<'_>) {
         let mut wanted = self.others();
         wanted.extend(self.learners.iter().copied());
         for node in wanted {
@@ -87,7 +87,7 @@ impl Raft {
     }
 
     /// RAFT-22: configurations older than the last committed one are over.
-    pub(super) fn drop_superseded_configurations(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn drop_superseded_configurations(&mut self, turn: &mut StepContext<'_>) {
         let commit_idx = self.log.commit_idx;
         let newer = self.configurations.iter().skip(1).take_while(|c| c.idx <= commit_idx);
         let superseded = newer.count();
@@ -100,7 +100,7 @@ impl Raft {
     }
 
     /// RAFT-23: exactly these nodes are learners.
-    pub(super) fn set_learners(&mut self, turn: &mut Turn<'_>, nodes: BTreeSet<NodeId>) {
+    pub(super) fn set_learners(&mut self, turn: &mut StepContext<'_>, nodes: BTreeSet<NodeId>) {
         let me = self.config.me;
         let members = self.others();
         let gone: Vec<_> = self.learners.difference(&nodes).copied().collect();
@@ -120,7 +120,7 @@ impl Raft {
     }
 
     /// RAFT-11: a node that finds itself in the newest configuration, signed, may run for election.
-    pub(super) fn start_ticking_if_member(&mut self, turn: &Turn<'_>) {
+    pub(super) fn start_ticking_if_member(&mut self, turn: &StepContext<'_>) {
         let newest = self.configurations.last();
         if !self.ticking && newest.is_some_and(|c| c.nodes.contains(&self.config.me)) {
             self.ticking = true;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::message::{NodeId, RaftMessage, VoteRequest, VoteResponse};
-use super::{Output, Raft, Role, Seqno, Turn, View};
+use super::{Output, Raft, Role, Seqno, StepContext, View};
 use crate::limits::MAX_RAFT_VIEW;
 
 /// Votes of one active configuration.
@@ -21,7 +21,7 @@ pub(super) struct Tally {
 
 impl Raft {
     /// RAFT-1: time has passed for a node that does not lead.
-    pub(super) fn tick_follower(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn tick_follower(&mut self, turn: &mut StepContext<'_>) {
         let elapsed = self.timer.elapsed(turn.now());
         if !self.ticking || self.is_gone() || elapsed < self.config.election_timeout_ms {
             return;
@@ -38,7 +38,7 @@ impl Raft {
     }
 
     /// RAFT-2: asks for pre-votes.
-    fn become_pre_vote_candidate(&mut self, turn: &mut Turn<'_>) {
+    fn become_pre_vote_candidate(&mut self, turn: &mut StepContext<'_>) {
         if self.configurations.is_empty() {
             return;
         }
@@ -55,7 +55,7 @@ impl Raft {
     }
 
     /// RAFT-3: runs for election in the next view.
-    fn become_candidate(&mut self, turn: &mut Turn<'_>) {
+    fn become_candidate(&mut self, turn: &mut StepContext<'_>) {
         if self.configurations.is_empty() || self.view >= MAX_RAFT_VIEW {
             return;
         }
@@ -91,7 +91,7 @@ impl Raft {
 
     /// RAFT-4: a vote counts in every active configuration that has the voter; all must have a
     /// quorum.
-    fn count_vote(&mut self, turn: &mut Turn<'_>, from: NodeId) {
+    fn count_vote(&mut self, turn: &mut StepContext<'_>, from: NodeId) {
         for configuration in self.configurations.iter().filter(|c| c.nodes.contains(&from)) {
             let tally = self.tallies.iter_mut().find(|t| t.idx == configuration.idx);
             tally.map(|t| t.votes.insert(from));
@@ -111,7 +111,7 @@ impl Raft {
     }
 
     /// RAFT-5: leads its view.
-    pub(super) fn become_leader(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn become_leader(&mut self, turn: &mut StepContext<'_>) {
         if self.is_gone() {
             return;
         }
@@ -143,7 +143,7 @@ impl Raft {
     }
 
     /// RAFT-6: follows, in the same view. Nothing is rolled back and the vote is kept.
-    pub(super) fn become_follower(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn become_follower(&mut self, turn: &mut StepContext<'_>) {
         self.leader = None;
         self.restart_timer(turn);
         self.reset_acks(turn);
@@ -157,7 +157,7 @@ impl Raft {
     }
 
     /// RAFT-7: hears of view `term`.
-    pub(super) fn become_aware(&mut self, turn: &mut Turn<'_>, term: View) {
+    pub(super) fn become_aware(&mut self, turn: &mut StepContext<'_>, term: View) {
         turn.trace("RAFT-7", || format!("follows in view {term}"));
         if term != self.view {
             self.voted_for = None;
@@ -168,12 +168,12 @@ impl Raft {
         self.is_new_follower = true;
     }
 
-    fn reset_acks(&mut self, turn: &Turn<'_>) {
+    fn reset_acks(&mut self, turn: &StepContext<'_>) {
         let now = turn.now();
         self.peers.values_mut().for_each(|peer| peer.acked_at = now);
     }
 
-    pub(super) fn restart_timer(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn restart_timer(&mut self, turn: &mut StepContext<'_>) {
         let head_start = turn.draw(self.config.jitter_ms);
         self.timer.set(turn.now(), head_start);
     }
@@ -181,7 +181,7 @@ impl Raft {
     /// RAFT-8: a request for a vote (`regular`) or for a pre-vote.
     pub(super) fn on_vote_request(
         &mut self,
-        turn: &mut Turn<'_>,
+        turn: &mut StepContext<'_>,
         from: NodeId,
         request: VoteRequest,
         regular: bool,
@@ -215,7 +215,7 @@ impl Raft {
 
     /// RAFT-8: whether the leader is alive and has written entries that an election of `from` would
     /// discard. A leader that has lost its quorum steps down, so it counts itself as alive.
-    fn defends_leader(&self, turn: &Turn<'_>, from: NodeId, request: VoteRequest) -> bool {
+    fn defends_leader(&self, turn: &StepContext<'_>, from: NodeId, request: VoteRequest) -> bool {
         // The earliest time at which a follower's timer runs out: a dead leader is not defended.
         let recent_ms = self.config.election_timeout_ms / 2;
         let alive = self.role == Some(Role::Leader) || self.timer.age(turn.now()) < recent_ms;
@@ -254,7 +254,7 @@ impl Raft {
     /// RAFT-9: an answer to a vote request.
     pub(super) fn on_vote_response(
         &mut self,
-        turn: &mut Turn<'_>,
+        turn: &mut StepContext<'_>,
         from: NodeId,
         answer: VoteResponse,
         regular: bool,
@@ -275,7 +275,7 @@ impl Raft {
     }
 
     /// RAFT-10: the leader asks to run for election at once.
-    pub(super) fn on_propose_request_vote(&mut self, turn: &mut Turn<'_>, term: View) {
+    pub(super) fn on_propose_request_vote(&mut self, turn: &mut StepContext<'_>, term: View) {
         if !self.is_gone() && self.ticking && term == self.view && !self.is_old() {
             turn.trace("RAFT-10", || "was nominated".into());
             self.become_candidate(turn);

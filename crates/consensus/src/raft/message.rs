@@ -64,7 +64,7 @@ impl fmt::Debug for NodeId {
 
 /// What an entry means to the protocol.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Kind {
+pub enum EntryKind {
     /// Nothing: a transaction of the application.
     Raw,
     /// A signature over everything before it: the only kind that can be committed.
@@ -84,7 +84,7 @@ pub struct Entry {
     /// Its position; the first is 1.
     pub seqno: Seqno,
     /// What it means to the protocol.
-    pub kind: Kind,
+    pub kind: EntryKind,
     /// Its bytes in the ledger: opaque here.
     pub bytes: Arc<[u8]>,
 }
@@ -93,9 +93,9 @@ impl Entry {
     /// Room it takes in a message, at most.
     fn weight(&self) -> usize {
         let nodes = match &self.kind {
-            Kind::Raw | Kind::Signature => 0,
-            Kind::Configuration(nodes) => nodes.len(),
-            Kind::Retired(nodes) => nodes.len(),
+            EntryKind::Raw | EntryKind::Signature => 0,
+            EntryKind::Configuration(nodes) => nodes.len(),
+            EntryKind::Retired(nodes) => nodes.len(),
         };
         self.bytes.len() + nodes * 32 + OVERHEAD
     }
@@ -280,7 +280,7 @@ fn read_nodes(reader: &mut Reader<'_>) -> Result<Vec<NodeId>, CodecError> {
     reader.list("nodes", MAX_RAFT_MEMBERS, |reader| reader.array().map(NodeId))
 }
 
-impl Canonical for Kind {
+impl Canonical for EntryKind {
     const MAX_BYTES: usize = MAX_RAFT_MEMBERS * 32 + OVERHEAD;
 
     fn write(&self, writer: &mut Writer) {
@@ -316,7 +316,7 @@ impl Canonical for Kind {
 }
 
 impl Canonical for Entry {
-    const MAX_BYTES: usize = MAX_RAFT_ENTRY + Kind::MAX_BYTES + OVERHEAD;
+    const MAX_BYTES: usize = MAX_RAFT_ENTRY + EntryKind::MAX_BYTES + OVERHEAD;
 
     fn write(&self, writer: &mut Writer) {
         writer.u64(self.view);
@@ -328,7 +328,7 @@ impl Canonical for Entry {
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let view = read_view(reader)?;
         let seqno = read_seqno(reader)?;
-        let kind = Kind::read(reader)?;
+        let kind = EntryKind::read(reader)?;
         let bytes = Arc::from(reader.bytes("entry", MAX_RAFT_ENTRY)?);
         Ok(Self { view, seqno, kind, bytes })
     }

@@ -10,12 +10,12 @@ fn node() -> impl Strategy<Value = NodeId> {
     any::<[u8; 32]>().prop_map(NodeId)
 }
 
-fn kind() -> impl Strategy<Value = Kind> {
+fn kind() -> impl Strategy<Value = EntryKind> {
     prop_oneof![
-        Just(Kind::Raw),
-        Just(Kind::Signature),
-        btree_set(node(), 0..5).prop_map(Kind::Configuration),
-        vec(node(), 0..5).prop_map(Kind::Retired),
+        Just(EntryKind::Raw),
+        Just(EntryKind::Signature),
+        btree_set(node(), 0..5).prop_map(EntryKind::Configuration),
+        vec(node(), 0..5).prop_map(EntryKind::Retired),
     ]
 }
 
@@ -137,7 +137,7 @@ fn header(prev_idx: Seqno, idx: Seqno) -> AppendEntries {
 }
 
 fn raw(seqno: Seqno, length: usize) -> Entry {
-    Entry { view: 2, seqno, kind: Kind::Raw, bytes: vec![0; length].into() }
+    Entry { view: 2, seqno, kind: EntryKind::Raw, bytes: vec![0; length].into() }
 }
 
 #[test]
@@ -182,12 +182,12 @@ fn an_entry_that_is_too_large_is_refused() {
 #[test]
 fn members_have_one_order_in_a_configuration() {
     let nodes = BTreeSet::from(["a", "b"].map(|name| NodeId::named(name).expect("a name")));
-    let bytes = Kind::Configuration(nodes).to_bytes();
+    let bytes = EntryKind::Configuration(nodes).to_bytes();
     let mut swapped = bytes.clone();
     let (first, second) = swapped[6..].split_at_mut(32);
     first.swap_with_slice(second);
-    assert!(Kind::from_bytes(&bytes).is_ok());
-    assert!(Kind::from_bytes(&swapped).is_err());
+    assert!(EntryKind::from_bytes(&bytes).is_ok());
+    assert!(EntryKind::from_bytes(&swapped).is_err());
 }
 
 #[test]

@@ -175,8 +175,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use self::configuration::{Configuration, Peer};
-pub use self::message::{Entry, Kind, NodeId, RaftMessage};
-pub use self::restart::{Kept, RestartError, Snapshot};
+pub use self::message::{Entry, EntryKind, NodeId, RaftMessage};
+pub use self::restart::{PersistedState, RestartError, Snapshot};
 pub use self::retirement::Phase;
 pub use self::turn::{LogRecord, Output, RaftStep, Refusal};
 
@@ -187,7 +187,7 @@ use self::log::Log;
 use self::reads::Reads;
 use self::replication::Batch;
 use self::retirement::Retirement;
-use self::turn::{Timer, Turn};
+use self::turn::{StepContext, Timer};
 use crate::core::{Env, Time, Verified};
 use crate::limits::{MAX_RAFT_MEMBERS, MAX_RAFT_SEQNO, MAX_RAFT_VIEW};
 
@@ -274,7 +274,7 @@ impl Role {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NewEntry {
     /// What it means to the protocol.
-    pub kind: Kind,
+    pub kind: EntryKind,
     /// Its bytes in the ledger.
     pub bytes: Arc<[u8]>,
     /// Its size, from which the batch size follows: the number of bytes in a node.
@@ -287,9 +287,9 @@ pub struct NewEntry {
 impl NewEntry {
     fn names_too_many(&self) -> bool {
         match &self.kind {
-            Kind::Raw | Kind::Signature => false,
-            Kind::Configuration(nodes) => nodes.is_empty() || nodes.len() > MAX_RAFT_MEMBERS,
-            Kind::Retired(nodes) => nodes.len() > MAX_RAFT_MEMBERS,
+            EntryKind::Raw | EntryKind::Signature => false,
+            EntryKind::Configuration(nodes) => nodes.is_empty() || nodes.len() > MAX_RAFT_MEMBERS,
+            EntryKind::Retired(nodes) => nodes.len() > MAX_RAFT_MEMBERS,
         }
     }
 }
@@ -353,7 +353,7 @@ pub struct Raft {
     timer: Timer,
     ticking: bool,
     resumed: bool,
-    /// [`Kept::missing`].
+    /// [`PersistedState::missing`].
     missing: (View, Seqno),
     /// A recovered node has not begun yet.
     recovers: bool,
@@ -399,7 +399,7 @@ impl Raft {
     /// On a second [`Event::Start`] and on own mistakes; never because of a message.
     pub fn step(&mut self, env: &mut Env, event: Event) -> RaftStep {
         let vote = (self.view, self.voted_for);
-        let mut turn = Turn::new(env, self.config.trace);
+        let mut turn = StepContext::new(env, self.config.trace);
         match event {
             Event::Start { bytes, weight } => self.start(&mut turn, bytes, weight),
             Event::Receive(from, message) => self.receive(&mut turn, from, message.into_inner()),
@@ -425,7 +425,7 @@ impl Raft {
     }
 
     /// RAFT-0: ignores messages that no correct node sends.
-    fn receive(&mut self, turn: &mut Turn<'_>, from: NodeId, message: RaftMessage) {
+    fn receive(&mut self, turn: &mut StepContext<'_>, from: NodeId, message: RaftMessage) {
         if from == self.config.me || !is_possible(&message) {
             turn.trace("RAFT-0", || format!("ignores {message} of {from}"));
             turn.output(Output::Inconsistent("numbers of a message that do not fit"));
@@ -450,7 +450,7 @@ impl Raft {
         }
     }
 
-    fn set_role(&mut self, turn: &mut Turn<'_>, role: Role) {
+    fn set_role(&mut self, turn: &mut StepContext<'_>, role: Role) {
         if self.role == Some(Role::Leader) && role != Role::Leader {
             self.fail_reads(turn);
         }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::{Output, Raft, Refusal, Role, Seqno, Turn};
+use super::{Output, Raft, Refusal, Role, Seqno, StepContext};
 use crate::limits::MAX_RAFT_READS;
 
 /// A read that waits until this node knows that it still led after the read came.
@@ -29,7 +29,7 @@ impl Reads {
 
 impl Raft {
     /// RAFT-40: a read comes. It waits for the round that the next flush begins.
-    pub(super) fn read(&mut self, turn: &mut Turn<'_>, token: u64) {
+    pub(super) fn read(&mut self, turn: &mut StepContext<'_>, token: u64) {
         let fresh = self.log.term(self.log.commit_idx) == self.view;
         let reason = if self.role != Some(Role::Leader) || self.is_gone() {
             Some(Refusal::NotLeader)
@@ -49,7 +49,7 @@ impl Raft {
     }
 
     /// Begins a round if a read waits for one.
-    pub(super) fn begin_read_round(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn begin_read_round(&mut self, turn: &mut StepContext<'_>) {
         let next = self.reads.round + 1;
         if self.reads.waiting.back().is_none_or(|waiting| waiting.round < next) {
             return;
@@ -61,7 +61,7 @@ impl Raft {
     }
 
     /// Answers reads whose round a quorum of every active configuration has confirmed.
-    pub(super) fn confirm_reads(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn confirm_reads(&mut self, turn: &mut StepContext<'_>) {
         while let Some(first) = self.reads.waiting.front().copied() {
             let confirmed = self.confirmed(first.round);
             let quorum =
@@ -75,7 +75,7 @@ impl Raft {
     }
 
     /// This node does not lead any more.
-    pub(super) fn fail_reads(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn fail_reads(&mut self, turn: &mut StepContext<'_>) {
         for waiting in std::mem::take(&mut self.reads.waiting) {
             let reason = Refusal::NotLeader;
             turn.output(Output::ReadRefused { token: waiting.token, reason });

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use quorate_ledger::mutants::{Mutant, mutated};
 
-use super::message::{AppendEntries, AppendEntriesResponse, Entry, Kind, NodeId, RaftMessage};
-use super::{Configuration, LogRecord, NewEntry, Output, Raft, Refusal, Role, Seqno, Turn, View};
+use super::message::{AppendEntries, AppendEntriesResponse, Entry, EntryKind, NodeId, RaftMessage};
+use super::{
+    Configuration, LogRecord, NewEntry, Output, Raft, Refusal, Role, Seqno, StepContext, View,
+};
 use crate::limits::MAX_RAFT_APPEND_ENTRIES;
 
 /// Mean size of a message that the batch size aims at, in bytes. As soon as this much is appended
@@ -39,7 +41,7 @@ impl Batch {
 
 impl Raft {
     /// RAFT-12: time has passed for a leader.
-    pub(super) fn tick_leader(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn tick_leader(&mut self, turn: &mut StepContext<'_>) {
         if self.timer.elapsed(turn.now()) >= self.config.message_timeout_ms {
             self.timer.set(turn.now(), 0);
             self.batch.measure();
@@ -52,7 +54,7 @@ impl Raft {
     }
 
     /// RAFT-13: whether a quorum of every active configuration has answered lately.
-    fn hears_a_quorum(&self, turn: &Turn<'_>) -> bool {
+    fn hears_a_quorum(&self, turn: &StepContext<'_>) -> bool {
         let heard = |node: &NodeId| match self.peers.get(node) {
             Some(peer) if *node != self.config.me => {
                 turn.now().0.saturating_sub(peer.acked_at.0) < self.config.election_timeout_ms
@@ -67,7 +69,7 @@ impl Raft {
     }
 
     /// Sends every peer what follows what it was sent last, or that there is nothing.
-    pub(super) fn send_to_all(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn send_to_all(&mut self, turn: &mut StepContext<'_>) {
         let peers: Vec<_> = self.peers.iter().map(|(node, peer)| (*node, peer.sent + 1)).collect();
         for (node, start) in peers {
             self.send_append_entries(turn, node, start);
@@ -75,7 +77,7 @@ impl Raft {
     }
 
     /// RAFT-27: sends peers the entries that they have not been sent.
-    pub(super) fn flush(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn flush(&mut self, turn: &mut StepContext<'_>) {
         if self.role != Some(Role::Leader) {
             return;
         }
@@ -101,7 +103,12 @@ impl Raft {
 
     /// RAFT-24: sends `to` the log from `start`, in messages of one view each and no more than the
     /// batch size. At least one message is sent.
-    pub(super) fn send_append_entries(&mut self, turn: &mut Turn<'_>, to: NodeId, start: Seqno) {
+    pub(super) fn send_append_entries(
+        &mut self,
+        turn: &mut StepContext<'_>,
+        to: NodeId,
+        start: Seqno,
+    ) {
         let last_idx = self.log.last_idx.min(self.window_end(to).max(start - 1));
         let mut start = start;
         loop {
@@ -170,14 +177,14 @@ impl Raft {
     }
 
     /// RAFT-26: the leader appends an entry.
-    pub(super) fn replicate(&mut self, turn: &mut Turn<'_>, new: NewEntry) {
+    pub(super) fn replicate(&mut self, turn: &mut StepContext<'_>, new: NewEntry) {
         if let Err(refusal) = self.admits(&new) {
             turn.output(Output::Refused(refusal));
             return;
         }
         let (view, seqno) = (self.view, self.log.last_idx + 1);
         self.note_membership(turn, seqno, &new.kind);
-        if new.kind == Kind::Signature {
+        if new.kind == EntryKind::Signature {
             self.note_signature(turn, seqno);
             self.should_sign = false;
         }
@@ -197,7 +204,7 @@ impl Raft {
         }
     }
 
-    fn append(&mut self, turn: &mut Turn<'_>, entry: Entry) {
+    fn append(&mut self, turn: &mut StepContext<'_>, entry: Entry) {
         assert_eq!(entry.seqno, self.log.last_idx + 1, "the log has no gaps");
         self.log.last_idx = entry.seqno;
         if !mutated(Mutant::RaftAckUnwritten) {
@@ -207,18 +214,23 @@ impl Raft {
     }
 
     /// Applies what an entry at `seqno` says about members.
-    pub(super) fn note_membership(&mut self, turn: &mut Turn<'_>, seqno: Seqno, kind: &Kind) {
+    pub(super) fn note_membership(
+        &mut self,
+        turn: &mut StepContext<'_>,
+        seqno: Seqno,
+        kind: &EntryKind,
+    ) {
         match kind {
-            Kind::Raw | Kind::Signature => {}
-            Kind::Configuration(nodes) => self.add_configuration(turn, seqno, nodes),
-            Kind::Retired(nodes) => {
+            EntryKind::Raw | EntryKind::Signature => {}
+            EntryKind::Configuration(nodes) => self.add_configuration(turn, seqno, nodes),
+            EntryKind::Retired(nodes) => {
                 self.retirement.statements.insert(seqno, nodes.clone());
             }
         }
     }
 
     /// A signature enters the log at `seqno`.
-    pub(super) fn note_signature(&mut self, turn: &mut Turn<'_>, seqno: Seqno) {
+    pub(super) fn note_signature(&mut self, turn: &mut StepContext<'_>, seqno: Seqno) {
         self.start_ticking_if_member(turn);
         if self.retirement.sign(seqno) {
             turn.trace("RAFT-31", || format!("its retirement is signed at {seqno}"));
@@ -228,7 +240,7 @@ impl Raft {
 
     fn answer(
         &self,
-        turn: &mut Turn<'_>,
+        turn: &mut StepContext<'_>,
         to: NodeId,
         round: u64,
         (term, last_log_idx, success): (View, Seqno, bool),
@@ -244,14 +256,14 @@ impl Raft {
         turn.send(to, answer);
     }
 
-    fn nack(&self, turn: &mut Turn<'_>, to: NodeId, round: u64) {
+    fn nack(&self, turn: &mut StepContext<'_>, to: NodeId, round: u64) {
         self.answer(turn, to, round, (self.view, self.log.last_idx, false));
     }
 
     /// RAFT-14: the leader's message.
     pub(super) fn on_append_entries(
         &mut self,
-        turn: &mut Turn<'_>,
+        turn: &mut StepContext<'_>,
         from: NodeId,
         message: AppendEntries,
     ) {
@@ -288,7 +300,7 @@ impl Raft {
 
     /// How many entries of the message are in the log already. A conflict is cut away, but once in
     /// a view only: `None` if there is another one.
-    fn skip_known(&mut self, turn: &mut Turn<'_>, message: &AppendEntries) -> Option<usize> {
+    fn skip_known(&mut self, turn: &mut StepContext<'_>, message: &AppendEntries) -> Option<usize> {
         if mutated(Mutant::RaftCutOnFirstAppend) && self.is_new_follower {
             self.rollback(turn, message.prev_idx);
             self.is_new_follower = false;
@@ -309,7 +321,13 @@ impl Raft {
     }
 
     /// Appends the new entries, commits what the message covers, and answers.
-    fn take(&mut self, turn: &mut Turn<'_>, from: NodeId, message: AppendEntries, known: usize) {
+    fn take(
+        &mut self,
+        turn: &mut StepContext<'_>,
+        from: NodeId,
+        message: AppendEntries,
+        known: usize,
+    ) {
         let bound = if mutated(Mutant::RaftCommitBeyondMessage) {
             message.leader_commit_idx
         } else {
@@ -324,7 +342,7 @@ impl Raft {
             let kind = entry.kind.clone();
             self.append(turn, entry);
             self.note_membership(turn, seqno, &kind);
-            if kind == Kind::Signature {
+            if kind == EntryKind::Signature {
                 self.note_signature(turn, seqno);
                 if !self.log.views.update(message.prev_idx + 1, view) {
                     return turn.output(Output::Inconsistent("views that go back"));
@@ -351,7 +369,7 @@ impl Raft {
     /// RAFT-29: a follower's answer.
     pub(super) fn on_append_entries_response(
         &mut self,
-        turn: &mut Turn<'_>,
+        turn: &mut StepContext<'_>,
         from: NodeId,
         answer: AppendEntriesResponse,
     ) {

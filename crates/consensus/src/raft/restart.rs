@@ -5,14 +5,16 @@ use std::collections::BTreeSet;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::log::ViewHistory;
-use super::message::{Kind, NodeId};
-use super::{Config, Configuration, LogRecord, NewEntry, Raft, RaftStep, Role, Seqno, Turn, View};
+use super::message::{EntryKind, NodeId};
+use super::{
+    Config, Configuration, LogRecord, NewEntry, Raft, RaftStep, Role, Seqno, StepContext, View,
+};
 use crate::core::Env;
 use crate::limits::{MAX_RAFT_SEQNO, MAX_RAFT_VIEW};
 
 /// What the records of a node that resumes have made durable.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Kept {
+pub struct PersistedState {
     /// The last vote record: view and vote in it.
     pub view: View,
     /// Who got this node's vote in `view`.
@@ -20,7 +22,7 @@ pub struct Kept {
     /// The snapshot that the log begins after, if it does not begin at 1.
     pub snapshot: Option<Snapshot>,
     /// View and kind of every entry of the log, in order.
-    pub entries: Vec<(View, Kind)>,
+    pub entries: Vec<(View, EntryKind)>,
     /// The highest commit index stored. It may be lower than it was.
     pub commit_idx: Seqno,
     /// View and sequence number of the last committed entry in another copy of the log, if this log
@@ -72,13 +74,18 @@ pub enum RestartError {
 impl Raft {
     /// RAFT-37: the first node of a group. Leads view 2 and appends its own configuration, with
     /// `bytes` as the entry's bytes.
-    pub(super) fn start(&mut self, turn: &mut Turn<'_>, bytes: std::sync::Arc<[u8]>, weight: u64) {
+    pub(super) fn start(
+        &mut self,
+        turn: &mut StepContext<'_>,
+        bytes: std::sync::Arc<[u8]>,
+        weight: u64,
+    ) {
         if !std::mem::take(&mut self.recovers) {
             assert!(self.view == 0 && self.log.last_idx == 0, "only an empty node starts a group");
             self.view = 2;
         }
         self.become_leader(turn);
-        let kind = Kind::Configuration(BTreeSet::from([self.config.me]));
+        let kind = EntryKind::Configuration(BTreeSet::from([self.config.me]));
         self.replicate(turn, NewEntry { kind, bytes, weight, user: false });
     }
 
@@ -91,7 +98,7 @@ impl Raft {
     /// that the recovery began with counts as committed, however low the stored commit index is.
     /// Otherwise this node would wait for the votes of those nodes for ever.
     ///
-    /// If [`Kept::missing`] names an entry, the kept log is an old copy. Until this node has that
+    /// If [`PersistedState::missing`] names an entry, the kept log is an old copy. Until this node has that
     /// entry, it does not run for election, and it votes only for candidates that have it.
     ///
     /// # Errors
@@ -99,9 +106,9 @@ impl Raft {
     pub fn resume(
         config: Config,
         env: &mut Env,
-        kept: Kept,
+        kept: PersistedState,
     ) -> Result<(Self, RaftStep), RestartError> {
-        let mut turn = Turn::new(env, config.trace);
+        let mut turn = StepContext::new(env, config.trace);
         let (commit_idx, recovered_at) = (kept.commit_idx, kept.recovered_at);
         let missing = kept.missing;
         let mut raft = Self::rebuild(config, &mut turn, kept.snapshot, kept.entries, recovered_at)?;
@@ -137,9 +144,9 @@ impl Raft {
     /// configurations before `recovered_at` nothing is left.
     fn rebuild(
         config: Config,
-        turn: &mut Turn<'_>,
+        turn: &mut StepContext<'_>,
         snapshot: Option<Snapshot>,
-        entries: Vec<(View, Kind)>,
+        entries: Vec<(View, EntryKind)>,
         recovered_at: Seqno,
     ) -> Result<Self, RestartError> {
         let mut raft = Self::new(config);
@@ -163,7 +170,7 @@ impl Raft {
                 raft.leave_group();
             }
             raft.note_membership(turn, seqno, &kind);
-            if kind == Kind::Signature {
+            if kind == EntryKind::Signature {
                 raft.note_signature(turn, seqno);
             }
         }
@@ -178,9 +185,9 @@ impl Raft {
     pub fn recover(
         config: Config,
         env: &mut Env,
-        kept: Kept,
+        kept: PersistedState,
     ) -> Result<(Self, RaftStep), RestartError> {
-        let mut turn = Turn::new(env, config.trace);
+        let mut turn = StepContext::new(env, config.trace);
         let mut raft =
             Self::rebuild(config, &mut turn, kept.snapshot, kept.entries, kept.recovered_at)?;
         let mut signed = raft.log.last_committable();
@@ -223,7 +230,7 @@ impl Raft {
         snapshot: Snapshot,
     ) -> Result<(Self, RaftStep), RestartError> {
         let mut raft = Self::new(config);
-        let mut turn = Turn::new(env, raft.config.trace);
+        let mut turn = StepContext::new(env, raft.config.trace);
         let (view, seqno) = (snapshot.view, snapshot.seqno);
         raft.install(&mut turn, snapshot)?;
         raft.view = view;
@@ -240,12 +247,16 @@ impl Raft {
         self.retirement = super::retirement::Retirement::default();
     }
 
-    fn follow_after_restart(&mut self, turn: &mut Turn<'_>) {
+    fn follow_after_restart(&mut self, turn: &mut StepContext<'_>) {
         self.become_follower(turn);
         self.is_new_follower = true;
     }
 
-    fn install(&mut self, turn: &mut Turn<'_>, snapshot: Snapshot) -> Result<(), RestartError> {
+    fn install(
+        &mut self,
+        turn: &mut StepContext<'_>,
+        snapshot: Snapshot,
+    ) -> Result<(), RestartError> {
         if snapshot.seqno > MAX_RAFT_SEQNO || snapshot.view > MAX_RAFT_VIEW {
             return Err(RestartError::Limit);
         }
@@ -261,7 +272,7 @@ impl Raft {
 
     /// Only the wake-up time and the vote of a restart's step are of interest; its outputs repeat
     /// what is known.
-    fn restarted(&mut self, turn: Turn<'_>) -> RaftStep {
+    fn restarted(&mut self, turn: StepContext<'_>) -> RaftStep {
         let trace = turn.into_trace();
         let mut step = RaftStep::new();
         trace.into_iter().for_each(|trace| {

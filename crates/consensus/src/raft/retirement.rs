@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::message::{NodeId, RaftMessage};
-use super::{Output, Raft, Role, Seqno, Turn};
+use super::{Output, Raft, Role, Seqno, StepContext};
 
 /// The phase of a node's retirement. An active node has none.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -44,7 +44,7 @@ pub(super) struct Retirement {
     pub(super) ordered_at: Option<Seqno>,
     /// The first signature after that.
     pub(super) signed_at: Option<Seqno>,
-    /// Statements ([`super::Kind::Retired`]) that are not committed.
+    /// Statements ([`super::EntryKind::Retired`]) that are not committed.
     pub(super) statements: BTreeMap<Seqno, Vec<NodeId>>,
 }
 
@@ -92,7 +92,7 @@ impl Retirement {
 
 impl Raft {
     /// RAFT-33: statements up to the commit index take effect.
-    pub(super) fn apply_retirements(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn apply_retirements(&mut self, turn: &mut StepContext<'_>) {
         let later = self.retirement.statements.split_off(&(self.log.commit_idx + 1));
         let due = std::mem::replace(&mut self.retirement.statements, later);
         for node in due.into_values().flatten() {
@@ -115,7 +115,7 @@ impl Raft {
 
     /// RAFT-34: this node has gone for good; if it leads, it hands over first. Repeated statements
     /// have no effect.
-    fn retire_for_good(&mut self, turn: &mut Turn<'_>) {
+    fn retire_for_good(&mut self, turn: &mut StepContext<'_>) {
         if self.is_gone() {
             return;
         }
@@ -137,7 +137,7 @@ impl Raft {
     }
 
     /// RAFT-35: asks the best peer to run for election at once.
-    pub(super) fn nominate_successor(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn nominate_successor(&mut self, turn: &mut StepContext<'_>) {
         let may_lead =
             |node: &NodeId| !self.learners.contains(node) || self.last_configuration_of(*node) > 0;
         let members = self.peers.iter().filter(|(node, _)| may_lead(node));

@@ -52,7 +52,7 @@ pub enum Output {
         view: View,
     },
     /// A leader should look for nodes whose retirement is committed and append
-    /// [`super::Kind::Retired`] for them.
+    /// [`super::EntryKind::Retired`] for them.
     CleanUp,
     /// A learner has everything that is committed: it can be made a member.
     CaughtUp(NodeId),
@@ -134,14 +134,14 @@ impl Timer {
 
 /// The handling of one event: its environment, and the step that grows.
 #[derive(Debug)]
-pub(super) struct Turn<'a> {
+pub(super) struct StepContext<'a> {
     env: &'a mut Env,
     step: RaftStep,
     trace: bool,
     traces: Vec<Trace>,
 }
 
-impl<'a> Turn<'a> {
+impl<'a> StepContext<'a> {
     pub(super) fn new(env: &'a mut Env, trace: bool) -> Self {
         Self { env, step: RaftStep::new(), trace, traces: Vec::new() }
     }

@@ -6,7 +6,7 @@ use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{Step, Target, Topic};
 use quorate_consensus::honeybadger::message::{AgreementMessage, Values};
 use quorate_consensus::honeybadger::parts::{
-    Agreement, Coin, ESTIMATE, Kind, Notes, Reading, Seat, Vote,
+    Agreement, Coin, ESTIMATE, Notes, ParsedNote, SlotContext, Vote, VoteKind,
 };
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
@@ -17,7 +17,7 @@ use quorate_testbed::network::Flight;
 use rand::RngExt;
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum Source {
+enum CoinKind {
     Threshold,
     Public,
 }
@@ -26,8 +26,8 @@ fn notes() -> Notes {
     Notes::new(Topic::Vote, b"test", [1; 8])
 }
 
-struct Table {
-    source: Source,
+struct AgreementHarness {
+    source: CoinKind,
     /// Makes the coins of each seed different.
     name: u64,
     cluster: Cluster<Agreement<KeyedKeys>, AgreementMessage, bool>,
@@ -41,10 +41,10 @@ struct Table {
     shares: usize,
 }
 
-quorate_testbed::deref_to!(Table, cluster: Cluster<Agreement<KeyedKeys>, AgreementMessage, bool>);
+quorate_testbed::deref_to!(AgreementHarness, cluster: Cluster<Agreement<KeyedKeys>, AgreementMessage, bool>);
 
-impl Table {
-    fn new(n: usize, seed: u64, source: Source) -> Self {
+impl AgreementHarness {
+    fn new(n: usize, seed: u64, source: CoinKind) -> Self {
         let mut table = Self {
             source,
             name: seed,
@@ -68,13 +68,13 @@ impl Table {
         let votes = self.votes(me);
         let proposer = NodeIndex(0);
         let coin = match self.source {
-            Source::Threshold => {
+            CoinKind::Threshold => {
                 let keys = KeyedKeys::committee(committee.size()).swap_remove(me.get());
                 Coin::Threshold { keys, name: self.name.to_be_bytes().to_vec() }
             }
-            Source::Public => Coin::Public { seed: Digest([7; 32]), proposer },
+            CoinKind::Public => Coin::Public { seed: Digest([7; 32]), proposer },
         };
-        let seat = Seat { committee, me, proposer, notes };
+        let seat = SlotContext { committee, me, proposer, notes };
         let sent = self.open(me, |_, _| Agreement::open(seat, coin, &votes));
         self.audit(me, &sent);
     }
@@ -83,8 +83,8 @@ impl Table {
     fn votes(&self, me: NodeIndex) -> Vec<Vote> {
         let stored = self.members[me.get()].disk.notes();
         let read = |(key, bytes): &Note| match notes().read(key, bytes) {
-            Reading::Vote(vote) => Some(vote),
-            Reading::Stale | Reading::Foreign => None,
+            ParsedNote::Vote(vote) => Some(vote),
+            ParsedNote::Stale | ParsedNote::Foreign => None,
         };
         stored.iter().filter_map(read).collect()
     }
@@ -94,7 +94,7 @@ impl Table {
         for me in self.everybody() {
             let mut rounds = BTreeSet::new();
             for vote in self.votes(me) {
-                let bval = matches!(vote.kind, Kind::BValFalse | Kind::BValTrue);
+                let bval = matches!(vote.kind, VoteKind::BValFalse | VoteKind::BValTrue);
                 if bval && vote.payload == [ESTIMATE] {
                     assert!(rounds.insert(vote.round), "{me} has two estimates");
                 }
@@ -221,7 +221,7 @@ impl Table {
     }
 }
 
-fn mixed(table: &mut Table) {
+fn mixed(table: &mut AgreementHarness) {
     for me in table.everybody() {
         let value = table.network.rng.random_bool(0.5);
         table.input(me, value);
@@ -230,11 +230,11 @@ fn mixed(table: &mut Table) {
 
 #[test]
 fn one_input_of_all_is_the_decision() {
-    for source in [Source::Threshold, Source::Public] {
+    for source in [CoinKind::Threshold, CoinKind::Public] {
         for n in [1, 2, 3, 4, 7, 10] {
             for value in [false, true] {
                 for seed in 0..20 {
-                    let mut table = Table::new(n, seed, source);
+                    let mut table = AgreementHarness::new(n, seed, source);
                     for me in table.everybody() {
                         table.input(me, value);
                     }
@@ -249,10 +249,10 @@ fn one_input_of_all_is_the_decision() {
 #[test]
 fn mixed_inputs_end_in_any_order() {
     let mut late = 0;
-    for source in [Source::Threshold, Source::Public] {
+    for source in [CoinKind::Threshold, CoinKind::Public] {
         for (n, seeds) in [(2, 60), (3, 60), (4, 400), (7, 80), (10, 25)] {
             for seed in 0..seeds {
-                let mut table = Table::new(n, seed, source);
+                let mut table = AgreementHarness::new(n, seed, source);
                 mixed(&mut table);
                 table.run();
                 late += usize::from(table.last_round >= 2);
@@ -267,7 +267,7 @@ fn liars_cannot_split_it() {
     let mut late = 0;
     for (n, seeds) in [(4, 400), (7, 100), (10, 20)] {
         for seed in 0..seeds {
-            let mut table = Table::new(n, seed, Source::Threshold);
+            let mut table = AgreementHarness::new(n, seed, CoinKind::Threshold);
             for i in 0..Committee::new(n).faulty() {
                 let who = NodeIndex(((seed as usize + i) % n) as u16);
                 table.traitors.insert(
@@ -310,7 +310,7 @@ fn liars_cannot_split_it() {
 fn crashes_change_no_decision() {
     for (n, seeds) in [(1, 10), (2, 60), (4, 300), (7, 60)] {
         for seed in 0..seeds {
-            let mut table = Table::new(n, seed, Source::Threshold);
+            let mut table = AgreementHarness::new(n, seed, CoinKind::Threshold);
             mixed(&mut table);
             for _ in 0..4 {
                 for _ in 0..table.network.rng.random_range(0..20 * n) {
@@ -332,7 +332,7 @@ fn crashes_change_no_decision() {
 /// A member without an input learns the decision from f + 1 TERM, and f are not enough.
 #[test]
 fn term_of_one_correct_member_decides() {
-    let mut table = Table::new(4, 0, Source::Threshold);
+    let mut table = AgreementHarness::new(4, 0, CoinKind::Threshold);
     let term = AgreementMessage::Term { value: false, from: 5 };
     let me = NodeIndex(0);
     let mut hear = |from| {
@@ -366,7 +366,7 @@ fn a_second_vote_is_evidence() {
         ),
     ];
     for (first, second) in pairs {
-        let mut table = Table::new(4, 0, Source::Threshold);
+        let mut table = AgreementHarness::new(4, 0, CoinKind::Threshold);
         for (message, accused) in [(&first, 0), (&first, 0), (&second, 1)] {
             table.hear(NodeIndex(0), NodeIndex(1), message.clone());
             assert_eq!(table.evidence.len(), accused, "{message:?}");
@@ -377,7 +377,7 @@ fn a_second_vote_is_evidence() {
 /// Rounds too far ahead are not kept.
 #[test]
 fn far_rounds_cost_nothing() {
-    let mut table = Table::new(4, 0, Source::Threshold);
+    let mut table = AgreementHarness::new(4, 0, CoinKind::Threshold);
     for round in [9, 10, 1 << 40, u64::MAX] {
         let agreement = table.members[0].core.as_mut().unwrap();
         for message in [
@@ -396,7 +396,7 @@ fn far_rounds_cost_nothing() {
 fn laggards_get_the_coin() {
     let mut served = 0;
     for seed in 0..400 {
-        let mut table = Table::new(4, seed, Source::Threshold);
+        let mut table = AgreementHarness::new(4, seed, CoinKind::Threshold);
         mixed(&mut table);
         let coin = |Flight { message: m, .. }: &Flight<NodeIndex, AgreementMessage>| {
             matches!(m, AgreementMessage::Coin { .. })
@@ -414,7 +414,7 @@ fn laggards_get_the_coin() {
 /// Saying everything again goes to the one that asked.
 #[test]
 fn repeats_go_to_one() {
-    let mut table = Table::new(4, 1, Source::Threshold);
+    let mut table = AgreementHarness::new(4, 1, CoinKind::Threshold);
     mixed(&mut table);
     table.run();
     let sent = table.repeat(NodeIndex(2), NodeIndex(1));
@@ -427,7 +427,7 @@ fn repeats_go_to_one() {
 #[test]
 fn who_has_passed_a_round_still_relays_in_it() {
     for restarts in [false, true] {
-        let mut table = Table::new(4, 1, Source::Public);
+        let mut table = AgreementHarness::new(4, 1, CoinKind::Public);
         let [a, b, c, traitor] = [0, 1, 2, 3].map(NodeIndex);
         table.silence(traitor);
         table.network.duplication = 0;
@@ -452,7 +452,7 @@ fn who_has_passed_a_round_still_relays_in_it() {
             (c, a, conf.clone()),
             (traitor, a, conf),
         ];
-        let find = |table: &Table, from, to, message: &AgreementMessage| {
+        let find = |table: &AgreementHarness, from, to, message: &AgreementMessage| {
             table
                 .network
                 .flying

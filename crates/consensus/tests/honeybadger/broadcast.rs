@@ -6,7 +6,7 @@ use quorate_consensus::committee::Committee;
 use quorate_consensus::core::Topic;
 use quorate_consensus::evidence::Fault;
 use quorate_consensus::honeybadger::message::{BroadcastMessage, Fragment};
-use quorate_consensus::honeybadger::parts::{Broadcast, Delivery, Notes, Seat};
+use quorate_consensus::honeybadger::parts::{Broadcast, Delivery, Notes, SlotContext};
 use quorate_consensus::honeybadger::shards;
 use quorate_consensus::limits::MAX_PROPOSAL;
 use quorate_crypto::threshold::NodeIndex;
@@ -16,18 +16,18 @@ use rand::RngExt;
 
 const PROPOSER: NodeIndex = NodeIndex(0);
 
-struct Table {
+struct BroadcastHarness {
     cluster: Cluster<Broadcast, BroadcastMessage, Delivery>,
 }
 
-quorate_testbed::deref_to!(Table, cluster: Cluster<Broadcast, BroadcastMessage, Delivery>);
+quorate_testbed::deref_to!(BroadcastHarness, cluster: Cluster<Broadcast, BroadcastMessage, Delivery>);
 
-impl Table {
+impl BroadcastHarness {
     fn new(n: usize, seed: u64) -> Self {
         let mut cluster = Cluster::asynchronous(n, seed, Topic::Vote);
         for me in cluster.everybody() {
             let notes = Notes::new(Topic::Vote, b"test", [1; 8]);
-            let seat = Seat { committee: cluster.committee, me, proposer: PROPOSER, notes };
+            let seat = SlotContext { committee: cluster.committee, me, proposer: PROPOSER, notes };
             let (broadcast, step) = Broadcast::open(seat, &[]);
             assert!(step.is_empty());
             cluster.open(me, |_, _| (broadcast, step));
@@ -59,7 +59,7 @@ fn all_deliver_what_was_proposed() {
     for n in [1, 2, 3, 4, 5, 6, 7, 10, 13] {
         for length in [0, 1, 2, 5, 1_000, 65_537] {
             for seed in 0..5 {
-                let mut table = Table::new(n, seed);
+                let mut table = BroadcastHarness::new(n, seed);
                 table.propose(&vec![n as u8; length]);
                 table.run();
                 for member in &table.members {
@@ -73,13 +73,13 @@ fn all_deliver_what_was_proposed() {
 
 #[test]
 fn the_largest_proposal_fits() {
-    let mut table = Table::new(4, 0);
+    let mut table = BroadcastHarness::new(4, 0);
     table.propose(&vec![4; MAX_PROPOSAL]);
     table.run();
     assert!(table.members.iter().all(|member| member.outputs == [value(4, MAX_PROPOSAL)]));
     // A byte more is nobody's proposal: its shards are refused.
     let fragments = shards::split(Committee::new(4), &vec![4; MAX_PROPOSAL + 8]);
-    let mut table = Table::new(4, 0);
+    let mut table = BroadcastHarness::new(4, 0);
     table.hear(1, 0, BroadcastMessage::Init(fragments[1].clone()));
     assert_eq!(table.evidence[0].1.fault, Fault::BadShard);
 }
@@ -90,7 +90,7 @@ fn either_all_deliver_or_nobody() {
     let (mut some, mut none) = (0, 0);
     for n in [4, 7, 10] {
         for seed in 0..200 {
-            let mut table = Table::new(n, seed);
+            let mut table = BroadcastHarness::new(n, seed);
             let committee = table.committee;
             let first = shards::split(committee, b"first");
             let second = shards::split(committee, b"the second one");
@@ -126,7 +126,7 @@ fn fragments() -> Vec<Fragment> {
     shards::split(Committee::new(4), b"a proposal of some length")
 }
 
-fn ready_said(table: &Table) -> bool {
+fn ready_said(table: &BroadcastHarness) -> bool {
     let ready = |Flight { message: m, .. }: &Flight<NodeIndex, BroadcastMessage>| {
         matches!(m, BroadcastMessage::Ready(_))
     };
@@ -135,7 +135,7 @@ fn ready_said(table: &Table) -> bool {
 
 #[test]
 fn ready_needs_n_minus_f_echo() {
-    let mut table = Table::new(4, 0);
+    let mut table = BroadcastHarness::new(4, 0);
     let fragments = fragments();
     table.hear(1, 2, BroadcastMessage::Echo(fragments[2].clone()));
     table.hear(1, 2, BroadcastMessage::Echo(fragments[2].clone()));
@@ -152,7 +152,7 @@ fn ready_needs_n_minus_f_echo() {
 
 #[test]
 fn ready_of_one_correct_member_is_amplified() {
-    let mut table = Table::new(4, 0);
+    let mut table = BroadcastHarness::new(4, 0);
     let root = fragments()[0].root;
     table.hear(1, 2, BroadcastMessage::Ready(root));
     table.hear(1, 2, BroadcastMessage::Ready(root));
@@ -181,7 +181,7 @@ fn a_shard_counts_only_at_its_senders_position() {
         ),
     ];
     for (from, message, fault) in cases {
-        let mut table = Table::new(4, 0);
+        let mut table = BroadcastHarness::new(4, 0);
         table.hear(1, from, message);
         assert_eq!(table.evidence[0].1.fault, fault);
         assert_eq!(table.evidence[0].1.member, NodeIndex(from));
@@ -197,7 +197,7 @@ fn a_second_vote_is_evidence() {
         (BroadcastMessage::Ready(first[0].root), BroadcastMessage::Ready(second[0].root)),
     ];
     for (one, other) in pairs {
-        let mut table = Table::new(4, 0);
+        let mut table = BroadcastHarness::new(4, 0);
         table.hear(1, 2, one.clone());
         table.hear(1, 2, one);
         assert_eq!(table.evidence, []);
@@ -209,7 +209,7 @@ fn a_second_vote_is_evidence() {
 #[test]
 #[should_panic(expected = "proposes once")]
 fn a_second_proposal_is_our_own_mistake() {
-    let mut table = Table::new(4, 0);
+    let mut table = BroadcastHarness::new(4, 0);
     table.propose(b"one");
     table.propose(b"two");
 }

@@ -1,6 +1,6 @@
 //! Whole epochs with correct and silent members, and the rhythm.
 
-use quorate_consensus::core::{Appetite, Core, Event, Record, Time};
+use quorate_consensus::core::{Core, Event, ProposalDemand, Record, Time};
 use quorate_consensus::honeybadger::HoneyBadger;
 use quorate_consensus::honeybadger::message::{EpochMessage, HoneyBadgerMessage};
 use quorate_consensus::limits::{MAX_CLEAR, PAST_EPOCHS};
@@ -64,7 +64,7 @@ fn a_single_member_decides_in_one_step() {
             (decision.epoch, &decision.batches[&me]),
             (Epoch(epoch), &vec![epoch as u8; 40])
         );
-        assert_eq!(net.core(NodeIndex(0)).appetite(), Appetite::Ready);
+        assert_eq!(net.core(NodeIndex(0)).appetite(), ProposalDemand::Ready);
     }
 }
 
@@ -96,7 +96,7 @@ fn others_make_hungry() {
     let mut net = Net::of(4, 2, 0);
     net.network.order = Order::Fifo;
     let appetite = |net: &Net| net.members[3].core.as_ref().map(HoneyBadger::appetite);
-    assert_eq!(appetite(&net), Some(Appetite::Ready));
+    assert_eq!(appetite(&net), Some(ProposalDemand::Ready));
     net.propose(NodeIndex(0));
     net.network.flying.retain(|Flight { from, .. }| *from == NodeIndex(0));
     net.network.duplication = 0;
@@ -104,15 +104,15 @@ fn others_make_hungry() {
     assert_eq!(to, NodeIndex(3));
     net.network.flying.drain(..2);
     assert!(net.deliver());
-    assert_eq!(appetite(&net), Some(Appetite::Ready), "one member may be a traitor");
+    assert_eq!(appetite(&net), Some(ProposalDemand::Ready), "one member may be a traitor");
     net.propose(NodeIndex(1));
     net.network
         .flying
         .retain(|Flight { from, to, .. }| *from == NodeIndex(1) && *to == NodeIndex(3));
     while net.deliver() {}
-    assert_eq!(appetite(&net), Some(Appetite::Hungry));
+    assert_eq!(appetite(&net), Some(ProposalDemand::Hungry));
     net.propose(NodeIndex(3));
-    assert_eq!(appetite(&net), Some(Appetite::Full));
+    assert_eq!(appetite(&net), Some(ProposalDemand::Full));
 }
 
 #[test]

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_consensus::core::{Appetite, Core, Decision, Event, Setup, Target, Topic, Verified};
+use quorate_consensus::core::{
+    Core, Decision, Event, ProposalDemand, Setup, Target, Topic, Verified,
+};
 use quorate_consensus::evidence::Fault;
 use quorate_consensus::honeybadger::HoneyBadger;
 use quorate_consensus::honeybadger::message::{
@@ -134,7 +136,7 @@ impl<G: KeyGeneration<Keys: Threshold>> Net<G> {
     pub fn propose(&mut self, me: NodeIndex) {
         let Some(core) = &self.members[me.get()].core else { return };
         let epoch = core.epoch();
-        if core.appetite() == Appetite::Full || epoch.0 >= START.0 + self.epochs {
+        if core.appetite() == ProposalDemand::Full || epoch.0 >= START.0 + self.epochs {
             return;
         }
         let length = match self.network.rng.random_range(0..4_u8) {

@@ -17,17 +17,17 @@ use rand::RngExt;
 const INSTANCE: Digest = Digest([4; 32]);
 const PREFIX: &[u8] = b"change/7/";
 
-struct Table {
+struct ProofHarness {
     cluster: Cluster<ProofAgreement, ProofMessage, ProofOutcome>,
 }
 
-quorate_testbed::deref_to!(Table, cluster: Cluster<ProofAgreement, ProofMessage, ProofOutcome>);
+quorate_testbed::deref_to!(ProofHarness, cluster: Cluster<ProofAgreement, ProofMessage, ProofOutcome>);
 
 fn proof(me: NodeIndex) -> Vec<u8> {
     vec![me.0 as u8 + 1; 700]
 }
 
-impl Table {
+impl ProofHarness {
     fn new(n: usize, seed: u64) -> Self {
         let mut table = Self { cluster: Cluster::asynchronous(n, seed, Topic::Change) };
         for me in table.everybody() {
@@ -80,7 +80,7 @@ fn all(n: usize) -> ProofOutcome {
 fn all_proofs_are_agreed_on() {
     for n in [1, 2, 3, 4, 5, 7, 10] {
         for seed in 0..30 {
-            let mut table = Table::new(n, seed);
+            let mut table = ProofHarness::new(n, seed);
             for me in table.everybody() {
                 table.propose(me);
             }
@@ -93,7 +93,7 @@ fn all_proofs_are_agreed_on() {
 /// Unlike an epoch, n - f proofs are not enough: without the tick nothing is given up.
 #[test]
 fn a_late_proof_is_waited_for() {
-    let mut table = Table::new(4, 8);
+    let mut table = ProofHarness::new(4, 8);
     for me in table.everybody().into_iter().skip(1) {
         table.propose(me);
     }
@@ -108,7 +108,7 @@ fn a_late_proof_is_waited_for() {
 fn a_silent_participant_is_missing_after_the_tick() {
     for n in [4, 7] {
         for seed in 0..40 {
-            let mut table = Table::new(n, seed);
+            let mut table = ProofHarness::new(n, seed);
             let silent = NodeIndex((seed as usize % n) as u16);
             table.silence(silent);
             for me in table.everybody() {
@@ -130,7 +130,7 @@ fn a_silent_participant_is_missing_after_the_tick() {
 fn early_ticks_and_liars_split_nobody() {
     let (mut complete, mut missing) = (0, 0);
     for seed in 0..300 {
-        let mut table = Table::new(4, seed);
+        let mut table = ProofHarness::new(4, seed);
         let liar = NodeIndex((seed % 4) as u16);
         if seed % 3 == 0 {
             table.traitors.insert(
@@ -185,7 +185,7 @@ fn early_ticks_and_liars_split_nobody() {
 
 #[test]
 fn a_proof_that_is_no_value_is_missing() {
-    let mut table = Table::new(4, 0);
+    let mut table = ProofHarness::new(4, 0);
     let liar = NodeIndex(2);
     let tree = {
         let shard = |i: u8| vec![i; 10];
@@ -224,7 +224,7 @@ fn a_proof_that_is_no_value_is_missing() {
 fn restarts_change_nothing() {
     for n in [1, 2, 4] {
         for seed in 0..80 {
-            let mut table = Table::new(n, seed);
+            let mut table = ProofHarness::new(n, seed);
             for round in 0..4 {
                 for me in table.everybody() {
                     table.propose(me);
@@ -258,7 +258,7 @@ fn restarts_change_nothing() {
 /// The next attempt is another instance: what was said in the last one neither binds nor disturbs.
 #[test]
 fn attempts_are_separate() {
-    let mut table = Table::new(4, 2);
+    let mut table = ProofHarness::new(4, 2);
     for me in table.everybody() {
         table.propose(me);
     }

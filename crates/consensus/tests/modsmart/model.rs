@@ -71,7 +71,7 @@ enum Mistake {
 }
 
 /// What is explored.
-struct Table {
+struct LeaderChangeModel {
     /// Thresholds. A committee of two has the quorum of `f + 1` for four members.
     committee: Committee,
     mistake: Option<Mistake>,
@@ -93,7 +93,7 @@ fn hash(value: bool) -> Digest {
     Digest([bit(value); 32])
 }
 
-impl Table {
+impl LeaderChangeModel {
     fn new(regencies: usize, epochs: usize) -> Self {
         assert!(regencies <= REGENCIES && epochs <= EPOCHS, "the state has room for it");
         Self {
@@ -270,7 +270,7 @@ struct Findings {
     seen: Vec<&'static str>,
 }
 
-impl Model for Table {
+impl Model for LeaderChangeModel {
     type State = State;
     type Action = Action;
 
@@ -325,7 +325,7 @@ impl Model for Table {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        fn after(table: &Table, state: &State, again: bool) -> bool {
+        fn after(table: &LeaderChangeModel, state: &State, again: bool) -> bool {
             let decides = |at: usize, value| {
                 let accepted = state.iter().filter(|member| member.votes[0][at].accepted(value));
                 accepted.count() >= table.needed()
@@ -346,14 +346,14 @@ impl Model for Table {
     }
 }
 
-fn holds(name: &str, table: Table) {
+fn holds(name: &str, table: LeaderChangeModel) {
     let Findings { states, violated, seen } = table.explore(HasDiscoveries::AnyFailures);
     eprintln!("{name}: {states} states");
     assert!(violated.is_empty(), "{}", violated.join("\n"));
     assert_eq!(seen, SIGHTS, "the model is no good if nothing happens in it");
 }
 
-fn breaks_agreement(name: &str, table: Table) {
+fn breaks_agreement(name: &str, table: LeaderChangeModel) {
     let findings = table.explore(HasDiscoveries::AllOf([RULES[0]].into()));
     eprintln!("{name}: seen after {} states", findings.states);
     let found = findings.violated.iter().any(|violated| violated.starts_with(RULES[0]));
@@ -362,12 +362,12 @@ fn breaks_agreement(name: &str, table: Table) {
 
 #[test]
 fn no_schedule_of_two_changes_decides_two_values() {
-    holds("three regencies", Table::new(3, 1));
+    holds("three regencies", LeaderChangeModel::new(3, 1));
 }
 
 #[test]
 fn no_schedule_over_two_epochs_decides_two_values() {
-    holds("two epochs", Table::new(2, 2));
+    holds("two epochs", LeaderChangeModel::new(2, 2));
 }
 
 /// Run with `cargo test --release --workspace --test protocols modsmart -- --ignored --nocapture`.
@@ -375,22 +375,31 @@ fn no_schedule_over_two_epochs_decides_two_values() {
 #[ignore = "minutes"]
 fn no_schedule_of_two_changes_over_two_epochs_decides_two_values() {
     let most = 20_000_000;
-    holds("three regencies, two epochs", Table { most, ..Table::new(3, 2) });
+    holds(
+        "three regencies, two epochs",
+        LeaderChangeModel { most, ..LeaderChangeModel::new(3, 2) },
+    );
 }
 
 #[test]
 fn a_quorum_of_f_plus_1_is_seen_to_be_wrong() {
-    breaks_agreement("f + 1", Table { committee: Committee::new(2), ..Table::new(2, 1) });
+    breaks_agreement(
+        "f + 1",
+        LeaderChangeModel { committee: Committee::new(2), ..LeaderChangeModel::new(2, 1) },
+    );
 }
 
 #[test]
 fn regency_0_taken_for_nothing_is_seen_to_be_wrong() {
     let mistake = Some(Mistake::ZeroIsNothing);
-    breaks_agreement("regency 0", Table { mistake, ..Table::new(2, 1) });
+    breaks_agreement("regency 0", LeaderChangeModel { mistake, ..LeaderChangeModel::new(2, 1) });
 }
 
 #[test]
 fn later_reports_taken_for_empty_are_seen_to_be_wrong() {
     let mistake = Some(Mistake::LaterIsEmpty);
-    breaks_agreement("later reports", Table { mistake, ..Table::new(2, 1) });
+    breaks_agreement(
+        "later reports",
+        LeaderChangeModel { mistake, ..LeaderChangeModel::new(2, 1) },
+    );
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_consensus::core::{
-    Appetite, Backlog, Core, Decision, Event, Message, Setup, Time, Topic, Verified,
+    Backlog, Core, Decision, Event, Message, ProposalDemand, Setup, Time, Topic, Verified,
 };
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::limits::PAST_EPOCHS;
@@ -225,7 +225,7 @@ impl Net {
         let epoch = core.epoch();
         let open =
             epoch == member.next_epoch() && (epoch == START || self.certified(Epoch(epoch.0 - 1)));
-        if open && core.appetite() == Appetite::Eager && !member.pool.is_empty() {
+        if open && core.appetite() == ProposalDemand::Eager && !member.pool.is_empty() {
             let batch: Vec<u8> = member.pool.iter().flat_map(|trx| trx.to_be_bytes()).collect();
             self.proposed.insert(batch.clone());
             self.act(me, Event::Propose(batch));

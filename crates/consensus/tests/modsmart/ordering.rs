@@ -1,6 +1,6 @@
 //! The normal phase.
 
-use quorate_consensus::core::{Appetite, Core, Event};
+use quorate_consensus::core::{Core, Event, ProposalDemand};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::modsmart::pacemaker::MAX_TIMEOUT_MS;
 use quorate_crypto::threshold::NodeIndex;
@@ -44,17 +44,17 @@ fn an_idle_group_is_silent() {
 fn only_the_leader_is_asked_for_a_batch_and_only_once_an_epoch() {
     let mut net = Net::new(4, 1);
     let (leader, other) = (NodeIndex(0), NodeIndex(1));
-    assert_eq!(net.core(leader).appetite(), Appetite::Eager);
-    assert_eq!(net.core(other).appetite(), Appetite::Full);
+    assert_eq!(net.core(leader).appetite(), ProposalDemand::Eager);
+    assert_eq!(net.core(other).appetite(), ProposalDemand::Full);
     assert!(net.core(other).awaited().contains(&leader));
     net.act(other, Event::Propose(vec![1]));
     net.act(leader, Event::Propose(vec![2]));
     net.act(leader, Event::Propose(vec![3]));
-    assert_eq!(net.core(leader).appetite(), Appetite::Full);
+    assert_eq!(net.core(leader).appetite(), ProposalDemand::Full);
     assert!(!net.core(leader).awaited().contains(&leader), "it waits for the others");
     net.run_until(1_000, |net| net.core(leader).epoch() > START);
     assert_eq!(net.decided[&START].batches[&leader], [2]);
-    assert_eq!(net.core(leader).appetite(), Appetite::Eager);
+    assert_eq!(net.core(leader).appetite(), ProposalDemand::Eager);
 }
 
 #[test]

@@ -20,13 +20,13 @@ fn seqno() -> impl Strategy<Value = Seqno> {
     prop_oneof![8 => 0..12u64, 1 => Just(MAX_RAFT_SEQNO), 1 => Just(u64::MAX)]
 }
 
-fn kind() -> impl Strategy<Value = Kind> {
+fn kind() -> impl Strategy<Value = EntryKind> {
     let some = || vec(prop::sample::select(vec!["a", "b", "c", "d"]), 0..4);
     prop_oneof![
-        3 => Just(Kind::Raw),
-        3 => Just(Kind::Signature),
-        1 => some().prop_map(|n| Kind::Configuration(n.into_iter().map(id).collect())),
-        1 => some().prop_map(|n| Kind::Retired(n.into_iter().map(id).collect())),
+        3 => Just(EntryKind::Raw),
+        3 => Just(EntryKind::Signature),
+        1 => some().prop_map(|n| EntryKind::Configuration(n.into_iter().map(id).collect())),
+        1 => some().prop_map(|n| EntryKind::Retired(n.into_iter().map(id).collect())),
     ]
 }
 

@@ -37,18 +37,18 @@ fn three_nodes_agree() {
     assert_eq!(net.raft("a").status(3, 4), Status::Invalid);
     assert_eq!(net.raft("a").status(2, 5), Status::Unknown);
     assert_eq!(net.raft("a").status(1, 5), Status::Invalid);
-    net.append("a", Kind::Raw);
+    net.append("a", EntryKind::Raw);
     assert_eq!(net.raft("a").status(2, 5), Status::Pending);
 }
 
 #[test]
 fn only_the_entries_of_a_leader_leave_while_the_disk_is_written() {
     let mut net = trio();
-    net.append("a", Kind::Raw);
+    net.append("a", EntryKind::Raw);
     assert_eq!(net.ahead("a", Event::Flush), 2, "one message for each of the others");
     // What was said is said again with the next heartbeat, and an answer waits for the disk.
     net.settle("a");
-    net.append("a", Kind::Raw);
+    net.append("a", EntryKind::Raw);
     net.event("a", Event::Flush);
     let (to, message) = net.take_message();
     let receive = Event::Receive(id("a"), Verified::assume(message));
@@ -58,7 +58,7 @@ fn only_the_entries_of_a_leader_leave_while_the_disk_is_written() {
     alone.start("a");
     alone.sign("a");
     alone.event("a", Event::Learners(BTreeSet::from([id("b")])));
-    alone.append("a", Kind::Raw);
+    alone.append("a", EntryKind::Raw);
     assert_eq!(alone.ahead("a", Event::Flush), 0, "it commits without an answer");
 }
 
@@ -99,7 +99,7 @@ fn flush_sends_only_what_is_new() {
     let mut net = trio();
     net.settle("a");
     assert_eq!(net.step("a", Event::Flush), 0);
-    net.append("a", Kind::Raw);
+    net.append("a", EntryKind::Raw);
     assert_eq!(net.step("a", Event::Flush), 2);
     assert_eq!(net.step("a", Event::Flush), 0);
 }
@@ -235,7 +235,7 @@ fn users_are_refused_while_the_leader_retires() {
     assert_eq!(net.raft("a").phase(), Some(Phase::Signed));
     assert_eq!(net.user("a"), Err(Refusal::Retiring));
     net.settle("a");
-    net.append("a", Kind::Retired(vec![id("a")]));
+    net.append("a", EntryKind::Retired(vec![id("a")]));
     net.sign("a");
     net.settle("a");
     assert_eq!(net.raft("a").phase(), Some(Phase::RetiredCommitted));
@@ -248,9 +248,9 @@ fn users_are_refused_while_the_leader_retires() {
 fn entries_that_are_too_large_are_refused() {
     let net = trio();
     let bytes = vec![0; MAX_RAFT_ENTRY + 1].into();
-    let entry = NewEntry { kind: Kind::Raw, bytes, weight: 1, user: true };
+    let entry = NewEntry { kind: EntryKind::Raw, bytes, weight: 1, user: true };
     assert_eq!(net.raft("a").admits(&entry), Err(Refusal::TooLarge));
-    let kind = Kind::Configuration(BTreeSet::new());
+    let kind = EntryKind::Configuration(BTreeSet::new());
     let entry = NewEntry { kind, bytes: Arc::from([]), weight: 1, user: false };
     assert_eq!(net.raft("a").admits(&entry), Err(Refusal::TooLarge));
 }
@@ -259,7 +259,7 @@ fn entries_that_are_too_large_are_refused() {
 fn a_stopped_node_resumes_where_it_was() {
     let mut net = trio();
     net.settle("a");
-    net.append("a", Kind::Raw);
+    net.append("a", EntryKind::Raw);
     net.settle("a");
     let before = net.raft("b").clone();
     net.restart("b", 4);
@@ -291,7 +291,7 @@ fn a_stopped_node_resumes_where_it_was() {
 fn a_leader_that_stored_no_commit_index_drops_its_unsigned_suffix() {
     let mut net = trio();
     net.settle("a");
-    net.append("a", Kind::Raw);
+    net.append("a", EntryKind::Raw);
     net.settle("a");
     net.restart("b", 0);
     // But for the record of the commit that ended a configuration.
@@ -346,23 +346,23 @@ fn a_vote_survives_a_restart() {
 #[test]
 fn what_is_no_log_is_refused() {
     let net = trio();
-    let kept = |entries: &[(View, Kind)], commit_idx| Kept {
+    let kept = |entries: &[(View, EntryKind)], commit_idx| PersistedState {
         view: 2,
         voted_for: None,
         snapshot: None,
         entries: entries.to_vec(),
         commit_idx,
-        ..Kept::default()
+        ..PersistedState::default()
     };
-    let log = [(2, Kind::Configuration(BTreeSet::from([id("z")]))), (2, Kind::Signature)];
+    let log = [(2, EntryKind::Configuration(BTreeSet::from([id("z")]))), (2, EntryKind::Signature)];
     assert!(net.resume(kept(&log, 2)).is_ok());
     assert_eq!(net.resume(kept(&log, 1)), Err(RestartError::NotASignature(1)));
     let short = RestartError::LogTooShort { commit_idx: 3, last_idx: 2 };
     assert_eq!(net.resume(kept(&log, 3)), Err(short));
-    let back = [(3, Kind::Raw), (2, Kind::Raw)];
+    let back = [(3, EntryKind::Raw), (2, EntryKind::Raw)];
     assert_eq!(net.resume(kept(&back, 0)), Err(RestartError::ViewGoesBack(2)));
-    assert_eq!(net.resume(kept(&[(0, Kind::Raw)], 0)), Err(RestartError::ViewGoesBack(1)));
-    let high = [(MAX_RAFT_VIEW + 1, Kind::Raw)];
+    assert_eq!(net.resume(kept(&[(0, EntryKind::Raw)], 0)), Err(RestartError::ViewGoesBack(1)));
+    let high = [(MAX_RAFT_VIEW + 1, EntryKind::Raw)];
     assert_eq!(net.resume(kept(&high, 0)), Err(RestartError::Limit));
 }
 

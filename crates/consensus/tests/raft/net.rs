@@ -111,21 +111,21 @@ impl Net {
         sent
     }
 
-    pub fn append(&mut self, name: &str, kind: Kind) {
+    pub fn append(&mut self, name: &str, kind: EntryKind) {
         let entry = NewEntry { kind, bytes: Arc::from([1, 2, 3]), weight: 3, user: false };
         self.event(name, Event::Append(entry));
     }
 
     pub fn user(&mut self, name: &str) -> Result<(), Refusal> {
         let bytes = Arc::from([1, 2, 3]);
-        let entry = NewEntry { kind: Kind::Raw, bytes, weight: 3, user: true };
+        let entry = NewEntry { kind: EntryKind::Raw, bytes, weight: 3, user: true };
         self.raft(name).admits(&entry)?;
         self.event(name, Event::Append(entry));
         Ok(())
     }
 
     pub fn sign(&mut self, name: &str) {
-        self.append(name, Kind::Signature);
+        self.append(name, EntryKind::Signature);
     }
 
     pub fn configure(&mut self, leader: &str, members: &[&str]) {
@@ -135,7 +135,7 @@ impl Net {
             }
         }
         let members = members.iter().map(|name| id(name)).collect();
-        self.append(leader, Kind::Configuration(members));
+        self.append(leader, EntryKind::Configuration(members));
     }
 
     /// Delivers everything, and what follows from it.
@@ -201,7 +201,7 @@ impl Net {
     }
 
     /// What another node would make of this.
-    pub fn resume(&self, kept: Kept) -> Result<Seqno, RestartError> {
+    pub fn resume(&self, kept: PersistedState) -> Result<Seqno, RestartError> {
         let config = self.config("z");
         Raft::resume(config, &mut self.env(), kept).map(|(raft, _)| raft.last_idx())
     }

@@ -27,12 +27,12 @@ fn node(index: usize) -> NodeIndex {
 type AllLogs = BTreeMap<NodeIndex, Vec<u8>>;
 
 /// A round of `n` players at its start.
-struct Table {
+struct KeygenRound {
     public: Vec<ViewPublicKey>,
     players: Vec<BlsGeneration>,
 }
 
-impl Table {
+impl KeygenRound {
     fn new(n: usize) -> Self {
         let keys: Vec<ViewKey> = (0..n).map(|i| ViewKey::from_seed(&[i as u8 + 1; 32])).collect();
         let public: Vec<ViewPublicKey> = keys.iter().map(ViewKey::public).collect();
@@ -73,7 +73,7 @@ impl Table {
 }
 
 fn committee(n: usize) -> Vec<BlsKeys> {
-    let mut table = Table::new(n);
+    let mut table = KeygenRound::new(n);
     table.exchange_all();
     table.finish()
 }
@@ -153,7 +153,7 @@ fn a_large_committee() {
 
 #[test]
 fn a_large_round_opens() {
-    let mut table = Table::new(2);
+    let mut table = KeygenRound::new(2);
     let keys: Vec<ViewKey> = (0..100).map(|i| ViewKey::from_seed(&[i + 1; 32])).collect();
     table.public = keys.iter().map(ViewKey::public).collect();
     let open = |i: usize| BlsGeneration::open(CONTEXT, &table.public, &keys[i], [9; 32]).unwrap();
@@ -298,7 +298,7 @@ fn altered_public_material_is_refused() {
 
 #[test]
 fn all_derive_the_same() {
-    let mut table = Table::new(4);
+    let mut table = KeygenRound::new(4);
     table.exchange_all();
     assert!(table.players.iter().all(KeyGeneration::acknowledged_by_all));
     let keys = table.finish();
@@ -311,7 +311,7 @@ fn all_derive_the_same() {
 
 #[test]
 fn slow_members_are_revealed_and_still_get_a_share() {
-    let mut table = Table::new(4);
+    let mut table = KeygenRound::new(4);
     for from in 0..4 {
         for to in 0..4 {
             if from == 3 || to != 3 {
@@ -328,7 +328,7 @@ fn slow_members_are_revealed_and_still_get_a_share() {
 
 #[test]
 fn too_few_acknowledgements_make_no_key() {
-    let table = Table::new(4);
+    let table = KeygenRound::new(4);
     let logs = table.logs();
     let failed = table.players[0].finish(&logs).unwrap_err();
     assert!(matches!(&failed, KeygenError::Failed(why) if why.contains("0 usable logs of 3")));
@@ -337,7 +337,7 @@ fn too_few_acknowledgements_make_no_key() {
 
 #[test]
 fn a_restarted_player_goes_on() {
-    let mut table = Table::new(4);
+    let mut table = KeygenRound::new(4);
     table.exchange_all();
     let logs = table.logs();
     let key = ViewKey::from_seed(&[3; 32]);
@@ -371,7 +371,7 @@ fn a_restarted_player_goes_on() {
 
 #[test]
 fn a_dealing_can_arrive_after_finishing() {
-    let mut table = Table::new(4);
+    let mut table = KeygenRound::new(4);
     for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1), (3, 0), (3, 1)] {
         table.exchange(from, to);
     }
@@ -412,7 +412,7 @@ fn is_peer<T>(result: Result<T, KeygenError>, who: usize, wrong: &str) -> bool {
 
 #[test]
 fn wrong_dealings_are_refused() {
-    let mut table = Table::new(4);
+    let mut table = KeygenRound::new(4);
     let right = table.players[1].dealing(node(0)).unwrap();
     let wrong = [
         table.players[1].dealing(node(2)).unwrap(),
@@ -440,7 +440,7 @@ fn wrong_dealings_are_refused() {
 /// A polynomial of a lower degree would let fewer than n - f members use the key.
 #[test]
 fn dealings_of_another_degree_are_refused() {
-    let mut table = Table::new(4);
+    let mut table = KeygenRound::new(4);
     let keys: Vec<ViewKey> = (0..5).map(|i| ViewKey::from_seed(&[i + 1; 32])).collect();
     for n in [2, 5] {
         let players: Vec<_> = keys[..n].iter().map(ViewKey::public).collect();
@@ -452,7 +452,7 @@ fn dealings_of_another_degree_are_refused() {
 
 #[test]
 fn wrong_acknowledgements_are_refused() {
-    let mut table = Table::new(4);
+    let mut table = KeygenRound::new(4);
     let dealing = table.players[0].dealing(node(1)).unwrap();
     let ack = table.players[1].receive_dealing(node(0), &dealing).unwrap();
     let of_other = table.players[2].dealing(node(1)).unwrap();
@@ -475,7 +475,7 @@ fn wrong_acknowledgements_are_refused() {
 
 #[test]
 fn wrong_logs_are_named() {
-    let mut table = Table::new(4);
+    let mut table = KeygenRound::new(4);
     table.exchange_all();
     let logs = table.logs();
     let attempt = |alter: &dyn Fn(&mut AllLogs)| {
@@ -502,7 +502,7 @@ fn wrong_logs_are_named() {
 /// Whoever deals one thing and logs another fools nobody: the log decides.
 #[test]
 fn a_dealer_that_changes_its_dealing() {
-    let mut table = Table::new(4);
+    let mut table = KeygenRound::new(4);
     let key = ViewKey::from_seed(&[1; 32]);
     let mut second = BlsGeneration::open(CONTEXT, &table.public, &key, [77; 32]).unwrap();
     // Member 3 gets the second dealing of member 0, the others the first.
@@ -573,7 +573,7 @@ proptest! {
         from in 0usize..6,
         bytes in prop::collection::vec(any::<u8>(), 0..400),
     ) {
-        let mut table = Table::new(4);
+        let mut table = KeygenRound::new(4);
         let mut altered = table.players[1].dealing(node(0)).unwrap();
         let length = altered.commitment.len();
         let at = place.index(length + 32);

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quorate_cli::api::{Api, ApiError, Change};
+use quorate_cli::api::{Api, ApiError, ConsensusChange};
 use quorate_cli::args::LoadArgs;
 use quorate_cli::cluster::{Cluster, Group, GroupNode, Role};
 use quorate_cli::commands::seed;
@@ -187,7 +187,7 @@ pub(super) async fn form(
         group.join(cluster.node(name)).await?;
     }
     group.announce(&names[1..]).await?;
-    let change = Change {
+    let change = ConsensusChange {
         producers: names.iter().map(|name| group.member(name).key.clone()).collect(),
         start_from_epoch: 1,
         epoch_tick,

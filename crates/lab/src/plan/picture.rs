@@ -167,7 +167,7 @@ fn range(figures: impl Iterator<Item = f64>) -> (f64, f64) {
 
 #[cfg(test)]
 mod tests {
-    use quorate_simulator::whatif::{Prediction, Recovery};
+    use quorate_simulator::whatif::{CrashImpact, Prediction};
 
     use super::{draw, range};
 
@@ -190,7 +190,7 @@ mod tests {
             busy_percent: 10.0,
             threads: Vec::new(),
             refused: 0,
-            recovery: Some(Recovery { down_ms: 3e3, gap_ms: 500.0, catch_up_ms: 40.0 }),
+            recovery: Some(CrashImpact { down_ms: 3e3, gap_ms: 500.0, catch_up_ms: 40.0 }),
         }
     }
 

@@ -33,13 +33,18 @@ pub const HEADER: usize = 8;
 pub const HEAD: usize = HEADER + TAG + 8 + 4 + 8;
 /// Bytes of the public part before its maps.
 const PREAMBLE: usize = 1 + 8 + 32 + 32 + 8;
+/// Byte offset of the claims digest in an entry.
 const CLAIMS: usize = HEAD + 1 + 8;
+/// Byte offset of the digest of the commit evidence.
 const EVIDENCE: usize = CLAIMS + 32;
 
+/// The format version in the first byte of an entry.
 pub(super) const VERSION: u8 = 1;
 /// Entry type of a write set with claims and commit evidence. Types 0, 2 and 3 are older formats.
 const KIND_FULL: u8 = 4;
+/// Entry type of a write set with commit evidence but no claims.
 const KIND_EVIDENCE: u8 = 3;
+/// Entry type of a write set without commit evidence or claims.
 const KIND_PLAIN: u8 = 0;
 
 /// The flags in an entry's header, which say where chunk files begin and end. The entry's hash

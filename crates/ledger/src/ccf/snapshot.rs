@@ -24,6 +24,7 @@ use crate::state::{Entries, Key, State, WriteError, WriteSet, check_write};
 
 /// The bit of the view that marks an entry as a snapshot.
 const MARK: u32 = 1 << 31;
+/// Entry type of a snapshot.
 const KIND: u8 = 1;
 
 /// The state after a signature, with the data that a node needs to continue the ledger from there.

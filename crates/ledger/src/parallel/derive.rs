@@ -100,7 +100,7 @@ pub struct MainBlock {
 
 /// A change of the end of the main ledger.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Record {
+pub enum MainChange {
     /// A block follows.
     Added(MainBlock),
     /// The last block is gone.
@@ -178,11 +178,11 @@ pub fn taken(title: &Title, trxs: &[MainTrx]) -> Vec<ChainTrx> {
 
 /// What a record of the main group's ledger means for a chain whose last block is `tip`.
 #[must_use]
-pub fn derive(rules: &Rules, tip: Tip, record: &Record) -> Derived {
+pub fn derive(rules: &Rules, tip: Tip, record: &MainChange) -> Derived {
     match record {
-        Record::Removed(block) if tip.height > 0 && *block == tip.main => Derived::Gone,
-        Record::Removed(_) => Derived::Nothing,
-        Record::Added(block) => {
+        MainChange::Removed(block) if tip.height > 0 && *block == tip.main => Derived::Gone,
+        MainChange::Removed(_) => Derived::Nothing,
+        MainChange::Added(block) => {
             let trxs = taken(&rules.title, &block.trxs);
             let passed = block.point.block.saturating_sub(tip.main.block);
             if trxs.is_empty() && (passed < u64::from(rules.interval) || !block.busy) {

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use quorate_crypto::hash::{Digest, sha256};
 use uuid::Uuid;
 
-use super::derive::{Derived, Draft, MainBlock, MainTrx, Record, Rules, Tip, derive, taken};
+use super::derive::{Derived, Draft, MainBlock, MainChange, MainTrx, Rules, Tip, derive, taken};
 use super::*;
 use crate::proto::{MapWrite, MapWriteBatch};
 use crate::test_support::{check_codec, member};
@@ -65,7 +65,7 @@ impl Main {
     }
 
     /// `salt` tells blocks of the same place on two forks apart.
-    fn add(&mut self, salt: u32, concerns: bool) -> Record {
+    fn add(&mut self, salt: u32, concerns: bool) -> MainChange {
         let last = self.0.last().unwrap().point;
         let text = format!("{} {salt} {concerns}", last.hash);
         let block = last.block + 1;
@@ -77,11 +77,11 @@ impl Main {
             trxs: if concerns { vec![trx(u128::from(salt), true, &["a"])] } else { Vec::new() },
         };
         self.0.push(block.clone());
-        Record::Added(block)
+        MainChange::Added(block)
     }
 }
 
-fn run(rules: &Rules, start: Point, records: impl IntoIterator<Item = Record>) -> Vec<Draft> {
+fn run(rules: &Rules, start: Point, records: impl IntoIterator<Item = MainChange>) -> Vec<Draft> {
     let mut chain: Vec<Draft> = Vec::new();
     for record in records {
         let tip = chain.last().map_or(Tip { height: 0, main: start }, |last| Tip {
@@ -113,10 +113,10 @@ proptest! {
             // Seldom more than are there: the start is never removed.
             let removed = if removed > 2 { (removed - 2).min(main.0.len() - 1) } else { 0 };
             for _ in 0..removed {
-                records.push(Record::Removed(main.0.pop().unwrap().point));
+                records.push(MainChange::Removed(main.0.pop().unwrap().point));
             }
         }
-        let rest = main.0[1..].iter().cloned().map(Record::Added);
+        let rest = main.0[1..].iter().cloned().map(MainChange::Added);
         prop_assert_eq!(run(&rules, start, records), run(&rules, start, rest));
     }
 

@@ -37,7 +37,7 @@ use super::routes::Endpoint;
 use super::token::{Grant, Role, TokenError};
 use super::{ApiError, Context, service};
 pub use rules::Access;
-use source::Source;
+use source::RequestOrigin;
 
 /// How often the node checks the token of an idle stream. It also checks before the stream carries any data, so this
 /// only bounds how long the connection stays open.
@@ -45,13 +45,13 @@ const RECHECK: Duration = Duration::from_secs(1);
 
 /// Why the node has admitted a caller.
 #[derive(Clone)]
-pub struct Pass {
+pub struct Authorization {
     /// The caller's token and its rights; `None` if it needed none.
     token: Option<Arc<(String, Grant)>>,
-    source: Source,
+    source: RequestOrigin,
 }
 
-impl Pass {
+impl Authorization {
     /// The rights of the caller's token; `None` if it needed none.
     pub fn grant(&self) -> Option<&Grant> {
         self.token.as_deref().map(|(_, grant)| grant)
@@ -113,8 +113,8 @@ struct Guard {
     of_service: bool,
 }
 
-/// The handler of an endpoint behind the check of its callers. It may extract the [`Pass`]. Its
-/// [`Input`](super::input::Input) and [`Params`] refuse declared fields of a wrong type.
+/// The handler of an endpoint behind the check of its callers. It may extract the [`Authorization`]. Its
+/// [`Input`](super::input::JsonInput) and [`Params`] refuse declared fields of a wrong type.
 pub fn guard(endpoint: Endpoint, context: &Context) -> MethodRouter<Context> {
     let guard = Guard {
         context: context.clone(),
@@ -176,7 +176,7 @@ pub async fn hide_from_pages(
     let stranger = parts.headers.get(header::ORIGIN).cloned().filter(|_| {
         // A preflight never has the token.
         parts.method != Method::OPTIONS
-            && Source::of(peer.ip(), &parts, allowed_origins) == Source::ForeignPage
+            && RequestOrigin::of(peer.ip(), &parts, allowed_origins) == RequestOrigin::ForeignPage
             && token(&parts).is_none()
     });
     let mut answer = next.run(Request::from_parts(parts, body)).await;
@@ -204,10 +204,11 @@ pub fn allowed(
     peer: IpAddr,
     group: Option<&str>,
     parts: &Parts,
-) -> Result<Pass, ApiError> {
+) -> Result<Authorization, ApiError> {
     let config = &context.node.inner().config.api;
-    let source = Source::of(peer, parts, &config.allowed_origins);
-    let trusted = source == Source::Local || (source == Source::Browser && !access.is_local());
+    let source = RequestOrigin::of(peer, parts, &config.allowed_origins);
+    let trusted =
+        source == RequestOrigin::Local || (source == RequestOrigin::Browser && !access.is_local());
     let needs_none = access == Access::Everybody || (trusted && !config.require_token);
     // The node also looks at a token that the caller does not need, so that the audit log names it, and so that
     // streams and new tokens end with it.
@@ -223,8 +224,8 @@ pub fn allowed(
                 "call 127.0.0.1 there, not through a proxy; a token of the role backup takes backups from elsewhere",
             ))
         }
-        Some(Ok(token)) => Ok(Pass { token: Some(token), source }),
-        _ if needs_none => Ok(Pass { token: None, source }),
+        Some(Ok(token)) => Ok(Authorization { token: Some(token), source }),
+        _ if needs_none => Ok(Authorization { token: None, source }),
         Some(Err(error)) => Err(error),
         None => Err(no_token(access, source)),
     }
@@ -266,23 +267,23 @@ fn permits(grant: &Grant, access: Access, group: &str) -> bool {
 }
 
 /// The refusal of a caller that needs a token and has sent none.
-fn no_token(access: Access, source: Source) -> ApiError {
+fn no_token(access: Access, source: RequestOrigin) -> ApiError {
     let error = ApiError::from(TokenError::Malformed);
     match source {
-        Source::Browser | Source::ForeignPage if access.is_local() => {
+        RequestOrigin::Browser | RequestOrigin::ForeignPage if access.is_local() => {
             ApiError::forbidden("web pages need a token for this, also on this machine")
                 .hint("send one of role chain: Authorization: Bearer TOKEN")
         }
-        Source::ForeignPage => error.hint(
+        RequestOrigin::ForeignPage => error.hint(
             "a page of another origin needs a token, also on the node's machine: Authorization: Bearer TOKEN. The \
              node's operator can name pages that need none in api.allowed_origins",
         ),
-        Source::Local | Source::Browser => error.hint(
+        RequestOrigin::Local | RequestOrigin::Browser => error.hint(
             "api.require_token is set: `quorate token create --data-dir DIR` makes a token on \
              the node's machine",
         ),
-        Source::Proxy(hint) => error.hint(hint),
-        Source::Remote => error,
+        RequestOrigin::Proxy(hint) => error.hint(hint),
+        RequestOrigin::Remote => error,
     }
 }
 

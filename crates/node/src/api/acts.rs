@@ -10,13 +10,13 @@ use axum::middleware::Next;
 use axum::response::Response;
 use serde_json::{Map, Value};
 
-use super::access::Pass;
-use super::input::Input;
+use super::access::Authorization;
+use super::input::JsonInput;
 use super::routes::Endpoint;
 use super::routes::Method::{Delete, Get, Post};
 use super::{ApiError, Context};
 use crate::api::limits::{MAX_AUDIT_DETAIL, MAX_AUDIT_HEADER};
-use crate::audit::Record;
+use crate::audit::AuditRecord;
 
 /// The fields of a request that a record repeats, if the endpoint declares them. None of them holds a secret.
 const OF_REQUEST: [&str; 23] = [
@@ -109,8 +109,9 @@ impl Act {
         let (parts, body) = request.into_parts();
         let json = crate::config::text::json(&body).unwrap_or_default();
         copy(&self.fields, &json, &mut details);
-        let mut record = Record::new(self.name, caller(peer, &parts), Value::Null);
-        if let Some(grant) = parts.extensions.get::<Pass>().and_then(Pass::grant) {
+        let mut record = AuditRecord::new(self.name, caller(peer, &parts), Value::Null);
+        if let Some(grant) = parts.extensions.get::<Authorization>().and_then(Authorization::grant)
+        {
             record.token_name = Some(grant.claims.name.clone());
             record.token_id = Some(grant.id.clone());
         }
@@ -138,7 +139,7 @@ impl Act {
 
 /// Copies the fields with these names from a JSON object, unless they are empty.
 fn copy(names: &[&str], json: &[u8], details: &mut Map<String, Value>) {
-    let object = Input::read(json).unwrap_or_default();
+    let object = JsonInput::read(json).unwrap_or_default();
     for (name, value) in names.iter().filter_map(|name| Some((*name, object.value(name)?))) {
         let value = match value.to_string().as_str() {
             "\"\"" | "[]" => continue,

@@ -7,12 +7,12 @@ use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType};
 use serde_json::{Value, json};
 
 use super::content::to_json;
-use super::input::Input;
-use super::{Answer, ApiError, Context};
+use super::input::JsonInput;
+use super::{ApiError, Context, HandlerResult};
 use crate::groups::blocks::Group;
 
 /// `POST /api/v1/group/announce`
-pub async fn announce(State(ctx): State<Context>, input: Input) -> Answer {
+pub async fn announce(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let id = input.group_id()?;
     let action = input.one_of("action", &["add", "remove"])?;
     let kind = input.one_of("type", &["user", "producer"])?;
@@ -52,7 +52,7 @@ pub fn key_of(item: &AnnounceItem) -> &str {
     item.content.as_ref().map_or("", |content| content.sign_pubkey.as_str())
 }
 
-async fn list(ctx: &Context, gid: &str, kind: AnnounceType, key: Option<&str>) -> Answer {
+async fn list(ctx: &Context, gid: &str, kind: AnnounceType, key: Option<&str>) -> HandlerResult {
     let group = ctx.group(gid)?;
     let items = announced(&group, kind).await?;
     let wanted = items.iter().filter(|item| key.is_none_or(|key| key_of(item) == key));
@@ -68,12 +68,12 @@ async fn list(ctx: &Context, gid: &str, kind: AnnounceType, key: Option<&str>) -
 }
 
 /// `GET /api/v1/group/:gid/announced/producers`
-pub async fn producers(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn producers(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     list(&ctx, &gid, AnnounceType::AsProducer, None).await
 }
 
 /// `GET /api/v1/group/:gid/announced/users`
-pub async fn users(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn users(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     list(&ctx, &gid, AnnounceType::AsUser, None).await
 }
 
@@ -81,11 +81,14 @@ pub async fn users(State(ctx): State<Context>, Path(gid): Path<String>) -> Answe
 pub async fn producer(
     State(ctx): State<Context>,
     Path((gid, key)): Path<(String, String)>,
-) -> Answer {
+) -> HandlerResult {
     list(&ctx, &gid, AnnounceType::AsProducer, Some(&key)).await
 }
 
 /// `GET /api/v1/group/:gid/announced/user/:pubkey`
-pub async fn user(State(ctx): State<Context>, Path((gid, key)): Path<(String, String)>) -> Answer {
+pub async fn user(
+    State(ctx): State<Context>,
+    Path((gid, key)): Path<(String, String)>,
+) -> HandlerResult {
     list(&ctx, &gid, AnnounceType::AsUser, Some(&key)).await
 }

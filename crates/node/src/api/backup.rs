@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 
 use super::input::Params;
 use super::routes::{Endpoint, endpoint, may};
-use super::{Answer, ApiError, Context};
+use super::{ApiError, Context, HandlerResult};
 use crate::api::limits::MAX_BACKUP_PARTS;
 use crate::archive::{Archive, Progress};
 use crate::backup::{LEFT_OUT, Ledgers, save};
@@ -37,9 +37,9 @@ pub fn endpoints() -> Vec<Endpoint> {
 }
 
 /// Passes the written bytes on to the response.
-struct Parts(mpsc::Sender<io::Result<Vec<u8>>>);
+struct BodyWriter(mpsc::Sender<io::Result<Vec<u8>>>);
 
-impl Write for Parts {
+impl Write for BodyWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "its reader has gone");
         self.0.blocking_send(Ok(bytes.to_vec())).map_err(gone)?;
@@ -67,7 +67,7 @@ async fn take(State(ctx): State<Context>, params: Params) -> Result<Response, Ap
     let (sender, mut parts) = mpsc::channel(MAX_BACKUP_PARTS);
     let node = ctx.node.clone();
     tokio::task::spawn_blocking(move || {
-        if let Err(error) = save::running(&node, &groups, ledgers, Parts(sender.clone())) {
+        if let Err(error) = save::running(&node, &groups, ledgers, BodyWriter(sender.clone())) {
             tracing::error!(%error, "a backup was not finished");
             // End the connection with an error, so that the client does not take the partial file for a
             // complete one.
@@ -93,7 +93,7 @@ fn has_archive(ctx: &Context) -> Result<(&Archive, &str), ApiError> {
 }
 
 /// `GET /api/v1/archive`
-async fn archive(State(ctx): State<Context>) -> Answer {
+async fn archive(State(ctx): State<Context>) -> HandlerResult {
     let (archive, to) = has_archive(&ctx)?;
     let groups = archive.groups().into_iter().map(|(group, Progress { last, state, error })| {
         (group.to_string(), json!({ "last": last, "state": state, "error": error }))
@@ -104,13 +104,13 @@ async fn archive(State(ctx): State<Context>) -> Answer {
 }
 
 /// `POST /api/v1/archive`
-async fn archive_now(State(ctx): State<Context>) -> Answer {
+async fn archive_now(State(ctx): State<Context>) -> HandlerResult {
     let (archive, _) = has_archive(&ctx)?;
     Ok(Json(json!({ "run": archive.run_now() })))
 }
 
 /// `POST /api/v1/group/:gid/resume`
-async fn resume(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+async fn resume(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.group(&gid)?;
     // The group's blocks would otherwise get successors twice: those in the archive, and new ones.
     ctx.node.inner().archive.is_taken(&group).await.map_err(|error| {

@@ -10,11 +10,11 @@ use quorate_ledger::trx::TrxType;
 use quorate_replica::api::Command;
 use serde_json::json;
 
-use super::input::Input;
-use super::{Answer, ApiError, Context};
+use super::input::JsonInput;
+use super::{ApiError, Context, HandlerResult};
 
 /// `GET /api/v1/group/:gid/committee`
-pub async fn show(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn show(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let (roster, view) = group.read(|ledger| ledger.committee()).await?;
     let member = |(member, weight): (&MemberPublicKey, &u8)| {
@@ -41,7 +41,11 @@ pub async fn show(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer
 }
 
 /// `POST /api/v1/group/:gid/committee`: this node's member votes, or leaves.
-pub async fn vote(State(ctx): State<Context>, Path(gid): Path<String>, input: Input) -> Answer {
+pub async fn vote(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    input: JsonInput,
+) -> HandlerResult {
     let action =
         input.one_of("action", &["add", "remove", "leave", "rotate", "cancel", "settings"])?;
     let group = ctx.group(&gid)?;

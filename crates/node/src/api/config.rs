@@ -12,8 +12,8 @@ use quorate_replica::api::Command;
 use quorate_replica::executor::{ListEntry, configurable, sign_app_config, sign_chain_config};
 use serde_json::{Value, json};
 
-use super::input::Input;
-use super::{Answer, ApiError, Context};
+use super::input::JsonInput;
+use super::{ApiError, Context, HandlerResult};
 use crate::config::text;
 use crate::node::now_ns;
 
@@ -26,7 +26,7 @@ fn trx_type(text: &str) -> Result<TrxType, ApiError> {
     })
 }
 
-fn list_rule(input: &Input) -> Result<Vec<u8>, ApiError> {
+fn list_rule(input: &JsonInput) -> Result<Vec<u8>, ApiError> {
     let action = match input.one_of("action", &["add", "remove"])?.as_str() {
         "add" => ActionType::Add,
         _ => ActionType::Remove,
@@ -45,7 +45,7 @@ fn list_rule(input: &Input) -> Result<Vec<u8>, ApiError> {
     Ok(item.encode_to_vec())
 }
 
-fn mode_rule(input: &Input) -> Result<Vec<u8>, ApiError> {
+fn mode_rule(input: &JsonInput) -> Result<Vec<u8>, ApiError> {
     let kind = trx_type(&input.required_text("trx_type")?)?;
     let words = ["follow_alw_list", "follow_dny_list"];
     let mode = match input.one_of("trx_auth_mode", &words)?.as_str() {
@@ -56,7 +56,7 @@ fn mode_rule(input: &Input) -> Result<Vec<u8>, ApiError> {
 }
 
 /// `POST /api/v1/group/chainconfig`
-pub async fn chain(State(ctx): State<Context>, input: Input) -> Answer {
+pub async fn chain(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let id = input.group_id()?;
     let words = ["set_trx_auth_mode", "upd_alw_list", "upd_dny_list"];
     let kind = input.one_of("type", &words)?;
@@ -95,7 +95,7 @@ pub async fn chain(State(ctx): State<Context>, input: Input) -> Answer {
 pub async fn auth_mode(
     State(ctx): State<Context>,
     Path((gid, kind)): Path<(String, String)>,
-) -> Answer {
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let kind = trx_type(&kind)?;
     let mode = group.read(|ledger| ledger.chain_config()).await?.mode(kind);
@@ -127,13 +127,13 @@ fn list_json(list: &[ListEntry]) -> Value {
 }
 
 /// `GET /api/v1/group/:gid/trx/allowlist`
-pub async fn allow_list(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn allow_list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.group(&gid)?;
     Ok(Json(list_json(&group.read(|ledger| ledger.chain_config()).await?.allow)))
 }
 
 /// `GET /api/v1/group/:gid/trx/denylist`
-pub async fn deny_list(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn deny_list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.group(&gid)?;
     Ok(Json(list_json(&group.read(|ledger| ledger.chain_config()).await?.deny)))
 }
@@ -148,7 +148,7 @@ fn fits(kind: AppConfigType, value: &str) -> bool {
 }
 
 /// `POST /api/v1/group/appconfig`
-pub async fn app(State(ctx): State<Context>, input: Input) -> Answer {
+pub async fn app(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let id = input.group_id()?;
     // Quorum expects `del`, but its client library sends `remove`.
     let action = match input.one_of("action", &["add", "del", "remove"])?.as_str() {
@@ -198,7 +198,7 @@ fn type_name(item: &AppConfigItem) -> &'static str {
 }
 
 /// `GET /api/v1/group/:gid/appconfig/keylist`
-pub async fn app_keys(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn app_keys(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let items = group.read(|ledger| ledger.app_config()).await?;
     let entry = |item: &AppConfigItem| json!({ "Name": item.name, "Type": type_name(item) });
@@ -209,7 +209,7 @@ pub async fn app_keys(State(ctx): State<Context>, Path(gid): Path<String>) -> An
 pub async fn app_value(
     State(ctx): State<Context>,
     Path((gid, key)): Path<(String, String)>,
-) -> Answer {
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let items = group.read(|ledger| ledger.app_config()).await?;
     let item = items

@@ -2,7 +2,7 @@
 //! no room for a new one or when a peer stops reading or sending.
 //!
 //! A [`Connection`](super::door::Connection) reports every read and write to its [`Activity`], and
-//! [`Lane`](super::front::Lane) every request. The node calls [`Connections::close_overdue`] at
+//! [`Lane`](super::front::ConnectionService) every request. The node calls [`Connections::close_overdue`] at
 //! regular intervals, which closes all connections over a limit. Checking all connections together
 //! costs less than a timer for each.
 
@@ -48,7 +48,7 @@ impl Connections {
 
     /// Counts a new connection. If there are too many, this closes the one that has been idle for
     /// longest. `None` if none is idle, so that there is no room for the new one.
-    pub fn enter(self: &Arc<Self>) -> Option<Entry> {
+    pub fn enter(self: &Arc<Self>) -> Option<ConnectionGuard> {
         let activity = Arc::new(Activity::new(self.started));
         let number = self.next.fetch_add(1, Relaxed);
         let mut open = self.open.lock();
@@ -62,7 +62,7 @@ impl Connections {
             self.warn(count);
         }
         metrics::gauge!("quorate_api_connections").set(count as f64);
-        room.then(|| Entry { number, activity, connections: Arc::clone(self) })
+        room.then(|| ConnectionGuard { number, activity, connections: Arc::clone(self) })
     }
 
     /// Closes the connection that has been idle for longest. Returns `false` if none is idle.
@@ -113,20 +113,20 @@ fn close_longest_idle(open: &BTreeMap<u64, Arc<Activity>>) -> bool {
 }
 
 /// Counts a connection as long as this exists.
-pub struct Entry {
+pub struct ConnectionGuard {
     number: u64,
     activity: Arc<Activity>,
     connections: Arc<Connections>,
 }
 
-impl Entry {
+impl ConnectionGuard {
     /// What the connection is doing.
     pub const fn activity(&self) -> &Arc<Activity> {
         &self.activity
     }
 }
 
-impl Drop for Entry {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         let mut open = self.connections.open.lock();
         open.remove(&self.number);
@@ -217,12 +217,12 @@ impl Activity {
     }
 
     /// Counts a request that has arrived as in progress until the result is dropped.
-    pub fn request(self: &Arc<Self>, multiplexed: bool) -> UnderWay {
+    pub fn request(self: &Arc<Self>, multiplexed: bool) -> RequestGuard {
         self.under_way.fetch_add(1, Relaxed);
         self.asked.store(true, Relaxed);
         self.multiplexed.store(multiplexed, Relaxed);
         self.head.store(0, Relaxed);
-        UnderWay(Arc::clone(self))
+        RequestGuard(Arc::clone(self))
     }
 
     /// Notes that the connection has become a websocket, which may be idle for any time.
@@ -270,9 +270,9 @@ impl Activity {
 }
 
 /// A request that has no answer yet.
-pub struct UnderWay(Arc<Activity>);
+pub struct RequestGuard(Arc<Activity>);
 
-impl Drop for UnderWay {
+impl Drop for RequestGuard {
     fn drop(&mut self) {
         self.0.answered.store(self.0.now(), Relaxed);
         self.0.under_way.fetch_sub(1, Relaxed);
@@ -302,13 +302,13 @@ mod tests {
     #[test]
     fn the_longest_idle_connection_gives_way_and_busy_ones_stay() {
         let all = connections(3);
-        let entries: Vec<Entry> = (0..3).map(|_| all.enter().expect("room")).collect();
+        let entries: Vec<ConnectionGuard> = (0..3).map(|_| all.enter().expect("room")).collect();
         for (entry, answered) in entries.iter().zip([7, 5, 6]) {
             entry.activity().answered.store(answered, Relaxed);
         }
         let busy = entries[1].activity().request(false);
         let fourth = all.enter().expect("one was idle");
-        let closed = |entries: &[Entry]| {
+        let closed = |entries: &[ConnectionGuard]| {
             entries.iter().map(|entry| entry.activity().is_closed()).collect::<Vec<_>>()
         };
         assert_eq!(closed(&entries), [false, false, true]);

@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 
 use super::announce::{announced, key_of};
 use super::content::to_json;
-use super::input::Input;
-use super::{Answer, ApiError, Cause, Context};
+use super::input::JsonInput;
+use super::{ApiError, Cause, Context, HandlerResult};
 use crate::groups::blocks::Group;
 
 /// Shortest agreement tick, in milliseconds.
@@ -27,7 +27,7 @@ const MIN_AGREEMENT_COUNT: u64 = 10;
 const MIN_EPOCH_TICK: u64 = 500;
 
 /// `POST /api/v1/group/updconsensus`. The checks and their order are those of quorum.
-pub async fn update(State(ctx): State<Context>, input: Input) -> Answer {
+pub async fn update(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let id = input.group_id()?;
     let start_from_epoch = input.required_number("start_from_epoch")?;
     let trx_epoch_tick = input.required_number("trx_epoch_tick")?;
@@ -84,7 +84,7 @@ pub async fn update(State(ctx): State<Context>, input: Input) -> Answer {
 }
 
 /// The protocol and the format of blocks that the caller asks for. Both may be missing.
-fn contract(input: &Input) -> Result<Contract, ApiError> {
+fn contract(input: &JsonInput) -> Result<Contract, ApiError> {
     let protocol = match input.text("protocol")? {
         absent if absent.is_empty() => None,
         name => Some(Protocol::from_name(&name).ok_or(CommandError::Protocol(name))?),
@@ -133,7 +133,7 @@ async fn producers(group: &Group, names: &[String]) -> Result<Vec<MemberPublicKe
 }
 
 /// `GET /api/v1/group/:gid/consensus`
-pub async fn info(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn info(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let info = group.read(|ledger| ledger.consensus()).await?;
     Ok(Json(json!({
@@ -174,14 +174,14 @@ fn proof_json(proof: &ChangeConsensusResultBundle) -> Result<Value, ApiError> {
 }
 
 /// `GET /api/v1/group/:gid/consensus/proof/last`
-pub async fn last(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn last(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let proofs = proofs(&ctx, &gid).await?;
     let last = proofs.last().ok_or_else(|| ApiError::missing("proof not found"))?;
     Ok(Json(proof_json(last)?))
 }
 
 /// `GET /api/v1/group/:gid/consensus/proof/history`
-pub async fn history(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn history(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let proofs = proofs(&ctx, &gid).await?;
     let list: Result<Vec<Value>, ApiError> = proofs.iter().map(proof_json).collect();
     Ok(Json(json!({ "proofs": list? })))
@@ -191,7 +191,7 @@ pub async fn history(State(ctx): State<Context>, Path(gid): Path<String>) -> Ans
 pub async fn by_request(
     State(ctx): State<Context>,
     Path((gid, req_id)): Path<(String, String)>,
-) -> Answer {
+) -> HandlerResult {
     let proofs = proofs(&ctx, &gid).await?;
     let is_it = |proof: &&ChangeConsensusResultBundle| {
         proof.req.as_ref().is_some_and(|req| req.req_id == req_id)

@@ -5,18 +5,22 @@ use axum::extract::{Path, State};
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::result::TrxResult;
-use quorate_replica::query::search::{Found as Post, Wanted};
+use quorate_replica::query::search::{FoundPost, SearchCriteria};
 use serde_json::{Value, json};
 
-use super::input::{Params, Posted};
-use super::{Answer, ApiError, Context};
+use super::input::{Params, PostRequest};
+use super::{ApiError, Context, HandlerResult};
 use crate::api::limits::MAX_POST;
 
 /// How many trxs an answer has if the request does not say.
 const DEFAULT_NUM: usize = 20;
 
 /// `POST /api/v1/group/:gid/content`
-pub async fn post(State(ctx): State<Context>, Path(gid): Path<String>, posted: Posted) -> Answer {
+pub async fn post(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    posted: PostRequest,
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     Ok(accepted(group.post(payload(posted.text()?)?).await?))
 }
@@ -70,7 +74,7 @@ pub fn accepted(trx_id: TrxId) -> Json<Value> {
 }
 
 /// Reads the parameters of a content query.
-pub fn query(params: &Params) -> Result<Wanted, ApiError> {
+pub fn query(params: &Params) -> Result<SearchCriteria, ApiError> {
     let start = match params.get("start_trx") {
         None => None,
         Some(text) => Some(TrxId::from_canonical(text).ok_or_else(ApiError::no_trx)?),
@@ -80,7 +84,7 @@ pub fn query(params: &Params) -> Result<Wanted, ApiError> {
         0 => DEFAULT_NUM,
         num => num,
     };
-    Ok(Wanted {
+    Ok(SearchCriteria {
         num,
         start,
         reverse: params.flag("reverse", false)?,
@@ -90,7 +94,11 @@ pub fn query(params: &Params) -> Result<Wanted, ApiError> {
 }
 
 /// `GET /app/api/v1/group/:gid/content`
-pub async fn list(State(ctx): State<Context>, Path(gid): Path<String>, params: Params) -> Answer {
+pub async fn list(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let list = ctx.searches.posts(&group, &params).await?;
     let list: Result<Vec<Value>, ApiError> = list.into_iter().map(plain).collect();
@@ -99,7 +107,7 @@ pub async fn list(State(ctx): State<Context>, Path(gid): Path<String>, params: P
 
 /// A post with its content. Clients read `Data` as a JSON object, so a post that this node cannot
 /// read has an empty one, and a member that says so.
-fn plain((trx, content): Post) -> Result<Value, ApiError> {
+fn plain((trx, content): FoundPost) -> Result<Value, ApiError> {
     let is_readable = content.is_some();
     let data = content.unwrap_or_else(|| b"{}".to_vec());
     let mut post = trx_json(&Trx { data, ..trx })?;

@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 
-use super::connections::{Activity, Connections, Entry};
+use super::connections::{Activity, ConnectionGuard, Connections};
 use crate::api::limits::{
     MAX_ACCEPT_PAUSES, MAX_DRAINED_BYTES, MAX_DRAINING, MAX_EXCESS_CONNECTIONS,
 };
@@ -40,13 +40,13 @@ const PAUSE: Duration = Duration::from_millis(1);
 const NO_FILE: Duration = Duration::from_millis(50);
 
 /// Accepts the connections of the API.
-pub struct Door {
+pub struct Acceptor {
     listener: TcpListener,
     connections: Arc<Connections>,
     leaving: Arc<Semaphore>,
 }
 
-impl Door {
+impl Acceptor {
     /// Accepts connections from a listener.
     pub fn new(listener: TcpListener, connections: Arc<Connections>) -> Self {
         Self { listener, connections, leaving: Arc::new(Semaphore::new(MAX_DRAINING)) }
@@ -76,7 +76,7 @@ fn is_of_the_peer(error: &io::Error) -> bool {
     )
 }
 
-impl Listener for Door {
+impl Listener for Acceptor {
     type Io = Connection;
     type Addr = SocketAddr;
 
@@ -111,7 +111,7 @@ pub struct Connection {
     ended: bool,
     /// Whether the send buffer has been limited, as for websockets.
     limited: bool,
-    entry: Entry,
+    entry: ConnectionGuard,
     leaving: Arc<Semaphore>,
 }
 
@@ -261,7 +261,7 @@ mod tests {
     /// A peer that sends so much before it reads, and what it reads then.
     async fn told(sent: usize) -> io::Result<Vec<u8>> {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let mut door = Door::new(listener, connections(4));
+        let mut door = Acceptor::new(listener, connections(4));
         let address = door.local_addr().expect("an address");
         let peer = tokio::task::spawn_blocking(move || {
             let mut stream = std::net::TcpStream::connect(address)?;
@@ -290,7 +290,7 @@ mod tests {
     #[tokio::test]
     async fn connections_that_are_left_are_bounded() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let mut door = Door::new(listener, connections(4));
+        let mut door = Acceptor::new(listener, connections(4));
         door.leaving = Arc::new(Semaphore::new(2));
         let address = door.local_addr().expect("an address");
         let mut peers = Vec::new();
@@ -308,7 +308,7 @@ mod tests {
     async fn a_closed_connection_wakes_its_reader_and_is_cut_off() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let all = connections(1);
-        let mut door = Door::new(listener, Arc::clone(&all));
+        let mut door = Acceptor::new(listener, Arc::clone(&all));
         let address = door.local_addr().expect("an address");
         let mut first = TcpStream::connect(address).await.expect("a connection");
         let (mut connection, _) = door.accept().await;

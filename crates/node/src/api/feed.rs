@@ -21,7 +21,7 @@ pub type Texts = Arc<[Utf8Bytes]>;
 
 /// The texts of the latest blocks.
 pub struct Feed {
-    kept: Mutex<Kept>,
+    kept: Mutex<FeedBuffer>,
     /// The number of the next block; readers wait for its change.
     next: watch::Sender<u64>,
     /// Permits for writing to websockets, each held for a short time. If the node wrote to a thousand
@@ -30,7 +30,7 @@ pub struct Feed {
 }
 
 #[derive(Default)]
-struct Kept {
+struct FeedBuffer {
     /// Number of the first block in `blocks`.
     first: u64,
     blocks: VecDeque<Texts>,
@@ -41,7 +41,7 @@ fn size(texts: &Texts) -> usize {
     texts.iter().map(|text| text.len()).sum()
 }
 
-impl Kept {
+impl FeedBuffer {
     fn push(&mut self, texts: Texts) {
         self.bytes += size(&texts);
         self.blocks.push_back(texts);
@@ -111,10 +111,10 @@ impl Feed {
     }
 
     /// A reader that begins with the next block.
-    pub fn reader(self: &Arc<Self>) -> Reader {
+    pub fn reader(self: &Arc<Self>) -> FeedCursor {
         let changed = self.next.subscribe();
         let next = self.kept.lock().end();
-        Reader { feed: Arc::clone(self), next, changed }
+        FeedCursor { feed: Arc::clone(self), next, changed }
     }
 }
 
@@ -126,13 +126,13 @@ fn texts(committed: &Committed) -> Option<Texts> {
 }
 
 /// A place in a [`Feed`].
-pub struct Reader {
+pub struct FeedCursor {
     feed: Arc<Feed>,
     next: u64,
     changed: watch::Receiver<u64>,
 }
 
-impl Reader {
+impl FeedCursor {
     /// Waits for the trxs of the next block. Cancelling the future loses none.
     ///
     /// # Errors

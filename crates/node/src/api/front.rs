@@ -17,20 +17,20 @@ use axum::serve::IncomingStream;
 use tower::Service;
 
 use super::connections::Activity;
-use super::door::Door;
+use super::door::Acceptor;
 use super::limits::Limits;
 use super::{ApiError, Context, context, router, service};
 use crate::node::{Node, NodeKind};
 
-/// Makes a [`Lane`] for each connection.
+/// Makes a [`ConnectionService`] for each connection.
 #[derive(Clone)]
-pub struct Front {
+pub struct ServiceFactory {
     context: Context,
     router: Router,
     services: bool,
 }
 
-impl Front {
+impl ServiceFactory {
     /// The API of a node.
     pub fn new(node: Node, limits: Limits) -> Self {
         let services = node.inner().kind == NodeKind::Full;
@@ -46,36 +46,36 @@ impl Front {
     /// The API for a caller at this address, on a connection outside
     /// [`Connections`](super::connections::Connections).
     #[cfg(test)]
-    pub fn lane(&self, peer: SocketAddr) -> Lane {
+    pub fn lane(&self, peer: SocketAddr) -> ConnectionService {
         let activity = Arc::new(Activity::new(std::time::Instant::now()));
-        Lane { front: self.clone(), peer, activity }
+        ConnectionService { front: self.clone(), peer, activity }
     }
 }
 
-impl Service<IncomingStream<'_, Door>> for Front {
-    type Response = Lane;
+impl Service<IncomingStream<'_, Acceptor>> for ServiceFactory {
+    type Response = ConnectionService;
     type Error = Infallible;
-    type Future = Ready<Result<Lane, Infallible>>;
+    type Future = Ready<Result<ConnectionService, Infallible>>;
 
     fn poll_ready(&mut self, _: &mut TaskContext<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, stream: IncomingStream<'_, Door>) -> Self::Future {
+    fn call(&mut self, stream: IncomingStream<'_, Acceptor>) -> Self::Future {
         let activity = Arc::clone(stream.io().activity());
-        ready(Ok(Lane { front: self.clone(), peer: *stream.remote_addr(), activity }))
+        ready(Ok(ConnectionService { front: self.clone(), peer: *stream.remote_addr(), activity }))
     }
 }
 
 /// One connection.
 #[derive(Clone)]
-pub struct Lane {
-    front: Front,
+pub struct ConnectionService {
+    front: ServiceFactory,
     peer: SocketAddr,
     activity: Arc<Activity>,
 }
 
-impl Service<Request<Body>> for Lane {
+impl Service<Request<Body>> for ConnectionService {
     type Response = Response;
     type Error = Infallible;
     type Future = Pin<Box<dyn Future<Output = Result<Response, Infallible>> + Send>>;

@@ -7,19 +7,19 @@ use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
 use serde_json::{Value, json};
 
-use super::access::Pass;
-use super::input::{Input, Params};
+use super::access::Authorization;
+use super::input::{JsonInput, Params};
 use super::token::Role;
-use super::{Answer, ApiError, Context};
+use super::{ApiError, Context, HandlerResult};
 use crate::groups::parallel::PruneError;
 use crate::node::{Hosted, NewGroup, Node, NodeError, Unopened};
 
 /// `POST /api/v1/group`
 pub async fn create(
     State(ctx): State<Context>,
-    Extension(pass): Extension<Pass>,
-    input: Input,
-) -> Answer {
+    Extension(pass): Extension<Authorization>,
+    input: JsonInput,
+) -> HandlerResult {
     if input.text("consensus_type")? == "para" {
         // This founds a chain as `POST /api/v1/group/:gid/parallel` does, so it needs the same role.
         if let Some(grant) = pass.grant().filter(|grant| grant.claims.role != Role::Chain) {
@@ -53,7 +53,7 @@ pub async fn create(
 }
 
 /// `POST /api/v2/group/join`
-pub async fn join(State(ctx): State<Context>, input: Input) -> Answer {
+pub async fn join(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let seed = input.required_text("seed")?;
     let group = ctx.node.join_group(&seed, input.flag("from_checkpoint", false)?).await?;
     let descriptor = group.descriptor();
@@ -76,21 +76,21 @@ pub async fn join(State(ctx): State<Context>, input: Input) -> Answer {
 }
 
 /// `POST /api/v1/group/leave`
-pub async fn leave(State(ctx): State<Context>, input: Input) -> Answer {
+pub async fn leave(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let id = input.group_id()?;
     ctx.node.leave_group(id).await?;
     Ok(Json(json!({ "group_id": id })))
 }
 
 /// `POST /api/v1/group/clear`
-pub async fn clear(State(ctx): State<Context>, input: Input) -> Answer {
+pub async fn clear(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let id = input.group_id()?;
     ctx.node.clear_group(id).await?;
     Ok(Json(json!({ "group_id": id })))
 }
 
 /// `POST /api/v1/group/:gid/prune`
-pub async fn prune(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn prune(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let removable = ctx.node.inner().archive.removable(group.id(), group.live().status.first).await;
     let up_to = removable.map_err(|error| {
@@ -107,7 +107,7 @@ pub async fn prune(State(ctx): State<Context>, Path(gid): Path<String>) -> Answe
 }
 
 /// What the API shows of a group.
-fn info(ctx: &Context, pass: &Pass, group: &Hosted) -> Value {
+fn info(ctx: &Context, pass: &Authorization, group: &Hosted) -> Value {
     let descriptor = group.descriptor();
     let user = group.keys().member.public();
     let (head, last_update, syncing) = match group {
@@ -153,7 +153,10 @@ pub fn not_there(node: &Node, id: GroupId) -> ApiError {
 }
 
 /// `GET /api/v1/groups`
-pub async fn list(State(ctx): State<Context>, Extension(pass): Extension<Pass>) -> Answer {
+pub async fn list(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+) -> HandlerResult {
     let mut groups = ctx.node.groups();
     groups.retain(|group| pass.sees(group.id()));
     let key = |descriptor: &GroupDescriptor| (descriptor.name.clone(), descriptor.id);
@@ -184,9 +187,9 @@ fn unopened_info(group: &Unopened) -> Value {
 /// `GET /api/v1/group/:gid`
 pub async fn one(
     State(ctx): State<Context>,
-    Extension(pass): Extension<Pass>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
-) -> Answer {
+) -> HandlerResult {
     let group = ctx.hosted(&gid)?;
     Ok(Json(info(&ctx, &pass, &group)))
 }
@@ -194,17 +197,17 @@ pub async fn one(
 /// `GET /api/v1/group/:gid/seed`
 pub async fn seed(
     State(ctx): State<Context>,
-    Extension(pass): Extension<Pass>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     params: Params,
-) -> Answer {
+) -> HandlerResult {
     let group = ctx.hosted(&gid)?;
     let with_url = params.flag("include_chain_url", true)?;
     Ok(Json(json!({ "seed": ctx.node.seed(&group, with_url, pass.grant())? })))
 }
 
 /// `POST /api/v1/group/:gid/startsync`
-pub async fn start_sync(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn start_sync(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     ctx.hosted(&gid)?;
     Err(ApiError::invalid("Deprecated").hint(
         "the node always fetches the blocks that it lacks; GET /api/v1/group/{group_id}/status \

@@ -34,13 +34,13 @@ pub fn endpoints() -> Vec<Endpoint> {
 }
 
 /// One check: its name, whether it holds, and the reason or a remark.
-struct Check {
+struct HealthCheck {
     name: String,
     holds: bool,
     says: String,
 }
 
-impl Check {
+impl HealthCheck {
     fn good(name: impl Into<String>, says: impl Into<String>) -> Self {
         Self { name: name.into(), holds: true, says: says.into() }
     }
@@ -53,7 +53,7 @@ impl Check {
 /// `GET /livez`. Reports only faults that a restart repairs, because supervisors restart a node
 /// that fails this check. A group that makes no progress is no such fault.
 async fn live(uri: Uri) -> Response {
-    answer("livez", vec![Check::good("ping", "ok")], &uri)
+    answer("livez", vec![HealthCheck::good("ping", "ok")], &uri)
 }
 
 /// `GET /readyz`
@@ -65,35 +65,35 @@ async fn ready(
     let monitors = allowed(&ctx, Access::Monitor, peer.ip(), None, &parts).is_ok();
     let network = &ctx.node.inner().network;
     let groups = ctx.node.groups();
-    let mut checks = vec![Check::good("ping", "ok")];
+    let mut checks = vec![HealthCheck::good("ping", "ok")];
     let stalled = groups.iter().filter(|group| is_stalled(group)).count();
     checks.push(match stalled {
-        0 => Check::good("disk", "ok"),
-        _ if !monitors => Check::bad("disk", "cannot be written"),
-        count => Check::bad("disk", format!("cannot be written: {count} groups are stalled")),
+        0 => HealthCheck::good("disk", "ok"),
+        _ if !monitors => HealthCheck::bad("disk", "cannot be written"),
+        count => HealthCheck::bad("disk", format!("cannot be written: {count} groups are stalled")),
     });
     let peers = network.peers().len();
     checks.push(if network.listen_addresses().is_empty() {
-        Check::bad("network", "listens nowhere")
+        HealthCheck::bad("network", "listens nowhere")
     } else {
-        Check::good("network", format!("ok, peers: {peers}"))
+        HealthCheck::good("network", format!("ok, peers: {peers}"))
     });
-    let mut of_groups: Vec<Check> =
+    let mut of_groups: Vec<HealthCheck> =
         groups.iter().map(|group| check(group, Standstill::of(group, network).as_ref())).collect();
     let unopened = ctx.node.all_unopened();
-    let closed = |id| Check::bad(name_of(id), "cannot be opened: see the node's log");
+    let closed = |id| HealthCheck::bad(name_of(id), "cannot be opened: see the node's log");
     of_groups.extend(unopened.iter().map(|group| closed(group.id)));
     checks.extend(if monitors { of_groups } else { vec![summary(&of_groups, &parts.uri)] });
     answer("readyz", checks, &parts.uri)
 }
 
 /// One check in place of those of all groups that the request does not exclude.
-fn summary(of_groups: &[Check], uri: &Uri) -> Check {
+fn summary(of_groups: &[HealthCheck], uri: &Uri) -> HealthCheck {
     let excluded = Params::parse(uri.query().unwrap_or_default()).all("exclude");
     if of_groups.iter().all(|check| check.holds || excluded.contains(&check.name)) {
-        Check::good("groups", "ok")
+        HealthCheck::good("groups", "ok")
     } else {
-        Check::bad("groups", "do not all work: a token of the role monitor shows which")
+        HealthCheck::bad("groups", "do not all work: a token of the role monitor shows which")
     }
 }
 
@@ -111,23 +111,30 @@ fn name_of(id: GroupId) -> String {
 }
 
 /// The result of the check for a group.
-fn check(group: &Hosted, waiting: Option<&Standstill>) -> Check {
+fn check(group: &Hosted, waiting: Option<&Standstill>) -> HealthCheck {
     let name = name_of(group.id());
     let stopped = group.service().is_some_and(|service| service.live().status.stopped.is_some());
     if stopped {
-        return Check::bad(name, "has stopped: see the node's log");
+        return HealthCheck::bad(name, "has stopped: see the node's log");
     }
     if let Hosted::Group(group) = group
         && group.live().status.silence.and_then(Silence::reason).is_some()
     {
-        return Check::bad(name, "has a producer here that must not speak yet: see its status");
+        return HealthCheck::bad(
+            name,
+            "has a producer here that must not speak yet: see its status",
+        );
     }
     let Some(waiting) = waiting else {
         let joins = match group {
             Hosted::Group(group) => !group.live().status.ready,
             Hosted::Service(service) => service.live().status.joining,
         };
-        return if joins { Check::bad(name, "is joining") } else { Check::good(name, "ok") };
+        return if joins {
+            HealthCheck::bad(name, "is joining")
+        } else {
+            HealthCheck::good(name, "ok")
+        };
     };
     let missing = match waiting.there {
         Some(there) => format!(": members there: {there}, needed: {}", waiting.needed),
@@ -145,14 +152,14 @@ fn check(group: &Hosted, waiting: Option<&Standstill>) -> Check {
     };
     let since = utc(waiting.since_ms);
     if waiting.what.stops_group() {
-        Check::bad(name, format!("waiting for {what} since {since}{missing}"))
+        HealthCheck::bad(name, format!("waiting for {what} since {since}{missing}"))
     } else {
-        Check::good(name, format!("ok; waiting for {what} since {since}{missing}"))
+        HealthCheck::good(name, format!("ok; waiting for {what} since {since}{missing}"))
     }
 }
 
 /// The answer is `ok`. It has a line for each check if one fails or if the caller wants them.
-fn answer(name: &str, mut checks: Vec<Check>, uri: &Uri) -> Response {
+fn answer(name: &str, mut checks: Vec<HealthCheck>, uri: &Uri) -> Response {
     let query = uri.query().unwrap_or_default();
     let params = Params::parse(query);
     let excluded = params.all("exclude");
@@ -165,7 +172,7 @@ fn answer(name: &str, mut checks: Vec<Check>, uri: &Uri) -> Response {
         return "ok\n".into_response();
     }
     let mut text = String::new();
-    for Check { name, holds, says } in &checks {
+    for HealthCheck { name, holds, says } in &checks {
         let sign = if *holds { '+' } else { '-' };
         writeln!(text, "[{sign}]{name} {says}").expect("a text takes everything");
     }

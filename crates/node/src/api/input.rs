@@ -2,7 +2,7 @@
 //!
 //! Error messages are those of quorum's validator, with the JSON name of the field.
 //!
-//! Values that the node stores are taken from the text of the request ([`Posted`]). Parsing
+//! Values that the node stores are taken from the text of the request ([`PostRequest`]). Parsing
 //! them and writing them again would lose digits of long numbers, the order of keys, and all but
 //! one of several equal keys.
 
@@ -23,7 +23,7 @@ use crate::api::limits::MAX_FIELD_TEXT;
 use crate::config::text;
 use crate::post;
 
-/// The fields that a request may have according to its endpoint. [`Input`] and [`Params`] refuse a
+/// The fields that a request may have according to its endpoint. [`JsonInput`] and [`Params`] refuse a
 /// declared field of a wrong type even if the handler does not need it, because its caller expects
 /// that it has an effect.
 #[derive(Clone, Copy, Debug)]
@@ -38,7 +38,7 @@ impl Declared {
         Self { method: endpoint.method, fields: endpoint.fields }
     }
 
-    fn check_body(self, input: &Input) -> Result<(), ApiError> {
+    fn check_body(self, input: &JsonInput) -> Result<(), ApiError> {
         for Field { name, kind, .. } in self.fields {
             let Some(value) = input.value(name) else { continue };
             let (fits, expected) = match *kind {
@@ -77,7 +77,7 @@ impl Declared {
 
 /// The JSON object of a request.
 #[derive(Debug, Default)]
-pub struct Input {
+pub struct JsonInput {
     /// Keys in lower case.
     fields: BTreeMap<String, Value>,
 }
@@ -120,9 +120,9 @@ fn value_of(body: &[u8]) -> Result<Value, ApiError> {
     serde_json::from_slice(body).map_err(|error| ApiError::body(format!("Syntax error: {error}")))
 }
 
-fn input_of(body: &[u8]) -> Result<Input, ApiError> {
+fn input_of(body: &[u8]) -> Result<JsonInput, ApiError> {
     match value_of(body)? {
-        Value::Object(map) => Ok(Input { fields: fields(map) }),
+        Value::Object(map) => Ok(JsonInput { fields: fields(map) }),
         other => Err(ApiError::body(format!(
             "Unmarshal type error: expected=object, got={}",
             type_name(&other)
@@ -130,7 +130,7 @@ fn input_of(body: &[u8]) -> Result<Input, ApiError> {
     }
 }
 
-impl<S: Send + Sync> FromRequest<S> for Input {
+impl<S: Send + Sync> FromRequest<S> for JsonInput {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
@@ -143,9 +143,9 @@ impl<S: Send + Sync> FromRequest<S> for Input {
 
 /// A request that has a post in its field `data`.
 #[derive(Debug)]
-pub struct Posted(Bytes);
+pub struct PostRequest(Bytes);
 
-impl<S: Send + Sync> FromRequest<S> for Posted {
+impl<S: Send + Sync> FromRequest<S> for PostRequest {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _state: &S) -> Result<Self, ApiError> {
@@ -153,7 +153,7 @@ impl<S: Send + Sync> FromRequest<S> for Posted {
     }
 }
 
-impl Posted {
+impl PostRequest {
     /// The text of the post, exactly as it was sent.
     ///
     /// # Errors
@@ -219,7 +219,7 @@ fn fields<V>(entries: impl IntoIterator<Item = (String, V)>) -> BTreeMap<String,
     fields
 }
 
-impl From<Params> for Input {
+impl From<Params> for JsonInput {
     fn from(params: Params) -> Self {
         let entries: Map<String, Value> =
             params.0.into_iter().map(|(name, value)| (name, value.into())).collect();
@@ -227,7 +227,7 @@ impl From<Params> for Input {
     }
 }
 
-impl Input {
+impl JsonInput {
     /// Reads a JSON object.
     ///
     /// # Errors
@@ -475,16 +475,16 @@ impl Params {
 
 #[cfg(test)]
 mod tests {
-    use super::{Input, Params, Posted, fields};
+    use super::{JsonInput, Params, PostRequest, fields};
     use serde_json::{Value, json};
 
-    fn input(value: Value) -> Input {
+    fn input(value: Value) -> JsonInput {
         read(&value.to_string())
     }
 
-    fn read(text: &str) -> Input {
+    fn read(text: &str) -> JsonInput {
         let map: serde_json::Map<String, Value> = serde_json::from_str(text).expect("an object");
-        Input { fields: fields(map) }
+        JsonInput { fields: fields(map) }
     }
 
     #[test]
@@ -492,7 +492,7 @@ mod tests {
         let data = r#"{"z": 12345678901234567890123, "a":0.10000000000000000001,
             "z": -0.0, "b":[1E2,{"y":1,"x":"\u00e9 \"}"}] }"#;
         let request = format!(r#"{{"memo":1,"DATA":{{}},"Data": {{"no": 1}}, "data" : {data} }}"#);
-        let posted = |text: &str| Posted(text.to_owned().into());
+        let posted = |text: &str| PostRequest(text.to_owned().into());
         assert_eq!(posted(&request).text().expect("an object"), data);
         let other = posted(r#"{"memo":"{","Data": {"a":1.0} }"#);
         assert_eq!(other.text().expect("an object"), r#"{"a":1.0}"#);

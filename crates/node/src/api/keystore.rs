@@ -6,9 +6,9 @@ use quorate_crypto::ethereum::{Address, Transaction};
 use quorate_ledger::ids::GroupId;
 use serde_json::json;
 
-use super::input::Input;
+use super::input::JsonInput;
 use super::routes::{Endpoint, endpoint, may, must};
-use super::{Answer, ApiError, Context};
+use super::{ApiError, Context, HandlerResult};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -22,7 +22,7 @@ pub fn endpoints() -> Vec<Endpoint> {
 
 /// An amount as Go reads it: decimal, or with a prefix that names its base. Go takes a number that
 /// begins with 0 for octal. As hardly anybody means that, this node refuses it.
-fn amount(input: &Input, name: &str) -> Result<u128, ApiError> {
+fn amount(input: &JsonInput, name: &str) -> Result<u128, ApiError> {
     let text = input.required_text(name)?;
     let base = |prefix: [&str; 2]| prefix.iter().find_map(|prefix| text.strip_prefix(prefix));
     let number = if let Some(digits) = base(["0x", "0X"]) {
@@ -41,7 +41,7 @@ fn amount(input: &Input, name: &str) -> Result<u128, ApiError> {
 }
 
 /// `POST /api/v1/keystore/signtx`
-async fn sign(State(ctx): State<Context>, input: Input) -> Answer {
+async fn sign(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let alias = input.text("keyalias")?;
     let name = if alias.is_empty() { input.text("keyname")? } else { alias };
     let to = input.required_text("to")?;

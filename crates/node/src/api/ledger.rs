@@ -13,10 +13,10 @@ use quorate_replica::api::{QueryError, REFUSED, Silence};
 use quorate_replica::query::Certified;
 use serde_json::{Value, json};
 
-use super::access::{Pass, seeds};
+use super::access::{Authorization, seeds};
 use super::content::{ordered_json, to_json};
 use super::pubqueue::why_missing;
-use super::{Answer, ApiError, Context};
+use super::{ApiError, Context, HandlerResult};
 use crate::clocks;
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
@@ -27,9 +27,9 @@ use crate::waiting::{self, Standstill};
 /// `GET /api/v1/trx/:gid/:trx_id`
 pub async fn trx(
     State(ctx): State<Context>,
-    Extension(pass): Extension<Pass>,
+    Extension(pass): Extension<Authorization>,
     Path((gid, trx_id)): Path<(String, String)>,
-) -> Answer {
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     seeds::check_reader(&pass, &group)?;
     let id = trx_id_of(&trx_id)?;
@@ -59,7 +59,7 @@ async fn find_block(group: &Group, id: BlockId) -> Result<Certified, ApiError> {
 pub async fn block(
     State(ctx): State<Context>,
     Path((gid, block_id)): Path<(String, String)>,
-) -> Answer {
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let id = block_id_of(&block_id)?;
     if id == BlockId(0) {
@@ -81,7 +81,7 @@ fn encoded(value: &impl Canonical) -> String {
 pub async fn certified(
     State(ctx): State<Context>,
     Path((gid, block_id)): Path<(String, String)>,
-) -> Answer {
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let id = block_id_of(&block_id)?;
     if id == BlockId(0) {
@@ -122,7 +122,7 @@ fn view_json(view: &View) -> Value {
 pub async fn written(
     State(ctx): State<Context>,
     Path((gid, block)): Path<(String, String)>,
-) -> Answer {
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let id = block_id_of(&block)?;
     match group.read(move |ledger| ledger.written(id)).await {
@@ -142,7 +142,7 @@ pub async fn written(
 }
 
 /// `GET /api/v1/group/:gid/views`
-pub async fn views(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn views(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let (current, chain) =
         group.read(|ledger| Ok((ledger.consensus()?.view, ledger.view_chain()?))).await?;
@@ -157,7 +157,7 @@ pub async fn views(State(ctx): State<Context>, Path(gid): Path<String>) -> Answe
 pub async fn receipt(
     State(ctx): State<Context>,
     Path((gid, trx_id)): Path<(String, String)>,
-) -> Answer {
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let id = trx_id_of(&trx_id)?;
     match group.read(move |ledger| ledger.receipt(id)).await {
@@ -170,7 +170,7 @@ pub async fn receipt(
 }
 
 /// `GET /api/v1/group/:gid/genesis`
-pub async fn genesis(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn genesis(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let documents = group.read(|ledger| ledger.genesis()).await?;
     Ok(Json(json!({
@@ -182,7 +182,7 @@ pub async fn genesis(State(ctx): State<Context>, Path(gid): Path<String>) -> Ans
 }
 
 /// `GET /api/v1/group/:gid/status`
-pub async fn status(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn status(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.hosted(&gid)?;
     let peers = ctx.node.inner().network.group_peers(group.id()).len();
     let mut shown = match &group {

@@ -13,11 +13,11 @@ use quorate_ledger::trx::{TrxType, decrypt_payload};
 use quorate_replica::api::Command;
 use serde_json::{Value, json};
 
-use super::access::{Pass, seeds};
+use super::access::{Authorization, seeds};
 use super::announce::{announced, shown};
 use super::content::{accepted, trx_json};
-use super::input::{Input, Params};
-use super::{Answer, ApiError, Context};
+use super::input::{JsonInput, Params};
+use super::{ApiError, Context, HandlerResult};
 use crate::groups::blocks::Group;
 use crate::node::NodeError;
 
@@ -25,13 +25,18 @@ use crate::node::NodeError;
 pub const WITHHELD: HeaderName = HeaderName::from_static("quorate-withheld");
 
 /// Gives the group a trx that a light client has signed, if the caller may send it.
-pub async fn forward(ctx: &Context, pass: &Pass, group: &Group, trx: Trx) -> Answer {
+pub async fn forward(
+    ctx: &Context,
+    pass: &Authorization,
+    group: &Group,
+    trx: Trx,
+) -> HandlerResult {
     seeds::check_sender(ctx, pass, group, &trx).await?;
     Ok(accepted(group.order(Command::SubmitSigned(trx.into())).await?))
 }
 
 /// The trx that a light client has signed, from the fields of a request.
-fn signed(group: &Group, kind: TrxType, input: &Input) -> Result<Trx, ApiError> {
+fn signed(group: &Group, kind: TrxType, input: &JsonInput) -> Result<Trx, ApiError> {
     let bytes = |name: &str| -> Result<Vec<u8>, ApiError> {
         let text = input.required_text(name)?;
         STANDARD.decode(text).map_err(|_| ApiError::invalid(format!("{name} is not base64")))
@@ -57,10 +62,10 @@ fn signed(group: &Group, kind: TrxType, input: &Input) -> Result<Trx, ApiError> 
 /// `POST /api/v1/node/:gid/trx`
 pub async fn send(
     State(ctx): State<Context>,
-    Extension(pass): Extension<Pass>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
-    input: Input,
-) -> Answer {
+    input: JsonInput,
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let trx = signed(&group, TrxType::Post, &input)?;
     forward(&ctx, &pass, &group, trx).await
@@ -69,10 +74,10 @@ pub async fn send(
 /// `POST /api/v1/node/:gid/announce`
 pub async fn announce(
     State(ctx): State<Context>,
-    Extension(pass): Extension<Pass>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
-    input: Input,
-) -> Answer {
+    input: JsonInput,
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     // Quorum takes the announcement alone, and its node signs the trx.
     if matches!(input.value("data"), Some(Value::Object(_))) {
@@ -102,7 +107,7 @@ pub fn needs_own_trx() -> ApiError {
 /// `GET /api/v1/node/:gid/groupctn`
 pub async fn content(
     State(ctx): State<Context>,
-    Extension(pass): Extension<Pass>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     params: Params,
 ) -> Result<Response, ApiError> {
@@ -116,7 +121,7 @@ pub async fn content(
 }
 
 /// `GET /api/v1/node/:gid/info`
-pub async fn info(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn info(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let live = group.live();
     let key = &group.keys().member;
@@ -138,7 +143,7 @@ pub async fn info(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer
 }
 
 /// `GET /api/v1/node/:gid/encryptpubkeys`
-pub async fn encrypt_keys(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn encrypt_keys(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.group(&gid)?;
     if let Some(keys) = super::users::readers(&group).await? {
         return Ok(Json(json!({ "keys": keys })));

@@ -66,10 +66,10 @@ use crate::groups::blocks::Group;
 use crate::node::{Hosted, Node, NodeKind};
 use crate::telemetry;
 use connections::Connections;
-use door::Door;
+use door::Acceptor;
 pub use error::{ApiError, Cause};
 use feed::Feed;
-use front::Front;
+use front::ServiceFactory;
 use limits::Limits;
 use pubqueue::Acknowledged;
 use search::Searches;
@@ -97,7 +97,7 @@ struct Context {
 }
 
 /// What every handler returns.
-type Answer = Result<Json<Value>, ApiError>;
+type HandlerResult = Result<Json<Value>, ApiError>;
 
 impl Context {
     /// A group of any kind by the text of its id.
@@ -135,9 +135,9 @@ async fn serve_within(node: Node, listener: TcpListener, limits: Limits) {
         // An error means that the node has ended.
         let _ = stop.wait_for(Option::is_some).await;
     };
-    let service = Front::new(node.clone(), limits);
+    let service = ServiceFactory::new(node.clone(), limits);
     let Context { connections, feed, .. } = service.context().clone();
-    let door = Door::new(listener, Arc::clone(&connections));
+    let door = Acceptor::new(listener, Arc::clone(&connections));
     let look = async {
         loop {
             tokio::time::sleep(CONNECTIONS_UPKEEP).await;

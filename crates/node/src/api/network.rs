@@ -14,10 +14,10 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::seed::Seed;
 use serde_json::{Value, json};
 
-use super::access::Pass;
+use super::access::Authorization;
 use super::content::to_json;
-use super::input::{Input, Raw, texts};
-use super::{Answer, ApiError, Context, peers};
+use super::input::{JsonInput, Raw, texts};
+use super::{ApiError, Context, HandlerResult, peers};
 use crate::api::limits::{MAX_DIALED_ADDRESSES, MAX_RELAYS};
 use crate::node::NodeError;
 use crate::p2p::relay_of;
@@ -29,7 +29,10 @@ const REFERENCE_VERSION: &str = "2.0.0";
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// `GET /api/v1/node`
-pub async fn node(State(ctx): State<Context>, Extension(pass): Extension<Pass>) -> Answer {
+pub async fn node(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+) -> HandlerResult {
     let inner = ctx.node.inner();
     let mut peers: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (peer, info) in inner.network.peers() {
@@ -51,7 +54,10 @@ pub async fn node(State(ctx): State<Context>, Extension(pass): Extension<Pass>) 
 }
 
 /// `GET /api/v1/network`
-pub async fn network(State(ctx): State<Context>, Extension(pass): Extension<Pass>) -> Answer {
+pub async fn network(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+) -> HandlerResult {
     let inner = ctx.node.inner();
     let groups: Vec<Value> = ctx
         .node
@@ -81,7 +87,7 @@ pub async fn network(State(ctx): State<Context>, Extension(pass): Extension<Pass
 }
 
 /// `POST /api/v1/network/peers`
-pub async fn add_peers(State(ctx): State<Context>, Raw(body): Raw) -> Answer {
+pub async fn add_peers(State(ctx): State<Context>, Raw(body): Raw) -> HandlerResult {
     let list = texts(&body).ok_or_else(|| ApiError::body("expected a JSON array of multiaddrs"))?;
     if list.len() > MAX_DIALED_ADDRESSES {
         return Err(ApiError::invalid(format!(
@@ -110,7 +116,7 @@ pub async fn add_peers(State(ctx): State<Context>, Raw(body): Raw) -> Answer {
 }
 
 /// `POST /api/v1/network/relay`. Answers when all relays have given this node a place.
-pub async fn reserve(State(ctx): State<Context>, Raw(body): Raw) -> Answer {
+pub async fn reserve(State(ctx): State<Context>, Raw(body): Raw) -> HandlerResult {
     let list = texts(&body).ok_or_else(|| ApiError::body("expected a JSON array of multiaddrs"))?;
     if list.is_empty() || list.len() > MAX_RELAYS {
         return Err(ApiError::invalid(format!("1 to {MAX_RELAYS} relays at a time")));
@@ -154,13 +160,13 @@ pub async fn openapi(State(ctx): State<Context>) -> Json<Value> {
 }
 
 /// `GET /api/quit`
-pub async fn quit(State(ctx): State<Context>) -> Answer {
+pub async fn quit(State(ctx): State<Context>) -> HandlerResult {
     ctx.node.inner().stop.send_replace(Some(Ok("GET /api/quit".to_owned())));
     Ok(Json(json!({ "message": "the node is stopping" })))
 }
 
 /// `POST /api/v1/tools/pubkeytoaddr`
-pub async fn key_to_address(input: Input) -> Answer {
+pub async fn key_to_address(input: JsonInput) -> HandlerResult {
     let key: MemberPublicKey = input
         .required_text("encoded_pubkey")?
         .parse()
@@ -169,7 +175,7 @@ pub async fn key_to_address(input: Input) -> Answer {
 }
 
 /// `POST /api/v1/tools/seedurlextend`
-pub async fn extend_seed(input: Input) -> Answer {
+pub async fn extend_seed(input: JsonInput) -> HandlerResult {
     let text = input.required_text("seed")?;
     let seed = Seed::parse_verified(&text).map_err(NodeError::Seed)?;
     let group = &seed.group;

@@ -11,10 +11,10 @@ use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{TrxType, decrypt_payload};
 use serde_json::{Value, json};
 
-use super::access::Pass;
-use super::input::{Input, Params};
+use super::access::Authorization;
+use super::input::{JsonInput, Params};
 use super::routes::{Endpoint, endpoint, must};
-use super::{Answer, ApiError, Context, announce, config, light, producers};
+use super::{ApiError, Context, HandlerResult, announce, config, light, producers};
 use crate::groups::blocks::Group;
 
 /// The paths of this module.
@@ -36,7 +36,7 @@ pub fn endpoints() -> Vec<Endpoint> {
 }
 
 /// The decrypted field of a request.
-fn opened(group: &Group, input: &Input, name: &str) -> Result<Vec<u8>, ApiError> {
+fn opened(group: &Group, input: &JsonInput, name: &str) -> Result<Vec<u8>, ApiError> {
     // Fields of a request are found by their names in lower case.
     let sealed = input.required_text(&name.to_lowercase())?;
     let sealed =
@@ -47,17 +47,17 @@ fn opened(group: &Group, input: &Input, name: &str) -> Result<Vec<u8>, ApiError>
 }
 
 /// The JSON object in a field of a request.
-fn request(group: &Group, input: &Input, name: &str) -> Result<Input, ApiError> {
-    Input::read(&opened(group, input, name)?)
+fn request(group: &Group, input: &JsonInput, name: &str) -> Result<JsonInput, ApiError> {
+    JsonInput::read(&opened(group, input, name)?)
 }
 
 /// `POST /api/v1/node/trx/:gid`
 async fn send(
     State(ctx): State<Context>,
-    Extension(pass): Extension<Pass>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
-    input: Input,
-) -> Answer {
+    input: JsonInput,
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let item = request(&group, &input, "TrxItem")?;
     let trx = STANDARD.decode(item.required_text("trxbytes")?).ok();
@@ -72,9 +72,9 @@ async fn send(
 /// `POST /api/v1/node/groupctn/:gid`
 async fn content(
     State(ctx): State<Context>,
-    pass: Extension<Pass>,
+    pass: Extension<Authorization>,
     Path(gid): Path<String>,
-    input: Input,
+    input: JsonInput,
 ) -> Result<Response, ApiError> {
     let group = ctx.group(&gid)?;
     let outer = request(&group, &input, "Req")?;
@@ -83,7 +83,11 @@ async fn content(
 }
 
 /// `POST /api/v1/node/getchaindata/:gid`
-async fn chain_data(State(ctx): State<Context>, Path(gid): Path<String>, input: Input) -> Answer {
+async fn chain_data(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    input: JsonInput,
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let item = request(&group, &input, "Req")?;
     let (state, path) = (State(ctx), Path(gid.clone()));
@@ -116,7 +120,7 @@ async fn chain_data(State(ctx): State<Context>, Path(gid): Path<String>, input: 
 async fn announce_alone(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
-    input: Input,
+    input: JsonInput,
 ) -> Result<Json<Value>, ApiError> {
     let group = ctx.group(&gid)?;
     opened(&group, &input, "Req")?;

@@ -16,7 +16,7 @@ use utoipa::openapi::{
 };
 
 use self::bodies::Body;
-use self::statuses::Has;
+use self::statuses::BodyKind;
 use super::access::Access;
 use super::routes::{Endpoint, Method, may, must};
 
@@ -91,10 +91,10 @@ fn item(endpoint: &Endpoint) -> PathItem {
         .summary(Some(endpoint.summary));
     for (status, body) in statuses::of(endpoint) {
         let response = match body {
-            Has::Answer => response(endpoint.answer, bodies::answer(endpoint)),
-            Has::Refusal => response("message, code, hint", vec![bodies::refusal(endpoint)]),
-            Has::Text => response("what is wrong", vec![bodies::plain_text()]),
-            Has::Nothing => response("no body", Vec::new()),
+            BodyKind::Answer => response(endpoint.answer, bodies::answer(endpoint)),
+            BodyKind::Refusal => response("message, code, hint", vec![bodies::refusal(endpoint)]),
+            BodyKind::Text => response("what is wrong", vec![bodies::plain_text()]),
+            BodyKind::Nothing => response("no body", Vec::new()),
         };
         operation = operation.response(status, response.build());
     }

@@ -25,14 +25,14 @@ use quorate_replica::parallel::block::Block;
 use quorate_replica::parallel::member::Status;
 use serde_json::{Value, json};
 
-use super::access::Pass;
-use super::input::{Input, Params, texts};
+use super::access::Authorization;
+use super::input::{JsonInput, Params, texts};
 use super::routes::{Endpoint, endpoint, may, must};
-use super::{Answer, ApiError, Cause, Context};
+use super::{ApiError, Cause, Context, HandlerResult};
 use crate::groups::AskError;
 use crate::groups::parallel::{self, FollowError, Follower, chains_of, read_main};
 use crate::node::{Hosted, NodeError};
-use crate::stream::{Ledger, final_height};
+use crate::stream::{StreamedLedger, final_height};
 
 /// After how many main blocks without a trx for a chain the chain makes an empty block, if its
 /// founder does not say.
@@ -138,7 +138,7 @@ impl From<FollowError> for ApiError {
 }
 
 /// `POST /api/v1/group` with `consensus_type: "para"`.
-pub async fn found(ctx: &Context, input: &Input) -> Answer {
+pub async fn found(ctx: &Context, input: &JsonInput) -> HandlerResult {
     let main = input.text("main_group_id")?;
     if main.is_empty() {
         return Err(ApiError::invalid("a parallel chain belongs to a group: main_group_id")
@@ -228,7 +228,7 @@ fn chain_json(ctx: &Context, group: &Hosted, title: &Title, founded: &Founded) -
 }
 
 /// `GET /api/v1/group/:gid/parallel`
-pub async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.hosted(&gid)?;
     let chains = chains_of(&group).await?;
     let chain = |(title, founded): &(Title, Founded)| chain_json(&ctx, &group, title, founded);
@@ -239,7 +239,7 @@ pub async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer
 pub async fn show(
     State(ctx): State<Context>,
     Path((gid, title)): Path<(String, String)>,
-) -> Answer {
+) -> HandlerResult {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let founded = founded(&group, &title).await?;
     let next = founded.next_height();
@@ -270,7 +270,11 @@ pub async fn show(
 }
 
 /// `POST /api/v1/group/:gid/parallel`
-pub async fn change(State(ctx): State<Context>, Path(gid): Path<String>, input: Input) -> Answer {
+pub async fn change(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    input: JsonInput,
+) -> HandlerResult {
     let actions = [
         "create", "add", "remove", "join", "quit", "vote", "cancel", "follow", "unfollow",
         "recommit",
@@ -356,7 +360,7 @@ fn check_key(text: &str) -> Result<(), ApiError> {
 
 /// Reads `entries` of a write: `{map, key, value}`. Without a value the key is deleted. `expected`
 /// is the value that the key must have (`null`: the key must not exist).
-fn entries(input: &Input, name: &str) -> Result<Option<MapWriteBatch>, ApiError> {
+fn entries(input: &JsonInput, name: &str) -> Result<Option<MapWriteBatch>, ApiError> {
     let wrong = |why: &str| ApiError::invalid(format!("{name}: {why}"));
     let Some(list) = input.value(name) else { return Ok(None) };
     let list = list.as_array().ok_or_else(|| wrong("a list of {map, key, value}"))?;
@@ -391,8 +395,8 @@ fn entries(input: &Input, name: &str) -> Result<Option<MapWriteBatch>, ApiError>
 pub async fn write(
     State(ctx): State<Context>,
     Path((gid, title)): Path<(String, String)>,
-    input: Input,
-) -> Answer {
+    input: JsonInput,
+) -> HandlerResult {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let own = entries(&input, "entries")?;
     let own = own.ok_or_else(|| ApiError::invalid("entries is a required field"))?;
@@ -405,7 +409,11 @@ pub async fn write(
 }
 
 /// `POST /api/v1/group/:gid/assets`
-pub async fn pay(State(ctx): State<Context>, Path(gid): Path<String>, input: Input) -> Answer {
+pub async fn pay(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    input: JsonInput,
+) -> HandlerResult {
     let action = input.one_of("action", &["issue", "pay", "deposit", "withdraw"])?;
     let asset = input.required_text("asset")?;
     let amount = input.number("amount")?;
@@ -443,9 +451,9 @@ pub async fn balance(
     State(ctx): State<Context>,
     Path((gid, asset)): Path<(String, String)>,
     params: Params,
-) -> Answer {
+) -> HandlerResult {
     let (group, asset) = (ctx.hosted(&gid)?, title_of(&asset)?);
-    let member = match Input::from(params).text("member")? {
+    let member = match JsonInput::from(params).text("member")? {
         own if own.is_empty() => group.keys().member.public(),
         named => {
             named.parse().map_err(|_| ApiError::invalid("a member must be named by its key"))?
@@ -476,10 +484,10 @@ pub async fn value(
     State(ctx): State<Context>,
     Path((gid, title)): Path<(String, String)>,
     params: Params,
-) -> Answer {
+) -> HandlerResult {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let follower = follower(&ctx, &group, &title)?;
-    let input = Input::from(params);
+    let input = JsonInput::from(params);
     let (map, key) = (input.required_text("map")?, input.text("key")?);
     let (value, height) = value_of(&follower, &map, key.as_bytes()).await?;
     let value = value.ok_or_else(|| ApiError::missing("the key has no value"))?;
@@ -493,7 +501,7 @@ pub async fn keys(
     Path((gid, title)): Path<(String, String)>,
     RawQuery(query): RawQuery,
     params: Params,
-) -> Answer {
+) -> HandlerResult {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let map = params.get("map").filter(|map| !map.is_empty());
     let map = map.ok_or_else(|| ApiError::invalid("map is a required field"))?;
@@ -508,7 +516,7 @@ pub async fn keys(
 /// `GET /api/v1/group/:gid/parallel/:title/stream`
 pub async fn stream(
     State(ctx): State<Context>,
-    Extension(pass): Extension<Pass>,
+    Extension(pass): Extension<Authorization>,
     Path((gid, title)): Path<(String, String)>,
     headers: HeaderMap,
     params: Params,
@@ -517,14 +525,14 @@ pub async fn stream(
     let chain = follower(&ctx, &group, &title)?;
     // Without the final height, `latest` and `follow=false` would mean the beginning of the chain.
     final_height(&chain)?;
-    super::stream::serve(ctx, pass, &group, Ledger::Chain(chain), &headers, params).await
+    super::stream::serve(ctx, pass, &group, StreamedLedger::Chain(chain), &headers, params).await
 }
 
 /// `GET /api/v1/group/:gid/parallel/:title/block/:height`
 pub async fn block(
     State(ctx): State<Context>,
     Path((gid, title, height)): Path<(String, String, String)>,
-) -> Answer {
+) -> HandlerResult {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let height: u64 = height.parse().map_err(|_| ApiError::invalid("a height is a number"))?;
     let follower = follower(&ctx, &group, &title)?;
@@ -549,7 +557,7 @@ pub async fn block(
 pub async fn settled(
     State(ctx): State<Context>,
     Path((gid, title, height)): Path<(String, String, String)>,
-) -> Answer {
+) -> HandlerResult {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let height: u64 = height.parse().map_err(|_| ApiError::invalid("a height is a number"))?;
     founded(&group, &title).await?;
@@ -577,7 +585,7 @@ pub async fn settled(
 pub async fn trx(
     State(ctx): State<Context>,
     Path((gid, title, trx)): Path<(String, String, String)>,
-) -> Answer {
+) -> HandlerResult {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let id =
         TrxId::from_canonical(&trx).ok_or_else(|| ApiError::invalid("trx_id must be a UUID"))?;

@@ -10,10 +10,10 @@ use quorate_crypto::member::MemberPublicKey;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::access::Pass;
-use super::input::Input;
+use super::access::Authorization;
+use super::input::JsonInput;
 use super::routes::{Endpoint, endpoint, must};
-use super::{Answer, ApiError, Context};
+use super::{ApiError, Context, HandlerResult};
 use crate::api::limits::MAX_ADDED_ADDRESSES;
 use crate::node::Hosted;
 use crate::p2p::{Added, Reachability};
@@ -53,7 +53,7 @@ fn with_reach(mut shown: Value, reach: &Reachability) -> Value {
 }
 
 /// The members that this node knows and cannot reach. Asks no group, so it answers at once.
-pub fn unreachable(ctx: &Context, pass: &Pass) -> Vec<Value> {
+pub fn unreachable(ctx: &Context, pass: &Authorization) -> Vec<Value> {
     let network = &ctx.node.inner().network;
     let mut missing = Vec::new();
     for group in ctx.node.groups().into_iter().filter(|group| pass.sees(group.id())) {
@@ -111,7 +111,7 @@ async fn members(ctx: &Context) -> Vec<Value> {
 }
 
 /// `GET /api/v1/peers`
-async fn list(State(ctx): State<Context>) -> Answer {
+async fn list(State(ctx): State<Context>) -> HandlerResult {
     let network = &ctx.node.inner().network;
     let connected = network.peers();
     let kept = network.kept_peers();
@@ -144,7 +144,7 @@ async fn list(State(ctx): State<Context>) -> Answer {
 }
 
 /// `POST /api/v1/peers`
-async fn add(State(ctx): State<Context>, input: Input) -> Answer {
+async fn add(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let texts = input.required_texts("addresses")?;
     if texts.is_empty() || texts.len() > MAX_ADDED_ADDRESSES {
         return Err(ApiError::invalid(format!("addresses: 1 to {MAX_ADDED_ADDRESSES} multiaddrs")));
@@ -173,7 +173,7 @@ async fn add(State(ctx): State<Context>, input: Input) -> Answer {
 }
 
 /// `POST /api/v1/peers/remove`
-async fn remove(State(ctx): State<Context>, input: Input) -> Answer {
+async fn remove(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let text = input.required_text("peer_id")?;
     let peer: PeerId = text.parse().map_err(|_| {
         ApiError::invalid("peer_id: expected an id like 16Uiu2HA..., as GET /api/v1/peers shows it")
@@ -183,7 +183,7 @@ async fn remove(State(ctx): State<Context>, input: Input) -> Answer {
 }
 
 /// `GET /api/v1/node/:gid/peers`
-async fn introduce(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+async fn introduce(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.hosted(&gid)?;
     Ok(Json(json!(ctx.node.inner().network.introduction(group.id()))))
 }

@@ -8,9 +8,9 @@ use quorate_ledger::proto::AnnounceType;
 use serde_json::{Value, json};
 
 use super::announce::{announced, key_of};
-use super::input::Input;
+use super::input::JsonInput;
 use super::routes::{Endpoint, endpoint, may, must};
-use super::{Answer, ApiError, Cause, Context};
+use super::{ApiError, Cause, Context, HandlerResult};
 use crate::groups::blocks::Group;
 use crate::node::NodeError;
 
@@ -39,7 +39,7 @@ async fn chosen_at(group: &Group, last: BlockId) -> Option<i64> {
 }
 
 /// `GET /api/v1/group/:gid/producers`, `GET /api/v1/node/:gid/producers`
-pub async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+pub async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let (info, proofs) = group.read(|ledger| Ok((ledger.consensus()?, ledger.proofs()?))).await?;
     // The owner's signature of the request that named these producers. A committee that has chosen
@@ -65,7 +65,7 @@ pub async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer
 /// `POST /api/v1/group/producer`. A change names all producers at once, and they agree on it. If this
 /// path made one change for each call, a second call would replace the first one, and its producer
 /// would be missing.
-async fn declare(State(ctx): State<Context>, input: Input) -> Answer {
+async fn declare(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let id = input.group_id()?;
     let add = input.one_of("action", &["add", "remove"])? == "add";
     let text = input.required_text("producer_pubkey")?;

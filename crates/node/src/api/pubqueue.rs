@@ -16,9 +16,9 @@ use serde_json::{Value, json};
 use tokio::sync::broadcast;
 
 use super::content::trx_json;
-use super::input::{Input, Params};
+use super::input::{JsonInput, Params};
 use super::routes::{Endpoint, endpoint, may, must};
-use super::{Answer, ApiError, Context};
+use super::{ApiError, Context, HandlerResult};
 use crate::api::limits::{MAX_ACK_IDS, MAX_ACKNOWLEDGED, MAX_RECENT_POSTS};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
@@ -45,15 +45,15 @@ pub fn endpoints() -> Vec<Endpoint> {
 }
 
 /// A trx and its state. A client that has acknowledged a FAIL must still see a later SUCCESS.
-type Outcome = (TrxId, &'static str);
+type TrxState = (TrxId, &'static str);
 
 /// The trxs that clients have acknowledged since the node started.
 #[derive(Default)]
-pub struct Acknowledged(Mutex<(BTreeSet<Outcome>, VecDeque<Outcome>)>);
+pub struct Acknowledged(Mutex<(BTreeSet<TrxState>, VecDeque<TrxState>)>);
 
 impl Acknowledged {
     /// Returns false if the trx was acknowledged before.
-    fn add(&self, outcome: Outcome) -> bool {
+    fn add(&self, outcome: TrxState) -> bool {
         let (ids, order) = &mut *self.0.lock();
         if !ids.insert(outcome) {
             return false;
@@ -154,7 +154,11 @@ async fn arrived(group: &Group, id: TrxId) -> Result<Option<(Trx, Option<Reason>
 }
 
 /// `GET /api/v1/group/:gid/pubqueue`
-async fn list(State(ctx): State<Context>, Path(gid): Path<String>, params: Params) -> Answer {
+async fn list(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let wanted = |state| params.get("status").is_none_or(|status| status == state);
     let only = params.get("trx");
@@ -216,7 +220,7 @@ async fn ended(group: &Group, id: TrxId) -> Result<Option<&'static str>, ApiErro
 }
 
 /// `POST /api/v1/trx/ack`
-async fn acknowledge(State(ctx): State<Context>, input: Input) -> Answer {
+async fn acknowledge(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let texts = input.required_texts("trx_ids")?;
     if texts.is_empty() {
         return Err(ApiError::invalid("Trx id list can not be empty"));

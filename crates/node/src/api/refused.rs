@@ -9,9 +9,9 @@ use axum::extract::State;
 use libp2p::PeerId;
 use serde_json::json;
 
-use super::input::{Input, Params};
+use super::input::{JsonInput, Params};
 use super::routes::{Endpoint, endpoint, may, must};
-use super::{Answer, ApiError, Context};
+use super::{ApiError, Context, HandlerResult};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -56,7 +56,7 @@ fn own_list(ctx: &Context, name: &str, text: &str) -> Result<(), ApiError> {
         .hint("leave it out, or give this node's own id"))
 }
 
-async fn change(ctx: &Context, peer: PeerId, refused: bool) -> Answer {
+async fn change(ctx: &Context, peer: PeerId, refused: bool) -> HandlerResult {
     let network = &ctx.node.inner().network;
     if peer == network.peer_id() {
         return Err(ApiError::invalid("this is the node itself"));
@@ -66,25 +66,25 @@ async fn change(ctx: &Context, peer: PeerId, refused: bool) -> Answer {
 }
 
 /// `POST /api/v1/forbid`
-async fn forbid(State(ctx): State<Context>, input: Input) -> Answer {
+async fn forbid(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     change(&ctx, peer("peer", &input.required_text("peer")?)?, true).await
 }
 
 /// `POST /api/v1/blacklist`
-async fn refuse(State(ctx): State<Context>, input: Input) -> Answer {
+async fn refuse(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     own_list(&ctx, "from_peer", &input.text("from_peer")?)?;
     change(&ctx, peer("to_peer", &input.required_text("to_peer")?)?, true).await
 }
 
 /// `DELETE /api/v1/blacklist`. The fields may be in the query or in the body.
-async fn admit(State(ctx): State<Context>, params: Params, body: Input) -> Answer {
-    let input = if body.is_empty() { Input::from(params) } else { body };
+async fn admit(State(ctx): State<Context>, params: Params, body: JsonInput) -> HandlerResult {
+    let input = if body.is_empty() { JsonInput::from(params) } else { body };
     own_list(&ctx, "from_peer", &input.text("from_peer")?)?;
     change(&ctx, peer("to_peer", &input.required_text("to_peer")?)?, false).await
 }
 
 /// `GET /api/v1/blacklist`
-async fn list(State(ctx): State<Context>, params: Params) -> Answer {
+async fn list(State(ctx): State<Context>, params: Params) -> HandlerResult {
     own_list(&ctx, "peer", params.get("peer").unwrap_or_default())?;
     let refused = ctx.node.inner().network.refused();
     let refused: Vec<String> = refused.iter().map(ToString::to_string).collect();
@@ -92,7 +92,7 @@ async fn list(State(ctx): State<Context>, params: Params) -> Answer {
 }
 
 /// `GET /api/v1/permissions`
-async fn permissions(State(ctx): State<Context>, params: Params) -> Answer {
+async fn permissions(State(ctx): State<Context>, params: Params) -> HandlerResult {
     let text = params.get("peer").ok_or_else(|| ApiError::invalid("peer can't be nil."))?;
     let allowed = !ctx.node.inner().network.refused().contains(&peer("peer", text)?);
     Ok(Json(json!({ "AllowReserve": allowed, "AllowConnect": allowed })))
@@ -100,7 +100,7 @@ async fn permissions(State(ctx): State<Context>, params: Params) -> Answer {
 
 /// `POST /api/v1/disconnect`. A circuit between two peers runs over their connections to this node, so
 /// closing these ends it.
-async fn disconnect(State(ctx): State<Context>, input: Input) -> Answer {
+async fn disconnect(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let network = &ctx.node.inner().network;
     let mut peers = vec![peer("from_peer", &input.required_text("from_peer")?)?];
     let other = input.text("to_peer")?;

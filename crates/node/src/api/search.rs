@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_ledger::stored::posts;
 use quorate_replica::api::QueryError;
-use quorate_replica::query::search::{Found as Post, Search};
+use quorate_replica::query::search::{FoundPost, Search};
 use quorate_storage::disk::RealDisk;
 use quorate_storage::posts::{PostFinder, Tail};
 use tokio::sync::Semaphore;
@@ -26,7 +26,7 @@ impl Searches {
     }
 
     /// The posts that a content query asks for, with their plain content if this node can read it.
-    pub async fn posts(&self, group: &Group, params: &Params) -> Result<Vec<Post>, ApiError> {
+    pub async fn posts(&self, group: &Group, params: &Params) -> Result<Vec<FoundPost>, ApiError> {
         let wanted = query(params)?;
         let search = group.read(|ledger| ledger.search(wanted)).await?;
         let turn = Arc::clone(&self.0).acquire_owned().await;
@@ -41,7 +41,7 @@ impl Searches {
     }
 }
 
-fn run(search: &Search, disk: RealDisk, tail: &Tail) -> Result<Vec<Post>, QueryError> {
+fn run(search: &Search, disk: RealDisk, tail: &Tail) -> Result<Vec<FoundPost>, QueryError> {
     let mut finder = PostFinder::new(disk, tail, senders_of, search.head(), search.senders());
     search.posts(|id| finder.next(id, search.reverse()))
 }

@@ -23,16 +23,16 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, interval_at};
 
-use super::access::Pass;
+use super::access::Authorization;
 use super::input::Params;
 use super::routes::{Endpoint, endpoint, may};
 use super::watch::stopped;
-use super::{Answer, ApiError, Context};
+use super::{ApiError, Context, HandlerResult};
 use crate::api::limits::MAX_STREAM_PARTS;
 use crate::groups::AskError;
 use crate::node::Hosted;
-use crate::stream::events::{self, Event, Filter, Kind, Offset};
-use crate::stream::{Entry, Ledger, Reader, entry, is_missing, state};
+use crate::stream::events::{self, Event, EventKind, Filter, Offset};
+use crate::stream::{FinalEntry, LedgerCursor, StreamedLedger, entry, is_missing, state};
 
 /// A part is sent when it has so many bytes, or when no more events are there.
 const PART_BYTES: usize = 64 * 1024;
@@ -72,7 +72,7 @@ fn flag(params: &Params, name: &str, default: bool) -> Result<bool, ApiError> {
 fn filter(params: &Params) -> Result<Filter, ApiError> {
     let names = params.get("type").unwrap_or_default();
     let kind = |name: &str| {
-        let found = Kind::ALL.into_iter().find(|kind| kind.name() == name);
+        let found = EventKind::ALL.into_iter().find(|kind| kind.name() == name);
         found.ok_or_else(|| ApiError::invalid("type must be some of post, write and block"))
     };
     let names = names.split(',').filter(|name| !name.is_empty());
@@ -98,7 +98,7 @@ fn wanted_offset(params: &Params, headers: &HeaderMap) -> Result<Option<Offset>,
 /// Checks that the ledger has an offset, in a block with the `expected` hash. Returns the block's hash if this
 /// node has the block and the check or the reader (`wants_hash`) needs it.
 async fn check_offset(
-    ledger: &Ledger,
+    ledger: &StreamedLedger,
     offset: Offset,
     expected: Option<Digest>,
     wants_hash: bool,
@@ -149,27 +149,27 @@ fn may_pass(error: &AskError) -> bool {
 /// `GET /api/v1/group/:gid/stream`
 pub async fn stream(
     State(ctx): State<Context>,
-    pass: Extension<Pass>,
+    pass: Extension<Authorization>,
     Path(gid): Path<String>,
     headers: HeaderMap,
     params: Params,
 ) -> Result<Response, ApiError> {
     let group = ctx.hosted(&gid)?;
-    serve(ctx, pass.0, &group, Ledger::Group(group.clone()), &headers, params).await
+    serve(ctx, pass.0, &group, StreamedLedger::Group(group.clone()), &headers, params).await
 }
 
 /// Answers with the stream of `ledger`, which is that of `group` or of one of its parallel chains.
 pub async fn serve(
     ctx: Context,
-    pass: Pass,
+    pass: Authorization,
     group: &Hosted,
-    ledger: Ledger,
+    ledger: StreamedLedger,
     headers: &HeaderMap,
     params: Params,
 ) -> Result<Response, ApiError> {
     let filter = filter(&params)?;
     let (proof, follow) = (flag(&params, "proof", false)?, flag(&params, "follow", true)?);
-    if proof && matches!(ledger, Ledger::Chain(_)) {
+    if proof && matches!(ledger, StreamedLedger::Chain(_)) {
         return Err(ApiError::invalid("the stream of a parallel chain has no proofs")
             .hint("`quorate para proof` proves a final height"));
     }
@@ -201,7 +201,7 @@ pub async fn serve(
     let (sender, mut parts) = mpsc::channel(MAX_STREAM_PARTS);
     let opener = Opener::new(group.descriptor(), &group.keys().encrypt);
     let until = if follow { u64::MAX } else { ledger.head() };
-    let mut telling = Telling {
+    let mut telling = StreamState {
         ctx,
         pass,
         ledger,
@@ -244,7 +244,11 @@ pub async fn serve(
 }
 
 /// `GET /api/v1/group/:gid/epochs`
-async fn epochs(State(ctx): State<Context>, Path(gid): Path<String>, params: Params) -> Answer {
+async fn epochs(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> HandlerResult {
     let num = match params.get("num") {
         None | Some("") => 20,
         Some(text) => text.parse().map_err(|_| ApiError::invalid("num must be a number"))?,
@@ -263,7 +267,7 @@ async fn epochs(State(ctx): State<Context>, Path(gid): Path<String>, params: Par
 }
 
 /// `GET /api/v1/group/:gid/leaders`
-async fn leaders(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+async fn leaders(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let leaders = ctx.group(&gid)?.leaders().into_iter().map(|led| {
         json!({
             "view": led.view,
@@ -276,13 +280,13 @@ async fn leaders(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer 
 }
 
 /// The error when the reader is gone.
-struct Gone;
+struct ReaderGone;
 
 /// The state of one stream.
-struct Telling {
+struct StreamState {
     ctx: Context,
-    pass: Pass,
-    ledger: Ledger,
+    pass: Authorization,
+    ledger: StreamedLedger,
     /// Decrypts posts.
     opener: Opener,
     filter: Filter,
@@ -304,7 +308,7 @@ struct Telling {
     part: String,
 }
 
-impl Telling {
+impl StreamState {
     async fn run(mut self) {
         let mut stop = self.ctx.node.inner().stop.subscribe();
         let (pass, ctx) = (self.pass.clone(), self.ctx.clone());
@@ -315,10 +319,10 @@ impl Telling {
         }
     }
 
-    async fn tell(&mut self) -> Result<(), Gone> {
+    async fn tell(&mut self) -> Result<(), ReaderGone> {
         let (start, next) = (self.from, next_entry(self.from));
         let blocks = self.ctx.node.inner().events.subscribe();
-        let mut reader = Reader::new(self.ledger.clone(), next, blocks);
+        let mut reader = LedgerCursor::new(self.ledger.clone(), next, blocks);
         let mut heartbeat = interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
         self.flush().await?;
         loop {
@@ -355,7 +359,7 @@ impl Telling {
                 return self.flush().await;
             };
             let number = entry.number();
-            if matches!(&entry, Entry::Block { writes: None, .. }) {
+            if matches!(&entry, FinalEntry::Block { writes: None, .. }) {
                 self.tell_state_for(number).await?;
             }
             self.hash = self.hashes.then(|| entry.hash());
@@ -369,25 +373,25 @@ impl Telling {
 
     /// Sends the events of an entry. If `known`, it sends only the posts, because the state already
     /// contained the writes.
-    async fn tell_entry(&mut self, entry: Entry, known: bool) -> Result<(), Gone> {
+    async fn tell_entry(&mut self, entry: FinalEntry, known: bool) -> Result<(), ReaderGone> {
         let (entry, events) = self.events_of(entry).await?;
         for Event { offset, kind, data } in events {
-            if !(known && kind == Kind::Write) {
+            if !(known && kind == EventKind::Write) {
                 self.add(kind.name(), Some(offset), &data);
                 if self.part.len() >= PART_BYTES {
                     self.flush().await?;
                 }
             }
         }
-        if self.filter.wants(Kind::Block) || self.proof {
+        if self.filter.wants(EventKind::Block) || self.proof {
             let data = self.block_json(&entry).await.to_string();
-            self.add(Kind::Block.name(), Some(Offset::after(entry.number())), &data);
+            self.add(EventKind::Block.name(), Some(Offset::after(entry.number())), &data);
         }
         Ok(())
     }
 
     /// The events of an entry, and the entry.
-    async fn events_of(&self, entry: Entry) -> Result<(Entry, Vec<Event>), Gone> {
+    async fn events_of(&self, entry: FinalEntry) -> Result<(FinalEntry, Vec<Event>), ReaderGone> {
         let (filter, from) = (self.filter.clone(), self.from);
         let opener = self.opener.clone();
         let events = move || {
@@ -398,13 +402,13 @@ impl Telling {
             Opener::Group(_) => Ok(events()),
             // Opening the posts of a private group takes long if it has many users, and this thread
             // has other requests.
-            Opener::Member(_) => tokio::task::spawn_blocking(events).await.map_err(|_| Gone),
+            Opener::Member(_) => tokio::task::spawn_blocking(events).await.map_err(|_| ReaderGone),
         }
     }
 
-    async fn block_json(&self, entry: &Entry) -> Value {
+    async fn block_json(&self, entry: &FinalEntry) -> Value {
         match entry {
-            Entry::Block { block, stored, .. } => {
+            FinalEntry::Block { block, stored, .. } => {
                 let mut value = json!({
                     "block_id": block.header.id,
                     "hash": block.hash(),
@@ -422,17 +426,17 @@ impl Telling {
                 }
                 value
             }
-            Entry::Derived { block, .. } => json!({
+            FinalEntry::Derived { block, .. } => json!({
                 "block_id": block.height,
                 "hash": block.hash(),
                 "time": block.timestamp.to_string(),
                 "main_block": block.main.block,
                 "trxs": super::parallel::trxs_json(block),
             }),
-            Entry::Transaction { transaction, bytes } => {
+            FinalEntry::Transaction { transaction, bytes } => {
                 let mut value = json!({ "transaction_id": transaction.id.to_string() });
                 if self.proof
-                    && let Ledger::Group(Hosted::Service(service)) = &self.ledger
+                    && let StreamedLedger::Group(Hosted::Service(service)) = &self.ledger
                 {
                     let tx = transaction.id;
                     let receipt = service.read(move |ledger| ledger.receipt(tx)).await;
@@ -449,17 +453,17 @@ impl Telling {
 
     /// Sends the whole final state if the reader wants it and does not have the writes of an entry, which this node
     /// does not know.
-    async fn tell_state_for(&mut self, number: u64) -> Result<(), Gone> {
-        if !self.sends_state || number <= self.state_until || !self.filter.wants(Kind::Write) {
+    async fn tell_state_for(&mut self, number: u64) -> Result<(), ReaderGone> {
+        if !self.sends_state || number <= self.state_until || !self.filter.wants(EventKind::Write) {
             return Ok(());
         }
         // A node knows all writes of the parallel chains that it follows.
-        let Ledger::Group(group) = &self.ledger else { return Ok(()) };
+        let StreamedLedger::Group(group) = &self.ledger else { return Ok(()) };
         let (contents, last) = match state(group).await {
             Ok(found) => found,
             Err(error) => {
                 self.fail(&error).await?;
-                return Err(Gone);
+                return Err(ReaderGone);
             }
         };
         let maps: Vec<String> = contents.maps().map(str::to_owned).collect();
@@ -483,7 +487,7 @@ impl Telling {
     }
 
     /// Sends the reason why the stream ends.
-    async fn fail(&mut self, error: &AskError) -> Result<(), Gone> {
+    async fn fail(&mut self, error: &AskError) -> Result<(), ReaderGone> {
         let data = json!({ "message": error.to_string(), "retry": may_pass(error) });
         self.add("error", Some(self.from), &data.to_string());
         self.flush().await
@@ -505,13 +509,13 @@ impl Telling {
         written.expect("a text takes all that is written");
     }
 
-    async fn flush(&mut self) -> Result<(), Gone> {
+    async fn flush(&mut self) -> Result<(), ReaderGone> {
         if self.part.is_empty() {
             return Ok(());
         }
         if !self.pass.still_holds(&self.ctx) {
-            return Err(Gone);
+            return Err(ReaderGone);
         }
-        self.sender.send(std::mem::take(&mut self.part)).await.map_err(|_| Gone)
+        self.sender.send(std::mem::take(&mut self.part)).await.map_err(|_| ReaderGone)
     }
 }

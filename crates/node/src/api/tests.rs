@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use tokio::time::timeout;
 use tower::ServiceExt as _;
 
-use super::front::Front;
+use super::front::ServiceFactory;
 use super::limits::Limits;
 use crate::config::{NodeConfig, Secret};
 use crate::node::{Node, NodeKind};
@@ -31,9 +31,9 @@ pub const DEADLINE: Duration = Duration::from_secs(60);
 const SEED_OF_QUORUM: &str = "rum://seed?v=1&e=0&n=0&c=jlHZ0yV07L7LjT03TILSL2ILwnfpsAMz44AyBy1MvS4&g=zZkc4n27Qi6fXKD1UuTYlg&k=AqdrgpUpRj41BBZmpcfu8VahwZ9IXx8yJl0iaCPW3b7B&s=6t5Ds-keygP8JwPG0i6V05RmNNu8IaRYU0-UTrVaMaRj2_ekgYf1rhUux5Z9_jwSEAyMAFY0hTmw7OyGVmJTAAA&t=F1eyqmr-x78&a=my_test_group&y=test_app&u=http%3A%2F%2F127.0.0.1%3A8002%3Fjwt%3DeyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.eyJhbGxvd0dyb3VwcyI6WyJjZDk5MWNlMi03ZGJiLTQyMmUtOWY1Yy1hMGY1NTJlNGQ4OTYiXSwiZXhwIjoxODM5Njg5NDMxLCJuYW1lIjoiYWxsb3ctY2Q5OTFjZTItN2RiYi00MjJlLTlmNWMtYTBmNTUyZTRkODk2Iiwicm9sZSI6Im5vZGUifQ.trc-OrMabglMDgZTSTMGcqOLqIPIsgsIr1_ddo5SVS0";
 
 /// A node in a directory of its own, without a listener.
-pub struct Host {
+pub struct TestNode {
     pub node: Node,
-    front: Front,
+    front: ServiceFactory,
     pub dir: TempDir,
 }
 
@@ -48,7 +48,7 @@ pub fn config(dir: &TempDir, peers: &[String]) -> NodeConfig {
     config
 }
 
-impl Host {
+impl TestNode {
     async fn start(peers: &[String]) -> Self {
         Self::open(tempfile::tempdir().expect("a directory"), peers, NodeKind::Full).await
     }
@@ -60,7 +60,7 @@ impl Host {
 
     pub async fn with(dir: TempDir, config: NodeConfig, kind: NodeKind) -> Self {
         let node = Node::start(config, kind).await.expect("the node starts");
-        let front = Front::new(node.clone(), Limits::default());
+        let front = ServiceFactory::new(node.clone(), Limits::default());
         Self { node, front, dir }
     }
 
@@ -157,7 +157,7 @@ pub fn same_keys(value: &Value, expected: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_single_producer_walks_through_seed_001() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     let path = |rest: &str| format!("/api/v1/group/{gid}/{rest}");
     let groups = host.good("/api/v1/groups").await;
@@ -281,7 +281,7 @@ async fn a_single_producer_walks_through_seed_001() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_of_the_consensus_ends_under_its_promised_id() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     let path = |rest: &str| format!("/api/v1/group/{gid}/{rest}");
     let consensus = host.good(&path("consensus/")).await;
@@ -335,7 +335,7 @@ async fn a_change_of_the_consensus_ends_under_its_promised_id() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn updconsensus_checks_in_the_order_of_the_reference() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     let owner = host.good("/api/v1/groups").await["groups"][0]["owner_pubkey"].clone();
     let path = "/api/v1/group/updconsensus";
@@ -393,7 +393,7 @@ async fn updconsensus_checks_in_the_order_of_the_reference() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_joins_by_the_seed_of_seed_001_though_nobody_answers() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let path = "/api/v2/group/join";
     let altered = SEED_OF_QUORUM.replace("t=F1eyqmr-x78", "t=F1eyqmr-x74");
     host.refused(
@@ -462,7 +462,7 @@ async fn a_node_joins_by_the_seed_of_seed_001_though_nobody_answers() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_peer_address_and_tokens_decide_never_the_host_header() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, seed) = host.create().await;
     let jwt = seed.split("jwt%3D").nth(1).and_then(|rest| rest.split('&').next());
     let jwt = jwt.expect("a token in the seed").to_owned();
@@ -497,7 +497,7 @@ async fn the_peer_address_and_tokens_decide_never_the_host_header() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_requests_are_typed() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     let content = format!("/api/v1/group/{gid}/content");
     let large =
@@ -555,7 +555,7 @@ async fn bad_requests_are_typed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn permissions_and_settings_are_the_owners() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     let path = |rest: &str| format!("/api/v1/group/{gid}/{rest}");
     let auth = host.good(&path("trx/auth/post")).await;
@@ -600,7 +600,7 @@ async fn permissions_and_settings_are_the_owners() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn everything_is_there_after_a_restart() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     let content = format!("/api/v1/group/{gid}/content");
     let answer = host.good_post(&content, json!({ "data": { "n": 1 } })).await;
@@ -610,7 +610,7 @@ async fn everything_is_there_after_a_restart() {
     // This post is acknowledged just before the node stops, and ordered after it has started again.
     let late = host.good_post(&content, json!({ "data": { "n": 2 } })).await;
     let dir = host.stop().await;
-    let host = Host::open(dir, &[], NodeKind::Full).await;
+    let host = TestNode::open(dir, &[], NodeKind::Full).await;
     assert_eq!(host.good(&path).await, before);
     assert_eq!(host.good(&format!("/api/v1/group/{gid}/consensus/proof/last")).await, proof);
     let late = late["trx_id"].as_str().expect("an id");
@@ -621,12 +621,12 @@ async fn everything_is_there_after_a_restart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_nodes_share_a_group_and_become_its_producers() {
     let directory = tempfile::tempdir().expect("a directory");
-    let bootstrap = Host::open(directory, &[], NodeKind::Bootstrap).await;
+    let bootstrap = TestNode::open(directory, &[], NodeKind::Bootstrap).await;
     assert_eq!(bootstrap.good("/api/v1/node").await["node_type"], "bootstrap");
     assert_eq!(bootstrap.get("/api/v1/groups").await.0, StatusCode::NOT_FOUND);
     let peers = bootstrap.node.listen_addrs();
-    let owner = Host::start(&peers).await;
-    let user = Host::start(&peers).await;
+    let owner = TestNode::start(&peers).await;
+    let user = TestNode::start(&peers).await;
     let (gid, seed) = owner.create().await;
     let joined = user.good_post("/api/v2/group/join", json!({ "seed": seed })).await;
     let path = |rest: &str| format!("/api/v1/group/{gid}/{rest}");
@@ -684,7 +684,7 @@ async fn two_nodes_share_a_group_and_become_its_producers() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_document_lists_every_path_and_the_node_describes_itself() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let document = host.good("/openapi.json").await;
     let paths = document["paths"].as_object().expect("paths");
     let services = super::service::routes::endpoints();
@@ -719,7 +719,7 @@ async fn the_document_lists_every_path_and_the_node_describes_itself() {
 /// A node without a network would acknowledge posts that reach no other node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_network_has_ended_is_to_be_started_again() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     host.node.inner().network.stop().await;
     let end = timeout(DEADLINE, host.node.ended()).await.expect("the node shall end");
     assert!(end.is_err(), "{end:?}");
@@ -729,7 +729,7 @@ async fn a_node_whose_network_has_ended_is_to_be_started_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watcher_sees_every_trx_once() {
     use futures::StreamExt as _;
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     let url = format!("ws://{}/api/v1/ws/trx", host.node.api_addr());
     let (mut socket, _) = tokio_tungstenite::connect_async(url).await.expect("connected");

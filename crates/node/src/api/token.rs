@@ -20,7 +20,7 @@ use time::format_description::well_known::Rfc3339;
 
 pub use claims::{Claims, Role};
 use register::{Content, Register, Restore};
-pub use register::{Entry, Holder, Membership};
+pub use register::{Holder, Membership, TokenEntry};
 
 use crate::api::limits::{MAX_LISTED_TOKENS, MAX_LIVE_TOKENS, MAX_TOKEN_GROUPS, MAX_TOKEN_NAME};
 use crate::config::NodeConfig;
@@ -144,7 +144,7 @@ pub struct Listed {
     /// The id for [`Tokens::revoke`].
     pub id: String,
     /// What the list has about it.
-    pub entry: Entry,
+    pub entry: TokenEntry,
 }
 
 impl Listed {
@@ -247,7 +247,7 @@ impl Tokens {
             keystore.replace_token_key()?;
             content.rotations += 1;
             let valid = content.tokens.iter_mut().filter(|(_, entry)| entry.revoked_at.is_none());
-            let revoke = |(id, entry): (&String, &mut Entry)| {
+            let revoke = |(id, entry): (&String, &mut TokenEntry)| {
                 entry.revoked_at = Some(now());
                 id.clone()
             };
@@ -291,11 +291,11 @@ impl Tokens {
         let exp = by.map_or(expires_at, |by| by.end.min(expires_at));
         let id = hex::encode(rand::random::<[u8; 8]>());
         let claims = Claims { jti: id.clone(), ..Claims::new(name, role, groups, exp) };
-        let entry = Entry {
+        let entry = TokenEntry {
             created_at: now(),
             made_by: by.map(|by| by.id.clone()),
             holder: holder.or_else(|| by?.holder.clone()),
-            ..Entry::of(&claims)
+            ..TokenEntry::of(&claims)
         };
         self.register.change(now(), |content| {
             // Another thread may have revoked the caller's token since the check.
@@ -377,7 +377,7 @@ impl Tokens {
                     content
                         .tokens
                         .entry(id.clone())
-                        .or_insert(Entry { expires_at, ..Entry::of(&claims) });
+                        .or_insert(TokenEntry { expires_at, ..TokenEntry::of(&claims) });
                     id
                 }
             };

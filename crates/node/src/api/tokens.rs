@@ -6,13 +6,13 @@ use axum::{Extension, Json};
 use quorate_ledger::ids::GroupId;
 use serde_json::{Map, Value, json};
 
-use super::access::{Pass, members, token, valid};
-use super::input::{Input, Params, texts};
+use super::access::{Authorization, members, token, valid};
+use super::input::{JsonInput, Params, texts};
 use super::routes::{Endpoint, Field, endpoint, may, must};
 use super::token::{
     Holder, Listed, NewToken, Resume, Revoke, Role, TokenError, Tokens, seconds_of,
 };
-use super::{Answer, ApiError, Context};
+use super::{ApiError, Context, HandlerResult};
 use crate::audit;
 
 /// Number of records of the audit log in an answer, if the request names none.
@@ -71,9 +71,9 @@ async fn with_tokens<T: Send + 'static>(
 
 async fn create(
     State(ctx): State<Context>,
-    Extension(pass): Extension<Pass>,
-    input: Input,
-) -> Answer {
+    Extension(pass): Extension<Authorization>,
+    input: JsonInput,
+) -> HandlerResult {
     let name = input.required_text("name")?;
     let role = Role::from_name(&input.one_of("role", &Role::NAMES)?).expect("the name of a role");
     // The caller could otherwise give itself the backups that the node refuses it.
@@ -103,7 +103,7 @@ async fn create(
 }
 
 /// The member for which a request asks a token, if it names one.
-fn holder(ctx: &Context, input: &Input, groups: &[String]) -> Result<Option<Holder>, ApiError> {
+fn holder(ctx: &Context, input: &JsonInput, groups: &[String]) -> Result<Option<Holder>, ApiError> {
     let (member, named) = (input.text("member")?, input.text("member_of")?);
     let group = match (member.as_str(), named.as_str(), groups) {
         ("", "", _) => return Ok(None),
@@ -118,7 +118,7 @@ fn holder(ctx: &Context, input: &Input, groups: &[String]) -> Result<Option<Hold
     members::holder(&ctx.hosted(group)?, member).map(Some)
 }
 
-async fn list(State(ctx): State<Context>) -> Answer {
+async fn list(State(ctx): State<Context>) -> HandlerResult {
     let listed = with_tokens(ctx, |tokens| Ok(tokens.list())).await?;
     let empty = || json!({ "normal": [], "revoke": [] });
     let (mut chain, mut node) = (empty(), Map::new());
@@ -140,17 +140,17 @@ async fn list(State(ctx): State<Context>) -> Answer {
     Ok(Json(json!({ "chain": chain, "node": node, "tokens": tokens })))
 }
 
-async fn revoke(State(ctx): State<Context>, input: Input) -> Answer {
+async fn revoke(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     end(ctx, &input, false).await
 }
 
 /// Takes the fields from the query or from the body.
-async fn remove(State(ctx): State<Context>, params: Params, input: Input) -> Answer {
-    let input = if input.is_empty() { Input::from(params) } else { input };
+async fn remove(State(ctx): State<Context>, params: Params, input: JsonInput) -> HandlerResult {
+    let input = if input.is_empty() { JsonInput::from(params) } else { input };
     end(ctx, &input, true).await
 }
 
-async fn end(ctx: Context, input: &Input, remove: bool) -> Answer {
+async fn end(ctx: Context, input: &JsonInput, remove: bool) -> HandlerResult {
     let seeds = input.text("seeds_of")?;
     let id = input.text("id")?;
     let what = if !seeds.is_empty() {
@@ -166,14 +166,14 @@ async fn end(ctx: Context, input: &Input, remove: bool) -> Answer {
 }
 
 /// Accepts any valid token, whatever it allows.
-async fn refresh(State(ctx): State<Context>, request: Request) -> Answer {
+async fn refresh(State(ctx): State<Context>, request: Request) -> HandlerResult {
     let (parts, _) = request.into_parts();
     let token = token(&parts).ok_or(TokenError::Malformed)?;
     let token = ctx.node.inner().tokens.refresh(valid(&ctx, &token)?)?;
     Ok(Json(json!({ "token": token })))
 }
 
-async fn resume(State(ctx): State<Context>, input: Input) -> Answer {
+async fn resume(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let what = if input.flag("all", false)? {
         Resume::All
     } else if input.flag("seeds", false)? {
@@ -185,7 +185,7 @@ async fn resume(State(ctx): State<Context>, input: Input) -> Answer {
     Ok(Json(json!({ "success": true, "ids": ids })))
 }
 
-async fn log(State(ctx): State<Context>, params: Params) -> Answer {
+async fn log(State(ctx): State<Context>, params: Params) -> HandlerResult {
     let count = params.number("num", RECORDS)?;
     let read = move || audit::latest(&ctx.node.inner().config.data_dir, count);
     let records = tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| Err(error.into()));

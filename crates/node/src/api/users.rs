@@ -11,9 +11,9 @@ use quorate_replica::executor::users::{UserError, member};
 use serde_json::{Value, json};
 
 use super::content::to_json;
-use super::input::Input;
+use super::input::JsonInput;
 use super::routes::{Endpoint, endpoint, may, must};
-use super::{Answer, ApiError, Cause, Context};
+use super::{ApiError, Cause, Context, HandlerResult};
 use crate::groups::blocks::Group;
 
 /// The paths of this module. Quorum has both spellings of the first one.
@@ -63,7 +63,7 @@ pub fn refused(error: &UserError) -> ApiError {
 }
 
 /// `POST /api/v1/group/upduser` and `POST /api/v1/group/user`
-async fn update(State(ctx): State<Context>, input: Input) -> Answer {
+async fn update(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let id = input.group_id()?;
     let user = input.required_text("user_pubkey")?;
     let action = input.one_of("action", &["add", "remove"])?;
@@ -95,7 +95,7 @@ async fn update(State(ctx): State<Context>, input: Input) -> Answer {
 }
 
 /// `GET /api/v1/group/:gid/users`
-async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> Answer {
+async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
     let group = ctx.group(&gid)?;
     if !is_private(&group) {
         return Err(not_private());

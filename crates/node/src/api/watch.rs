@@ -13,8 +13,8 @@ use futures::{FutureExt as _, SinkExt as _};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
-use super::access::Pass;
-use super::feed::{Missed, Reader, Texts};
+use super::access::Authorization;
+use super::feed::{FeedCursor, Missed, Texts};
 use super::input::Params;
 use super::limits::Limits;
 use super::pubqueue::Failures;
@@ -32,7 +32,7 @@ const GOODBYE: Duration = Duration::from_secs(2);
 /// `GET /api/v1/ws/trx`
 pub async fn trxs(
     State(ctx): State<Context>,
-    pass: Extension<Pass>,
+    pass: Extension<Authorization>,
     params: Params,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, ApiError> {
@@ -48,13 +48,13 @@ pub async fn trxs(
 
 async fn follow(
     ctx: Context,
-    pass: Pass,
+    pass: Authorization,
     mut socket: WebSocket,
-    mut reader: Reader,
+    mut reader: FeedCursor,
     mut failures: Failures,
 ) {
     let mut stop = ctx.node.inner().stop.subscribe();
-    let mut pulse = Pulse::new(ctx.connections.limits());
+    let mut pulse = KeepAlive::new(ctx.connections.limits());
     let mut token_ended = std::pin::pin!(pass.ended(&ctx));
     loop {
         tokio::select! {
@@ -89,7 +89,7 @@ async fn follow(
 }
 
 /// The next messages for a websocket: trxs that have become final, or one that the node has dropped.
-async fn next_texts(reader: &mut Reader, failures: &mut Failures) -> Result<Texts, Missed> {
+async fn next_texts(reader: &mut FeedCursor, failures: &mut Failures) -> Result<Texts, Missed> {
     tokio::select! {
         texts = reader.next() => texts,
         item = failures.next() => item.map(|item| [item.to_string().into()].into()).ok_or(Missed),
@@ -131,13 +131,13 @@ async fn flush(socket: &mut WebSocket) -> bool {
 }
 
 /// Pings the peer of a websocket, and notices when it is gone.
-pub struct Pulse {
+pub struct KeepAlive {
     tick: Interval,
     heard: Instant,
     silent: Duration,
 }
 
-impl Pulse {
+impl KeepAlive {
     /// The pulse of a websocket that has just been opened.
     pub fn new(limits: &Limits) -> Self {
         let now = Instant::now();

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::ArchiveError;
 use super::parts::Parts;
-use super::place::Place;
+use super::place::ArchiveStore;
 use crate::groups::blocks::Group;
 
 /// A part ends when it has so many bytes.
@@ -36,7 +36,7 @@ pub fn genesis(group: GroupId) -> String {
 ///
 /// # Errors
 /// [`ArchiveError`].
-pub async fn send(place: &Place, group: &Group) -> Result<u64, ArchiveError> {
+pub async fn send(place: &ArchiveStore, group: &Group) -> Result<u64, ArchiveError> {
     let id = group.id();
     let failed = |why: String| ArchiveError::Group { group: id, why };
     let mut parts = Parts::read(place, id).await?;
@@ -93,7 +93,7 @@ pub fn blocks(bytes: &[u8]) -> Option<Vec<CertifiedBytes>> {
 }
 
 async fn documents(
-    place: &Place,
+    place: &ArchiveStore,
     group: GroupId,
 ) -> Result<(GenesisDocuments, usize), ArchiveError> {
     let damaged = |why: &str| ArchiveError::Damaged { file: genesis(group), why: why.into() };
@@ -107,7 +107,7 @@ async fn documents(
 /// # Errors
 /// [`ArchiveError`], which names what is missing or has been changed.
 pub async fn check(
-    place: &Place,
+    place: &ArchiveStore,
     group: GroupId,
     head: u64,
     last: u64,
@@ -124,7 +124,7 @@ pub async fn check(
 ///
 /// # Errors
 /// [`ArchiveError`].
-pub async fn fetch(place: &Place, group: &Group) -> Result<(), ArchiveError> {
+pub async fn fetch(place: &ArchiveStore, group: &Group) -> Result<(), ArchiveError> {
     let failed = |why: &str| ArchiveError::Group { group: group.id(), why: why.to_owned() };
     let parts = Parts::read(place, group.id()).await?;
     if parts.last() <= group.live().status.head.0 {

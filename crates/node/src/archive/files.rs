@@ -9,7 +9,7 @@ use quorate_ledger::ids::GroupId;
 
 use super::ArchiveError;
 use super::parts::Parts;
-use super::place::Place;
+use super::place::ArchiveStore;
 use crate::backup::service::{files, first, is_alone};
 use crate::groups::cft::files::{LEDGER, committed_chunk};
 
@@ -24,7 +24,7 @@ fn newest(group: GroupId) -> String {
 ///
 /// # Errors
 /// [`ArchiveError`].
-pub async fn send(place: &Place, group: GroupId, dir: &Path) -> Result<u64, ArchiveError> {
+pub async fn send(place: &ArchiveStore, group: GroupId, dir: &Path) -> Result<u64, ArchiveError> {
     let failed = |why: String| ArchiveError::Group { group, why };
     let unread = |error: io::Error| failed(format!("its ledger files cannot be read: {error}"));
     let mut parts = Parts::read(place, group).await?;
@@ -55,7 +55,7 @@ pub async fn send(place: &Place, group: GroupId, dir: &Path) -> Result<u64, Arch
 }
 
 async fn send_newest(
-    place: &Place,
+    place: &ArchiveStore,
     group: GroupId,
     dir: &Path,
     archived: u64,
@@ -88,7 +88,7 @@ async fn send_newest(
 /// # Errors
 /// [`ArchiveError`].
 pub async fn bring_back(
-    place: &Place,
+    place: &ArchiveStore,
     group: GroupId,
     last: u64,
     dir: &Path,

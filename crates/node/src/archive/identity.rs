@@ -8,14 +8,14 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use super::place::{ID, Place};
+use super::place::{ArchiveStore, ID};
 use super::{ArchiveError, disk};
 
 /// The node's note, in its data directory.
 const NOTE: &str = "archive.json";
 
 #[derive(Serialize, Deserialize)]
-struct Note {
+struct IdentityFile {
     to: PathBuf,
     id: String,
 }
@@ -24,8 +24,8 @@ struct Note {
 ///
 /// # Errors
 /// [`ArchiveError::Place`].
-pub async fn open(to: &str, data_dir: &Path) -> Result<Place, ArchiveError> {
-    let Some(expected) = noted(to, data_dir)? else { return Place::open(to) };
+pub async fn open(to: &str, data_dir: &Path) -> Result<ArchiveStore, ArchiveError> {
+    let Some(expected) = noted(to, data_dir)? else { return ArchiveStore::open(to) };
     let other = |what: &str| ArchiveError::Place {
         to: to.to_owned(),
         why: format!(
@@ -35,10 +35,10 @@ pub async fn open(to: &str, data_dir: &Path) -> Result<Place, ArchiveError> {
         ),
     };
     let missing = "this node's archive is no longer there";
-    if Place::is_missing(to) {
+    if ArchiveStore::is_missing(to) {
         return Err(other(missing));
     }
-    let place = Place::open(to)?;
+    let place = ArchiveStore::open(to)?;
     match id(&place).await? {
         Some(id) if id == expected => Ok(place.identified()),
         Some(_) => Err(other("another archive is there instead of this node's")),
@@ -51,11 +51,11 @@ pub async fn open(to: &str, data_dir: &Path) -> Result<Place, ArchiveError> {
 ///
 /// # Errors
 /// [`ArchiveError::Place`].
-pub async fn open_or_begin(to: &str, data_dir: &Path) -> Result<Place, ArchiveError> {
+pub async fn open_or_begin(to: &str, data_dir: &Path) -> Result<ArchiveStore, ArchiveError> {
     if noted(to, data_dir)?.is_some() {
         return open(to, data_dir).await;
     }
-    let place = Place::create(to)?;
+    let place = ArchiveStore::create(to)?;
     if id(&place).await?.is_none() {
         // If another node is quicker, its id counts.
         place.put_new(ID, format!("{}\n", uuid::Uuid::new_v4()).into()).await?;
@@ -68,12 +68,12 @@ pub async fn open_or_begin(to: &str, data_dir: &Path) -> Result<Place, ArchiveEr
 ///
 /// # Errors
 /// [`ArchiveError::Place`].
-pub async fn adopt(place: &Place, to: &str, data_dir: &Path) -> Result<(), ArchiveError> {
+pub async fn adopt(place: &ArchiveStore, to: &str, data_dir: &Path) -> Result<(), ArchiveError> {
     let path = data_dir.join(NOTE);
     let done = match id(place).await? {
         Some(id) => {
-            let note =
-                serde_json::to_vec_pretty(&Note { to: to.into(), id }).expect("texts are JSON");
+            let note = serde_json::to_vec_pretty(&IdentityFile { to: to.into(), id })
+                .expect("texts are JSON");
             disk::replace(&path, &note)
         }
         // The node's first run gives the archive an id.
@@ -86,14 +86,14 @@ pub async fn adopt(place: &Place, to: &str, data_dir: &Path) -> Result<(), Archi
     })
 }
 
-async fn id(place: &Place) -> Result<Option<String>, ArchiveError> {
+async fn id(place: &ArchiveStore) -> Result<Option<String>, ArchiveError> {
     Ok(place.get(ID).await?.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned()))
 }
 
 /// The id of the archive that the node has used at `to`.
 fn noted(to: &str, data_dir: &Path) -> Result<Option<String>, ArchiveError> {
     let path = data_dir.join(NOTE);
-    match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice::<Note>(&bytes)?)) {
+    match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice::<IdentityFile>(&bytes)?)) {
         Ok(note) => Ok((note.to == Path::new(to)).then_some(note.id)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(ArchiveError::Place {

@@ -14,7 +14,7 @@ use quorate_ledger::ids::GroupId;
 use serde::{Deserialize, Serialize};
 
 use super::ArchiveError;
-use super::place::Place;
+use super::place::ArchiveStore;
 
 /// Version of the manifest and of the parts.
 const FORMAT: u32 = 1;
@@ -38,7 +38,7 @@ pub struct Part {
 
 /// The parts of a group.
 pub struct Parts<'a> {
-    place: &'a Place,
+    place: &'a ArchiveStore,
     group: GroupId,
     /// First heights of all parts, ascending.
     firsts: Vec<u64>,
@@ -55,7 +55,7 @@ impl<'a> Parts<'a> {
     ///
     /// # Errors
     /// [`ArchiveError`].
-    pub async fn read(place: &'a Place, group: GroupId) -> Result<Self, ArchiveError> {
+    pub async fn read(place: &'a ArchiveStore, group: GroupId) -> Result<Self, ArchiveError> {
         let names = place.list(&format!("{group}/manifest")).await?;
         let mut firsts: Vec<u64> =
             names.iter().filter_map(|name| name.strip_suffix(".json")?.parse().ok()).collect();
@@ -203,7 +203,7 @@ impl<'a> Parts<'a> {
 mod tests {
     use quorate_ledger::ids::GroupId;
 
-    use super::{ArchiveError, Parts, Place};
+    use super::{ArchiveError, ArchiveStore, Parts};
 
     const GROUP: GroupId = GroupId(uuid::Uuid::from_u128(7));
 
@@ -211,7 +211,7 @@ mod tests {
     async fn of_two_nodes_at_once_one_adds_each_height() {
         let dir = tempfile::tempdir().expect("a directory");
         let place =
-            Place::create(dir.path().join("archive").to_str().expect("text")).expect("made");
+            ArchiveStore::create(dir.path().join("archive").to_str().expect("text")).expect("made");
         let mut one = Parts::read(&place, GROUP).await.expect("read");
         let mut other = Parts::read(&place, GROUP).await.expect("read");
         one.add("a".into(), 5, b"one".to_vec()).await.expect("added");
@@ -234,7 +234,7 @@ mod tests {
     #[tokio::test]
     async fn a_changed_part_is_refused() {
         let dir = tempfile::tempdir().expect("a directory");
-        let place = Place::open(dir.path().to_str().expect("text")).expect("there");
+        let place = ArchiveStore::open(dir.path().to_str().expect("text")).expect("there");
         let mut parts = Parts::read(&place, GROUP).await.expect("read");
         parts.add("a".into(), 5, b"one".to_vec()).await.expect("added");
         std::fs::write(dir.path().join(format!("{GROUP}/a")), "two").expect("written");
@@ -247,7 +247,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let missing = dir.path().join("not mounted").join("archive");
         for to in [missing.to_str().expect("text"), "ftp://host/path"] {
-            let error = Place::create(to).expect_err("refused");
+            let error = ArchiveStore::create(to).expect_err("refused");
             assert!(error.to_string().contains(to), "{error}");
         }
     }

@@ -19,7 +19,7 @@ pub(super) const ID: &str = "archive-id";
 
 /// An archive.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub struct ArchiveStore {
     to: String,
     store: Arc<dyn ObjectStore>,
     /// The same store, for uploads.
@@ -33,8 +33,8 @@ pub struct Place {
     identified: bool,
 }
 
-impl Place {
-    /// As [`Place::open`], and makes the directory if there is none. Its parent must exist, because a missing one
+impl ArchiveStore {
+    /// As [`ArchiveStore::open`], and makes the directory if there is none. Its parent must exist, because a missing one
     /// may be a disk that is not mounted.
     ///
     /// # Errors

@@ -23,9 +23,9 @@ use quorate_ledger::state::State;
 use super::ArchiveError;
 use super::blocks::{blocks, genesis};
 use super::parts::Parts;
-use super::place::Place;
+use super::place::ArchiveStore;
 use crate::backup::BackupError;
-use crate::backup::restore::Ledger;
+use crate::backup::restore::LedgerWriter;
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
 use crate::keystore::Keystore;
@@ -53,7 +53,7 @@ fn part(group: GroupId, name: &str, number: usize) -> String {
 /// # Errors
 /// [`ArchiveError`].
 pub async fn send(
-    place: &Place,
+    place: &ArchiveStore,
     group: &Group,
     node: &str,
     last: u64,
@@ -105,7 +105,7 @@ pub async fn send(
 }
 
 /// Removes the states that no backup names.
-async fn tidy(place: &Place, group: GroupId) -> Result<(), ArchiveError> {
+async fn tidy(place: &ArchiveStore, group: GroupId) -> Result<(), ArchiveError> {
     let files = place.list(&states(group)).await?;
     let mut named = Vec::new();
     for node in place.list(&format!("{group}/restore")).await? {
@@ -123,7 +123,7 @@ async fn tidy(place: &Place, group: GroupId) -> Result<(), ArchiveError> {
 /// # Errors
 /// [`BackupError`]. Then some files may be there.
 pub async fn bring_back(
-    place: &Place,
+    place: &ArchiveStore,
     keystore: &Keystore,
     group: GroupId,
     name: &str,
@@ -156,7 +156,7 @@ pub async fn bring_back(
     let state = State::from_bytes(&state).map_err(|_| wrong(&file))?;
 
     let first = GenesisDocuments::from_bytes(&documents).map_err(|_| wrong(&genesis(group)))?;
-    let mut ledger = Ledger::begin(root, keystore, group, &documents)?;
+    let mut ledger = LedgerWriter::begin(root, keystore, group, &documents)?;
     let parts = Parts::read(place, group).await?;
     let (mut previous, mut next) = (first.genesis.hash(), 1);
     while next <= checkpoint.block.0 {

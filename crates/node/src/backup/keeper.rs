@@ -27,14 +27,14 @@ pub fn tell(group: GroupId, silence: Option<Silence>) {
 }
 
 /// The keys of one group in the keystore.
-pub struct Keeper {
+pub struct ProducerKeyStore {
     keystore: Arc<Keystore>,
     group: GroupId,
     kept: Option<ProducerKeys>,
     retry_at: Option<Instant>,
 }
 
-impl Keeper {
+impl ProducerKeyStore {
     /// # Errors
     /// [`KeystoreError`].
     pub fn new(keystore: Arc<Keystore>, group: GroupId) -> Result<Self, KeystoreError> {

@@ -120,13 +120,13 @@ fn note_restore(half: &Path, contents: &Contents) -> Result<(), BackupError> {
     token::note_restore(half, contents.suspends_tokens)?;
     let details =
         serde_json::json!({ "made_at": token::text_of(contents.made_at / 1_000_000_000) });
-    audit::Record::of_command("restore backup", details).store(half).map_err(io(half))
+    audit::AuditRecord::of_command("restore backup", details).store(half).map_err(io(half))
 }
 
 fn write(file: &Path, password: &Secret, half: &Path) -> Result<(), BackupError> {
     let mut items = open(file, password)?;
     let mut keystore = None;
-    let mut ledger: Option<Ledger> = None;
+    let mut ledger: Option<LedgerWriter> = None;
     let mut services = BTreeSet::new();
     while let Some((name, bytes)) = items.item()? {
         if name == CONTENTS {
@@ -141,7 +141,7 @@ fn write(file: &Path, password: &Secret, half: &Path) -> Result<(), BackupError>
                         Some(keys) => keys,
                         None => Keystore::open(half.join("keystore"), password, None)?,
                     };
-                    ledger = Some(Ledger::begin(half, &keys, group, &bytes)?);
+                    ledger = Some(LedgerWriter::begin(half, &keys, group, &bytes)?);
                     keystore = Some(keys);
                 } else if part.starts_with("ledger/") {
                     write_file(&half.join(place(&name)?), &bytes)?;
@@ -220,7 +220,7 @@ fn replay(half: &Path, group: GroupId, documents: &[u8]) -> Option<Replay<Orderi
 }
 
 /// A ledger that is being written.
-pub(crate) struct Ledger {
+pub(crate) struct LedgerWriter {
     group: GroupId,
     store: GroupStore<RealDisk>,
     next: u64,
@@ -229,7 +229,7 @@ pub(crate) struct Ledger {
     replay: Option<Replay<Ordering>>,
 }
 
-impl Ledger {
+impl LedgerWriter {
     /// Begins with the genesis documents, and with the member's keys if its group can order nothing without
     /// them.
     pub(crate) fn begin(

@@ -21,24 +21,26 @@ use quorate_storage::store::{GroupStore, Options};
 use toml::{Table, Value};
 
 use super::file::{MAGIC, Sealer};
-use super::{BackupError, CONTENTS, Contents, FORMAT, Ledgers, Role, SETTINGS, Saved, io, service};
+use super::{
+    BackupError, CONTENTS, Contents, FORMAT, GroupRole, Ledgers, SETTINGS, Saved, io, service,
+};
 use crate::archive::Progress;
 use crate::config::NodeConfig;
 use crate::groups::blocks::{Group, trx_ids};
 use crate::groups::rng;
 use crate::keystore::{Keystore, ProducerKeys};
 use crate::limits::MAX_SMALL_FILE;
-use crate::node::{Files, Hosted, Node, Record, now_ns};
+use crate::node::{Files, GroupRecord, Hosted, Node, now_ns};
 
 /// An item with blocks ends when it has so many bytes.
 const BATCH: usize = 4 << 20;
 
 /// A block and its certificate.
-type Pair = (Arc<[u8]>, Arc<[u8]>);
+type BlockAndCertificate = (Arc<[u8]>, Arc<[u8]>);
 /// Reads the block with this id.
-type Blocks = Box<dyn FnMut(u64) -> Result<Pair, String>>;
+type Blocks = Box<dyn FnMut(u64) -> Result<BlockAndCertificate, String>>;
 /// The genesis documents, the last block, and the function that reads the blocks.
-type Ledger = (Arc<[u8]>, u64, Blocks);
+type LedgerReader = (Arc<[u8]>, u64, Blocks);
 
 fn of_group(group: GroupId) -> impl Fn(String) -> BackupError {
     move |why| BackupError::Group { group: group.to_string(), why }
@@ -49,7 +51,7 @@ fn of_group(group: GroupId) -> impl Fn(String) -> BackupError {
 /// Read them before the backup reads the keystore: a node writes a group's keys before its descriptor, so the
 /// backup has the keys for every descriptor in it.
 pub struct Groups {
-    listed: Vec<(GroupId, Record, Seed)>,
+    listed: Vec<(GroupId, GroupRecord, Seed)>,
     left_out: Vec<GroupId>,
 }
 
@@ -96,7 +98,7 @@ pub fn running(
 ) -> Result<(), BackupError> {
     let inner = node.inner();
     let runtime = tokio::runtime::Handle::current();
-    let read = |id: GroupId| -> Result<Option<Ledger>, String> {
+    let read = |id: GroupId| -> Result<Option<LedgerReader>, String> {
         loop {
             match (node.group(id), node.unopened(id)) {
                 (Some(Hosted::Group(group)), _) => return of_running(&runtime, &group),
@@ -131,7 +133,7 @@ pub fn running(
     };
     let archived = |id: GroupId| inner.archive.group(id);
     let source =
-        Source { read: &read, producing: &role, archived: &archived, knows_settings: true };
+        LedgerSource { read: &read, producing: &role, archived: &archived, knows_settings: true };
     write(&inner.config, &inner.keystore, groups, &source, ledgers, out)
 }
 
@@ -146,7 +148,7 @@ fn lacks_blocks() -> String {
 fn of_running(
     runtime: &tokio::runtime::Handle,
     group: &Arc<Group>,
-) -> Result<Option<Ledger>, String> {
+) -> Result<Option<LedgerReader>, String> {
     let live = group.live();
     if live.status.first > BlockId(1) {
         return if live.status.producing { Err(lacks_blocks()) } else { Ok(None) };
@@ -178,7 +180,7 @@ fn open(
     GroupStore::open(disk, options).map(Some).map_err(|error| error.to_string())
 }
 
-fn of_files(root: &Path, keystore: &Keystore, id: GroupId) -> Result<Option<Ledger>, String> {
+fn of_files(root: &Path, keystore: &Keystore, id: GroupId) -> Result<Option<LedgerReader>, String> {
     let Some((store, found)) = open(root, keystore, id)? else { return Ok(None) };
     let Some(documents) = genesis_of(&found) else { return Ok(None) };
     let first = store.block(BlockId(1)).map_err(|error| error.to_string())?;
@@ -216,13 +218,14 @@ pub fn stopped(
         Some(found.secrets.keys().any(|name| name.starts_with("view-")))
     };
     let archived = |_| Progress::default();
-    let source = Source { read: &read, producing: &producing, archived: &archived, knows_settings };
+    let source =
+        LedgerSource { read: &read, producing: &producing, archived: &archived, knows_settings };
     write(config, keystore, groups, &source, ledgers, out)
 }
 
 /// The source of the ledgers.
-struct Source<'a> {
-    read: &'a dyn Fn(GroupId) -> Result<Option<Ledger>, String>,
+struct LedgerSource<'a> {
+    read: &'a dyn Fn(GroupId) -> Result<Option<LedgerReader>, String>,
     producing: &'a dyn Fn(GroupId) -> Option<bool>,
     /// What the node's archive has of a group.
     archived: &'a dyn Fn(GroupId) -> Progress,
@@ -234,7 +237,7 @@ fn write(
     config: &NodeConfig,
     keystore: &Keystore,
     from: &Groups,
-    source: &Source<'_>,
+    source: &LedgerSource<'_>,
     ledgers: Ledgers,
     out: impl Write,
 ) -> Result<(), BackupError> {
@@ -249,8 +252,8 @@ fn write(
         let cft = seed.group.consensus.is_service();
         let dir = store(root, *id);
         let role = match cft {
-            true if service::is_alone(&dir) => Role::OnlyServiceNode,
-            true => Role::Service,
+            true if service::is_alone(&dir) => GroupRole::OnlyServiceNode,
+            true => GroupRole::Service,
             false => role(keys.as_ref(), (source.producing)(*id)),
         };
         let mut ledger = None;
@@ -318,20 +321,20 @@ fn store(root: &Path, id: GroupId) -> PathBuf {
     root.join("groups").join(id.to_string())
 }
 
-fn role(keys: Option<&ProducerKeys>, producing: Option<bool>) -> Role {
+fn role(keys: Option<&ProducerKeys>, producing: Option<bool>) -> GroupRole {
     match keys {
-        Some(keys) if keys.producers > 1 => Role::SmallCommittee,
-        Some(keys) if keys.last.is_some() => Role::OnlyProducerStopped,
-        Some(_) => Role::OnlyProducer,
-        None if producing == Some(true) => Role::Producer,
-        None => Role::User,
+        Some(keys) if keys.producers > 1 => GroupRole::SmallCommittee,
+        Some(keys) if keys.last.is_some() => GroupRole::OnlyProducerStopped,
+        Some(_) => GroupRole::OnlyProducer,
+        None if producing == Some(true) => GroupRole::Producer,
+        None => GroupRole::User,
     }
 }
 
 fn write_ledger(
     sealer: &mut Sealer<impl Write>,
     id: GroupId,
-    (documents, head, mut block): Ledger,
+    (documents, head, mut block): LedgerReader,
 ) -> Result<(), BackupError> {
     let name = |part: &str| format!("groups/{id}/{part}");
     sealer.item(&name("genesis"), &documents).map_err(BackupError::Write)?;

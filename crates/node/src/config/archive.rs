@@ -2,7 +2,7 @@
 
 use toml::Value;
 
-use super::{At, ConfigError};
+use super::{ConfigError, SettingLocation};
 
 /// Where a node sends copies of its ledgers.
 #[derive(Clone, Debug, PartialEq)]
@@ -24,7 +24,11 @@ impl Default for ArchiveConfig {
 
 impl ArchiveConfig {
     /// Sets a key. Returns `false` if the section has no such key.
-    pub(super) fn set(&mut self, at: &At<'_>, value: &Value) -> Result<bool, ConfigError> {
+    pub(super) fn set(
+        &mut self,
+        at: &SettingLocation<'_>,
+        value: &Value,
+    ) -> Result<bool, ConfigError> {
         match at.key {
             "archive.to" => {
                 let to = at.text(value.clone())?.trim().to_owned();

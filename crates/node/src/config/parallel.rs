@@ -3,7 +3,7 @@
 use quorate_replica::parallel::commits::Settings;
 use toml::Value;
 
-use super::{At, ConfigError};
+use super::{ConfigError, SettingLocation};
 
 /// How this node follows parallel chains.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -31,7 +31,11 @@ pub(super) const KEYS: [&str; 9] = [
 
 impl ParallelConfig {
     /// Sets a key. Returns `false` if the section has no such key.
-    pub(super) fn set(&mut self, at: &At<'_>, value: &Value) -> Result<bool, ConfigError> {
+    pub(super) fn set(
+        &mut self,
+        at: &SettingLocation<'_>,
+        value: &Value,
+    ) -> Result<bool, ConfigError> {
         let (settings, value) = (&mut self.settings, value.clone());
         match at.key {
             "parallel.wrong_results" => self.wrong_results = at.flag(value)?,

@@ -7,7 +7,7 @@ use quorate_ledger::ids::GroupId;
 use quorate_replica::cft::api::Settings;
 use toml::Value;
 
-use super::{At, ConfigError};
+use super::{ConfigError, SettingLocation};
 
 /// What a restarted node does with a `cft` group of which it was a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -83,7 +83,11 @@ pub(super) const KEYS: [&str; 18] = [
 
 impl ServiceConfig {
     /// Sets a value. Returns `false` if the section has no such key.
-    pub(super) fn set(&mut self, at: &At<'_>, value: Value) -> Result<bool, ConfigError> {
+    pub(super) fn set(
+        &mut self,
+        at: &SettingLocation<'_>,
+        value: Value,
+    ) -> Result<bool, ConfigError> {
         let Some(key) = at.key.strip_prefix("service.") else { return Ok(false) };
         match key {
             "message_timeout" => self.member.message_timeout_ms = at.millis(value)?,

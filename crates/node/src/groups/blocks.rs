@@ -37,10 +37,10 @@ use quorate_replica::api::{
 };
 use quorate_replica::author::Author;
 use quorate_replica::blocks::BlockDriver;
-use quorate_replica::driver::Turn;
+use quorate_replica::driver::TurnOutput;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_replica::query::BlockLedger;
-use quorate_replica::wire::{Known, VerifyContext};
+use quorate_replica::wire::{VerifiedLookup, VerifyContext};
 use quorate_storage::disk::{DiskError, RealDisk};
 use quorate_storage::error::OpenError as StoreError;
 use quorate_storage::posts::Tail;
@@ -48,10 +48,11 @@ use quorate_storage::store::{GroupStore, Options};
 use tokio::sync::{broadcast, oneshot};
 
 use super::{
-    AskError, AtOnce, Callers, Class, Died, Host, Limits, Next, Timer, Worker, log_stall, rng, send,
+    AskError, AtOnce, Callers, Class, Died, Host, NextTurn, QueueLimits, Timer, Worker, log_stall,
+    rng, send,
 };
 use crate::archive::Archive;
-use crate::backup::keeper::{self, Keeper};
+use crate::backup::keeper::{self, ProducerKeyStore};
 use crate::dropped::Drops;
 use crate::groups::parallel::Followers;
 use crate::keystore::{GroupKeys, Keystore, KeystoreError};
@@ -67,7 +68,7 @@ pub type Message = <Ordering as Core>::Message;
 type GroupDriver = BlockDriver<Ordering, GroupStore<RealDisk>>;
 
 /// The limits of what waits for the thread.
-const LIMITS: Limits = Limits {
+const LIMITS: QueueLimits = QueueLimits {
     packets: 16_384,
     packet_bytes: 64 * 1024 * 1024,
     commands: 8192,
@@ -102,12 +103,12 @@ pub struct Port {
     /// The last [`MAX_EPOCHS`] epochs that were decided here, oldest first.
     epochs: Mutex<VecDeque<Decided>>,
     /// The last [`MAX_LEADERS`] leaders that this node has seen, oldest first.
-    leaders: Mutex<VecDeque<Led>>,
+    leaders: Mutex<VecDeque<LeaderTerm>>,
 }
 
 /// Who has led a group's committee from some time on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Led {
+pub struct LeaderTerm {
     /// The view.
     pub view: ViewNumber,
     /// How many leaders the view has had before.
@@ -125,7 +126,7 @@ impl Port {
     fn new(group: GroupId) -> Self {
         let recent = Arc::new(Recent::default());
         let checked = Arc::clone(&recent);
-        let known: Known = Arc::new(move |digest| checked.contains(digest));
+        let known: VerifiedLookup = Arc::new(move |digest| checked.contains(digest));
         let context = VerifyContext { group, views: Vec::new(), known: Some(known) };
         Self {
             host: Host::new(LIMITS),
@@ -148,7 +149,7 @@ impl Port {
         }
     }
 
-    fn note_leader(&self, led: Led) {
+    fn note_leader(&self, led: LeaderTerm) {
         let mut leaders = self.leaders.lock();
         let last = leaders.back().map(|last| (last.view, last.regency));
         if last != Some((led.view, led.regency)) {
@@ -335,7 +336,7 @@ impl Group {
 
     /// The last leaders, newest first, as far as this node has seen them since its start as a producer.
     #[must_use]
-    pub fn leaders(&self) -> Vec<Led> {
+    pub fn leaders(&self) -> Vec<LeaderTerm> {
         self.port.leaders.lock().iter().rev().copied().collect()
     }
 
@@ -355,7 +356,7 @@ impl Group {
             source => GroupError::Store { group, source },
         };
         let (mut store, mut recovered) = GroupStore::open(disk, options()).map_err(damaged)?;
-        let mut keeper = Keeper::new(opening.keystore, group)?;
+        let mut keeper = ProducerKeyStore::new(opening.keystore, group)?;
         if keeper.give_back(&mut store, &recovered).map_err(|error| damaged(error.into()))? {
             (store, recovered) = GroupStore::open(store.into_disk(), options()).map_err(damaged)?;
         }
@@ -562,7 +563,7 @@ struct BlockWorker {
     port: Arc<Port>,
     live: Arc<ArcSwap<Live>>,
     network: Network,
-    keeper: Keeper,
+    keeper: ProducerKeyStore,
     events: broadcast::Sender<Committed>,
     drops: Drops,
     callers: Callers<CommandAnswer>,
@@ -587,8 +588,8 @@ impl Worker for BlockWorker {
         }
     }
 
-    fn next(&self) -> Next {
-        Next { wait: self.timer.wait(), ..Next::default() }
+    fn next(&self) -> NextTurn {
+        NextTurn { wait: self.timer.wait(), ..NextTurn::default() }
     }
 
     fn end(&mut self) {
@@ -603,7 +604,7 @@ impl Worker for BlockWorker {
 }
 
 impl BlockWorker {
-    fn dispatch(&mut self, turn: Turn) {
+    fn dispatch(&mut self, turn: TurnOutput) {
         self.keeper.follow(&self.driver);
         // Before the outputs, so that a removed member's streams do not get the blocks of this turn.
         self.publish_permissions();
@@ -654,7 +655,7 @@ impl BlockWorker {
             let producer = self.driver.replica().view().and_then(|view| view.producer(leader));
             if let Some(producer) = producer {
                 let (leader, since) = (producer.member, self.timer.env.now.0);
-                self.port.note_leader(Led { view: status.view, regency, leader, since });
+                self.port.note_leader(LeaderTerm { view: status.view, regency, leader, since });
             }
             tracing::info!(group = %self.group, %leader, regency, "a producer leads");
             metrics::gauge!("quorate_regency", "group" => self.label.clone()).set(regency as f64);

@@ -2,7 +2,7 @@
 //!
 //! A turn handles all packets and commands that wait, so one sync of the disk covers them all.
 //!
-//! Waking a thread often takes as long as a turn. So where [`Limits::at_once`] allows it, the thread
+//! Waking a thread often takes as long as a turn. So where [`QueueLimits::at_once`] allows it, the thread
 //! that brings a little work takes the turn itself. If a member has much to do or a slow disk, only
 //! its own thread takes turns.
 
@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_ledger::ids::GroupId;
-use quorate_replica::cft::Chores;
+use quorate_replica::cft::DeferredWork;
 use tokio::sync::oneshot;
 
 use super::Died;
-use super::inbox::{Busy, Class, Inbox, Limits, Next, Queued, Turn, Work};
+use super::inbox::{Busy, Class, Inbox, NextTurn, QueueLimits, Queued, TurnPermit, Work};
 use super::look::look_on;
 
 /// How long a thread of a runtime polls for more work after a turn ([`look_on`]). A reply from
@@ -39,11 +39,11 @@ pub(super) trait Worker: Send + 'static {
     fn turn(&mut self, inputs: Vec<Self::Input>, commands: Vec<Self::Command>);
 
     /// What the worker knows about its next turn.
-    fn next(&self) -> Next;
+    fn next(&self) -> NextTurn;
 
     /// How much work waits for [`settle`](Self::settle).
-    fn chores(&self) -> Chores {
-        Chores::None
+    fn chores(&self) -> DeferredWork {
+        DeferredWork::None
     }
 
     /// Does the work that turns have postponed because no caller waits for it.
@@ -66,7 +66,7 @@ pub(super) struct Host<W: Worker> {
 
 impl<W: Worker> Host<W> {
     /// A host that queues its work until [`Self::start`].
-    pub fn new(limits: Limits) -> Arc<Self> {
+    pub fn new(limits: QueueLimits) -> Arc<Self> {
         Arc::new(Self {
             inbox: Inbox::new(limits),
             worker: Mutex::new(None),
@@ -142,7 +142,7 @@ impl<W: Worker> Host<W> {
     }
 
     /// Takes turns on the thread that has brought the work.
-    fn turn(self: &Arc<Self>, mut turn: Turn<'_, W::Input, W::Command, Read<W>>) {
+    fn turn(self: &Arc<Self>, mut turn: TurnPermit<'_, W::Input, W::Command, Read<W>>) {
         let mut worker = self.worker.lock();
         let Some(worker) = &mut *worker else { return };
         loop {
@@ -152,12 +152,12 @@ impl<W: Worker> Host<W> {
             }
             let chores = worker.chores();
             let mut next = worker.next();
-            if chores == Chores::Many {
+            if chores == DeferredWork::Many {
                 next.wait = Some(Duration::ZERO);
             }
             match turn.end(next) {
                 Some(next) => turn = next,
-                None if chores == Chores::Few => return self.settle_soon(),
+                None if chores == DeferredWork::Few => return self.settle_soon(),
                 None => return,
             }
         }
@@ -173,11 +173,11 @@ impl<W: Worker> Host<W> {
             // If another thread is taking a turn, it does the postponed work itself.
             if let Some(mut worker) = host.worker.try_lock()
                 && let Some(worker) = &mut *worker
-                && worker.chores() == Chores::Few
+                && worker.chores() == DeferredWork::Few
             {
                 worker.settle();
                 // If the disk fails, this is tried again.
-                if worker.chores() != Chores::None
+                if worker.chores() != DeferredWork::None
                     && let Some(wait) = worker.next().wait
                 {
                     host.inbox.remind(wait);

@@ -22,7 +22,7 @@ pub enum Class {
 
 /// How much work may wait, and how much of it one turn takes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Limits {
+pub struct QueueLimits {
     /// Largest number of waiting packets of each class. Further ones are dropped.
     pub packets: usize,
     /// Largest sum of the bytes of waiting packets of each class.
@@ -76,7 +76,7 @@ pub enum Busy {
 
 /// What the end of a turn tells about the next one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Next {
+pub struct NextTurn {
     /// The next turn is due after this time, even if no work arrives. `None`: it is due only when
     /// work arrives.
     pub wait: Option<Duration>,
@@ -109,7 +109,7 @@ impl<I> Packets<I> {
     }
 
     /// Adds a packet. Returns `false` if there is no room.
-    fn push(&mut self, input: I, size: usize, limits: &Limits) -> bool {
+    fn push(&mut self, input: I, size: usize, limits: &QueueLimits) -> bool {
         let fits = self.queue.len() < limits.packets
             && self.bytes.saturating_add(size) <= limits.packet_bytes;
         if fits {
@@ -134,7 +134,7 @@ struct Queues<I, C, Q> {
     trxs: Packets<I>,
     commands: VecDeque<C>,
     /// Commands that are better done later in a batch. They wait as long as the group asks for that
-    /// ([`Next::holds`]).
+    /// ([`NextTurn::holds`]).
     patient: VecDeque<C>,
     queries: VecDeque<Q>,
     closed: bool,
@@ -144,7 +144,7 @@ struct Queues<I, C, Q> {
     /// Whether the group's thread is taking the turn. True from the beginning until the thread
     /// first asks for work.
     thread_turns: bool,
-    next: Next,
+    next: NextTurn,
     /// How long turns take on average. Each turn counts for a quarter.
     turns_take: Duration,
     /// Whether another thread than the group's has begun a turn and failed to complete it.
@@ -186,7 +186,7 @@ impl<I, C, Q> Queues<I, C, Q> {
             && !self.broken
     }
 
-    fn take(&mut self, limits: &Limits) -> Work<I, C, Q> {
+    fn take(&mut self, limits: &QueueLimits) -> Work<I, C, Q> {
         let commands = self.commands.len().min(limits.turn_inputs / 2);
         let mut commands: Vec<C> = self.commands.drain(..commands).collect();
         if !self.next.holds || self.closed {
@@ -204,7 +204,7 @@ impl<I, C, Q> Queues<I, C, Q> {
     }
 
     /// Notes that a turn has ended.
-    fn end(&mut self, next: Next) {
+    fn end(&mut self, next: NextTurn) {
         let now = Instant::now();
         if let Some(began) = self.turning.take() {
             self.turns_take = (self.turns_take * 3 + (now - began)) / 4;
@@ -225,14 +225,14 @@ impl<I, C, Q> Queues<I, C, Q> {
 
 /// The bounded queues in front of a group's thread.
 pub struct Inbox<I, C, Q> {
-    limits: Limits,
+    limits: QueueLimits,
     queues: Mutex<Queues<I, C, Q>>,
     wake: Condvar,
 }
 
 impl<I, C, Q> Inbox<I, C, Q> {
     /// An inbox with empty queues.
-    pub const fn new(limits: Limits) -> Self {
+    pub const fn new(limits: QueueLimits) -> Self {
         let queues = Queues {
             protocol: Packets::new(),
             trxs: Packets::new(),
@@ -242,7 +242,7 @@ impl<I, C, Q> Inbox<I, C, Q> {
             closed: false,
             turning: None,
             thread_turns: true,
-            next: Next { wait: None, holds: false, long: false },
+            next: NextTurn { wait: None, holds: false, long: false },
             turns_take: Duration::ZERO,
             broken: false,
             deadline: None,
@@ -256,7 +256,12 @@ impl<I, C, Q> Inbox<I, C, Q> {
     /// Queues a packet that had `size` bytes in the network, or drops it if there is no room. If there
     /// is little work and no thread is taking a turn, the caller gets the turn.
     #[must_use]
-    pub fn packet_at_once(&self, class: Class, input: I, size: usize) -> Option<Turn<'_, I, C, Q>> {
+    pub fn packet_at_once(
+        &self,
+        class: Class,
+        input: I,
+        size: usize,
+    ) -> Option<TurnPermit<'_, I, C, Q>> {
         self.begin(self.put_packet(class, input, size))
     }
 
@@ -266,7 +271,7 @@ impl<I, C, Q> Inbox<I, C, Q> {
     pub fn commands_at_once(
         &self,
         commands: impl IntoIterator<Item = (C, bool)>,
-    ) -> (Option<Turn<'_, I, C, Q>>, Queued) {
+    ) -> (Option<TurnPermit<'_, I, C, Q>>, Queued) {
         let (queues, result) = self.put_commands(commands);
         (self.begin(queues), result)
     }
@@ -311,7 +316,7 @@ impl<I, C, Q> Inbox<I, C, Q> {
     ///
     /// # Panics
     /// If another thread has panicked in a turn.
-    pub fn take(&self, next: Next) -> Option<Work<I, C, Q>> {
+    pub fn take(&self, next: NextTurn) -> Option<Work<I, C, Q>> {
         let from = Instant::now();
         let mut queues = self.queues.lock();
         debug_assert!(queues.thread_turns, "an inbox has one thread");
@@ -399,23 +404,23 @@ impl<I, C, Q> Inbox<I, C, Q> {
     fn begin<'a>(
         &'a self,
         mut queues: MutexGuard<'a, Queues<I, C, Q>>,
-    ) -> Option<Turn<'a, I, C, Q>> {
+    ) -> Option<TurnPermit<'a, I, C, Q>> {
         if queues.is_turned() || !queues.is_little(&self.limits.at_once) {
             self.call(queues);
             return None;
         }
         queues.turning = Some(Instant::now());
-        Some(Turn { inbox: self, rounds: 1 })
+        Some(TurnPermit { inbox: self, rounds: 1 })
     }
 }
 
 /// The right to take a turn, given to a thread that has brought a little work.
-pub struct Turn<'a, I, C, Q> {
+pub struct TurnPermit<'a, I, C, Q> {
     inbox: &'a Inbox<I, C, Q>,
     rounds: u32,
 }
 
-impl<I, C, Q> Turn<'_, I, C, Q> {
+impl<I, C, Q> TurnPermit<'_, I, C, Q> {
     /// Takes the work of this turn.
     pub fn work(&self) -> Work<I, C, Q> {
         self.inbox.queues.lock().take(&self.inbox.limits)
@@ -431,7 +436,7 @@ impl<I, C, Q> Turn<'_, I, C, Q> {
     /// Ends the turn, as [`Inbox::take`] does. If a little more work has arrived meanwhile, returns
     /// the right to another turn, which the caller must take.
     #[must_use]
-    pub fn end(mut self, next: Next) -> Option<Self> {
+    pub fn end(mut self, next: NextTurn) -> Option<Self> {
         let inbox = self.inbox;
         let mut queues = inbox.queues.lock();
         queues.end(next);
@@ -450,7 +455,7 @@ impl<I, C, Q> Turn<'_, I, C, Q> {
     }
 }
 
-impl<I, C, Q> Drop for Turn<'_, I, C, Q> {
+impl<I, C, Q> Drop for TurnPermit<'_, I, C, Q> {
     fn drop(&mut self) {
         if self.rounds > 0 {
             self.inbox.queues.lock().broken = true;

@@ -38,7 +38,7 @@ impl Waits {
 
 /// The state of polling on a thread of a runtime.
 #[derive(Clone, Copy)]
-struct Looking {
+struct Polling {
     waits: Waits,
     /// When the thread last did some work.
     last: Instant,
@@ -47,7 +47,7 @@ struct Looking {
 }
 
 thread_local! {
-    static LOOKING: Cell<Option<Looking>> = const { Cell::new(None) };
+    static LOOKING: Cell<Option<Polling>> = const { Cell::new(None) };
 }
 
 /// Notes that this thread of a runtime has done some work. If that pays, its event loop polls for
@@ -61,7 +61,7 @@ pub fn look_on(look: Duration) {
     let until = waits.worth_it().then_some(now + look);
     // If a task is polling already, a time in the past ends it.
     let until = if looks { until.or(Some(now)) } else { until };
-    LOOKING.set(Some(Looking { waits, last: now, until }));
+    LOOKING.set(Some(Polling { waits, last: now, until }));
     if until.is_some() && !looks {
         tokio::spawn(keep_awake());
     }
@@ -76,14 +76,14 @@ async fn keep_awake() {
         std::thread::yield_now();
         tokio::task::yield_now().await;
     }
-    LOOKING.set(LOOKING.get().map(|looking| Looking { until: None, ..looking }));
+    LOOKING.set(LOOKING.get().map(|looking| Polling { until: None, ..looking }));
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::{Duration, Instant};
 
-    use super::{LOOKING, Looking, REMEMBERED, Waits, look_on};
+    use super::{LOOKING, Polling, REMEMBERED, Waits, look_on};
 
     #[test]
     fn who_has_waited_long_again_and_again_sleeps() {
@@ -108,7 +108,7 @@ mod tests {
         assert!(second.until.expect("it looks") >= second.last + look);
         // Other tasks run meanwhile; when the time is up it ends.
         tokio::spawn(async {}).await.expect("it runs");
-        LOOKING.set(Some(Looking { until: Some(Instant::now()), ..second }));
+        LOOKING.set(Some(Polling { until: Some(Instant::now()), ..second }));
         while LOOKING.get().is_some_and(|looking| looking.until.is_some()) {
             tokio::task::yield_now().await;
         }
@@ -123,7 +123,7 @@ mod tests {
             let looking = LOOKING.get().expect("it is known");
             assert!(looking.waits.worth_it());
             // As if the last had been longer ago.
-            LOOKING.set(Some(Looking { last: looking.last - 3 * look, ..looking }));
+            LOOKING.set(Some(Polling { last: looking.last - 3 * look, ..looking }));
             look_on(look);
         }
         let looking = LOOKING.get().expect("it is known");

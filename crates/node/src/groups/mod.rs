@@ -28,7 +28,7 @@ use rand_core::SeedableRng as _;
 use self::clock::{Clock, Timer};
 use self::host::{Host, Worker};
 pub use self::hosted::Hosted;
-use self::inbox::{AtOnce, Busy, Class, Limits, Next};
+use self::inbox::{AtOnce, Busy, Class, NextTurn, QueueLimits};
 use crate::p2p::Network;
 
 /// Called with the reason if a group's thread ends because of a mistake in the program.

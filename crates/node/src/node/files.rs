@@ -12,12 +12,12 @@ use serde::{Deserialize, Serialize};
 
 use super::NodeError;
 
-/// [`Record::place`] of a group that was never open on this node.
+/// [`GroupRecord::place`] of a group that was never open on this node.
 pub const NEVER_OPEN: u64 = u64::MAX;
 
 /// What the node stores about a group outside the group's own directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
+pub struct GroupRecord {
     /// The seed with which the node has joined or created the group.
     pub seed: String,
     /// Whether this node is creating the group and its genesis documents are not durable yet.
@@ -36,7 +36,7 @@ pub struct Record {
 }
 
 /// A record, or the error that prevents reading it.
-pub type Read = Result<Record, NodeError>;
+pub type Read = Result<GroupRecord, NodeError>;
 
 /// The data directory, locked against other processes.
 pub struct Files {
@@ -152,7 +152,7 @@ impl Files {
     ///
     /// # Errors
     /// [`NodeError::Io`], [`NodeError::Descriptor`].
-    pub fn read(&self, id: GroupId) -> Result<Option<Record>, NodeError> {
+    pub fn read(&self, id: GroupId) -> Result<Option<GroupRecord>, NodeError> {
         let path = self.descriptor(id);
         match fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| {
@@ -167,7 +167,7 @@ impl Files {
     ///
     /// # Errors
     /// [`NodeError::Io`].
-    pub fn read_or_put_aside(&self, id: GroupId) -> Result<Option<Record>, NodeError> {
+    pub fn read_or_put_aside(&self, id: GroupId) -> Result<Option<GroupRecord>, NodeError> {
         match self.read(id) {
             Err(NodeError::Descriptor { path, why }) => {
                 tracing::warn!(path = %path.display(), why, "a damaged descriptor is put aside");
@@ -182,7 +182,7 @@ impl Files {
     ///
     /// # Errors
     /// [`NodeError::Io`].
-    pub fn write(&self, id: GroupId, record: &Record) -> Result<(), NodeError> {
+    pub fn write(&self, id: GroupId, record: &GroupRecord) -> Result<(), NodeError> {
         let path = self.descriptor(id);
         let half = path.with_extension("new");
         let bytes = serde_json::to_vec_pretty(record).expect("a record is JSON");
@@ -220,7 +220,7 @@ impl Files {
 
 #[cfg(test)]
 mod tests {
-    use super::{Files, Record};
+    use super::{Files, GroupRecord};
     use crate::node::NodeError;
     use quorate_ledger::ids::GroupId;
 
@@ -231,7 +231,8 @@ mod tests {
         assert!(matches!(Files::open(dir.path()), Err(NodeError::Locked(_))));
         let id = GroupId(uuid::Uuid::from_u128(3));
         let seed = "rum://seed?".to_owned();
-        let record = Record { seed, create: true, joined: false, place: 1, ..Record::default() };
+        let record =
+            GroupRecord { seed, create: true, joined: false, place: 1, ..GroupRecord::default() };
         assert_eq!(files.read(id).expect("readable"), None);
         files.write(id, &record).expect("written");
         let all = files.all().expect("readable");

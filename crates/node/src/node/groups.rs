@@ -15,7 +15,7 @@ use quorate_ledger::seed::Seed;
 use quorate_ledger::view::Protocol;
 use uuid::Uuid;
 
-use super::files::{NEVER_OPEN, Record};
+use super::files::{GroupRecord, NEVER_OPEN};
 use super::unopened::{needs_recovery, reason_of};
 use super::{Hosted, MAX_GROUPS, NewGroup, Node, NodeError, now_ns};
 
@@ -81,8 +81,13 @@ impl Node {
         };
         let seed = Seed::new(descriptor.clone(), Vec::new(), Some(&keys.member));
         let place = NEVER_OPEN;
-        let record =
-            Record { seed: seed.to_url()?, create: true, joined: true, place, ..Record::default() };
+        let record = GroupRecord {
+            seed: seed.to_url()?,
+            create: true,
+            joined: true,
+            place,
+            ..GroupRecord::default()
+        };
         self.inner.files.write(id, &record)?;
         let opened = self.open_group(descriptor, true).await;
         if opened.is_err() {
@@ -144,7 +149,7 @@ impl Node {
             Some(record) if self.unopened(id).is_some() => record.place,
             _ => NEVER_OPEN,
         };
-        let record = Record { seed: url, create, joined: true, place, from_checkpoint };
+        let record = GroupRecord { seed: url, create, joined: true, place, from_checkpoint };
         self.inner.files.write(id, &record)?;
         let opened = match self.open_group(descriptor.clone(), create).await {
             Ok(group) => {
@@ -177,7 +182,7 @@ impl Node {
             return Err(NodeError::NotFound(id));
         }
         let record = self.inner.files.read_or_put_aside(id)?.unwrap_or_default();
-        self.inner.files.write(id, &Record { joined: false, ..record })?;
+        self.inner.files.write(id, &GroupRecord { joined: false, ..record })?;
         self.forget_unopened(id);
         self.inner.groups.write().remove(&id);
         self.choose_main();
@@ -246,7 +251,7 @@ impl Node {
     pub(super) async fn open_record(
         &self,
         id: GroupId,
-        record: &Record,
+        record: &GroupRecord,
     ) -> Result<(), (Option<GroupDescriptor>, NodeError)> {
         let seed = Seed::parse_verified(&record.seed).map_err(|error| {
             let (path, why) = (self.inner.files.descriptor(id), error.to_string());

@@ -9,16 +9,16 @@ use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
 use tokio::sync::watch;
 
-use super::files::{NEVER_OPEN, Record};
+use super::files::{GroupRecord, NEVER_OPEN};
 use super::groups::{stop_group, unsupported};
-use super::{End, Hosted, Node, NodeError};
+use super::{ExitReason, Hosted, Node, NodeError};
 use crate::groups::Died;
 use crate::groups::blocks::{Group, Opening};
 use crate::groups::cft::{self, Service};
 use crate::p2p::{Delivery, Sink};
 
 /// Ends the node when a thread has panicked.
-pub(crate) fn ends_node(stop: &watch::Sender<Option<End>>) -> Died {
+pub(crate) fn ends_node(stop: &watch::Sender<Option<ExitReason>>) -> Died {
     let stop = stop.clone();
     Box::new(move |why| {
         tracing::error!(why, "a mistake of the program: the node ends");
@@ -70,7 +70,7 @@ impl Node {
                 place => place,
             };
             if (create, place) != (record.create, record.place) {
-                self.inner.files.write(id, &Record { create, place, ..record })?;
+                self.inner.files.write(id, &GroupRecord { create, place, ..record })?;
             }
         }
         Ok(self.inner.network.join(id, member, self.sink(group)).await?)

@@ -27,7 +27,7 @@ const VERSION: u64 = 1;
 /// Why a peer is in the book.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Kind {
+pub enum PeerKind {
     /// It was in a group of this node.
     Member,
     /// It is a bootstrap node, and answered.
@@ -38,9 +38,9 @@ pub enum Kind {
 
 /// A peer in the book.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct PeerEntry {
     /// Why it is in the book.
-    pub kind: Kind,
+    pub kind: PeerKind,
     /// Addresses that worked or were given, the latest first.
     pub addresses: Vec<Multiaddr>,
     /// When it was last connected, milliseconds since the Unix epoch; 0 if never.
@@ -50,7 +50,7 @@ pub struct Entry {
 #[derive(Serialize, Deserialize)]
 struct StoredPeer {
     peer: String,
-    kind: Kind,
+    kind: PeerKind,
     #[serde(deserialize_with = "known::addresses")]
     addresses: Vec<Multiaddr>,
     #[serde(default)]
@@ -71,7 +71,7 @@ struct Stored {
 #[derive(Debug, Default)]
 pub struct Book {
     path: Option<PathBuf>,
-    peers: BTreeMap<PeerId, Entry>,
+    peers: BTreeMap<PeerId, PeerEntry>,
     /// Items of groups that are not open yet.
     items: BTreeMap<GroupId, Vec<Vec<u8>>>,
     /// Whether the book has changes that are not in the file yet.
@@ -107,7 +107,7 @@ impl Book {
             let peer: Option<StoredPeer> = serde_json::from_value(value).ok();
             match peer.and_then(|stored| Some((stored.peer.parse().ok()?, stored))) {
                 Some((peer, StoredPeer { kind, addresses, last_seen, .. })) => {
-                    self.peers.insert(peer, Entry { kind, addresses, last_seen });
+                    self.peers.insert(peer, PeerEntry { kind, addresses, last_seen });
                 }
                 None => spoilt += 1,
             }
@@ -125,23 +125,26 @@ impl Book {
     }
 
     /// All peers.
-    pub fn peers(&self) -> impl Iterator<Item = (&PeerId, &Entry)> {
+    pub fn peers(&self) -> impl Iterator<Item = (&PeerId, &PeerEntry)> {
         self.peers.iter()
     }
 
     /// A peer.
-    pub fn get(&self, peer: &PeerId) -> Option<&Entry> {
+    pub fn get(&self, peer: &PeerId) -> Option<&PeerEntry> {
         self.peers.get(peer)
     }
 
     /// Records that a peer is connected, and its address if this node dialed it.
-    pub fn met(&mut self, peer: PeerId, address: Option<&Multiaddr>, kind: Kind, now_ms: u64) {
+    pub fn met(&mut self, peer: PeerId, address: Option<&Multiaddr>, kind: PeerKind, now_ms: u64) {
         let new = !self.peers.contains_key(&peer);
         if new {
             self.make_room();
         }
-        let entry =
-            self.peers.entry(peer).or_insert(Entry { kind, addresses: Vec::new(), last_seen: 0 });
+        let entry = self.peers.entry(peer).or_insert(PeerEntry {
+            kind,
+            addresses: Vec::new(),
+            last_seen: 0,
+        });
         let before = (entry.kind, entry.addresses.first().cloned());
         entry.kind = entry.kind.max(kind);
         entry.last_seen = now_ms;
@@ -164,7 +167,7 @@ impl Book {
     /// The operator adds a peer, or one more address of it.
     pub fn add(&mut self, peer: PeerId, address: Multiaddr) {
         let last_seen = self.peers.get(&peer).map_or(0, |entry| entry.last_seen);
-        self.met(peer, Some(&address), Kind::Added, last_seen);
+        self.met(peer, Some(&address), PeerKind::Added, last_seen);
     }
 
     /// Forgets a peer; false if it was not there.
@@ -253,7 +256,7 @@ mod tests {
     use libp2p::{Multiaddr, PeerId};
     use quorate_ledger::ids::GroupId;
 
-    use super::{Book, Kind, MAX_BOOK_PEERS, write};
+    use super::{Book, MAX_BOOK_PEERS, PeerKind, write};
 
     fn address(port: u16) -> Multiaddr {
         format!("/ip4/10.0.0.1/tcp/{port}").parse().expect("an address")
@@ -266,9 +269,9 @@ mod tests {
         let mut book = Book::open(path.clone());
         assert!(!book.changed && book.peers().next().is_none());
         let (member, added) = (PeerId::random(), PeerId::random());
-        book.met(member, Some(&address(1)), Kind::Member, 5);
-        book.met(member, Some(&address(2)), Kind::Member, 6);
-        book.met(member, Some(&address(1)), Kind::Member, 7);
+        book.met(member, Some(&address(1)), PeerKind::Member, 5);
+        book.met(member, Some(&address(2)), PeerKind::Member, 6);
+        book.met(member, Some(&address(1)), PeerKind::Member, 7);
         book.add(added, address(3));
         assert!(book.changed);
         let group = GroupId(uuid::Uuid::from_u128(7));
@@ -283,7 +286,7 @@ mod tests {
         let mut again = Book::open(path.clone());
         assert_eq!(again.get(&member), book.get(&member));
         assert_eq!(again.get(&member).expect("known").addresses, [address(1), address(2)]);
-        assert_eq!(again.get(&added).expect("known").kind, Kind::Added);
+        assert_eq!(again.get(&added).expect("known").kind, PeerKind::Added);
         // A group that is not open yet keeps its items.
         let (place, bytes) = again.encode(BTreeMap::new()).expect("it has a file");
         write(&place, &bytes).expect("written");
@@ -322,7 +325,7 @@ mod tests {
         let added = PeerId::random();
         book.add(added, address(1));
         for n in 0..2 * MAX_BOOK_PEERS {
-            book.met(PeerId::random(), None, Kind::Member, n as u64 + 1);
+            book.met(PeerId::random(), None, PeerKind::Member, n as u64 + 1);
         }
         assert_eq!(book.peers().count(), MAX_BOOK_PEERS);
         assert!(book.get(&added).is_some());

@@ -37,18 +37,18 @@ pub fn route(address: &Multiaddr) -> Option<Route> {
 }
 
 #[derive(Clone, Copy)]
-struct Refusal {
+struct RelayRefusal {
     why: &'static str,
     pause: Duration,
     until: Instant,
 }
 
 /// The last refusal on a route. A dial holds the lock.
-type Turn = Arc<tokio::sync::Mutex<Option<Refusal>>>;
+type DialLock = Arc<tokio::sync::Mutex<Option<RelayRefusal>>>;
 
 /// The routes that this node has dialed.
 #[derive(Default)]
-pub struct Circuits(Mutex<BTreeMap<Route, Turn>>);
+pub struct Circuits(Mutex<BTreeMap<Route, DialLock>>);
 
 impl Circuits {
     /// Runs `dial` when no other dial uses the route, unless the relay has refused one lately.
@@ -72,11 +72,11 @@ impl Circuits {
             return result;
         };
         let pause = last.map_or(FIRST_PAUSE, |refusal| refusal.pause * 2).min(longest);
-        *last = Some(Refusal { why, pause, until: now() + pause });
+        *last = Some(RelayRefusal { why, pause, until: now() + pause });
         Err(io::Error::other(why))
     }
 
-    fn turn(&self, route: Route) -> Turn {
+    fn turn(&self, route: Route) -> DialLock {
         let mut routes = self.0.lock();
         if routes.len() >= MAX_ROUTES {
             routes.retain(|_, turn| Arc::strong_count(turn) > 1);

@@ -29,7 +29,7 @@ const FIXED: usize = 1 + 16;
 /// The kind of a frame.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
-pub enum Kind {
+pub enum FrameKind {
     /// A packet of a group's replica.
     Packet = 0,
     /// A member's presence item.
@@ -38,7 +38,7 @@ pub enum Kind {
     Ask = 2,
 }
 
-impl Kind {
+impl FrameKind {
     /// The kind of this number.
     pub const fn from_byte(byte: u8) -> Option<Self> {
         match byte {
@@ -54,7 +54,7 @@ impl Kind {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Frame {
     /// The kind of the payload.
-    pub kind: Kind,
+    pub kind: FrameKind,
     /// The group to which the frame belongs.
     pub group: GroupId,
     /// The packet or item.
@@ -90,9 +90,9 @@ pub enum FrameError {
 
 /// The part of a frame in front of its payload.
 #[derive(Clone, Copy, Debug)]
-pub struct Head {
+pub struct FrameHeader {
     /// The kind of the payload.
-    pub kind: Kind,
+    pub kind: FrameKind,
     /// The group to which the frame belongs.
     pub group: GroupId,
     /// Length of the payload.
@@ -103,7 +103,7 @@ pub struct Head {
 ///
 /// # Errors
 /// [`FrameError`].
-pub async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> Result<Head, FrameError> {
+pub async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> Result<FrameHeader, FrameError> {
     let mut fixed = [0; 4 + FIXED];
     stream.read_exact(&mut fixed).await?;
     let length = u32::from_be_bytes(fixed[..4].try_into().expect("4 bytes")) as usize;
@@ -111,9 +111,9 @@ pub async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> Result<Head, Fr
     if len > MAX_PAYLOAD {
         return Err(FrameError::Malformed("too long"));
     }
-    let kind = Kind::from_byte(fixed[4]).ok_or(FrameError::Malformed("unknown kind"))?;
+    let kind = FrameKind::from_byte(fixed[4]).ok_or(FrameError::Malformed("unknown kind"))?;
     let id = fixed[5..].try_into().expect("16 bytes");
-    Ok(Head { kind, group: GroupId(Uuid::from_bytes(id)), len })
+    Ok(FrameHeader { kind, group: GroupId(Uuid::from_bytes(id)), len })
 }
 
 /// How many bytes are allocated for a payload before any of it has arrived.
@@ -138,7 +138,7 @@ pub async fn read_payload(
 
 #[cfg(test)]
 mod tests {
-    use super::{FIRST, Frame, FrameError, Kind, MAX_PAYLOAD, read_head, read_payload};
+    use super::{FIRST, Frame, FrameError, FrameKind, MAX_PAYLOAD, read_head, read_payload};
     use futures::executor::block_on;
     use futures::io::Cursor;
     use quorate_ledger::ids::GroupId;
@@ -148,7 +148,7 @@ mod tests {
     fn frames_in_one_batch_are_read_back_one_by_one() {
         let frames: Vec<Frame> = (0..3_u8)
             .map(|n| Frame {
-                kind: if n == 1 { Kind::Presence } else { Kind::Packet },
+                kind: if n == 1 { FrameKind::Presence } else { FrameKind::Packet },
                 group: GroupId(Uuid::from_u128(u128::from(n))),
                 payload: vec![n; 100 * usize::from(n)].into(),
             })

@@ -14,11 +14,11 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
-use super::frame::{FrameError, Kind, MAX_PAYLOAD, READY, read_head, read_payload};
+use super::frame::{FrameError, FrameKind, MAX_PAYLOAD, READY, read_head, read_payload};
 use super::presence::{MAX_ITEM, Presence};
-use super::score::Misdeed;
-use super::swarm::Command;
-use super::{Delivery, Incoming, Shared, Source, now_ms};
+use super::score::PeerFault;
+use super::swarm::SwarmCommand;
+use super::{Delivery, Incoming, PacketSource, Shared, now_ms};
 use crate::p2p::limits::{MAX_INBOUND_KIB, MAX_PEER_INBOUND_KIB, MAX_STREAMS};
 
 /// A frame that has begun must be complete after this time.
@@ -92,7 +92,7 @@ impl Budgets {
 pub async fn accept(
     mut incoming: IncomingStreams,
     shared: Arc<Shared>,
-    commands: mpsc::Sender<Command>,
+    commands: mpsc::Sender<SwarmCommand>,
 ) {
     while let Some((peer, stream)) = incoming.next().await {
         let Some(room) = shared.budgets.open(peer) else {
@@ -103,7 +103,8 @@ pub async fn accept(
         let commands = commands.clone();
         tokio::spawn(async move {
             let received = metrics::counter!("rex_in_bytes_total");
-            let reader = Reader { peer, room, shared: Arc::clone(&shared), commands, received };
+            let reader =
+                InboundReader { peer, room, shared: Arc::clone(&shared), commands, received };
             let mut stopped = shared.stopped.subscribe();
             tokio::select! {
                 () = reader.run(stream) => {}
@@ -114,16 +115,16 @@ pub async fn accept(
     }
 }
 
-struct Reader {
+struct InboundReader {
     peer: PeerId,
     room: Arc<Semaphore>,
     shared: Arc<Shared>,
-    commands: mpsc::Sender<Command>,
+    commands: mpsc::Sender<SwarmCommand>,
     /// Counts the bytes of payloads.
     received: Counter,
 }
 
-impl Reader {
+impl InboundReader {
     async fn run(self, mut stream: Stream) {
         let mut open = self.shared.open.subscribe();
         if open.wait_for(|open| *open).await.is_err() {
@@ -139,7 +140,7 @@ impl Reader {
                 Err(FrameError::Io(_)) => return,
                 Err(FrameError::Malformed(what)) => {
                     tracing::debug!(peer = %self.peer, what, "malformed frame");
-                    self.accuse(Misdeed::Malformed);
+                    self.accuse(PeerFault::Malformed);
                     return;
                 }
             }
@@ -149,9 +150,9 @@ impl Reader {
     async fn frame(&self, stream: &mut BufReader<Stream>) -> Result<(), FrameError> {
         let head = read_head(stream).await?;
         let limit = match head.kind {
-            Kind::Packet => MAX_PAYLOAD,
-            Kind::Presence => MAX_ITEM,
-            Kind::Ask => 0,
+            FrameKind::Packet => MAX_PAYLOAD,
+            FrameKind::Presence => MAX_ITEM,
+            FrameKind::Ask => 0,
         };
         if head.len > limit {
             return Err(FrameError::Malformed("too long for its kind"));
@@ -164,19 +165,19 @@ impl Reader {
             .map_err(|_| FrameError::Io(std::io::ErrorKind::TimedOut.into()))??;
         self.received.increment(payload.len() as u64);
         match head.kind {
-            Kind::Presence => {
+            FrameKind::Presence => {
                 let item = Presence::open_from(&self.peer, &payload, now_ms())
                     .filter(|item| item.group == head.group)
                     .ok_or(FrameError::Malformed("presence"))?;
-                let _ = self.commands.send(Command::Learn(item)).await;
+                let _ = self.commands.send(SwarmCommand::Learn(item)).await;
             }
-            Kind::Ask => {
-                let _ = self.commands.send(Command::Asked(head.group, self.peer)).await;
+            FrameKind::Ask => {
+                let _ = self.commands.send(SwarmCommand::Asked(head.group, self.peer)).await;
             }
-            Kind::Packet => {
+            FrameKind::Packet => {
                 let Some(sink) = self.shared.sink(head.group) else {
                     // This node may have left the group a moment ago.
-                    self.accuse(Misdeed::UnknownGroup);
+                    self.accuse(PeerFault::UnknownGroup);
                     return Ok(());
                 };
                 let total = Arc::clone(&self.shared.budgets.total)
@@ -185,7 +186,7 @@ impl Reader {
                     .map_err(|_| closed())?;
                 sink(Delivery::Packet(Incoming {
                     bytes: payload,
-                    source: Source { peer: self.peer, gossip: None, spread: false },
+                    source: PacketSource { peer: self.peer, gossip: None, spread: false },
                     budget: Budget { _peer: Some(peer), _total: total },
                 }));
             }
@@ -193,7 +194,7 @@ impl Reader {
         Ok(())
     }
 
-    fn accuse(&self, misdeed: Misdeed) {
-        let _ = self.commands.try_send(Command::Misdeed(self.peer, misdeed));
+    fn accuse(&self, misdeed: PeerFault) {
+        let _ = self.commands.try_send(SwarmCommand::Misdeed(self.peer, misdeed));
     }
 }

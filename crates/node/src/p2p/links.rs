@@ -19,7 +19,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::timeout;
 
 use super::frame::{Frame, READY};
-use super::swarm::Command;
+use super::swarm::SwarmCommand;
 use crate::p2p::limits::{MAX_LINKS, MAX_QUEUED_AWAY, MAX_QUEUED_BYTES, MAX_QUEUED_FRAMES};
 
 /// Frames of at most this size, in bytes, use the first lane.
@@ -46,20 +46,20 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::fro
 const REOPEN: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
+enum LinkState {
     Down,
     Up,
     Closed,
 }
 
 #[derive(Default)]
-struct Queue {
+struct LaneQueue {
     /// Each frame with the time at which it was queued.
     frames: VecDeque<(Instant, Frame)>,
     bytes: usize,
 }
 
-impl Queue {
+impl LaneQueue {
     /// Adds a frame at the end. Drops the oldest frames: those beyond `limit` bytes and, if the
     /// peer is not connected, those that are outdated. Returns how many were dropped.
     fn push(&mut self, now: Instant, frame: Frame, limit: usize, away: bool) -> usize {
@@ -85,13 +85,13 @@ impl Queue {
 
 #[derive(Default)]
 struct Lane {
-    queue: Mutex<Queue>,
+    queue: Mutex<LaneQueue>,
     wake: Notify,
 }
 
 struct Link {
     lanes: [Lane; 2],
-    state: watch::Sender<State>,
+    state: watch::Sender<LinkState>,
     used: Mutex<Instant>,
 }
 
@@ -100,7 +100,7 @@ pub struct Links {
     map: Mutex<BTreeMap<PeerId, Arc<Link>>>,
     control: Control,
     protocol: StreamProtocol,
-    commands: mpsc::Sender<Command>,
+    commands: mpsc::Sender<SwarmCommand>,
     runtime: tokio::runtime::Handle,
 }
 
@@ -109,7 +109,7 @@ impl Links {
     pub fn new(
         control: Control,
         protocol: StreamProtocol,
-        commands: mpsc::Sender<Command>,
+        commands: mpsc::Sender<SwarmCommand>,
     ) -> Self {
         Self {
             map: Mutex::default(),
@@ -130,7 +130,7 @@ impl Links {
         *link.used.lock() = now;
         let index = usize::from(frame.len() > SMALL);
         let lane = &link.lanes[index];
-        let away = *link.state.borrow() != State::Up;
+        let away = *link.state.borrow() != LinkState::Up;
         let limit = if away { MAX_QUEUED_AWAY } else { MAX_QUEUED_BYTES[index] };
         let gone = lane.queue.lock().push(now, frame, limit, away);
         (0..gone).for_each(|_| dropped("queue"));
@@ -141,12 +141,12 @@ impl Links {
     pub fn set_connected(&self, peer: PeerId, up: bool) {
         let map = self.map.lock();
         if let Some(link) = map.get(&peer) {
-            let state = if up { State::Up } else { State::Down };
+            let state = if up { LinkState::Up } else { LinkState::Down };
             link.state.send_if_modified(|now| std::mem::replace(now, state) != state);
         } else if up {
             drop(map);
             if let Some(link) = self.link(peer) {
-                link.state.send_replace(State::Up);
+                link.state.send_replace(LinkState::Up);
             }
         }
     }
@@ -159,9 +159,9 @@ impl Links {
             let bytes: usize = link.lanes.iter().map(|lane| lane.queue.lock().bytes).sum();
             queued += bytes;
             let idle = now.saturating_duration_since(*link.used.lock()) > IDLE;
-            let keep = *link.state.borrow() == State::Up || !idle;
+            let keep = *link.state.borrow() == LinkState::Up || !idle;
             if !keep {
-                link.state.send_replace(State::Closed);
+                link.state.send_replace(LinkState::Closed);
             }
             keep
         });
@@ -171,7 +171,7 @@ impl Links {
     /// Ends all writers.
     pub fn close(&self) {
         for link in std::mem::take(&mut *self.map.lock()).into_values() {
-            link.state.send_replace(State::Closed);
+            link.state.send_replace(LinkState::Closed);
         }
     }
 
@@ -185,11 +185,11 @@ impl Links {
         }
         let link = Arc::new(Link {
             lanes: Default::default(),
-            state: watch::Sender::new(State::Down),
+            state: watch::Sender::new(LinkState::Down),
             used: Mutex::new(Instant::now()),
         });
         for index in 0..link.lanes.len() {
-            let writer = Writer {
+            let writer = LinkWriter {
                 peer,
                 link: Arc::clone(&link),
                 index,
@@ -210,20 +210,20 @@ fn dropped(why: &'static str) {
     metrics::counter!("quorate_frames_dropped_total", "reason" => why).increment(1);
 }
 
-struct Writer {
+struct LinkWriter {
     peer: PeerId,
     link: Arc<Link>,
     index: usize,
     control: Control,
     protocol: StreamProtocol,
-    commands: mpsc::Sender<Command>,
+    commands: mpsc::Sender<SwarmCommand>,
     /// Counts written batches.
     batches: Counter,
     /// Counts the bytes of written batches.
     bytes: Counter,
 }
 
-impl Writer {
+impl LinkWriter {
     async fn run(mut self) {
         let mut state = self.link.state.subscribe();
         let mut stream = None;
@@ -232,7 +232,7 @@ impl Writer {
         let mut dialed: Option<Instant> = None;
         let mut attempts = 0;
         loop {
-            if *state.borrow_and_update() == State::Closed {
+            if *state.borrow_and_update() == LinkState::Closed {
                 return;
             }
             if batch.is_empty() {
@@ -245,7 +245,7 @@ impl Writer {
                     continue;
                 }
             }
-            if *state.borrow() == State::Down {
+            if *state.borrow() == LinkState::Down {
                 stream = None;
                 // This pause also follows a connection that ended at once, so that a peer that
                 // always hangs up is not dialed again and again.
@@ -257,7 +257,7 @@ impl Writer {
                 pause = dialed.map_or(BACKOFF.0, |_| (pause * 2).min(BACKOFF.1));
                 dialed = Some(Instant::now());
                 // A full command queue only delays the next attempt.
-                let _ = self.commands.try_send(Command::Connect(self.peer));
+                let _ = self.commands.try_send(SwarmCommand::Connect(self.peer));
                 continue;
             }
             match self.write(&mut stream, &batch).await {
@@ -329,15 +329,15 @@ mod tests {
 
     use quorate_ledger::ids::GroupId;
 
-    use super::{Frame, MAX_QUEUED_AWAY, MAX_QUEUED_FRAMES, OUTDATED, Queue};
-    use crate::p2p::frame::Kind;
+    use super::{Frame, LaneQueue, MAX_QUEUED_AWAY, MAX_QUEUED_FRAMES, OUTDATED};
+    use crate::p2p::frame::FrameKind;
 
     fn frame(byte: u8, size: usize) -> Frame {
         let group = GroupId(uuid::Uuid::from_u128(1));
-        Frame { kind: Kind::Packet, group, payload: vec![byte; size].into() }
+        Frame { kind: FrameKind::Packet, group, payload: vec![byte; size].into() }
     }
 
-    fn left(mut queue: Queue) -> Vec<u8> {
+    fn left(mut queue: LaneQueue) -> Vec<u8> {
         std::iter::from_fn(|| queue.pop()).map(|frame| frame.payload[0]).collect()
     }
 
@@ -345,7 +345,7 @@ mod tests {
     fn what_is_outdated_does_not_wait_for_a_peer_that_is_away() {
         let start = Instant::now();
         for (away, expected) in [(true, vec![2, 3]), (false, vec![0, 1, 2, 3])] {
-            let mut queue = Queue::default();
+            let mut queue = LaneQueue::default();
             let mut gone = 0;
             for (n, ms) in [(0, 0), (1, 999), (2, 1_000), (3, 2_000)] {
                 let now = start + Duration::from_millis(ms);
@@ -355,7 +355,7 @@ mod tests {
             assert_eq!(left(queue), expected);
         }
         // The last frame waits for an absent peer, however long the peer is away.
-        let mut queue = Queue::default();
+        let mut queue = LaneQueue::default();
         for n in 0..5 {
             queue.push(start + OUTDATED * 2 * u32::from(n), frame(n, 10), MAX_QUEUED_AWAY, true);
         }
@@ -365,13 +365,13 @@ mod tests {
     #[test]
     fn the_oldest_frames_go_when_there_are_too_many() {
         let (now, size) = (Instant::now(), MAX_QUEUED_AWAY / 4);
-        let mut queue = Queue::default();
+        let mut queue = LaneQueue::default();
         let gone: usize =
             (0..6).map(|n| queue.push(now, frame(n, size), MAX_QUEUED_AWAY, true)).sum();
         assert_eq!(gone, 3, "each has its head, too");
         assert!(queue.bytes <= MAX_QUEUED_AWAY);
         assert_eq!(left(queue), [3, 4, 5]);
-        let mut queue = Queue::default();
+        let mut queue = LaneQueue::default();
         for _ in 0..=MAX_QUEUED_FRAMES {
             queue.push(now, frame(0, 1), MAX_QUEUED_AWAY, false);
         }

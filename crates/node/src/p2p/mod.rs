@@ -54,18 +54,18 @@ use quorate_replica::api::PeerRef;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use book::Book;
-pub use book::{Entry, Kind as Kept};
-use frame::{Frame, Kind};
+pub use book::{PeerEntry, PeerKind};
+use frame::{Frame, FrameKind};
 use inbound::{Budget, Budgets};
 use links::Links;
 pub use peers::Added;
-use presence::Table;
+use presence::PresenceTable;
 use reach::Contacts;
 pub use reach::{Reachability, Unreachable};
 use refused::Refused;
 pub use relays::relay_of;
-pub use seed::{Asked, Introduction};
-use swarm::Command;
+pub use seed::{Introduction, SeedLookup};
+use swarm::SwarmCommand;
 
 use crate::p2p::limits::{MAX_COMMANDS, MAX_LOOKUPS};
 
@@ -142,14 +142,14 @@ pub enum NetworkError {
 
 /// The origin of a packet, for [`Network::judge`].
 #[derive(Clone, Debug)]
-pub struct Source {
+pub struct PacketSource {
     pub(crate) peer: PeerId,
     pub(crate) gossip: Option<MessageId>,
     /// Whether all peers to which this node could pass the packet on already have it.
     pub(crate) spread: bool,
 }
 
-impl Source {
+impl PacketSource {
     /// The peer that has sent the packet. For gossip, the peer that has passed it on.
     #[must_use]
     pub fn peer(&self) -> PeerRef {
@@ -163,7 +163,7 @@ pub struct Incoming {
     /// The packet.
     pub bytes: Vec<u8>,
     /// Its origin.
-    pub source: Source,
+    pub source: PacketSource,
     /// The part of the budget that the packet uses until it is dropped.
     pub(crate) budget: Budget,
 }
@@ -171,7 +171,7 @@ pub struct Incoming {
 impl Incoming {
     /// Returns the packet and its origin, and frees its part of the budget.
     #[must_use]
-    pub fn into_parts(self) -> (Vec<u8>, Source) {
+    pub fn into_parts(self) -> (Vec<u8>, PacketSource) {
         drop(self.budget);
         (self.bytes, self.source)
     }
@@ -214,16 +214,16 @@ pub struct PeerInfo {
     pub dialed: Option<Multiaddr>,
 }
 
-struct Member {
+struct LocalMember {
     /// This node's own member.
     key: MemberPublicKey,
     sink: Sink,
-    table: Table,
+    table: PresenceTable,
     peers: BTreeSet<PeerId>,
     /// This node's signed presence item.
     item: Option<Arc<[u8]>>,
     /// The results of the last requests to the nodes in the seed.
-    asked: Vec<Asked>,
+    asked: Vec<SeedLookup>,
     /// Identifies one stay in the group. A new one each time the group is joined, so that tasks of an earlier
     /// stay stop.
     stay: Arc<()>,
@@ -233,7 +233,7 @@ struct Member {
 pub(crate) struct Shared {
     /// Apart from `groups`, because a group reads its ledger before it joins the network.
     expected: Mutex<BTreeMap<GroupId, expected::Expected>>,
-    groups: RwLock<BTreeMap<GroupId, Member>>,
+    groups: RwLock<BTreeMap<GroupId, LocalMember>>,
     peers: RwLock<BTreeMap<PeerId, PeerInfo>>,
     contacts: Mutex<Contacts>,
     book: Mutex<Book>,
@@ -263,7 +263,7 @@ pub struct Network {
     public_key: Vec<u8>,
     shared: Arc<Shared>,
     links: Arc<Links>,
-    commands: mpsc::Sender<Command>,
+    commands: mpsc::Sender<SwarmCommand>,
     lookups: Arc<Mutex<BTreeMap<(GroupId, MemberPublicKey), Instant>>>,
     turn: Arc<AtomicUsize>,
     ended: watch::Receiver<bool>,
@@ -424,10 +424,10 @@ impl Network {
         key: MemberKey,
         sink: Sink,
     ) -> Result<(), NetworkError> {
-        let member = Member {
+        let member = LocalMember {
             key: key.public(),
             sink,
-            table: Table::default(),
+            table: PresenceTable::default(),
             peers: BTreeSet::new(),
             item: None,
             asked: Vec::new(),
@@ -435,7 +435,7 @@ impl Network {
         };
         self.shared.groups.write().insert(group, member);
         let (done, wait) = oneshot::channel();
-        self.command(Command::Join { group, key: Box::new(key), done }).await?;
+        self.command(SwarmCommand::Join { group, key: Box::new(key), done }).await?;
         wait.await.map_err(|_| NetworkError::Stopped)
     }
 
@@ -446,7 +446,7 @@ impl Network {
     pub async fn leave(&self, group: GroupId) -> Result<(), NetworkError> {
         self.shared.groups.write().remove(&group);
         self.shared.expected.lock().remove(&group);
-        self.command(Command::Leave(group)).await
+        self.command(SwarmCommand::Leave(group)).await
     }
 
     /// Sends a packet to the node that has a member's key. If that node is not known, the packet is
@@ -482,7 +482,7 @@ impl Network {
             && peer != self.local
             && !self.shared.peers.read().contains_key(&peer)
         {
-            let _ = self.commands.try_send(Command::Connect(peer));
+            let _ = self.commands.try_send(SwarmCommand::Connect(peer));
         }
     }
 
@@ -511,20 +511,20 @@ impl Network {
             }
             return;
         }
-        if self.commands.try_send(Command::Gossip(group, packet)).is_err() {
+        if self.commands.try_send(SwarmCommand::Gossip(group, packet)).is_err() {
             metrics::counter!("quorate_frames_dropped_total", "reason" => "gossip_queue")
                 .increment(1);
         }
     }
 
     /// Reports the result of checking a packet.
-    pub fn judge(&self, source: Source, verdict: Verdict) {
+    pub fn judge(&self, source: PacketSource, verdict: Verdict) {
         // Usually a valid packet came by stream. Then there is nothing to pass on, and nobody to
         // blame.
         if source.gossip.is_none() && verdict != Verdict::Malformed {
             return;
         }
-        if self.commands.try_send(Command::Judge(source, verdict)).is_err() {
+        if self.commands.try_send(SwarmCommand::Judge(source, verdict)).is_err() {
             metrics::counter!("quorate_frames_dropped_total", "reason" => "judge_queue")
                 .increment(1);
         }
@@ -541,7 +541,7 @@ impl Network {
     /// Connects to an address; returns the peer that answers there.
     async fn dial_peer(&self, address: Multiaddr) -> Result<PeerId, NetworkError> {
         let (done, wait) = oneshot::channel();
-        self.command(Command::Dial { address, done }).await?;
+        self.command(SwarmCommand::Dial { address, done }).await?;
         wait.await.map_err(|_| NetworkError::Stopped)?
     }
 
@@ -559,12 +559,12 @@ impl Network {
         let _ = ended.wait_for(|end| *end).await;
     }
 
-    async fn command(&self, command: Command) -> Result<(), NetworkError> {
+    async fn command(&self, command: SwarmCommand) -> Result<(), NetworkError> {
         self.commands.send(command).await.map_err(|_| NetworkError::Stopped)
     }
 
     /// Sends the swarm a command that may be dropped if its queue is full.
-    fn try_command(&self, command: Command) {
+    fn try_command(&self, command: SwarmCommand) {
         if self.commands.try_send(command).is_err() {
             tracing::debug!("the network has too much to do");
         }
@@ -572,7 +572,7 @@ impl Network {
 
     fn send(&self, group: GroupId, peer: PeerId, payload: Arc<[u8]>) {
         assert!(payload.len() <= frame::MAX_PAYLOAD, "a packet is over the wire's limit");
-        self.links.send(peer, Frame { kind: Kind::Packet, group, payload });
+        self.links.send(peer, Frame { kind: FrameKind::Packet, group, payload });
     }
 
     fn look_up(&self, group: GroupId, member: MemberPublicKey) {
@@ -586,7 +586,7 @@ impl Network {
             .is_none_or(|at| now.saturating_duration_since(*at) >= LOOKUP_PAUSE);
         if due && lookups.len() < MAX_LOOKUPS {
             lookups.insert((group, member), now);
-            let _ = self.commands.try_send(Command::LookUp(group, member));
+            let _ = self.commands.try_send(SwarmCommand::LookUp(group, member));
         }
     }
 }

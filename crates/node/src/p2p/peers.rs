@@ -7,8 +7,8 @@ use std::time::Duration;
 use libp2p::{Multiaddr, PeerId};
 use tokio::time::timeout;
 
-use super::book::{Book, Entry};
-use super::swarm::{Command, split_peer};
+use super::book::{Book, PeerEntry};
+use super::swarm::{SwarmCommand, split_peer};
 use super::{Network, NetworkError};
 
 /// The address book's file in the data directory.
@@ -34,12 +34,12 @@ impl Network {
     pub async fn remember(&self, data_dir: &Path) -> Result<(), NetworkError> {
         self.refuse_as_before(data_dir).await?;
         let book = Book::open(data_dir.join(FILE));
-        self.command(Command::Remember(book)).await
+        self.command(SwarmCommand::Remember(book)).await
     }
 
     /// The peers of the address book.
     #[must_use]
-    pub fn kept_peers(&self) -> BTreeMap<PeerId, Entry> {
+    pub fn kept_peers(&self) -> BTreeMap<PeerId, PeerEntry> {
         let book = self.shared.book.lock();
         book.peers().map(|(peer, entry)| (*peer, entry.clone())).collect()
     }
@@ -54,7 +54,7 @@ impl Network {
         }
         if let Some(peer) = named {
             self.shared.book.lock().add(peer, bare.clone());
-            self.try_command(Command::Plan(peer));
+            self.try_command(SwarmCommand::Plan(peer));
         }
         let error = match timeout(limit, self.dial_peer(address)).await {
             Ok(Ok(peer)) => {
@@ -83,7 +83,7 @@ impl Network {
         let known = self.shared.book.lock().remove(&peer);
         self.forget_places(&peer);
         // An error means that the network has stopped, and with it all connections.
-        let _ = self.command(Command::Forget(peer)).await;
+        let _ = self.command(SwarmCommand::Forget(peer)).await;
         connected || known
     }
 }

@@ -142,7 +142,7 @@ impl Presence {
 
 /// The effect of an item on the table.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Learnt {
+pub enum PresenceUpdate {
     /// The member was unknown or has moved.
     New,
     /// Nothing changed but the time.
@@ -153,29 +153,29 @@ pub enum Learnt {
 
 /// The members of one group.
 #[derive(Debug, Default)]
-pub struct Table {
+pub struct PresenceTable {
     members: BTreeMap<MemberPublicKey, Presence>,
     wanted: BTreeSet<MemberPublicKey>,
 }
 
-impl Table {
+impl PresenceTable {
     /// Adds an item.
-    pub fn learn(&mut self, item: Presence) -> Learnt {
+    pub fn learn(&mut self, item: Presence) -> PresenceUpdate {
         match self.members.get_mut(&item.member) {
             Some(known) if known.stamp_ms == item.stamp_ms || known.time_ms > item.time_ms => {
-                Learnt::Stale
+                PresenceUpdate::Stale
             }
             Some(known) => {
                 let moved = known.peer != item.peer || known.addresses != item.addresses;
                 *known = item;
-                if moved { Learnt::New } else { Learnt::Refreshed }
+                if moved { PresenceUpdate::New } else { PresenceUpdate::Refreshed }
             }
             None => {
                 if self.members.len() >= MAX_PRESENT_MEMBERS {
                     self.forget_oldest();
                 }
                 self.members.insert(item.member, item);
-                Learnt::New
+                PresenceUpdate::New
             }
         }
     }
@@ -234,7 +234,7 @@ impl Table {
 
 #[cfg(test)]
 mod tests {
-    use super::{Learnt, MAX_PRESENT_MEMBERS, Presence, Table};
+    use super::{MAX_PRESENT_MEMBERS, Presence, PresenceTable, PresenceUpdate};
     use libp2p::{Multiaddr, PeerId};
     use quorate_crypto::member::MemberKey;
     use quorate_ledger::ids::GroupId;
@@ -281,23 +281,23 @@ mod tests {
 
     #[test]
     fn newer_replaces_older() {
-        let mut table = Table::default();
+        let mut table = PresenceTable::default();
         let open = |time| Presence::open(&item(&key(1), time), time).expect("good");
-        assert_eq!(table.learn(open(5)), Learnt::New);
-        assert_eq!(table.learn(open(5)), Learnt::Stale);
-        assert_eq!(table.learn(open(4)), Learnt::Stale);
-        assert_eq!(table.learn(open(6)), Learnt::Refreshed);
+        assert_eq!(table.learn(open(5)), PresenceUpdate::New);
+        assert_eq!(table.learn(open(5)), PresenceUpdate::Stale);
+        assert_eq!(table.learn(open(4)), PresenceUpdate::Stale);
+        assert_eq!(table.learn(open(6)), PresenceUpdate::Refreshed);
     }
 
     #[test]
     fn a_member_whose_clock_was_ahead_is_heard_again_when_it_is_set() {
         let day = 24 * 3_600_000;
-        let mut table = Table::default();
+        let mut table = PresenceTable::default();
         let open = |time, now| Presence::open(&item(&key(1), time), now).expect("good");
-        assert_eq!(table.learn(open(day + 100, 100)), Learnt::New);
-        assert_eq!(table.learn(open(day + 100, 200)), Learnt::Stale, "the same item again");
-        assert_eq!(table.learn(open(300, 300)), Learnt::Refreshed);
-        assert_eq!(table.learn(open(200, 400)), Learnt::Stale);
+        assert_eq!(table.learn(open(day + 100, 100)), PresenceUpdate::New);
+        assert_eq!(table.learn(open(day + 100, 200)), PresenceUpdate::Stale, "the same item again");
+        assert_eq!(table.learn(open(300, 300)), PresenceUpdate::Refreshed);
+        assert_eq!(table.learn(open(200, 400)), PresenceUpdate::Stale);
     }
 
     #[test]
@@ -312,7 +312,7 @@ mod tests {
 
     #[test]
     fn strangers_cannot_push_out_who_is_addressed() {
-        let mut table = Table::default();
+        let mut table = PresenceTable::default();
         let open = |n, time| Presence::open(&item(&key(n), time), time).expect("good");
         table.learn(open(0, 1));
         assert!(table.find(&key(0).public()).is_some());

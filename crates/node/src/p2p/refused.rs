@@ -10,7 +10,7 @@ use parking_lot::{Mutex, RwLock};
 use serde_json::json;
 
 use super::book;
-use super::swarm::Command;
+use super::swarm::SwarmCommand;
 use super::{Network, NetworkError};
 use crate::p2p::limits::MAX_REFUSED_PEERS;
 
@@ -81,7 +81,7 @@ impl Network {
             why: format!("{error}; restore the file, or remove it to admit all peers again"),
         })?;
         for peer in &peers {
-            self.command(Command::Refuse(*peer, true)).await?;
+            self.command(SwarmCommand::Refuse(*peer, true)).await?;
         }
         *self.shared.refused.peers.write() = peers;
         *self.shared.refused.file.lock() = Some(path);
@@ -103,7 +103,7 @@ impl Network {
         let shared = std::sync::Arc::clone(&self.shared);
         let stored = tokio::task::spawn_blocking(move || shared.refused.set(peer, refused)).await;
         stored.map_err(|_| NetworkError::Stopped)??;
-        self.command(Command::Refuse(peer, refused)).await
+        self.command(SwarmCommand::Refuse(peer, refused)).await
     }
 
     /// Closes all connections to a peer. It may connect again.
@@ -111,7 +111,7 @@ impl Network {
     /// # Errors
     /// [`NetworkError::Stopped`].
     pub async fn disconnect(&self, peer: PeerId) -> Result<(), NetworkError> {
-        self.command(Command::Disconnect(peer)).await
+        self.command(SwarmCommand::Disconnect(peer)).await
     }
 }
 

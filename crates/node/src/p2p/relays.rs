@@ -11,7 +11,7 @@ use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, relay};
 use tokio::sync::oneshot;
 
-use super::swarm::Command;
+use super::swarm::SwarmCommand;
 use super::{Network, NetworkError};
 pub(super) use crate::p2p::limits::MAX_RESERVATIONS;
 use crate::p2p::limits::{
@@ -88,7 +88,7 @@ impl Network {
     /// [`NetworkError::Relay`] if it refuses, [`NetworkError::Stopped`].
     pub async fn reserve(&self, address: Multiaddr) -> Result<(), NetworkError> {
         let (done, wait) = oneshot::channel();
-        self.command(Command::Reserve(address, Some(done))).await?;
+        self.command(SwarmCommand::Reserve(address, Some(done))).await?;
         wait.await.map_err(|_| NetworkError::Stopped)?
     }
 }

@@ -17,14 +17,14 @@ const BAN: Duration = Duration::from_secs(600);
 
 /// A fault of a peer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Misdeed {
+pub enum PeerFault {
     /// A packet, frame or item that does not decode or verify.
     Malformed,
     /// A packet for a group of which this node is not a member.
     UnknownGroup,
 }
 
-impl Misdeed {
+impl PeerFault {
     const fn points(self) -> f64 {
         match self {
             Self::Malformed => 25.0,
@@ -34,7 +34,7 @@ impl Misdeed {
 }
 
 #[derive(Debug)]
-struct Entry {
+struct PeerScore {
     points: f64,
     at: Instant,
 }
@@ -42,20 +42,20 @@ struct Entry {
 /// Points and bans of all peers.
 #[derive(Debug, Default)]
 pub struct Scores {
-    points: BTreeMap<PeerId, Entry>,
+    points: BTreeMap<PeerId, PeerScore>,
     bans: BTreeMap<PeerId, Instant>,
 }
 
 impl Scores {
     /// Records a fault. Returns whether the peer has to be banned now.
-    pub fn note(&mut self, peer: PeerId, misdeed: Misdeed, now: Instant) -> bool {
+    pub fn note(&mut self, peer: PeerId, misdeed: PeerFault, now: Instant) -> bool {
         if self.bans.contains_key(&peer) {
             return false;
         }
         if self.points.len() >= MAX_SCORED_PEERS && !self.points.contains_key(&peer) {
             self.forget_best();
         }
-        let entry = self.points.entry(peer).or_insert(Entry { points: 0.0, at: now });
+        let entry = self.points.entry(peer).or_insert(PeerScore { points: 0.0, at: now });
         let faded = now.saturating_duration_since(entry.at).as_secs_f64() * FADE;
         entry.points = (entry.points - faded).max(0.0) + misdeed.points();
         entry.at = now;
@@ -92,7 +92,7 @@ impl Scores {
 
 #[cfg(test)]
 mod tests {
-    use super::{BAN, Misdeed, Scores};
+    use super::{BAN, PeerFault, Scores};
     use libp2p::PeerId;
     use std::time::{Duration, Instant};
 
@@ -103,7 +103,7 @@ mod tests {
         let start = Instant::now();
         let mut banned = Vec::new();
         for _ in 0..6 {
-            banned.push(scores.note(peer, Misdeed::Malformed, start));
+            banned.push(scores.note(peer, PeerFault::Malformed, start));
         }
         assert_eq!(banned, [false, false, false, true, false, false]);
         assert!(scores.is_banned(&peer));
@@ -118,7 +118,7 @@ mod tests {
         let peer = PeerId::random();
         let start = Instant::now();
         for n in 0..100 {
-            assert!(!scores.note(peer, Misdeed::Malformed, start + Duration::from_secs(30 * n)));
+            assert!(!scores.note(peer, PeerFault::Malformed, start + Duration::from_secs(30 * n)));
         }
     }
 }

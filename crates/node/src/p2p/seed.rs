@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use super::presence::Presence;
-use super::swarm::{Command, split_peer};
+use super::swarm::{SwarmCommand, split_peer};
 use super::{Network, is_loopback, known, now_ms};
 use crate::p2p::limits::{MAX_SEED_ADDRESSES, MAX_SEED_ANSWER, MAX_SEED_MEMBERS};
 
@@ -46,7 +46,7 @@ pub struct Introduction {
 
 /// The result of asking a URL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Asked {
+pub struct SeedLookup {
     /// The URL, without its token.
     pub url: String,
     /// When, milliseconds since the Unix epoch.
@@ -114,7 +114,7 @@ impl Network {
         let _ = timeout(time, stopped.wait_for(|stop| *stop)).await;
     }
 
-    fn note_asked(&self, group: GroupId, asked: Vec<Asked>) {
+    fn note_asked(&self, group: GroupId, asked: Vec<SeedLookup>) {
         if let Some(member) = self.shared.groups.write().get_mut(&group) {
             member.asked = asked;
         }
@@ -122,7 +122,7 @@ impl Network {
 
     /// The results of the last requests to the nodes in a group's seed. Empty if none was necessary.
     #[must_use]
-    pub fn asked(&self, group: GroupId) -> Vec<Asked> {
+    pub fn asked(&self, group: GroupId) -> Vec<SeedLookup> {
         self.shared.groups.read().get(&group).map(|m| m.asked.clone()).unwrap_or_default()
     }
 }
@@ -144,7 +144,7 @@ async fn keep_asking(
         let mut all = Vec::new();
         for url in &urls {
             let result = ask(&network, &client, group, url).await;
-            all.push(Asked {
+            all.push(SeedLookup {
                 url: url.base.chars().filter(|c| !c.is_control()).take(256).collect(),
                 time_ms: now_ms(),
                 members: *result.as_ref().unwrap_or(&0),
@@ -225,7 +225,7 @@ fn take(
     let members: Vec<Presence> = items.filter(|item| item.group == group).collect();
     let count = members.len();
     for item in members {
-        network.try_command(Command::Heard(item));
+        network.try_command(SwarmCommand::Heard(item));
     }
     let said =
         answer.addresses.iter().take(MAX_SEED_ADDRESSES).map(|address| split_peer(address).0);
@@ -239,7 +239,7 @@ fn take(
     addresses.extend(seen);
     addresses.sort_unstable();
     addresses.dedup();
-    network.try_command(Command::Try(peer, addresses));
+    network.try_command(SwarmCommand::Try(peer, addresses));
     Ok(count)
 }
 

@@ -30,12 +30,12 @@ use tokio::sync::{mpsc, oneshot};
 use super::arrivals::Arrivals;
 use super::behaviour::{Behaviour, BehaviourEvent};
 use super::book::Book;
-use super::frame::Kind;
+use super::frame::FrameKind;
 use super::links::Links;
 use super::presence::Presence;
 use super::relays::Reserved;
-use super::score::{Misdeed, Scores};
-use super::{NetworkError, Settings, Shared, Source, Unreachable, Verdict, transport};
+use super::score::{PeerFault, Scores};
+use super::{NetworkError, PacketSource, Settings, Shared, Unreachable, Verdict, transport};
 use connections::Connections;
 #[cfg(test)]
 pub use connections::SETTLED;
@@ -54,7 +54,7 @@ const TICK: Duration = Duration::from_millis(500);
 const PRESENCE_WAIT: Duration = Duration::from_secs(2);
 
 /// A command for the swarm.
-pub enum Command {
+pub enum SwarmCommand {
     Join {
         group: GroupId,
         key: Box<MemberKey>,
@@ -62,8 +62,8 @@ pub enum Command {
     },
     Leave(GroupId),
     Gossip(GroupId, Arc<[u8]>),
-    Judge(Source, Verdict),
-    Misdeed(PeerId, Misdeed),
+    Judge(PacketSource, Verdict),
+    Misdeed(PeerId, PeerFault),
     /// A checked item that its own peer sent by stream.
     Learn(Presence),
     /// A peer wants to know where this node's member is.
@@ -95,7 +95,7 @@ pub enum Command {
 /// Receives the peer that answered at an address.
 type Dialed = oneshot::Sender<Result<PeerId, NetworkError>>;
 
-struct Group {
+struct SwarmGroup {
     joined: Instant,
     key: Box<MemberKey>,
     topic: IdentTopic,
@@ -122,10 +122,10 @@ struct Bootstrap {
 pub struct Task {
     swarm: Swarm<Behaviour>,
     settings: Settings,
-    commands: mpsc::Receiver<Command>,
+    commands: mpsc::Receiver<SwarmCommand>,
     shared: Arc<Shared>,
     links: Arc<Links>,
-    groups: BTreeMap<GroupId, Group>,
+    groups: BTreeMap<GroupId, SwarmGroup>,
     topics: BTreeMap<TopicHash, GroupId>,
     subscribed: BTreeMap<PeerId, BTreeSet<TopicHash>>,
     bootstrap: Vec<Bootstrap>,
@@ -232,7 +232,7 @@ impl Task {
     pub fn new(
         swarm: Swarm<Behaviour>,
         settings: Settings,
-        commands: mpsc::Receiver<Command>,
+        commands: mpsc::Receiver<SwarmCommand>,
         shared: Arc<Shared>,
         links: Arc<Links>,
         arrivals: Arc<Arrivals>,
@@ -365,40 +365,40 @@ impl Task {
         self.save_book(now);
     }
 
-    fn command(&mut self, command: Command) {
+    fn command(&mut self, command: SwarmCommand) {
         match command {
-            Command::Join { group, key, done } => {
+            SwarmCommand::Join { group, key, done } => {
                 self.join(group, key);
                 // The caller may not wait any more.
                 let _ = done.send(());
             }
-            Command::Leave(group) => self.leave(group),
-            Command::Gossip(group, packet) => self.publish(group, Kind::Packet, &packet),
-            Command::Judge(source, verdict) => self.judge(source, verdict),
-            Command::Misdeed(peer, misdeed) => self.accuse(peer, misdeed),
-            Command::Learn(item) => {
+            SwarmCommand::Leave(group) => self.leave(group),
+            SwarmCommand::Gossip(group, packet) => self.publish(group, FrameKind::Packet, &packet),
+            SwarmCommand::Judge(source, verdict) => self.judge(source, verdict),
+            SwarmCommand::Misdeed(peer, misdeed) => self.accuse(peer, misdeed),
+            SwarmCommand::Learn(item) => {
                 let (group, peer) = (item.group, item.peer);
                 self.is_present(group, &peer);
                 self.learn(item);
                 self.report_connected(group, peer);
             }
-            Command::Asked(group, peer) => self.tell(group, peer),
-            Command::Heard(item) => {
+            SwarmCommand::Asked(group, peer) => self.tell(group, peer),
+            SwarmCommand::Heard(item) => {
                 self.learn(item);
             }
-            Command::Try(peer, addresses) => self.dial_peer(peer, addresses),
-            Command::Plan(peer) => self.plan_dial(peer, Instant::now()),
-            Command::Forget(peer) => self.forget(peer),
-            Command::Disconnect(peer) => {
+            SwarmCommand::Try(peer, addresses) => self.dial_peer(peer, addresses),
+            SwarmCommand::Plan(peer) => self.plan_dial(peer, Instant::now()),
+            SwarmCommand::Forget(peer) => self.forget(peer),
+            SwarmCommand::Disconnect(peer) => {
                 // An error means that the peer is not connected.
                 let _ = self.swarm.disconnect_peer_id(peer);
             }
-            Command::Refuse(peer, refused) => self.refuse(peer, refused),
-            Command::Reserve(address, done) => self.reserve(address, done),
-            Command::Remember(book) => self.remember(book),
-            Command::Connect(peer) => self.connect(peer),
-            Command::LookUp(group, member) => self.ask_for(member_key(group, &member)),
-            Command::Dial { address, done } => self.dial(address, done),
+            SwarmCommand::Refuse(peer, refused) => self.refuse(peer, refused),
+            SwarmCommand::Reserve(address, done) => self.reserve(address, done),
+            SwarmCommand::Remember(book) => self.remember(book),
+            SwarmCommand::Connect(peer) => self.connect(peer),
+            SwarmCommand::LookUp(group, member) => self.ask_for(member_key(group, &member)),
+            SwarmCommand::Dial { address, done } => self.dial(address, done),
         }
     }
 
@@ -473,7 +473,7 @@ impl Task {
         if let Some(member) = self.shared.groups.write().get_mut(&id) {
             member.item = Some(Arc::clone(&item));
         }
-        let group = Group {
+        let group = SwarmGroup {
             joined: now,
             key,
             topic,

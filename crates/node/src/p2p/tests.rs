@@ -44,7 +44,7 @@ async fn start_with(n: u8, bootstrap: &[&Network], closed: bool) -> Network {
 }
 
 enum Got {
-    Packet(Vec<u8>, super::Source),
+    Packet(Vec<u8>, super::PacketSource),
     Connected,
 }
 
@@ -68,7 +68,7 @@ async fn connected(receiver: &mut mpsc::UnboundedReceiver<Got>) {
     timeout(DEADLINE, wait).await.expect("a peer of the group connects");
 }
 
-async fn packet(receiver: &mut mpsc::UnboundedReceiver<Got>) -> (Vec<u8>, super::Source) {
+async fn packet(receiver: &mut mpsc::UnboundedReceiver<Got>) -> (Vec<u8>, super::PacketSource) {
     let wait = async {
         loop {
             if let Some(Got::Packet(bytes, source)) = receiver.recv().await {

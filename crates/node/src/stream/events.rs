@@ -14,7 +14,7 @@ pub use quorate_replica::query::search::Opener;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use super::Entry;
+use super::FinalEntry;
 
 /// `cft` groups write to maps with this prefix at every signature, for their own use.
 const INTERNAL: &str = "public:ccf.internal.";
@@ -68,7 +68,7 @@ impl FromStr for Offset {
 
 /// The kind of an event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
+pub enum EventKind {
     /// A member has posted something.
     Post,
     /// A key has got another value, or was deleted.
@@ -77,7 +77,7 @@ pub enum Kind {
     Block,
 }
 
-impl Kind {
+impl EventKind {
     /// All kinds.
     pub const ALL: [Self; 3] = [Self::Post, Self::Write, Self::Block];
 
@@ -98,7 +98,7 @@ pub struct Event {
     /// The place after the event.
     pub offset: Offset,
     /// The kind of the event.
-    pub kind: Kind,
+    pub kind: EventKind,
     /// One object of JSON, in one line.
     pub data: String,
 }
@@ -107,7 +107,7 @@ pub struct Event {
 #[derive(Clone, Debug, Default)]
 pub struct Filter {
     /// Only these kinds. If empty: posts and writes.
-    pub kinds: Vec<Kind>,
+    pub kinds: Vec<EventKind>,
     /// Only writes to this map.
     pub map: Option<String>,
     /// Only writes to keys with this prefix.
@@ -117,9 +117,9 @@ pub struct Filter {
 impl Filter {
     /// Whether events of a kind are wanted.
     #[must_use]
-    pub fn wants(&self, kind: Kind) -> bool {
+    pub fn wants(&self, kind: EventKind) -> bool {
         if self.kinds.is_empty() {
-            return kind == Kind::Write || (kind == Kind::Post && self.map.is_none());
+            return kind == EventKind::Write || (kind == EventKind::Post && self.map.is_none());
         }
         self.kinds.contains(&kind)
     }
@@ -223,7 +223,7 @@ pub fn of_block(
 ) -> Vec<Event> {
     let mut events = Events::new(block.header.id.0, from);
     for trx in block.trxs.iter().filter(|trx| trx.trx_type() == Some(TrxType::Post)) {
-        events.add(filter.wants(Kind::Post), Kind::Post, || post_json(trx, opener));
+        events.add(filter.wants(EventKind::Post), EventKind::Post, || post_json(trx, opener));
     }
     events.add_writes(writes, filter);
     events.found
@@ -231,17 +231,17 @@ pub fn of_block(
 
 /// The events of an entry after `from`.
 #[must_use]
-pub fn of(entry: &Entry, opener: &Opener, filter: &Filter, from: Offset) -> Vec<Event> {
+pub fn of(entry: &FinalEntry, opener: &Opener, filter: &Filter, from: Offset) -> Vec<Event> {
     match entry {
-        Entry::Block { block, writes, .. } => {
+        FinalEntry::Block { block, writes, .. } => {
             of_block(block, writes.as_ref(), Some(opener), filter, from)
         }
-        Entry::Derived { block, writes } => {
+        FinalEntry::Derived { block, writes } => {
             let mut events = Events::new(block.height, from);
             events.add_writes(Some(writes), filter);
             events.found
         }
-        Entry::Transaction { transaction, .. } => {
+        FinalEntry::Transaction { transaction, .. } => {
             let mut events = Events::new(transaction.id.seqno, from);
             events.add_writes(Some(&transaction.writes), filter);
             events.found
@@ -251,14 +251,14 @@ pub fn of(entry: &Entry, opener: &Opener, filter: &Filter, from: Offset) -> Vec<
 
 /// How many events a block or transaction has, with those that a filter would leave out.
 #[must_use]
-pub fn count(entry: &Entry) -> u32 {
+pub fn count(entry: &FinalEntry) -> u32 {
     let count = match entry {
-        Entry::Block { block, writes, .. } => {
+        FinalEntry::Block { block, writes, .. } => {
             let posts = block.trxs.iter().filter(|trx| trx.trx_type() == Some(TrxType::Post));
             posts.count() + writes.as_ref().map_or(0, WriteSet::len)
         }
-        Entry::Derived { writes, .. } => writes.len(),
-        Entry::Transaction { transaction, .. } => transaction.writes.len(),
+        FinalEntry::Derived { writes, .. } => writes.len(),
+        FinalEntry::Transaction { transaction, .. } => transaction.writes.len(),
     };
     u32::try_from(count).unwrap_or(u32::MAX)
 }
@@ -274,7 +274,7 @@ impl Events {
         Self { at: Offset { block, event: 0 }, from, found: Vec::new() }
     }
 
-    fn add(&mut self, wanted: bool, kind: Kind, data: impl FnOnce() -> String) {
+    fn add(&mut self, wanted: bool, kind: EventKind, data: impl FnOnce() -> String) {
         self.at.event += 1;
         if wanted && self.at > self.from {
             self.found.push(Event { offset: self.at, kind, data: data() });
@@ -283,9 +283,9 @@ impl Events {
 
     fn add_writes(&mut self, writes: Option<&WriteSet>, filter: &Filter) {
         for (map, key, value) in writes.into_iter().flat_map(WriteSet::iter) {
-            let wanted = filter.wants(Kind::Write) && filter.wants_key(map, key);
+            let wanted = filter.wants(EventKind::Write) && filter.wants_key(map, key);
             let value = value.map(|value| &**value);
-            self.add(wanted, Kind::Write, || write_json(map, key, value));
+            self.add(wanted, EventKind::Write, || write_json(map, key, value));
         }
     }
 }

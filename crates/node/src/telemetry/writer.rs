@@ -126,9 +126,9 @@ fn count(lines: &[u8]) -> u64 {
 }
 
 /// The writer to which tracing writes each event completely.
-pub(super) struct Event(pub(super) &'static Lines);
+pub(super) struct EventWriter(pub(super) &'static Lines);
 
-impl Write for Event {
+impl Write for EventWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         self.0.push(line);
         Ok(line.len())
@@ -155,9 +155,9 @@ mod tests {
 
     /// A log that takes as many bytes as its disk has room for.
     #[derive(Clone, Default)]
-    struct Disk(Arc<Mutex<(usize, Vec<u8>)>>);
+    struct BoundedLog(Arc<Mutex<(usize, Vec<u8>)>>);
 
-    impl Write for Disk {
+    impl Write for BoundedLog {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             let mut disk = self.0.lock();
             let room = disk.0.min(bytes.len());
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn lines_that_a_full_disk_refuses_are_lost_counted_and_mentioned_later() {
-        let disk = Disk::default();
+        let disk = BoundedLog::default();
         disk.0.lock().0 = 9;
         let lines = start(disk.clone());
         for line in ["first\n", "second\n", "third\n"] {

@@ -18,7 +18,7 @@ pub struct Queue<J, T> {
 
 /// The next work of a thread.
 #[derive(PartialEq, Eq, Debug)]
-pub enum Next<J, T> {
+pub enum NextWork<J, T> {
     /// A job.
     Job(J),
     /// A packet with trxs; [`Queue::checked`] must be called afterwards.
@@ -71,21 +71,21 @@ impl<J, T> Queue<J, T> {
     }
 
     /// Takes the next work for a thread.
-    pub fn next(&mut self) -> Next<J, T> {
+    pub fn next(&mut self) -> NextWork<J, T> {
         if let Some(job) = self.jobs.pop_front() {
-            return Next::Job(job);
+            return NextWork::Job(job);
         }
         if self.closed {
-            return Next::End;
+            return NextWork::End;
         }
         if self.checking < self.checkers
             && let Some((packet, size)) = self.trxs.pop_front()
         {
             self.trx_bytes -= size;
             self.checking += 1;
-            return Next::Trxs(packet);
+            return NextWork::Trxs(packet);
         }
-        Next::Wait
+        NextWork::Wait
     }
 
     /// Notes that a thread has checked a packet with trxs. Returns whether another one waits.
@@ -104,7 +104,7 @@ impl<J, T> Queue<J, T> {
 
 #[cfg(test)]
 mod tests {
-    use super::{MAX_UNCHECKED_TRX_BYTES, Next, Queue};
+    use super::{MAX_UNCHECKED_TRX_BYTES, NextWork, Queue};
 
     #[test]
     fn trxs_wait_until_nothing_else_does() {
@@ -115,16 +115,16 @@ mod tests {
         assert!(queue.push('a') && queue.push('b'));
         queue.push_first('c');
         let next: Vec<_> = (0..6).map(|_| queue.next()).collect();
-        let trxs = [Next::Trxs(0), Next::Trxs(1)];
-        assert_eq!(next[..3], [Next::Job('c'), Next::Job('a'), Next::Job('b')]);
+        let trxs = [NextWork::Trxs(0), NextWork::Trxs(1)];
+        assert_eq!(next[..3], [NextWork::Job('c'), NextWork::Job('a'), NextWork::Job('b')]);
         assert_eq!(next[3..5], trxs);
-        assert_eq!(next[5], Next::Wait, "one thread of three is left for jobs");
+        assert_eq!(next[5], NextWork::Wait, "one thread of three is left for jobs");
         assert!(queue.push('d'));
-        assert_eq!(queue.next(), Next::Job('d'));
+        assert_eq!(queue.next(), NextWork::Job('d'));
         assert!(queue.checked());
-        assert_eq!(queue.next(), Next::Trxs(2));
+        assert_eq!(queue.next(), NextWork::Trxs(2));
         queue.close();
-        assert_eq!(queue.next(), Next::End);
+        assert_eq!(queue.next(), NextWork::End);
         assert!(!queue.push('e') && !queue.checked());
     }
 
@@ -132,7 +132,7 @@ mod tests {
     fn a_single_thread_checks_trxs_too() {
         let mut queue: Queue<(), u8> = Queue::new(1);
         assert_eq!(queue.push_trxs(1, 10), Ok(()));
-        assert_eq!(queue.next(), Next::Trxs(1));
+        assert_eq!(queue.next(), NextWork::Trxs(1));
     }
 
     #[test]
@@ -141,7 +141,7 @@ mod tests {
         assert_eq!(queue.push_trxs(1, MAX_UNCHECKED_TRX_BYTES - 10), Ok(()));
         assert_eq!(queue.push_trxs(2, 11), Err(2));
         assert_eq!(queue.push_trxs(3, 10), Ok(()));
-        assert_eq!(queue.next(), Next::Trxs(1));
+        assert_eq!(queue.next(), NextWork::Trxs(1));
         assert_eq!(queue.push_trxs(2, 11), Ok(()));
     }
 }

@@ -37,7 +37,7 @@ use quorate_consensus::raft::durable::{Log, Recovered, SnapshotFile};
 
 /// The result of one turn.
 #[derive(Debug, Default)]
-pub struct Turn {
+pub struct CftTurnOutput {
     /// Packets that the caller has to send before anything else, even if the disk fails. They are
     /// here only if no sender could take them while the disk was written (see [`CftDriver::turn`]).
     pub ahead: Vec<Output>,
@@ -53,7 +53,7 @@ pub struct Turn {
     pub trace: Vec<Trace>,
 }
 
-impl Turn {
+impl CftTurnOutput {
     /// Joins this turn with the next one.
     fn then(mut self, next: Self) -> Self {
         self.ahead.extend(next.ahead);
@@ -65,7 +65,7 @@ impl Turn {
 
 /// How much work turns have postponed because no caller waits for it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Chores {
+pub enum DeferredWork {
     /// Nothing.
     None,
     /// Short writes without a sync.
@@ -160,7 +160,7 @@ struct Installing<K> {
 }
 
 #[derive(Debug)]
-struct Kept {
+struct StalledStep {
     step: MemberStep,
     reason: String,
     retry_at: Time,
@@ -172,7 +172,7 @@ pub struct CftDriver<K, L> {
     stage: Stage<K>,
     log: L,
     recovered: Recovered,
-    kept: Option<Kept>,
+    kept: Option<StalledStep>,
     /// The member's status after the last durable turn.
     durable: Option<Status>,
     /// Set if there is postponed work for [`Self::settle`]: the new commit index, or 0 if it has
@@ -199,7 +199,7 @@ where
         keys: K,
         recovered: Recovered,
         log: L,
-    ) -> Result<(Self, Turn), OpenError> {
+    ) -> Result<(Self, CftTurnOutput), OpenError> {
         if let Some((key, why)) = config.settings.fault() {
             return Err(OpenError::Setting(key, why));
         }
@@ -233,10 +233,10 @@ where
 
     /// Takes all inputs as one turn: merges their steps, writes once, then releases everything.
     /// Packets that may leave before the write go to `sender` at that time. Without a sender they
-    /// are in [`Turn::ahead`].
-    pub fn turn(&mut self, env: &mut Env, inputs: Vec<Input>, sender: Sender<'_>) -> Turn {
+    /// are in [`CftTurnOutput::ahead`].
+    pub fn turn(&mut self, env: &mut Env, inputs: Vec<Input>, sender: Sender<'_>) -> CftTurnOutput {
         self.stats.turns += 1;
-        let mut before = Turn::default();
+        let mut before = CftTurnOutput::default();
         if let Some(kept) = self.kept.take() {
             if env.now < kept.retry_at {
                 self.kept = Some(kept);
@@ -265,32 +265,32 @@ where
             Stage::Installing(_) => self.install(env, inputs),
             Stage::Ended(_, reason) => {
                 let error = Error::new(Code::NodeCannotHandleRequest, stopped_because(reason));
-                Turn { outputs: refusals(inputs, &error), ..Turn::default() }
+                CftTurnOutput { outputs: refusals(inputs, &error), ..CftTurnOutput::default() }
             }
         };
         before.then(turn)
     }
 
     /// A turn of a joiner. When it is admitted, it becomes a member.
-    fn join(&mut self, env: &mut Env, inputs: Vec<Input>) -> Turn {
-        let Stage::Joining(joining) = &mut self.stage else { return Turn::default() };
+    fn join(&mut self, env: &mut Env, inputs: Vec<Input>) -> CftTurnOutput {
+        let Stage::Joining(joining) = &mut self.stage else { return CftTurnOutput::default() };
         let mut outputs = Vec::new();
         let progress = joining.turn(env, inputs, &mut outputs);
         let Progress::Ready(secret, told, snapshot) = progress else {
-            return Turn { outputs, wake: joining.wake(), ..Turn::default() };
+            return CftTurnOutput { outputs, wake: joining.wake(), ..CftTurnOutput::default() };
         };
-        let Stage::Joining(joining) = self.leave_stage() else { return Turn::default() };
+        let Stage::Joining(joining) = self.leave_stage() else { return CftTurnOutput::default() };
         let Joining { config, keys, .. } = *joining;
         let (reason, retry_at) = (String::new(), env.now);
         let installing = Installing { config, keys, secret, told, snapshot, reason, retry_at };
         self.stage = Stage::Installing(Box::new(installing));
         let turn = self.install(env, Vec::new());
         outputs.extend(turn.outputs);
-        Turn { outputs, ..turn }
+        CftTurnOutput { outputs, ..turn }
     }
 
     /// Lets a member that was far behind and has fetched a snapshot begin again after the snapshot.
-    fn replace_log(&mut self, env: &mut Env, mut turn: Turn) -> Turn {
+    fn replace_log(&mut self, env: &mut Env, mut turn: CftTurnOutput) -> CftTurnOutput {
         let Stage::Running(member) = &mut self.stage else { return turn };
         let Some(snapshot) = member.take_replacement() else { return turn };
         let Stage::Running(member) = self.leave_stage() else { return turn };
@@ -307,10 +307,10 @@ where
     /// Writes to the disk what the joiner begins with, and makes it a member. While the disk fails,
     /// the driver stalls and tries again. If the data on the disk contradict themselves, the node
     /// ends.
-    fn install(&mut self, env: &mut Env, inputs: Vec<Input>) -> Turn {
+    fn install(&mut self, env: &mut Env, inputs: Vec<Input>) -> CftTurnOutput {
         self.settle(env.now);
         let Stage::Installing(installing) = self.leave_stage() else {
-            return Turn::default();
+            return CftTurnOutput::default();
         };
         let latest = match self.put_down(installing.snapshot.as_ref()) {
             Ok(latest) => latest,
@@ -366,7 +366,7 @@ where
         mut installing: Box<Installing<K>>,
         reason: String,
         inputs: Vec<Input>,
-    ) -> Turn {
+    ) -> CftTurnOutput {
         self.stats.failures += 1;
         let retry_at = env.now.after(STALL_RETRY_MS);
         (installing.reason, installing.retry_at) = (reason.clone(), retry_at);
@@ -374,14 +374,14 @@ where
         self.refuse_all(inputs, reason, retry_at)
     }
 
-    fn give_up(&mut self, inputs: Vec<Input>, reason: String) -> Turn {
+    fn give_up(&mut self, inputs: Vec<Input>, reason: String) -> CftTurnOutput {
         let error = Error::new(Code::NodeCannotHandleRequest, stopped_because(&reason));
         let mut outputs = refusals(inputs, &error);
         outputs.push(Output::Notice(Notice::Stopped(reason.clone())));
         if let Stage::Ended(_, why) = &mut self.stage {
             *why = reason;
         }
-        Turn { outputs, ..Turn::default() }
+        CftTurnOutput { outputs, ..CftTurnOutput::default() }
     }
 
     /// Takes the present stage out of the driver. The caller puts the next one in.
@@ -482,7 +482,7 @@ where
         self.log
     }
 
-    fn finish(&mut self, env: &Env, mut step: MemberStep, sender: Sender<'_>) -> Turn {
+    fn finish(&mut self, env: &Env, mut step: MemberStep, sender: Sender<'_>) -> CftTurnOutput {
         let records = step.records().len() as u64;
         let mut ahead = Vec::new();
         self.send_messages(step.take_ahead(), &mut ahead);
@@ -498,7 +498,7 @@ where
                 self.stats.records += records;
                 let trace = std::mem::take(&mut released.trace);
                 let (sends, outputs, _) = released.into_parts();
-                let mut turn = Turn { ahead, trace, ..Turn::default() };
+                let mut turn = CftTurnOutput { ahead, trace, ..CftTurnOutput::default() };
                 self.note_unsettled(records, &outputs);
                 self.send_messages(sends, &mut turn.outputs);
                 turn.outputs.extend(outputs);
@@ -512,8 +512,13 @@ where
                 self.stats.failures += 1;
                 let reason = error.to_string();
                 let retry_at = env.now.after(STALL_RETRY_MS);
-                self.kept = Some(Kept { step, reason: reason.clone(), retry_at });
-                Turn { ahead, wake: Some(retry_at), stalled: Some(reason), ..Turn::default() }
+                self.kept = Some(StalledStep { step, reason: reason.clone(), retry_at });
+                CftTurnOutput {
+                    ahead,
+                    wake: Some(retry_at),
+                    stalled: Some(reason),
+                    ..CftTurnOutput::default()
+                }
             }
         }
     }
@@ -557,15 +562,15 @@ where
 
     /// How much work waits for [`settle`](Self::settle).
     #[must_use]
-    pub fn chores(&self) -> Chores {
+    pub fn chores(&self) -> DeferredWork {
         let many = match &self.stage {
             Stage::Running(member) => member.has_snapshots() || self.log.settles_slowly(),
             _ => true,
         };
         match self.unsettled {
-            None => Chores::None,
-            Some(_) if many => Chores::Many,
-            Some(_) => Chores::Few,
+            None => DeferredWork::None,
+            Some(_) if many => DeferredWork::Many,
+            Some(_) => DeferredWork::Few,
         }
     }
 
@@ -629,23 +634,33 @@ where
     }
 
     /// Answers commands and drops all other inputs, because the driver is stalled.
-    fn refuse(&mut self, inputs: Vec<Input>) -> Turn {
+    fn refuse(&mut self, inputs: Vec<Input>) -> CftTurnOutput {
         let kept = self.kept.as_ref().expect("only a stalled driver refuses");
         let (reason, wake) = (kept.reason.clone(), kept.retry_at);
         match &self.stage {
             Stage::Running(member) if self.durable.is_some() => {
                 self.stats.refused += inputs.len() as u64;
                 let outputs = member.answer_stalled(inputs, &reason);
-                Turn { outputs, wake: Some(wake), stalled: Some(reason), ..Turn::default() }
+                CftTurnOutput {
+                    outputs,
+                    wake: Some(wake),
+                    stalled: Some(reason),
+                    ..CftTurnOutput::default()
+                }
             }
             _ => self.refuse_all(inputs, reason, wake),
         }
     }
 
-    fn refuse_all(&mut self, inputs: Vec<Input>, reason: String, wake: Time) -> Turn {
+    fn refuse_all(&mut self, inputs: Vec<Input>, reason: String, wake: Time) -> CftTurnOutput {
         self.stats.refused += inputs.len() as u64;
         let outputs = refusals(inputs, &cannot_write(&reason));
-        Turn { outputs, wake: Some(wake), stalled: Some(reason), ..Turn::default() }
+        CftTurnOutput {
+            outputs,
+            wake: Some(wake),
+            stalled: Some(reason),
+            ..CftTurnOutput::default()
+        }
     }
 }
 

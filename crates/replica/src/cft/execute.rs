@@ -11,7 +11,7 @@ use super::limits::{MAX_IDEMPOTENCY_KEY, MAX_OPS, MAX_RANGE, MAX_REQUEST, MAX_RE
 
 /// The state that operations read.
 #[derive(Clone, Copy, Debug)]
-pub enum View<'a> {
+pub enum ReadState<'a> {
     /// The state after the last appended transaction.
     Head(&'a Store),
     /// The committed state.
@@ -21,7 +21,7 @@ pub enum View<'a> {
     Settled(&'a Store),
 }
 
-impl<'a> View<'a> {
+impl<'a> ReadState<'a> {
     /// The value of a key.
     pub fn get(self, map: &str, key: &[u8]) -> Option<&'a Value> {
         match self {
@@ -109,7 +109,7 @@ pub fn check(ops: &[Op], reads_only: bool, idempotency: Option<&[u8]>) -> Result
 
 /// The result of executing a request.
 #[derive(Debug, Default)]
-pub struct Outcome {
+pub struct ExecutionResult {
     /// What the request writes.
     pub writes: WriteSet,
     /// The results of its operations, in order.
@@ -121,8 +121,9 @@ pub struct Outcome {
 /// # Errors
 /// [`Code::PreconditionFailed`] if a comparison fails, [`Code::RequestBodyTooLarge`] if the results
 /// are too large. Nothing is written then.
-pub fn execute(view: View<'_>, ops: &[Op]) -> Result<Outcome, Error> {
-    let mut out = Outcome { writes: WriteSet::new(), results: Vec::with_capacity(ops.len()) };
+pub fn execute(view: ReadState<'_>, ops: &[Op]) -> Result<ExecutionResult, Error> {
+    let mut out =
+        ExecutionResult { writes: WriteSet::new(), results: Vec::with_capacity(ops.len()) };
     let (mut rows, mut bytes) = (MAX_RANGE, MAX_RESULTS);
     for (at, op) in ops.iter().enumerate() {
         let result = match op {
@@ -174,14 +175,19 @@ pub fn execute(view: View<'_>, ops: &[Op]) -> Result<Outcome, Error> {
 /// [`Code::InvalidInput`], [`Code::RequestBodyTooLarge`].
 pub fn read_state(state: &State, ops: &[Op]) -> Result<Vec<OpResult>, Error> {
     check(ops, true, None)?;
-    Ok(execute(View::Committed(state), ops)?.results)
+    Ok(execute(ReadState::Committed(state), ops)?.results)
 }
 
 fn too_large(error: quorate_ledger::state::WriteError) -> Error {
     Error::new(Code::RequestBodyTooLarge, error.to_string())
 }
 
-fn current<'a>(view: View<'a>, writes: &'a WriteSet, map: &str, key: &[u8]) -> Option<&'a Value> {
+fn current<'a>(
+    view: ReadState<'a>,
+    writes: &'a WriteSet,
+    map: &str,
+    key: &[u8],
+) -> Option<&'a Value> {
     match writes.get(map, key) {
         Some(written) => written,
         None => view.get(map, key),
@@ -189,7 +195,7 @@ fn current<'a>(view: View<'a>, writes: &'a WriteSet, map: &str, key: &[u8]) -> O
 }
 
 fn range<'a>(
-    view: View<'a>,
+    view: ReadState<'a>,
     writes: &'a WriteSet,
     (map, from, to): (&'a str, &'a [u8], Option<&'a [u8]>),
     limit: usize,
@@ -235,23 +241,24 @@ mod tests {
     #[test]
     fn later_operations_see_what_earlier_ones_wrote() {
         let mut store = Store::default();
-        let before = execute(View::Head(&store), &[put("a", "1"), put("c", "1")]).expect("fits");
+        let before =
+            execute(ReadState::Head(&store), &[put("a", "1"), put("c", "1")]).expect("fits");
         store.append(1, before.writes);
         let ops =
             [put("b", "2"), cas("c", Some("1"), None), cas("b", Some("2"), Some("3")), all(9)];
-        let done = execute(View::Head(&store), &ops).expect("compares");
+        let done = execute(ReadState::Head(&store), &ops).expect("compares");
         let value = |text: &str| Value::from(text.as_bytes());
         let rows = vec![(b"a".to_vec(), value("1")), (b"b".to_vec(), value("3"))];
         assert_eq!(done.results.last(), Some(&OpResult::Range(rows.clone(), false)));
         let ops = [put("b", "3"), all(1)];
-        let done = execute(View::Head(&store), &ops).expect("fits");
+        let done = execute(ReadState::Head(&store), &ops).expect("fits");
         assert_eq!(done.results[1], OpResult::Range(rows[..1].to_vec(), true));
     }
 
     #[test]
     fn a_failed_comparison_writes_nothing() {
         let store = Store::default();
-        let failed = execute(View::Head(&store), &[put("a", "1"), cas("a", None, Some("2"))]);
+        let failed = execute(ReadState::Head(&store), &[put("a", "1"), cas("a", None, Some("2"))]);
         assert_eq!(failed.expect_err("it is there").code, Code::PreconditionFailed);
     }
 

@@ -6,7 +6,7 @@
 //! only once.
 //!
 //! A refusal promises that the command has not taken effect and never will. So the leader handles
-//! each copy of a command only once ([`Taken`]). If a node has sent a write more than once, it does
+//! each copy of a command only once ([`ReceivedForwards`]). If a node has sent a write more than once, it does
 //! not rely on the refusal of one leader, because another leader may have carried the write out.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -179,20 +179,20 @@ impl Forwards {
 }
 
 /// Identifies a command of another node: the node that has forwarded it, and its id there.
-type Source = (PeerRef, u64);
+type ForwardId = (PeerRef, u64);
 
 /// Forwarded commands that this node has taken as the leader.
 #[derive(Debug, Default)]
-pub struct Taken {
+pub struct ReceivedForwards {
     /// Commands without an answer. Each of them is among the waiters or the reads.
-    open: BTreeSet<Source>,
-    refused: BTreeMap<Source, Error>,
-    order: VecDeque<Source>,
+    open: BTreeSet<ForwardId>,
+    refused: BTreeMap<ForwardId, Error>,
+    order: VecDeque<ForwardId>,
 }
 
 /// What to do with a forwarded command.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Take {
+pub enum ForwardStatus {
     /// Carry it out.
     New,
     /// Nothing: the answer will follow.
@@ -201,14 +201,14 @@ pub enum Take {
     Refused(Error),
 }
 
-impl Taken {
+impl ReceivedForwards {
     /// Notes that a command has arrived, and tells what to do with it.
-    pub fn take(&mut self, peer: &PeerRef, id: u64) -> Take {
+    pub fn take(&mut self, peer: &PeerRef, id: u64) -> ForwardStatus {
         let source = (peer.clone(), id);
         if let Some(error) = self.refused.get(&source) {
-            return Take::Refused(error.clone());
+            return ForwardStatus::Refused(error.clone());
         }
-        if self.open.insert(source) { Take::New } else { Take::Open }
+        if self.open.insert(source) { ForwardStatus::New } else { ForwardStatus::Open }
     }
 
     /// Notes that a command is answered, or never will be. Final refusals are remembered. That this

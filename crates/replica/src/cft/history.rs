@@ -12,7 +12,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::raft::durable::SnapshotFile;
-use quorate_consensus::raft::{Kind, Seqno};
+use quorate_consensus::raft::{EntryKind, Seqno};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::entry::leaf_of;
 use quorate_ledger::ccf::maps::NODES_INFO;
@@ -41,7 +41,7 @@ pub struct Examined {
     pub(super) base: Seqno,
     /// What entries mean to the protocol if they change the members, or why the entries are not
     /// what was written.
-    pub(super) result: Result<BTreeMap<Seqno, Kind>, String>,
+    pub(super) result: Result<BTreeMap<Seqno, EntryKind>, String>,
 }
 
 impl Examined {
@@ -66,7 +66,7 @@ impl History {
     fn kinds<E: Display>(
         &self,
         mut read: impl FnMut(Seqno) -> Result<Vec<Arc<[u8]>>, E>,
-    ) -> Result<BTreeMap<Seqno, Kind>, String> {
+    ) -> Result<BTreeMap<Seqno, EntryKind>, String> {
         let (mut tree, mut nodes) = self.beginning()?;
         let mut kinds = BTreeMap::new();
         while tree.size() <= self.last {
@@ -89,7 +89,7 @@ impl History {
                     let writes = writes.map_err(|e| wrong(e.to_string()))?.writes;
                     let kind = nodes.kind_of(&writes, false).map_err(|e| wrong(e.to_string()))?;
                     nodes.append(&writes).map_err(|e| wrong(e.to_string()))?;
-                    if matches!(kind, Kind::Configuration(_) | Kind::Retired(_)) {
+                    if matches!(kind, EntryKind::Configuration(_) | EntryKind::Retired(_)) {
                         kinds.insert(seqno, kind);
                     }
                 }

@@ -17,7 +17,7 @@ use quorate_ledger::state::{Key, MapName, State, Value, WriteSet};
 type Row<'a> = (&'a [u8], &'a Value);
 
 /// The newest pending write of each key of a map, and its transaction.
-type Over = BTreeMap<Key, (Seqno, Option<Value>)>;
+type Overlay = BTreeMap<Key, (Seqno, Option<Value>)>;
 
 /// The committed state, and the writes after it.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ pub struct Store {
     commit_idx: Seqno,
     pending: VecDeque<(Seqno, WriteSet)>,
     /// The newest pending write of each key.
-    over: BTreeMap<MapName, Over>,
+    over: BTreeMap<MapName, Overlay>,
     /// The last entry that was durable when the turn began. `None` during the replay of a log, all of which
     /// is durable.
     durable: Option<Seqno>,

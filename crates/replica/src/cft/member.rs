@@ -46,7 +46,7 @@ use std::collections::{BTreeSet, VecDeque};
 use quorate_consensus::core::{Env, Step, Time};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::raft::{
-    Event, Kind, LogRecord, NewEntry, NodeId, Phase, Raft, RaftMessage, Refusal, Role, Seqno,
+    EntryKind, Event, LogRecord, NewEntry, NodeId, Phase, Raft, RaftMessage, Refusal, Role, Seqno,
 };
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::maps::{SERVICE_ENDORSEMENTS, node_key};
@@ -60,17 +60,17 @@ use super::keys::Keys;
 use super::kv::Store;
 use super::limits::{HAND_OVER_TIMEOUTS, MAX_FORWARDS, MAX_QUEUED, MAX_WAITERS};
 use super::nodes::digest;
-use super::waits::{Answer, Origin, Waiter, Waits};
+use super::waits::{Origin, PendingAnswer, Waiter, Waits};
 use super::wire::Packet;
-use address::Telling;
+use address::AddressReport;
 use applicants::Applicants;
 use behind::Behind;
-use examined::Known;
-use introductions::Acquaintances;
+use examined::VerifiedRange;
+use introductions::Contacts;
 use log_state::{LogState, Touched};
 use reads::Reads;
 use replies::Replies;
-use settling::Sole;
+use settling::SoleConfiguration;
 use snapshots::Snapshots;
 
 pub(in crate::cft) use self::behind::Remains;
@@ -91,9 +91,9 @@ pub struct Member<K> {
     keys: K,
     raft: Raft,
     log: LogState,
-    acquaintances: Acquaintances,
+    acquaintances: Contacts,
     applicants: Applicants,
-    sole: Sole,
+    sole: SoleConfiguration,
     behind: Behind,
     waits: Waits,
     /// Writes that wait at this leader for the next batch.
@@ -102,7 +102,7 @@ pub struct Member<K> {
     replies: Replies,
     reads: Reads,
     snapshots: Snapshots,
-    known: Known,
+    known: VerifiedRange,
     /// Learners that have received the whole log, as far as this leader knows.
     caught_up: BTreeSet<NodeId>,
     clean_up: bool,
@@ -115,7 +115,7 @@ pub struct Member<K> {
     stopped: Option<String>,
     /// When this leader last asked another node to become the leader.
     handed_over: Option<Time>,
-    telling: Telling,
+    telling: AddressReport,
     now: Time,
     watch: waiting::Watch,
     /// An entry without bytes, to ask the protocol whether one may be appended.
@@ -294,7 +294,7 @@ impl<K: Keys> Member<K> {
     }
 
     /// The kind that an entry of this log has for the protocol.
-    pub fn kind_at(&self, seqno: Seqno, bytes: &[u8]) -> Kind {
+    pub fn kind_at(&self, seqno: Seqno, bytes: &[u8]) -> EntryKind {
         self.log.kind_at(seqno, bytes)
     }
 
@@ -335,22 +335,22 @@ impl<K: Keys> Member<K> {
             match waiter.answer {
                 // If the log has lost what the comparison has read, the node that forwarded the
                 // command sends it again.
-                Answer::Refusal(error) if status == TxStatus::Committed => {
+                PendingAnswer::Refusal(error) if status == TxStatus::Committed => {
                     self.reply(&Origin::Remote(peer, id), Err(error));
                 }
-                Answer::Refusal(_) => self.replies.forget(&peer, id),
+                PendingAnswer::Refusal(_) => self.replies.forget(&peer, id),
                 _ if is_final => self.replies.decide(peer, id, tx, status),
                 _ => {}
             }
             return;
         }
         let result = match waiter.answer {
-            Answer::Written { results, repeated } => {
+            PendingAnswer::Written { results, repeated } => {
                 Ok(Reply::Written { tx, status, results, repeated })
             }
-            Answer::Status => Ok(Reply::Status { tx, status }),
-            Answer::Refusal(error) if status == TxStatus::Committed => Err(error),
-            Answer::Refusal(_) => Err(Error::new(
+            PendingAnswer::Status => Ok(Reply::Status { tx, status }),
+            PendingAnswer::Refusal(error) if status == TxStatus::Committed => Err(error),
+            PendingAnswer::Refusal(_) => Err(Error::new(
                 Code::TransactionReplicationFailed,
                 "what the request was compared with is not committed",
             )),

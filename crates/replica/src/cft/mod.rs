@@ -40,7 +40,7 @@ mod settings;
 mod waits;
 pub mod wire;
 
-pub use driver::{CftDriver, CftLedger, Chores, OpenError, Sender, Turn};
+pub use driver::{CftDriver, CftLedger, CftTurnOutput, DeferredWork, OpenError, Sender};
 pub use execute::read_state;
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use quorate_consensus::raft::{Kind, NodeId, Seqno};
+use quorate_consensus::raft::{EntryKind, NodeId, Seqno};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::maps::node_of_key;
 use quorate_ledger::ccf::maps::{
@@ -27,7 +27,7 @@ pub const REMOVED: &str = "public:quorate.removed_nodes";
 pub const SETTLED: &str = "public:quorate.settled_members";
 
 /// A node's rows.
-pub type Rows = BTreeMap<NodeId, NodeInfo>;
+pub type NodeRows = BTreeMap<NodeId, NodeInfo>;
 
 /// The row of [`MEMBER_CHANGE`].
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -65,7 +65,7 @@ pub fn peer_of(row: &NodeInfo) -> Option<PeerRef> {
 #[derive(Debug, Default)]
 pub struct Nodes {
     /// The rows after the last appended transaction.
-    pub head: Rows,
+    pub head: NodeRows,
     /// The committed rows, each with the transaction that wrote it.
     pub committed: BTreeMap<NodeId, (NodeInfo, Seqno)>,
     /// Peers of nodes that this node has learned with its admission. Used for nodes that the rows
@@ -135,10 +135,10 @@ impl Nodes {
     ///
     /// # Errors
     /// If its rows are malformed, or if they retire all nodes.
-    pub fn kind_of(&self, writes: &WriteSet, is_signature: bool) -> Result<Kind, RowError> {
+    pub fn kind_of(&self, writes: &WriteSet, is_signature: bool) -> Result<EntryKind, RowError> {
         let written = nodes_written(writes)?;
         if written.is_empty() {
-            return Ok(if is_signature { Kind::Signature } else { Kind::Raw });
+            return Ok(if is_signature { EntryKind::Signature } else { EntryKind::Raw });
         }
         let (mut reconfigures, mut retired) = (false, Vec::new());
         let mut rows: BTreeMap<NodeId, NodeStatus> =
@@ -166,9 +166,9 @@ impl Nodes {
             if trusted.is_empty() {
                 return Err(wrong("no member is left"));
             }
-            return Ok(Kind::Configuration(trusted));
+            return Ok(EntryKind::Configuration(trusted));
         }
-        Ok(if retired.is_empty() { Kind::Raw } else { Kind::Retired(retired) })
+        Ok(if retired.is_empty() { EntryKind::Raw } else { EntryKind::Retired(retired) })
     }
 
     /// Applies an appended transaction. Returns whether it has changed the nodes.

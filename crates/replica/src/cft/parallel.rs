@@ -27,11 +27,11 @@ use quorate_ledger::state::{Maps, StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::{self, Limits, MAX_TRX, Sender};
 
 use super::api::{Code, Error};
-use super::execute::View;
+use super::execute::ReadState;
 use super::kv::Store;
 use crate::api::QueryError;
 use crate::executor::{self, Refusal, SYSTEM, parallel};
-use crate::parallel::{Ends, MainGroup, Standing};
+use crate::parallel::{ChainRecord, MainGroup, MainHeights};
 use crate::query::parallel::{MAX_BLOCKS, MainLedger, standing};
 
 /// The block format by whose rules the leader executes. The next leader may run a release that knows no
@@ -44,7 +44,7 @@ const END: &str = "public:quorate.parallel.end";
 
 /// Gives access to the maps of a `cft` group by the names that they have in groups with blocks.
 #[derive(Clone, Copy, Debug)]
-struct Named<'a>(View<'a>);
+struct Named<'a>(ReadState<'a>);
 
 fn name(map: &str) -> Cow<'_, str> {
     if map.starts_with(SYSTEM) { format!("public:{map}").into() } else { map.into() }
@@ -191,7 +191,7 @@ pub fn execute(
     }
     let item = read_item(&trx.data, &group.to_string()).map_err(|e| invalid(e.to_string()))?;
     check_own(&item)?;
-    let maps = Named(View::Head(store));
+    let maps = Named(ReadState::Head(store));
     let owner = owner(&maps)?;
     let admitted = parallel::admit(&owner, RULES, &maps, &sender, &item)
         .and_then(|()| parallel::check_main_blocks(&item, |id| hash_of(&maps, id)));
@@ -269,8 +269,8 @@ pub struct Main<'a> {
 impl<'a> Main<'a> {
     /// The main group with this state.
     pub fn new(store: &'a Store, group: GroupId) -> Self {
-        let committed = Named(View::Committed(store.committed()));
-        Self { group, committed, head: Named(View::Head(store)) }
+        let committed = Named(ReadState::Committed(store.committed()));
+        Self { group, committed, head: Named(ReadState::Head(store)) }
     }
 }
 
@@ -287,8 +287,8 @@ impl MainLedger for Main<'_> {
 impl MainGroup for Main<'_> {
     type Error = QueryError;
 
-    fn ends(&self) -> Result<Ends, QueryError> {
-        Ok(Ends { last: End::of(&self.head).block, settled: End::of(&self.committed).block })
+    fn ends(&self) -> Result<MainHeights, QueryError> {
+        Ok(MainHeights { last: End::of(&self.head).block, settled: End::of(&self.committed).block })
     }
 
     fn hash(&self, block: u64) -> Result<Option<Digest>, QueryError> {
@@ -305,7 +305,7 @@ impl MainGroup for Main<'_> {
         title: &Title,
         first: u64,
         count: usize,
-    ) -> Result<Option<Standing>, QueryError> {
+    ) -> Result<Option<ChainRecord>, QueryError> {
         Ok(standing(&self.committed, title, first, count))
     }
 }

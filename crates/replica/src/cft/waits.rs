@@ -19,7 +19,7 @@ pub enum Origin {
 
 /// The answer that a caller will get.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Answer {
+pub enum PendingAnswer {
     /// The result of a write.
     Written {
         /// The results of its operations.
@@ -43,7 +43,7 @@ pub struct Waiter {
     /// The end of the wait.
     pub deadline: Time,
     /// The answer.
-    pub answer: Answer,
+    pub answer: PendingAnswer,
     /// Id of the forwarded command, if the leader will report when it is decided.
     pub forward: Option<u64>,
 }

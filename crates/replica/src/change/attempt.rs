@@ -9,12 +9,12 @@ use quorate_consensus::honeybadger::{ProofAgreement, ProofMessage, ProofOutcome}
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
 
-use super::Turn;
+use super::StepContext;
 
 /// What an attempt did besides its records: messages, each to one participant or to all others, and
 /// the proofs of all participants in their order, once it has them.
 #[derive(Debug, Default)]
-pub(super) struct Said {
+pub(super) struct AttemptOutput {
     pub messages: Vec<(Option<usize>, ProofMessage)>,
     pub proofs: Option<Vec<Vec<u8>>>,
 }
@@ -30,13 +30,13 @@ impl Attempt {
     /// Opens the attempt `instance` among `n` participants. This member is participant `me`, and
     /// `votes` are what it has sent in the attempt before a restart.
     pub(super) fn open(
-        turn: &mut Turn<'_, '_>,
+        turn: &mut StepContext<'_, '_>,
         instance: Digest,
         n: usize,
         me: usize,
         prefix: &[u8],
         votes: &[(Vec<u8>, Arc<[u8]>)],
-    ) -> (Self, Said) {
+    ) -> (Self, AttemptOutput) {
         let me = NodeIndex(me as u16);
         let (agreement, step) =
             ProofAgreement::open(turn.env, n, me, instance, Topic::Change, prefix, votes);
@@ -48,7 +48,11 @@ impl Attempt {
     }
 
     /// Proposes this member's proof. Called once.
-    pub(super) fn propose(&mut self, turn: &mut Turn<'_, '_>, proof: &[u8]) -> Said {
+    pub(super) fn propose(
+        &mut self,
+        turn: &mut StepContext<'_, '_>,
+        proof: &[u8],
+    ) -> AttemptOutput {
         self.proposed = true;
         let step = self.agreement.propose(turn.env, proof);
         merge(turn, step)
@@ -56,10 +60,10 @@ impl Attempt {
 
     pub(super) fn receive(
         &mut self,
-        turn: &mut Turn<'_, '_>,
+        turn: &mut StepContext<'_, '_>,
         from: usize,
         message: ProofMessage,
-    ) -> Said {
+    ) -> AttemptOutput {
         // The signature of the frame was checked, and it covers the message inside.
         let message = Verified::assume(message);
         let step = self.agreement.receive(turn.env, NodeIndex(from as u16), message);
@@ -67,21 +71,21 @@ impl Attempt {
     }
 
     /// Stops waiting for participants that have sent nothing.
-    pub(super) fn give_up(&mut self, turn: &mut Turn<'_, '_>) -> Said {
+    pub(super) fn give_up(&mut self, turn: &mut StepContext<'_, '_>) -> AttemptOutput {
         let step = self.agreement.give_up(turn.env);
         merge(turn, step)
     }
 
     /// Sends all messages to one participant again.
-    pub(super) fn repeat(&mut self, turn: &mut Turn<'_, '_>, to: usize) -> Said {
+    pub(super) fn repeat(&mut self, turn: &mut StepContext<'_, '_>, to: usize) -> AttemptOutput {
         let step = self.agreement.resend(NodeIndex(to as u16));
         merge(turn, step)
     }
 }
 
 /// Takes messages and outcome out of a step, and adds the rest to the step of the turn.
-fn merge(turn: &mut Turn<'_, '_>, step: Step<ProofMessage, ProofOutcome>) -> Said {
-    let mut said = Said::default();
+fn merge(turn: &mut StepContext<'_, '_>, step: Step<ProofMessage, ProofOutcome>) -> AttemptOutput {
+    let mut said = AttemptOutput::default();
     let step = step.redirect::<Infallible, _>(|target, message| {
         let to = match target {
             Target::All => None,

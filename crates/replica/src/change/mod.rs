@@ -83,7 +83,7 @@ use quorate_ledger::view::View;
 pub use message::ChangeMessage;
 
 use limits::{MAX_ATTEMPTS, MAX_UNSETTLED};
-use notes::{Kind, Start};
+use notes::{NoteKind, RoundStart};
 use round::{Phase, Round};
 
 /// What the replica provides for one call.
@@ -139,7 +139,7 @@ pub enum ChangeOutput {
 pub type ChangeStep = Step<Infallible, ChangeOutput>;
 
 /// The context and the step of one call.
-struct Turn<'a, 'c> {
+struct StepContext<'a, 'c> {
     env: &'a mut Env,
     ctx: &'a ChangeContext<'c>,
     step: ChangeStep,
@@ -168,7 +168,7 @@ impl<G: KeyGeneration> Change<G> {
         notes: Vec<(Vec<u8>, Arc<[u8]>)>,
         secrets: &BTreeMap<String, Vec<u8>>,
     ) -> (Self, ChangeStep) {
-        let mut turn = Turn { env, ctx, step: Step::new() };
+        let mut turn = StepContext { env, ctx, step: Step::new() };
         let (used, found) = notes::sort(notes, secrets);
         let mut this =
             Self { rounds: BTreeMap::new(), used, erasures: Vec::new(), complaints: Vec::new() };
@@ -200,7 +200,7 @@ impl<G: KeyGeneration> Change<G> {
     }
 
     /// Applies results that became final while a crash lost the notes about them.
-    fn settle_known(&mut self, turn: &mut Turn<'_, '_>) {
+    fn settle_known(&mut self, turn: &mut StepContext<'_, '_>) {
         let known: Vec<ChangeConsensusResultBundle> = self
             .rounds
             .values()
@@ -225,7 +225,7 @@ impl<G: KeyGeneration> Change<G> {
 
     /// Drops rounds whose keys the vault already has, or whose view is over. A crash has come
     /// before the erasure.
-    fn drop_taken(&mut self, turn: &Turn<'_, '_>, secrets: &BTreeMap<String, Vec<u8>>) {
+    fn drop_taken(&mut self, turn: &StepContext<'_, '_>, secrets: &BTreeMap<String, Vec<u8>>) {
         let settled = self.rounds.values().filter(|round| round.settled.is_some());
         let over: Vec<u64> = settled
             .map(Round::nonce)
@@ -249,7 +249,7 @@ impl<G: KeyGeneration> Change<G> {
         from: MemberPublicKey,
         message: Verified<ChangeMessage>,
     ) -> ChangeStep {
-        let mut turn = Turn { env, ctx, step: Step::new() };
+        let mut turn = StepContext { env, ctx, step: Step::new() };
         let message = message.into_inner();
         let nonce = match &message {
             ChangeMessage::Request(request) | ChangeMessage::Offer { request, .. } => {
@@ -280,7 +280,7 @@ impl<G: KeyGeneration> Change<G> {
     /// good.
     fn consider(
         &mut self,
-        turn: &mut Turn<'_, '_>,
+        turn: &mut StepContext<'_, '_>,
         from: &MemberPublicKey,
         request: &ChangeConsensusReq,
         what: &str,
@@ -295,7 +295,7 @@ impl<G: KeyGeneration> Change<G> {
             turn.step.trace(Trace::said("CHG-2", text));
             return None;
         }
-        let start = Start { request: request.clone(), promised: None };
+        let start = RoundStart { request: request.clone(), promised: None };
         let round = Round::begin(turn, start)?;
         let nonce = round.nonce();
         self.supersede_before(turn, nonce);
@@ -335,7 +335,7 @@ impl<G: KeyGeneration> Change<G> {
     }
 
     /// CHG-12: stops all rounds before `newest`.
-    fn supersede_before(&mut self, turn: &mut Turn<'_, '_>, newest: u64) {
+    fn supersede_before(&mut self, turn: &mut StepContext<'_, '_>, newest: u64) {
         let owner = turn.ctx.member.public() == turn.ctx.descriptor.owner;
         let mut over = Vec::new();
         for (nonce, round) in self.rounds.range_mut(..newest) {
@@ -367,12 +367,12 @@ impl<G: KeyGeneration> Change<G> {
 
     /// Does what has become due with time.
     pub fn wake(&mut self, env: &mut Env, ctx: &ChangeContext<'_>) -> ChangeStep {
-        let mut turn = Turn { env, ctx, step: Step::new() };
+        let mut turn = StepContext { env, ctx, step: Step::new() };
         self.wake_rounds(&mut turn);
         self.finish(turn)
     }
 
-    fn wake_rounds(&mut self, turn: &mut Turn<'_, '_>) {
+    fn wake_rounds(&mut self, turn: &mut StepContext<'_, '_>) {
         if let Some(mut newest) = self.rounds.last_entry() {
             newest.get_mut().wake(turn);
         }
@@ -386,7 +386,7 @@ impl<G: KeyGeneration> Change<G> {
         ctx: &ChangeContext<'_>,
         bundle: &ChangeConsensusResultBundle,
     ) -> ChangeStep {
-        let mut turn = Turn { env, ctx, step: Step::new() };
+        let mut turn = StepContext { env, ctx, step: Step::new() };
         if let (Some(request), Ok(result)) =
             (&bundle.req, ChangeConsensusResult::try_from(bundle.result))
         {
@@ -398,7 +398,7 @@ impl<G: KeyGeneration> Change<G> {
     }
 
     /// CHG-14: applies a result that is final on the ledger.
-    fn settle(&mut self, turn: &mut Turn<'_, '_>, bundle: &ChangeConsensusResultBundle) {
+    fn settle(&mut self, turn: &mut StepContext<'_, '_>, bundle: &ChangeConsensusResultBundle) {
         let Some(request) = &bundle.req else { return };
         let success = crate::executor::is_success(bundle);
         let earlier: Vec<u64> =
@@ -415,7 +415,7 @@ impl<G: KeyGeneration> Change<G> {
         if success && round.request == *request && round.key_generation().is_some() {
             if round.settled.is_none() {
                 let bytes = prost::Message::encode_to_vec(bundle);
-                turn.step.record(notes::write(request.nonce, Kind::Settled, &bytes));
+                turn.step.record(notes::write(request.nonce, NoteKind::Settled, &bytes));
                 round.end_attempts(turn);
                 round.phase = Phase::Done;
                 round.settled = Some(bundle.clone());
@@ -463,7 +463,7 @@ impl<G: KeyGeneration> Change<G> {
     }
 
     /// CHG-9, CHG-13: completes every call.
-    fn finish(&mut self, mut turn: Turn<'_, '_>) -> ChangeStep {
+    fn finish(&mut self, mut turn: StepContext<'_, '_>) -> ChangeStep {
         self.conclude(&mut turn);
         self.publish(&mut turn);
         for record in std::mem::take(&mut self.erasures) {

@@ -3,7 +3,7 @@
 //! | key | value |
 //! |---|---|
 //! | `n` | last nonce that this member has used as owner |
-//! | `r` nonce `1` | [`Start`]: the request, and the trx id of a SUCCESS |
+//! | `r` nonce `1` | [`RoundStart`]: the request, and the trx id of a SUCCESS |
 //! | `r` nonce `2` | [`Tick`]: the attempt in progress, and when it began |
 //! | `r` nonce `3` index | the view key that a producer has offered |
 //! | `r` nonce `4` index | a producer's acknowledgement of this member's dealing |
@@ -34,7 +34,7 @@ const HEAD: usize = 10;
 /// The kind of a note about a round.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[repr(u8)]
-pub(super) enum Kind {
+pub(super) enum NoteKind {
     Start = 1,
     Tick = 2,
     Offer = 3,
@@ -45,7 +45,7 @@ pub(super) enum Kind {
     Agreement = 8,
 }
 
-impl Kind {
+impl NoteKind {
     const ALL: [Self; 8] = [
         Self::Start,
         Self::Tick,
@@ -65,7 +65,7 @@ fn prefix(nonce: u64) -> Vec<u8> {
 }
 
 /// Key of a note of round `nonce`.
-pub(super) fn key(nonce: u64, kind: Kind, rest: &[u8]) -> Vec<u8> {
+pub(super) fn key(nonce: u64, kind: NoteKind, rest: &[u8]) -> Vec<u8> {
     let mut key = prefix(nonce);
     key.push(kind as u8);
     key.extend_from_slice(rest);
@@ -74,7 +74,7 @@ pub(super) fn key(nonce: u64, kind: Kind, rest: &[u8]) -> Vec<u8> {
 
 /// Key prefix of what this member has sent in the agreement of an attempt.
 pub(super) fn agreement_prefix(nonce: u64, attempt: u64) -> Vec<u8> {
-    key(nonce, Kind::Agreement, &attempt.to_be_bytes())
+    key(nonce, NoteKind::Agreement, &attempt.to_be_bytes())
 }
 
 fn note(key: Vec<u8>, bytes: &[u8]) -> Record {
@@ -91,12 +91,12 @@ pub(super) fn owner_nonce(nonce: u64) -> Record {
 }
 
 /// A note of a round.
-pub(super) fn write(nonce: u64, kind: Kind, bytes: &[u8]) -> Record {
+pub(super) fn write(nonce: u64, kind: NoteKind, bytes: &[u8]) -> Record {
     note(key(nonce, kind, &[]), bytes)
 }
 
 /// A note of a round about one participant.
-pub(super) fn write_of(nonce: u64, kind: Kind, index: usize, bytes: &[u8]) -> Record {
+pub(super) fn write_of(nonce: u64, kind: NoteKind, index: usize, bytes: &[u8]) -> Record {
     note(key(nonce, kind, &(index as u16).to_be_bytes()), bytes)
 }
 
@@ -107,7 +107,7 @@ pub(super) fn forget_attempt(nonce: u64, attempt: u64) -> Record {
 
 /// Removes the notes about the agreements of all attempts.
 pub(super) fn forget_attempts(nonce: u64) -> Record {
-    forget(key(nonce, Kind::Agreement, &[]))
+    forget(key(nonce, NoteKind::Agreement, &[]))
 }
 
 /// Removes all notes of a round.
@@ -185,13 +185,13 @@ pub(super) fn read_dealing(bytes: &[u8]) -> Option<Dealing> {
 
 /// How a round began.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct Start {
+pub(super) struct RoundStart {
     pub request: ChangeConsensusReq,
     /// At the owner: the id of the CONSENSUS trx if the change succeeds.
     pub promised: Option<TrxId>,
 }
 
-impl Canonical for Start {
+impl Canonical for RoundStart {
     const MAX_BYTES: usize = MAX_REQUEST + 64;
 
     fn write(&self, writer: &mut Writer) {
@@ -258,27 +258,27 @@ impl Canonical for Publication {
 
 /// All notes and secrets of one round, as found at a restart.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Found {
-    notes: BTreeMap<(Kind, Vec<u8>), Arc<[u8]>>,
+pub(super) struct RecoveredRound {
+    notes: BTreeMap<(NoteKind, Vec<u8>), Arc<[u8]>>,
     /// What this member has sent in the attempts, in the order of writing.
     pub votes: Vec<(Vec<u8>, Arc<[u8]>)>,
     pub seeds: Option<([u8; 32], [u8; 32])>,
     pub dealings: BTreeMap<usize, Dealing>,
 }
 
-impl Found {
+impl RecoveredRound {
     /// Reads a note without index.
-    pub(super) fn one<T: Canonical>(&self, kind: Kind) -> Option<T> {
+    pub(super) fn one<T: Canonical>(&self, kind: NoteKind) -> Option<T> {
         T::from_bytes(self.notes.get(&(kind, Vec::new()))?).ok()
     }
 
     /// Reads a protobuf note without index.
-    pub(super) fn message<M: prost::Message + Default>(&self, kind: Kind) -> Option<M> {
+    pub(super) fn message<M: prost::Message + Default>(&self, kind: NoteKind) -> Option<M> {
         M::decode(&**self.notes.get(&(kind, Vec::new()))?).ok()
     }
 
     /// All notes of a kind, by index.
-    pub(super) fn indexed(&self, kind: Kind) -> impl Iterator<Item = (usize, &[u8])> {
+    pub(super) fn indexed(&self, kind: NoteKind) -> impl Iterator<Item = (usize, &[u8])> {
         let of_kind = self.notes.iter().filter(move |((found, _), _)| *found == kind);
         of_kind.filter_map(|((_, index), bytes)| {
             let index: [u8; 2] = index.as_slice().try_into().ok()?;
@@ -292,9 +292,9 @@ impl Found {
 pub(super) fn sort(
     notes: Vec<(Vec<u8>, Arc<[u8]>)>,
     secrets: &BTreeMap<String, Vec<u8>>,
-) -> (u64, BTreeMap<u64, Found>) {
+) -> (u64, BTreeMap<u64, RecoveredRound>) {
     let mut used = 0;
-    let mut rounds: BTreeMap<u64, Found> = BTreeMap::new();
+    let mut rounds: BTreeMap<u64, RecoveredRound> = BTreeMap::new();
     for (key, bytes) in notes {
         if key == OWNER_NONCE {
             used = <[u8; 8]>::try_from(&*bytes).map_or(0, u64::from_be_bytes);
@@ -305,8 +305,8 @@ pub(super) fn sort(
         }
         let nonce = u64::from_be_bytes(key[1..9].try_into().expect("eight bytes"));
         let found = rounds.entry(nonce).or_default();
-        match Kind::ALL.into_iter().find(|kind| *kind as u8 == key[9]) {
-            Some(Kind::Agreement) => found.votes.push((key, bytes)),
+        match NoteKind::ALL.into_iter().find(|kind| *kind as u8 == key[9]) {
+            Some(NoteKind::Agreement) => found.votes.push((key, bytes)),
             Some(kind) => {
                 found.notes.insert((kind, key[HEAD..].to_vec()), bytes);
             }

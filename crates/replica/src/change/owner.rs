@@ -15,9 +15,9 @@ use rand_core::Rng as _;
 use uuid::Uuid;
 
 use super::limits::{MAX_OWNER_UNSETTLED, MIN_EPOCH_TICK, MIN_TICK_COUNT, MIN_TICK_LENGTH};
-use super::notes::{self, Kind, Publication, Start};
+use super::notes::{self, NoteKind, Publication, RoundStart};
 use super::round::{Phase, Round, Verdict};
-use super::{Change, ChangeContext, ChangeOutput, ChangeStep, Turn, answers, proof};
+use super::{Change, ChangeContext, ChangeOutput, ChangeStep, StepContext, answers, proof};
 use crate::api::CommandError;
 
 /// A version 4 UUID from the random generator of the step.
@@ -77,18 +77,18 @@ impl<G: KeyGeneration> Change<G> {
             return Err(CommandError::Invalid(why));
         }
         let req_id = request.req_id.clone();
-        let mut turn = Turn { env, ctx, step: Step::new() };
+        let mut turn = StepContext { env, ctx, step: Step::new() };
         self.used = nonce;
         turn.step.record(notes::owner_nonce(nonce));
         self.supersede_before(&mut turn, nonce);
-        let start = Start { request, promised: Some(promised) };
+        let start = RoundStart { request, promised: Some(promised) };
         let round = Round::begin(&mut turn, start);
         self.rounds.insert(nonce, round.expect("the owner takes part in every change"));
         Ok((promised, req_id, self.finish(turn)))
     }
 
     /// CHG-9: decides the result when the attempts of the newest round have ended.
-    pub(super) fn conclude(&mut self, turn: &mut Turn<'_, '_>) {
+    pub(super) fn conclude(&mut self, turn: &mut StepContext<'_, '_>) {
         let newest = self.rounds.values_mut().next_back();
         let Some(verdict) = newest.and_then(Round::take_verdict) else { return };
         let ctx = ChangeContext { format: self.format_to_come(turn.ctx), ..*turn.ctx };
@@ -131,7 +131,7 @@ impl<G: KeyGeneration> Change<G> {
 
     /// CHG-13: records the one result of a change.
     pub(super) fn decide(
-        turn: &mut Turn<'_, '_>,
+        turn: &mut StepContext<'_, '_>,
         round: &mut Round<G>,
         result: ChangeResult,
         responses: Vec<ChangeConsensusResp>,
@@ -143,7 +143,7 @@ impl<G: KeyGeneration> Change<G> {
         answers::write(round, turn.env.now, &mut bundle);
         let publication = Publication { trx_id: promised.unwrap_or(fresh), bundle };
         let bytes = publication.to_bytes();
-        turn.step.record(notes::write(round.nonce(), Kind::Publication, &bytes));
+        turn.step.record(notes::write(round.nonce(), NoteKind::Publication, &bytes));
         let text = format!("change {}: the owner decides {result}", round.nonce());
         turn.step.trace(Trace::said("CHG-13", text));
         round.publication = Some(publication);
@@ -154,7 +154,7 @@ impl<G: KeyGeneration> Change<G> {
 
     /// CHG-13: publishes the result of the oldest change that is not settled. The next one waits,
     /// so that the ledger gets the results in nonce order.
-    pub(super) fn publish(&mut self, turn: &mut Turn<'_, '_>) {
+    pub(super) fn publish(&mut self, turn: &mut StepContext<'_, '_>) {
         let oldest = self.rounds.values_mut().find(|round| round.settled.is_none());
         let Some(round) = oldest else { return };
         if round.emitted {

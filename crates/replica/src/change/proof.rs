@@ -22,7 +22,7 @@ use quorate_ledger::trx::Limits;
 
 use super::limits::{MAX_REQUEST, MIN_EPOCH_TICK, MIN_TICK_COUNT, MIN_TICK_LENGTH};
 use super::owner::fresh_uuid;
-use super::{ChangeContext, Turn};
+use super::{ChangeContext, StepContext};
 use crate::executor;
 
 /// Bytes that a CONSENSUS trx needs besides its bundle, rounded up: nonce and tag of the cipher,
@@ -56,7 +56,7 @@ pub(super) fn check_request(
 
 /// Makes and signs this member's response.
 pub(super) fn respond(
-    turn: &mut Turn<'_, '_>,
+    turn: &mut StepContext<'_, '_>,
     request: &ChangeConsensusReq,
     material: Option<(ViewPublicKey, Vec<u8>)>,
 ) -> ChangeConsensusResp {

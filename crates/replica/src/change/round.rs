@@ -26,8 +26,8 @@ use super::attempt::Attempt;
 use super::keys::{KeyPart, dealing_aad};
 use super::limits::{ASK_PAUSE, ASK_PAUSE_PER_PARTICIPANT};
 use super::message::ChangeMessage;
-use super::notes::{self, Found, Kind, Publication, Start, Tick};
-use super::{ChangeOutput, Turn, proof};
+use super::notes::{self, NoteKind, Publication, RecoveredRound, RoundStart, Tick};
+use super::{ChangeOutput, StepContext, proof};
 
 /// The state of a round at this participant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -89,8 +89,8 @@ pub(super) struct Round<G> {
 impl<G: KeyGeneration> Round<G> {
     /// The round of a request. `None` if the request is not valid, or if this member takes no part
     /// in it.
-    fn new(turn: &Turn<'_, '_>, start: Start, began: Time) -> Option<Self> {
-        let Start { request, promised } = start;
+    fn new(turn: &StepContext<'_, '_>, start: RoundStart, began: Time) -> Option<Self> {
+        let RoundStart { request, promised } = start;
         let checked = proof::check_request(turn.ctx, &request).ok()?;
         let participants = checked.participants();
         let me = turn.ctx.member.public();
@@ -122,7 +122,7 @@ impl<G: KeyGeneration> Round<G> {
 
     /// CHG-1, CHG-2: begins a round with a new request. Everything is recorded before anything is
     /// sent.
-    pub(super) fn begin(turn: &mut Turn<'_, '_>, start: Start) -> Option<Self> {
+    pub(super) fn begin(turn: &mut StepContext<'_, '_>, start: RoundStart) -> Option<Self> {
         let now = turn.env.now;
         let mut round = Self::new(turn, start.clone(), now)?;
         if round.me < round.listed() {
@@ -132,7 +132,7 @@ impl<G: KeyGeneration> Round<G> {
             turn.step.record(notes::keep_seeds(round.nonce(), &view, &dealer));
             round.keys = Some(round.key_part(&view, dealer));
         }
-        turn.step.record(notes::write(round.nonce(), Kind::Start, &start.to_bytes()));
+        turn.step.record(notes::write(round.nonce(), NoteKind::Start, &start.to_bytes()));
         round.write_tick(turn);
         round.open_attempt(turn, 0, &[]);
         for member in round.others() {
@@ -144,15 +144,15 @@ impl<G: KeyGeneration> Round<G> {
     }
 
     /// Restores a round from its notes.
-    pub(super) fn restore(turn: &mut Turn<'_, '_>, found: &Found) -> Option<Self> {
-        let start: Start = found.one(Kind::Start)?;
-        let tick: Tick = found.one(Kind::Tick)?;
+    pub(super) fn restore(turn: &mut StepContext<'_, '_>, found: &RecoveredRound) -> Option<Self> {
+        let start: RoundStart = found.one(NoteKind::Start)?;
+        let tick: Tick = found.one(NoteKind::Tick)?;
         let mut round = Self::new(turn, start, tick.began)?;
         // If the clock was set back, the tick must not last longer than it should.
         round.tick = Tick { began: tick.began.min(turn.env.now), ..tick };
-        round.response = found.message(Kind::Response);
-        round.publication = found.one(Kind::Publication);
-        round.settled = found.message(Kind::Settled);
+        round.response = found.message(NoteKind::Response);
+        round.publication = found.one(NoteKind::Publication);
+        round.settled = found.message(NoteKind::Settled);
         if round.me < round.listed() {
             // Without its seeds a producer could only contradict what it has sent before.
             let (view, dealer) = found.seeds?;
@@ -167,8 +167,13 @@ impl<G: KeyGeneration> Round<G> {
         Some(round)
     }
 
-    fn restore_keys(&self, turn: &mut Turn<'_, '_>, keys: &mut KeyPart<G>, found: &Found) {
-        for (index, bytes) in found.indexed(Kind::Offer) {
+    fn restore_keys(
+        &self,
+        turn: &mut StepContext<'_, '_>,
+        keys: &mut KeyPart<G>,
+        found: &RecoveredRound,
+    ) {
+        for (index, bytes) in found.indexed(NoteKind::Offer) {
             if let Ok(key) = bytes.try_into()
                 && let Err(why) = keys.offer(index, ViewPublicKey(key))
             {
@@ -183,7 +188,7 @@ impl<G: KeyGeneration> Round<G> {
                 self.trace(turn, "CHG-10", &format!("a stored dealing: {error}"));
             }
         }
-        for (index, ack) in found.indexed(Kind::Ack) {
+        for (index, ack) in found.indexed(NoteKind::Ack) {
             if let Err(error) = keys.receive_ack(index, ack) {
                 self.trace(turn, "CHG-10", &format!("a stored acknowledgement: {error}"));
             }
@@ -192,7 +197,7 @@ impl<G: KeyGeneration> Round<G> {
 
     /// Continues the attempt in progress after a restart, and sends the first messages again. Only
     /// for the newest round.
-    pub(super) fn resume(&mut self, turn: &mut Turn<'_, '_>, found: &Found) {
+    pub(super) fn resume(&mut self, turn: &mut StepContext<'_, '_>, found: &RecoveredRound) {
         if self.phase != Phase::Running {
             return;
         }
@@ -243,15 +248,15 @@ impl<G: KeyGeneration> Round<G> {
         (0..self.participants.len()).filter(|index| *index != self.me).collect()
     }
 
-    fn send(&self, turn: &mut Turn<'_, '_>, to: usize, message: ChangeMessage) {
+    fn send(&self, turn: &mut StepContext<'_, '_>, to: usize, message: ChangeMessage) {
         turn.step.output(ChangeOutput::Send { to: self.participants[to], message });
     }
 
-    fn trace(&self, turn: &mut Turn<'_, '_>, line: &'static str, text: &str) {
+    fn trace(&self, turn: &mut StepContext<'_, '_>, line: &'static str, text: &str) {
         turn.step.trace(Trace::said(line, format!("change {}: {text}", self.nonce())));
     }
 
-    fn accuse(&self, turn: &mut Turn<'_, '_>, from: usize, fault: Fault, why: &str) {
+    fn accuse(&self, turn: &mut StepContext<'_, '_>, from: usize, fault: Fault, why: &str) {
         let who = self.participants[from];
         let detail = format!("change {}, {who}: {why}", self.nonce());
         turn.step.accuse(Evidence::new(NodeIndex(from as u16), fault, detail));
@@ -264,7 +269,7 @@ impl<G: KeyGeneration> Round<G> {
 
     /// Sends the first message to a participant: the owner its request, a listed producer its
     /// offer.
-    fn hello(&self, turn: &mut Turn<'_, '_>, to: usize) {
+    fn hello(&self, turn: &mut StepContext<'_, '_>, to: usize) {
         if self.is_owner() {
             self.send(turn, to, ChangeMessage::Request(Box::new(self.request.clone())));
         }
@@ -276,7 +281,12 @@ impl<G: KeyGeneration> Round<G> {
     }
 
     /// Handles a message of participant `from` that belongs to this round.
-    pub(super) fn receive(&mut self, turn: &mut Turn<'_, '_>, from: usize, message: ChangeMessage) {
+    pub(super) fn receive(
+        &mut self,
+        turn: &mut StepContext<'_, '_>,
+        from: usize,
+        message: ChangeMessage,
+    ) {
         self.heard.insert(from, turn.env.now);
         match message {
             ChangeMessage::Request(_) => {}
@@ -292,11 +302,11 @@ impl<G: KeyGeneration> Round<G> {
     }
 
     /// CHG-3: records the first offer of a producer.
-    fn on_offer(&mut self, turn: &mut Turn<'_, '_>, from: usize, key: ViewPublicKey) {
+    fn on_offer(&mut self, turn: &mut StepContext<'_, '_>, from: usize, key: ViewPublicKey) {
         let Some(keys) = &mut self.keys else { return };
         match keys.offer(from, key) {
             Ok(true) => {
-                turn.step.record(notes::write_of(self.nonce(), Kind::Offer, from, &key.0));
+                turn.step.record(notes::write_of(self.nonce(), NoteKind::Offer, from, &key.0));
             }
             Ok(false) => {}
             Err(why) => self.accuse(turn, from, Fault::BadKeyGeneration, why),
@@ -304,7 +314,7 @@ impl<G: KeyGeneration> Round<G> {
     }
 
     /// CHG-5: checks and stores a dealing before acknowledging it.
-    fn on_dealing(&mut self, turn: &mut Turn<'_, '_>, from: usize, sealed: Vec<u8>) {
+    fn on_dealing(&mut self, turn: &mut StepContext<'_, '_>, from: usize, sealed: Vec<u8>) {
         let nonce = self.nonce();
         let aad = dealing_aad(&self.hash(), &self.participants[from], &self.participants[self.me]);
         let Some(keys) = &mut self.keys else { return };
@@ -329,7 +339,7 @@ impl<G: KeyGeneration> Round<G> {
     }
 
     /// CHG-6: counts an acknowledgement, unless the log is closed.
-    fn on_ack(&mut self, turn: &mut Turn<'_, '_>, from: usize, ack: &[u8]) {
+    fn on_ack(&mut self, turn: &mut StepContext<'_, '_>, from: usize, ack: &[u8]) {
         if self.response.is_some() {
             return;
         }
@@ -337,7 +347,7 @@ impl<G: KeyGeneration> Round<G> {
         let Some(keys) = &mut self.keys else { return };
         match keys.receive_ack(from, ack) {
             Ok(true) => {
-                turn.step.record(notes::write_of(nonce, Kind::Ack, from, ack));
+                turn.step.record(notes::write_of(nonce, NoteKind::Ack, from, ack));
             }
             Ok(false) => {}
             Err(error) => self.accuse(turn, from, Fault::BadKeyGeneration, &error.to_string()),
@@ -345,7 +355,7 @@ impl<G: KeyGeneration> Round<G> {
     }
 
     /// Takes every step that has become possible.
-    fn progress(&mut self, turn: &mut Turn<'_, '_>) {
+    fn progress(&mut self, turn: &mut StepContext<'_, '_>) {
         if self.phase == Phase::Superseded {
             return;
         }
@@ -356,7 +366,7 @@ impl<G: KeyGeneration> Round<G> {
 
     /// CHG-4: opens the key generation when all offers are known, and sends every producer its
     /// dealing.
-    fn open_generation(&mut self, turn: &mut Turn<'_, '_>) {
+    fn open_generation(&mut self, turn: &mut StepContext<'_, '_>) {
         let Some(keys) = &mut self.keys else { return };
         match keys.open() {
             Ok(true) => {}
@@ -376,7 +386,7 @@ impl<G: KeyGeneration> Round<G> {
         }
     }
 
-    fn deal(&self, turn: &mut Turn<'_, '_>, to: usize) {
+    fn deal(&self, turn: &mut StepContext<'_, '_>, to: usize) {
         let Some(dealing) = self.keys.as_ref().and_then(|keys| keys.dealing(to)) else { return };
         let member = self.participants[to];
         let Some(key) = proof::encrypt_key(turn.ctx, &member) else {
@@ -391,7 +401,7 @@ impl<G: KeyGeneration> Round<G> {
 
     /// CHG-6: closes this member's log when all have acknowledged its dealing, or after half a tick
     /// when `n - f` have, and signs the response. An owner that is not listed responds at once.
-    fn respond(&mut self, turn: &mut Turn<'_, '_>) {
+    fn respond(&mut self, turn: &mut StepContext<'_, '_>) {
         if self.response.is_some() {
             return;
         }
@@ -409,13 +419,13 @@ impl<G: KeyGeneration> Round<G> {
         };
         let response = proof::respond(turn, &self.request, material);
         let bytes = response.encode_to_vec();
-        turn.step.record(notes::write(self.nonce(), Kind::Response, &bytes));
+        turn.step.record(notes::write(self.nonce(), NoteKind::Response, &bytes));
         self.trace(turn, "CHG-6", "responds");
         self.response = Some(response);
     }
 
     /// Stops this round, because a newer request has come.
-    pub(super) fn supersede(&mut self, turn: &mut Turn<'_, '_>) {
+    pub(super) fn supersede(&mut self, turn: &mut StepContext<'_, '_>) {
         self.trace(turn, "CHG-12", "superseded by a newer request");
         self.phase = Phase::Superseded;
         self.verdict = None;

@@ -13,7 +13,7 @@ use quorate_ledger::proto::{ChangeConsensusResultBundle, TrxType};
 use quorate_ledger::view::View;
 
 use super::layout;
-use super::rules::{Ground, Refusal};
+use super::rules::{Refusal, RuleContext};
 
 /// Checks a result against the state at the parent. Returns the view that a SUCCESS makes. The
 /// parent of that view is set when the block's hash is known.
@@ -22,7 +22,7 @@ use super::rules::{Ground, Refusal};
 /// [`Refusal::Payload`] if a signature or the key material is wrong, [`Refusal::Change`] if the
 /// ledger has a result of the same request or of a newer one.
 pub fn admit_result<G>(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     view: &View,
     bundle: &ChangeConsensusResultBundle,
     trx_id: &str,
@@ -36,7 +36,7 @@ where
 
 /// Refuses a result if the ledger has one of the same request, or a SUCCESS if it has a newer one.
 pub(super) fn check_new(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     view: &View,
     bundle: &ChangeConsensusResultBundle,
 ) -> Result<(), Refusal> {
@@ -59,7 +59,7 @@ pub(super) fn check_new(
 /// # Errors
 /// [`Refusal::Payload`].
 pub fn next_view<G>(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     view: &View,
     bundle: &ChangeConsensusResultBundle,
     trx_id: &str,

@@ -37,7 +37,7 @@ use quorate_ledger::trx::Sender;
 use quorate_ledger::view::{MAX_COMMITTEE, Producer, View};
 
 use super::layout::{self, ViewEntry};
-use super::rules::{Ground, Refusal};
+use super::rules::{Refusal, RuleContext};
 use crate::limits::MAX_MEMBERS;
 
 /// How long the members of an elected committee have to name their keys, in nanoseconds of block
@@ -288,7 +288,7 @@ fn check_fields(action: CommitteeAction, item: &CommitteeItem) -> Result<(), Ref
 
 /// COM-3: whether one trx of this sender is enough.
 fn decides_alone(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     roster: &Roster,
     sender: &Sender,
     item: &CommitteeItem,
@@ -310,7 +310,7 @@ fn decides_alone(
 /// [`Refusal::Payload`] for what is never allowed, [`Refusal::Committee`] for what may have been
 /// allowed when the trx was made.
 pub fn admit(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     roster: &Roster,
     view: &View,
     timestamp: i64,
@@ -401,7 +401,7 @@ fn admit_key(
 /// Executes a trx that [`admit`] has accepted. Other trxs of the same block may have changed the
 /// state since then.
 pub(super) fn execute(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     state: &mut StateView<'_>,
     position: &Position<'_>,
     sender: &Sender,
@@ -493,7 +493,7 @@ fn carry_out(
 
 /// COM-8: the producers that a change lists, if the roster outlasts the change.
 fn keeps_roster(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     view: &View,
     bundle: &ChangeConsensusResultBundle,
 ) -> Option<Vec<MemberPublicKey>> {
@@ -511,7 +511,7 @@ fn keeps_roster(
 /// last block of the view in force. `change` is the result by which the owner has ended the view in
 /// this block.
 pub(super) fn close(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     state: &mut StateView<'_>,
     position: &Position<'_>,
     change: Option<&ChangeConsensusResultBundle>,

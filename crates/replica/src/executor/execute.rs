@@ -15,7 +15,7 @@ use quorate_ledger::view::View;
 
 use super::committee::{self, Position};
 use super::layout::{self, Proof, ViewEntry};
-use super::rules::{Admitted, Ground, Payload, is_success};
+use super::rules::{Admitted, Payload, RuleContext, is_success};
 use super::{admit_payload_in, parallel, users};
 
 /// The result of executing the trxs of a block.
@@ -36,7 +36,7 @@ pub struct Executed {
 /// in this program.
 #[must_use]
 pub fn execute<'a>(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     position: &Position<'_>,
     trxs: impl Iterator<Item = (&'a Trx, &'a Admitted)>,
 ) -> Executed {
@@ -103,7 +103,7 @@ pub fn execute<'a>(
 
 /// EXE-9: why a trx has no effect in its block. `state` has the writes of the block's earlier trxs.
 fn refusal(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     state: &StateView<'_>,
     position: &Position<'_>,
     admitted: &Admitted,

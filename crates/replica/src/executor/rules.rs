@@ -103,14 +103,14 @@ impl Refusal {
 
 /// What the rules read besides the trx.
 #[derive(Clone, Copy, Debug)]
-pub struct Ground<'a> {
+pub struct RuleContext<'a> {
     /// The group.
     pub descriptor: &'a GroupDescriptor,
     /// Certified state at the parent.
     pub state: &'a State,
 }
 
-impl Ground<'_> {
+impl RuleContext<'_> {
     /// The group's id.
     #[must_use]
     pub const fn group(&self) -> GroupId {
@@ -208,7 +208,7 @@ pub struct Admitted {
 /// # Errors
 /// [`Refusal`].
 pub fn admit(
-    ground: &Ground<'_>,
+    ground: &RuleContext<'_>,
     trx: &Trx,
     timestamp: i64,
     checked: bool,
@@ -232,7 +232,7 @@ pub fn admit(
 ///
 /// # Errors
 /// [`Refusal::NotOwner`], [`Refusal::Forbidden`].
-pub fn permit(ground: &Ground<'_>, sender: &Sender, kind: TrxType) -> Result<(), Refusal> {
+pub fn permit(ground: &RuleContext<'_>, sender: &Sender, kind: TrxType) -> Result<(), Refusal> {
     let owner_only = matches!(
         kind,
         TrxType::Consensus | TrxType::User | TrxType::ChainConfig | TrxType::AppConfig
@@ -254,7 +254,11 @@ fn wrong(kind: TrxType, why: impl Into<String>) -> Refusal {
 ///
 /// # Errors
 /// [`Refusal::Payload`].
-pub fn read_payload(ground: &Ground<'_>, trx: &Trx, kind: TrxType) -> Result<Payload, Refusal> {
+pub fn read_payload(
+    ground: &RuleContext<'_>,
+    trx: &Trx,
+    kind: TrxType,
+) -> Result<Payload, Refusal> {
     if kind == TrxType::Post && ground.private() {
         // The post is encrypted to users and not to the group's key, so the rules cannot read it.
         // They can keep clients from writing plain text, or what everybody with the seed can read.
@@ -349,7 +353,11 @@ pub fn configurable(kind: i32) -> bool {
 
 /// TRX-7, except for results of consensus changes ([`super::change`]), and for items about the
 /// committee ([`super::committee`]) and parallel chains ([`super::parallel`]).
-fn verify_payload(ground: &Ground<'_>, sender: &Sender, payload: &Payload) -> Result<(), Refusal> {
+fn verify_payload(
+    ground: &RuleContext<'_>,
+    sender: &Sender,
+    payload: &Payload,
+) -> Result<(), Refusal> {
     let group = ground.group().to_string();
     let owner = &ground.descriptor.owner;
     match payload {
@@ -392,7 +400,7 @@ fn verify_payload(ground: &Ground<'_>, sender: &Sender, payload: &Payload) -> Re
     }
 }
 
-fn verify_user(ground: &Ground<'_>, item: &UpdGroupUserItem) -> Result<(), Refusal> {
+fn verify_user(ground: &RuleContext<'_>, item: &UpdGroupUserItem) -> Result<(), Refusal> {
     let kind = TrxType::User;
     if !ground.private() {
         return Err(wrong(kind, "Group is not private"));

@@ -39,7 +39,7 @@ const EPOCH: quorate_ledger::ids::Epoch = quorate_ledger::ids::Epoch(4);
 const PARENT: Parent =
     Parent { id: BlockId(7), timestamp: NOW, hash: quorate_crypto::hash::Digest([0; 32]) };
 
-struct World {
+struct Fixture {
     config: GroupConfig,
     state: State,
     view: View,
@@ -48,21 +48,21 @@ struct World {
     packaged: Vec<TrxId>,
 }
 
-fn world_of(encryption: Encryption) -> World {
+fn world_of(encryption: Encryption) -> Fixture {
     let mut config = config(0);
     config.descriptor.encryption = encryption;
     let mut env = env(1, START);
     let (documents, _) = genesis::create::<BlsGeneration>(&mut env, &config).expect("documents");
     let view = documents.verify::<BlsGeneration>(&config.descriptor.genesis).expect("verifies");
     let state = genesis_state(&documents);
-    World { config, state, view, env, ids: Cell::new(1), packaged: Vec::new() }
+    Fixture { config, state, view, env, ids: Cell::new(1), packaged: Vec::new() }
 }
 
-fn world() -> World {
+fn world() -> Fixture {
     world_of(Encryption::Public)
 }
 
-impl World {
+impl Fixture {
     fn descriptor(&self) -> &GroupDescriptor {
         &self.config.descriptor
     }
@@ -71,8 +71,8 @@ impl World {
         &self.config.member
     }
 
-    fn ground(&self) -> Ground<'_> {
-        Ground { descriptor: self.descriptor(), state: &self.state }
+    fn ground(&self) -> RuleContext<'_> {
+        RuleContext { descriptor: self.descriptor(), state: &self.state }
     }
 
     fn fresh(&self) -> TrxId {
@@ -121,7 +121,7 @@ impl World {
 
     fn plan_raw(&self, batches: &BTreeMap<NodeIndex, Vec<u8>>) -> Planned {
         let packaged = |id: &TrxId| Ok::<_, Infallible>(self.packaged.contains(id));
-        let ledger = Ledger { checked: &|_, _| false, packaged: &packaged };
+        let ledger = LedgerLookup { checked: &|_, _| false, packaged: &packaged };
         let planned =
             plan::<BlsGeneration, _>(&self.ground(), &self.view, PARENT, EPOCH, batches, &ledger);
         let Ok(planned) = planned;
@@ -130,7 +130,7 @@ impl World {
 
     fn replay(&self, block: &Block) -> Result<Replayed, ReplayError> {
         let packaged = |id: &TrxId| Ok::<_, Infallible>(self.packaged.contains(id));
-        let ledger = Ledger { checked: &|_, _| false, packaged: &packaged };
+        let ledger = LedgerLookup { checked: &|_, _| false, packaged: &packaged };
         let Ok(replayed) =
             replay::<BlsGeneration, _>(&self.ground(), &self.view, PARENT, block, &ledger);
         replayed

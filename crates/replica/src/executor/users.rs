@@ -21,7 +21,7 @@ use quorate_ledger::trx::Sender;
 
 use super::layout;
 pub use super::layout::users as approved;
-use super::rules::Ground;
+use super::rules::RuleContext;
 pub use crate::limits::MAX_USERS;
 
 const _: () = assert!(MAX_USERS + 2 <= MAX_RECIPIENTS);
@@ -77,7 +77,7 @@ pub fn member(owner: &MemberPublicKey, user_pubkey: &str) -> Result<MemberPublic
 ///
 /// # Errors
 /// [`UserError`].
-pub fn admit(ground: &Ground<'_>, item: &UpdGroupUserItem) -> Result<(), UserError> {
+pub fn admit(ground: &RuleContext<'_>, item: &UpdGroupUserItem) -> Result<(), UserError> {
     let state = ground.state;
     let member = member(&ground.descriptor.owner, &item.user_pubkey)?;
     let known = state.get(layout::USERS, member.as_bytes()).is_some();

@@ -6,13 +6,13 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::Point;
-use quorate_ledger::parallel::derive::{Derived, MainBlock, Record, Rules, Tip, derive};
+use quorate_ledger::parallel::derive::{Derived, MainBlock, MainChange, Rules, Tip, derive};
 use quorate_ledger::state::{State, WriteSet};
 
 use super::block::{Block, root, undoes};
 
 /// A block that the main group can still take back.
-struct Open {
+struct UnsettledBlock {
     block: Block,
     writes: WriteSet,
     undo: WriteSet,
@@ -27,7 +27,7 @@ pub struct Chain {
     /// the chain.
     settled: Tip,
     settled_hash: Digest,
-    open: VecDeque<Open>,
+    open: VecDeque<UnsettledBlock>,
     /// The main blocks that were read. The first one is settled. The last one is the one that the
     /// chain has reached.
     read: VecDeque<Point>,
@@ -92,14 +92,14 @@ impl Chain {
         let point = block.point;
         let failed = block.trxs.iter().filter(|trx| !trx.done && trx.concerns(&self.rules.title));
         self.failed.extend(failed.map(|trx| (point.block, trx.id)));
-        let derived = derive(&self.rules, self.tip(), &Record::Added(block));
+        let derived = derive(&self.rules, self.tip(), &MainChange::Added(block));
         self.read.push_back(point);
         let Derived::Block(draft) = derived else { return };
         let previous = self.open.back().map_or(self.settled_hash, |open| open.block.hash());
         let (block, writes) = Block::execute(&self.state, previous, draft);
         let undo = undoes(&self.state, &writes);
         self.state.apply(&writes);
-        self.open.push_back(Open { block, writes, undo });
+        self.open.push_back(UnsettledBlock { block, writes, undo });
     }
 
     /// Undoes the last main block, because the main group has taken it back. Returns `false` and
@@ -110,7 +110,7 @@ impl Chain {
         }
         let gone = self.read.pop_back().expect("there are two");
         self.failed.retain(|(block, _)| *block != gone.block);
-        if derive(&self.rules, self.tip(), &Record::Removed(gone)) != Derived::Gone {
+        if derive(&self.rules, self.tip(), &MainChange::Removed(gone)) != Derived::Gone {
             return true;
         }
         let open = self.open.pop_back().expect("a settled block does not go");
@@ -135,7 +135,7 @@ impl Chain {
         }
         let mut settled = Vec::new();
         while self.open.front().is_some_and(|open| open.block.main.block <= main) {
-            let Open { block, writes, .. } = self.open.pop_front().expect("just seen");
+            let UnsettledBlock { block, writes, .. } = self.open.pop_front().expect("just seen");
             self.settled = Tip { height: block.height, main: block.main };
             self.settled_hash = block.hash();
             settled.push((block, writes));

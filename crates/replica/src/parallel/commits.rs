@@ -7,7 +7,7 @@
 
 use quorate_consensus::core::Time;
 
-use super::Ends;
+use super::MainHeights;
 use crate::executor::parallel::AHEAD;
 
 /// When and how much a member commits. The defaults are for a main group with a block every few
@@ -50,7 +50,7 @@ impl Default for Settings {
 
 /// A commit that the main group has not ordered yet, as far as the member knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct UnderWay {
+pub struct PendingCommit {
     /// The last height in it.
     pub last: u64,
     /// The last block of the main group when the commit was sent.
@@ -59,22 +59,22 @@ pub struct UnderWay {
 
 /// What a member has committed, and when it acts next.
 #[derive(Clone, Debug)]
-pub struct Queue {
+pub struct CommitQueue {
     settings: Settings,
     /// All heights up to this one are final or committed by this member.
     pub committed: u64,
     /// The last final height. 0 while there is none.
     pub agreed: u64,
     /// The commit in progress.
-    pub under_way: Option<UnderWay>,
+    pub under_way: Option<PendingCommit>,
     /// The main group's ledger when the member last compared it.
-    asked_at: Ends,
+    asked_at: MainHeights,
     next_send: Time,
     next_query: Time,
     next_prune: Time,
 }
 
-impl Queue {
+impl CommitQueue {
     /// A queue for a member of which no commits are known.
     #[must_use]
     pub const fn new(settings: Settings, now: Time) -> Self {
@@ -84,7 +84,7 @@ impl Queue {
             committed: 0,
             agreed: 0,
             under_way: None,
-            asked_at: Ends { last: 0, settled: 0 },
+            asked_at: MainHeights { last: 0, settled: 0 },
             next_send,
             next_query,
             next_prune,
@@ -93,8 +93,8 @@ impl Queue {
 
     /// Whether it is time to ask for the main group's state. That is so at regular intervals, and
     /// when the main group's ledger has changed while some height is not final yet. `produced` is
-    /// as in [`Queue::next`].
-    pub fn asks(&mut self, now: Time, produced: u64, main: Ends) -> bool {
+    /// as in [`CommitQueue::next`].
+    pub fn asks(&mut self, now: Time, produced: u64, main: MainHeights) -> bool {
         let due = now >= self.next_query;
         if due {
             self.next_query = now.after(self.settings.query_ms);
@@ -164,7 +164,7 @@ impl Queue {
             self.under_way = None;
             return None;
         }
-        self.under_way = Some(UnderWay { last, sent_at: main });
+        self.under_way = Some(PendingCommit { last, sent_at: main });
         Some((first, last))
     }
 
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn a_member_commits_no_height_that_the_main_group_would_not_take() {
-        let mut queue = Queue::new(Settings::default(), Time(0));
+        let mut queue = CommitQueue::new(Settings::default(), Time(0));
         queue.learn(5, AHEAD);
         assert_eq!(queue.next(Time(0), 2 * AHEAD, 1), Some((AHEAD + 1, AHEAD + 5)));
         queue.learn(5, AHEAD + 5);

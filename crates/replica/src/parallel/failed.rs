@@ -16,9 +16,9 @@ use crate::limits::MAX_FAILED;
 type Note = (Topic, Vec<u8>, Arc<[u8]>);
 
 /// The ids of the latest failed trxs, oldest first.
-pub(super) struct Failed(VecDeque<[u8; 16]>);
+pub(super) struct FailedTrxs(VecDeque<[u8; 16]>);
 
-impl Failed {
+impl FailedTrxs {
     /// Reads the ids from the notes of a journal.
     pub fn recover(notes: &[Note]) -> Self {
         let notes = notes.iter().filter(|(topic, ..)| *topic == Topic::Pool);

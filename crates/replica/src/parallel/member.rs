@@ -22,9 +22,9 @@ use quorate_ledger::state::{State, WriteSet};
 pub use self::ledger::{ChainLedger, Located};
 use super::block::{Block, root};
 use super::chain::Chain;
-use super::commits::{Queue, Settings};
-use super::failed::Failed;
-use super::{Ends, MainGroup};
+use super::commits::{CommitQueue, Settings};
+use super::failed::FailedTrxs;
+use super::{MainGroup, MainHeights};
 use crate::driver::Driver;
 use crate::executor::parallel::Commits;
 use crate::machine::Machine;
@@ -217,7 +217,7 @@ pub type ChainDriver<J> = Driver<Member, J>;
 pub struct Member {
     config: Config,
     chain: Option<Chain>,
-    queue: Queue,
+    queue: CommitQueue,
     /// When the next turn is due.
     wake: Time,
     /// Whether the disk refuses the last turn.
@@ -227,7 +227,7 @@ pub struct Member {
     /// The outcomes that this member has committed: for each main block, the hash of the chain's
     /// block.
     promised: BTreeMap<Point, Digest>,
-    failed: Failed,
+    failed: FailedTrxs,
     /// What the last answer of the main group means, apart from commits that are due.
     known: Reason,
     status: Status,
@@ -279,9 +279,9 @@ impl<J: Journal<Error: Display>> ChainDriver<J> {
             main_last,
             reason,
         };
-        let queue = Queue::new(config.settings, now);
+        let queue = CommitQueue::new(config.settings, now);
         let promised = recovered.notes.iter().filter_map(read_note).collect();
-        let failed = Failed::recover(&recovered.notes);
+        let failed = FailedTrxs::recover(&recovered.notes);
         let (chain, wake, stalled, known) = (None, now, false, Reason::CatchingUp);
         let mut member =
             Member { config, chain, queue, wake, stalled, stored, promised, failed, known, status };
@@ -513,7 +513,7 @@ impl Member {
     }
 
     /// Records the blocks that the main group can no longer take back.
-    fn settle(&mut self, ends: Ends, step: &mut Step<Infallible, Output>) {
+    fn settle(&mut self, ends: MainHeights, step: &mut Step<Infallible, Output>) {
         let chain = self.chain.as_mut().expect("the caller has made it");
         for record in chain.take_failed(ends.settled).into_iter().flat_map(|id| self.failed.add(id))
         {
@@ -561,7 +561,7 @@ impl Member {
         journal: &impl Journal<Error: Display>,
         now: Time,
         main: &Main<'_>,
-        ends: Ends,
+        ends: MainHeights,
         step: &mut Step<Infallible, Output>,
     ) -> Result<Reason, String> {
         if self.queue.asks(now, self.status.produced, ends) {

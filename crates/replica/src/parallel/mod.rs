@@ -27,7 +27,7 @@ use crate::executor::parallel::{Commits, Founded};
 
 /// How far the ledger of a main group goes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Ends {
+pub struct MainHeights {
     /// The last block.
     pub last: u64,
     /// The last block that can never be taken back.
@@ -36,7 +36,7 @@ pub struct Ends {
 
 /// What the main group's state has about a parallel chain.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Standing {
+pub struct ChainRecord {
     /// The chain's record.
     pub founded: Founded,
     /// What the members have committed for each height that was asked for.
@@ -54,7 +54,7 @@ pub trait MainGroup {
     ///
     /// # Errors
     /// While the main group cannot be asked.
-    fn ends(&self) -> Result<Ends, Self::Error>;
+    fn ends(&self) -> Result<MainHeights, Self::Error>;
 
     /// The hash of a block. `None` if the ledger has no block with this id.
     ///
@@ -80,7 +80,7 @@ pub trait MainGroup {
         title: &Title,
         first: u64,
         count: usize,
-    ) -> Result<Option<Standing>, Self::Error>;
+    ) -> Result<Option<ChainRecord>, Self::Error>;
 }
 
 /// Changes all values that main blocks write to parallel chains. Tests and demonstrations use this

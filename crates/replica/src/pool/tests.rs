@@ -13,8 +13,8 @@ fn rng() -> ChaCha20Rng {
     ChaCha20Rng::seed_from_u64(1)
 }
 
-fn lot(me: u16, n: u16) -> Lot {
-    Lot { me, n, epoch: 7 }
+fn lot(me: u16, n: u16) -> ProposerSlot {
+    ProposerSlot { me, n, epoch: 7 }
 }
 
 fn make(number: u64, size: usize, expires: i64) -> (TrxId, CheckedTrx) {
@@ -122,7 +122,7 @@ fn own_trxs_are_sent_again_with_growing_pauses() {
     let (id, trx) = make(1, 10, 0);
     pool.add_own(START, id, trx.clone()).expect("room");
     let mut times = Vec::new();
-    let mut ways = [Way::Producers, Way::Gossip].into_iter().cycle();
+    let mut ways = [SendRoute::Producers, SendRoute::Gossip].into_iter().cycle();
     while times.len() < 7 {
         let at = pool.wake().expect("an own trx has a timer");
         assert_eq!(pool.due(Time(at.0 - 1)), None);
@@ -228,7 +228,7 @@ fn little_is_proposed_whole_much_is_drawn() {
     }
     assert_eq!(proposed.len(), 1_000, "together they propose all of it");
     assert!(proposed.values().sum::<usize>() < 1_800, "and little of it twice");
-    let (one, next) = (lot(3, 10), Lot { epoch: 8, ..lot(3, 10) });
+    let (one, next) = (lot(3, 10), ProposerSlot { epoch: 8, ..lot(3, 10) });
     assert_ne!(pool.select(&mut rng(), one, 0), pool.select(&mut rng(), next, 0));
     assert_ne!(
         pool.select(&mut rng(), one, 0),

@@ -21,7 +21,7 @@ use crate::executor::parallel::{commits, founded};
 use crate::executor::{self, Payload};
 pub use crate::limits::MAX_BLOCKS;
 use crate::limits::MAX_HEIGHTS;
-use crate::parallel::{Ends, MainGroup, Standing};
+use crate::parallel::{ChainRecord, MainGroup, MainHeights};
 use crate::replica::{Chain, Replica};
 
 /// The ledger of a main group of any kind at one moment. [`MainGroup::blocks`] returns at most
@@ -40,10 +40,10 @@ pub(crate) fn standing(
     title: &Title,
     first: u64,
     count: usize,
-) -> Option<Standing> {
+) -> Option<ChainRecord> {
     let founded = founded(state, title)?;
     let heights = (first..).take(count.min(MAX_HEIGHTS));
-    Some(Standing { founded, commits: heights.map(|at| commits(state, title, at)).collect() })
+    Some(ChainRecord { founded, commits: heights.map(|at| commits(state, title, at)).collect() })
 }
 
 impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
@@ -86,9 +86,9 @@ impl<C: Core, J: Journal<Error: Display>> MainLedger for Main<'_, C, J> {
 impl<C: Core, J: Journal<Error: Display>> MainGroup for Main<'_, C, J> {
     type Error = QueryError;
 
-    fn ends(&self) -> Result<Ends, QueryError> {
+    fn ends(&self) -> Result<MainHeights, QueryError> {
         // The group never takes a certified block back.
-        Ok(Ends { last: self.head.0, settled: self.head.0 })
+        Ok(MainHeights { last: self.head.0, settled: self.head.0 })
     }
 
     fn hash(&self, block: u64) -> Result<Option<Digest>, QueryError> {
@@ -106,7 +106,7 @@ impl<C: Core, J: Journal<Error: Display>> MainGroup for Main<'_, C, J> {
         title: &Title,
         first: u64,
         count: usize,
-    ) -> Result<Option<Standing>, QueryError> {
+    ) -> Result<Option<ChainRecord>, QueryError> {
         Ok(standing(self.state(), title, first, count))
     }
 }

@@ -54,11 +54,11 @@ impl Opener {
 }
 
 /// A post, and its content if this member can read it.
-pub type Found = (Trx, Option<Vec<u8>>);
+pub type FoundPost = (Trx, Option<Vec<u8>>);
 
 /// The criteria of a search.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
+pub struct SearchCriteria {
     /// Largest number of posts in the answer. The node lowers it to [`MAX_CONTENT`].
     pub num: usize,
     /// The trx at which the search begins. `None`: at the first block, or at the last one if it is reversed.
@@ -74,8 +74,8 @@ pub struct Wanted {
 /// A search for posts, carried out by [`Search::posts`]. It needs no access to the group.
 #[derive(Clone, Debug)]
 pub struct Search {
-    wanted: Wanted,
-    /// The block that has [`Wanted::start`], and the place of that trx in it.
+    wanted: SearchCriteria,
+    /// The block that has [`SearchCriteria::start`], and the place of that trx in it.
     start: Option<(BlockId, usize)>,
     /// The first block in the ledger of this node.
     first: BlockId,
@@ -88,12 +88,12 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     ///
     /// # Errors
     /// See [`BlockLedger`].
-    pub fn search(&self, wanted: Wanted) -> Result<Search, QueryError> {
+    pub fn search(&self, wanted: SearchCriteria) -> Result<Search, QueryError> {
         self.stored_chain()?;
         let config = &self.replica.config;
         Ok(Search {
             start: wanted.start.map(|trx| self.place(trx)).transpose()?,
-            wanted: Wanted { num: wanted.num.min(MAX_CONTENT), ..wanted },
+            wanted: SearchCriteria { num: wanted.num.min(MAX_CONTENT), ..wanted },
             first: self.status.first,
             head: self.status.head,
             opener: Opener::new(&config.descriptor, &config.encrypt),
@@ -129,8 +129,8 @@ impl Search {
     pub fn posts<E: Display>(
         &self,
         mut next: impl FnMut(BlockId) -> Result<Option<StoredBlock>, E>,
-    ) -> Result<Vec<Found>, QueryError> {
-        let Wanted { num, include_start, reverse, ref senders, .. } = self.wanted;
+    ) -> Result<Vec<FoundPost>, QueryError> {
+        let SearchCriteria { num, include_start, reverse, ref senders, .. } = self.wanted;
         let end = if reverse { self.head } else { self.first };
         let mut id = self.start.map_or(end, |(block, _)| block);
         let mut found = Vec::new();
@@ -173,7 +173,7 @@ impl Search {
     pub fn posts_in<J: Journal<Error: Display>>(
         &self,
         journal: &J,
-    ) -> Result<Vec<Found>, QueryError> {
+    ) -> Result<Vec<FoundPost>, QueryError> {
         self.posts(|id| journal.block(id).map(|block| block.map(|block| (id, block))))
     }
 }

@@ -2,7 +2,7 @@
 
 use quorate_ledger::proto::{AnnounceType, TrxType};
 
-use super::search::Wanted;
+use super::search::SearchCriteria;
 use super::*;
 use crate::testing::Net;
 
@@ -15,7 +15,7 @@ fn content(
     senders: &[String],
 ) -> Vec<String> {
     let senders = senders.to_vec();
-    let query = Wanted { num, start, reverse, include_start, senders };
+    let query = SearchCriteria { num, start, reverse, include_start, senders };
     net.nodes[0].search(query)
 }
 
@@ -66,7 +66,7 @@ fn the_group_reads_no_block_for_a_search_and_orders_meanwhile() {
     };
     post(&mut net, "one");
     let (start, senders) = (None, Vec::new());
-    let query = Wanted { num: 9, start, reverse: false, include_start: false, senders };
+    let query = SearchCriteria { num: 9, start, reverse: false, include_start: false, senders };
     net.nodes[0].journal.set_unreadable(true);
     let search = net.nodes[0].ledger().search(query).expect("a search");
     net.nodes[0].journal.set_unreadable(false);

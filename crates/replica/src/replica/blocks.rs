@@ -14,7 +14,7 @@ use quorate_ledger::ids::ViewNumber;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::view::View;
 
-use super::ordering::{JointKey, Memory};
+use super::ordering::{JointKey, RecoveredProducer};
 use super::{Out, Replica, nanoseconds};
 use crate::api::{Decided, Notice, Output};
 use crate::block_maker::{self, Pending};
@@ -91,7 +91,7 @@ impl<C: Core> Replica<C> {
             chain.head.parent(),
             decision.epoch,
             &decision.batches,
-            &executor::Ledger {
+            &executor::LedgerLookup {
                 checked: &|id, bytes| self.pool.has_bytes(id, bytes),
                 packaged: &|id| self.ledger.packaged(journal, id, block),
             },
@@ -183,7 +183,7 @@ impl<C: Core> Replica<C> {
                 out.record(Self::keep_keys(&view, &keys));
                 // The next step of the consensus change erases what the keys were made from.
                 self.wake_change(env, out);
-                self.open_core(env, keys, Memory::fresh(view.start_epoch), out);
+                self.open_core(env, keys, RecoveredProducer::fresh(view.start_epoch), out);
             }
             None if self.regain(env, &view, out) => {}
             None => self.without_keys(&view, out),
@@ -198,7 +198,7 @@ impl<C: Core> Replica<C> {
         &mut self,
         env: &mut Env,
         keys: (ViewKey, JointKey<C>),
-        memory: Memory,
+        memory: RecoveredProducer,
         out: &mut Out,
     ) {
         let chain = self.ledger.chain().expect("a view has a chain");

@@ -18,7 +18,7 @@ use super::dropping::Scope;
 use super::{Out, Replica};
 use crate::api::{Command, CommandError, Reply};
 use crate::executor::users::UserError;
-use crate::executor::{self, Ground, Refusal};
+use crate::executor::{self, Refusal, RuleContext};
 use crate::wire::CheckedTrx;
 
 /// A new version 4 UUID, from the random generator of the turn.
@@ -218,7 +218,7 @@ impl<C: Core> Replica<C> {
     /// ordered the wrong way round, and a user whom the owner has removed would read later posts.
     fn other_change_of_user(
         &self,
-        ground: &Ground<'_>,
+        ground: &RuleContext<'_>,
         of: &TrxId,
         item: &UpdGroupUserItem,
     ) -> Option<TrxId> {

@@ -19,7 +19,7 @@ use crate::executor;
 use crate::wire::InboundBlock;
 
 /// What the replica did with a block of a peer.
-enum Taken {
+enum BlockVerdict {
     /// The block is the new head.
     Applied,
     /// This node had the block already.
@@ -45,22 +45,22 @@ impl<C: Core> Replica<C> {
         let (mut applied, mut wrong, mut ahead) = (0, false, false);
         for block in blocks {
             match self.take_block(env, journal, block, out) {
-                Taken::Applied => {
+                BlockVerdict::Applied => {
                     applied += 1;
                     self.advance_chain(env, journal, out);
                 }
-                Taken::Known => {}
-                Taken::Ahead(id) => {
+                BlockVerdict::Known => {}
+                BlockVerdict::Ahead(id) => {
                     let head = self.ledger.head_id();
                     self.sync.claim(peer, id, head);
                     ahead = true;
                     break;
                 }
-                Taken::Unread(why) => {
+                BlockVerdict::Unread(why) => {
                     out.trace(Trace::said("CUP-4", format!("the journal cannot be read: {why}")));
                     break;
                 }
-                Taken::Wrong(why) => {
+                BlockVerdict::Wrong(why) => {
                     out.trace(Trace::said("CUP-4", format!("a block of a peer is wrong: {why}")));
                     wrong = true;
                     break;
@@ -99,45 +99,45 @@ impl<C: Core> Replica<C> {
         journal: &J,
         inbound: &InboundBlock,
         out: &mut Out,
-    ) -> Taken {
-        let Some(chain) = self.ledger.chain() else { return Taken::Known };
+    ) -> BlockVerdict {
+        let Some(chain) = self.ledger.chain() else { return BlockVerdict::Known };
         let (block, certificate) = inbound.bytes();
         let trxs_checked = inbound.checked().is_some();
         let block = match inbound.checked() {
             Some(checked) => Arc::clone(checked.get()),
             None => match Block::from_bytes(block) {
                 Ok(block) => Arc::new(block),
-                Err(error) => return Taken::Wrong(error.to_string()),
+                Err(error) => return BlockVerdict::Wrong(error.to_string()),
             },
         };
         let id = block.header.id;
         if id <= chain.head.id {
-            return Taken::Known;
+            return BlockVerdict::Known;
         }
         if id > chain.head.id.next() {
-            return Taken::Ahead(id);
+            return BlockVerdict::Ahead(id);
         }
         let certificate = match Certificate::from_bytes(certificate) {
             Ok(certificate) => certificate,
-            Err(error) => return Taken::Wrong(error.to_string()),
+            Err(error) => return BlockVerdict::Wrong(error.to_string()),
         };
         let view = chain.view();
         let linked = block_maker::check_link(&block, self.group(), &chain.head, view);
         if let Err(error) = linked {
-            return Taken::Wrong(error.to_string());
+            return BlockVerdict::Wrong(error.to_string());
         }
         if let Err(error) = certificate.certifies(&block.header, view)
             && !mutated(Mutant::UncheckedBlock)
         {
-            return Taken::Wrong(error.to_string());
+            return BlockVerdict::Wrong(error.to_string());
         }
         match self.ordering.take_recorded(&certificate, out) {
             Ok(Some(pending)) => {
                 self.certified(env, pending, certificate, out);
-                return Taken::Applied;
+                return BlockVerdict::Applied;
             }
             Ok(None) => {}
-            Err(why) => return Taken::Wrong(why),
+            Err(why) => return BlockVerdict::Wrong(why),
         }
         self.ordering.recognise(env, &chain.head, &block.header, &certificate, out);
         let replayed = executor::replay::<C::Generation, _>(
@@ -145,24 +145,24 @@ impl<C: Core> Replica<C> {
             view,
             chain.head.parent(),
             &block,
-            &executor::Ledger {
+            &executor::LedgerLookup {
                 checked: &|id, bytes| trxs_checked || self.pool.has_bytes(id, bytes),
                 packaged: &|trx| self.ledger.packaged(journal, trx, id),
             },
         );
         match replayed {
-            Err(error) => Taken::Unread(error.to_string()),
+            Err(error) => BlockVerdict::Unread(error.to_string()),
             Ok(Err(error)) => {
                 // At least 2f + 1 producers have signed what the rules forbid, so more than f of
                 // them are faulty.
                 accuse_signers(&certificate, &error.to_string(), out);
-                Taken::Wrong(error.to_string())
+                BlockVerdict::Wrong(error.to_string())
             }
             Ok(Ok(replayed)) => {
                 let pending = Pending::new(block, replayed.writes, replayed.next_view);
                 self.ledger.record_block(&pending, out);
                 self.certified(env, pending, certificate, out);
-                Taken::Applied
+                BlockVerdict::Applied
             }
         }
     }

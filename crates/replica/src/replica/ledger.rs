@@ -25,7 +25,7 @@ use super::Out;
 use super::genesis::genesis_note;
 use crate::api::{GroupConfig, Notice, Output};
 use crate::block_maker::{Head, Pending};
-use before::Before;
+use before::LedgerPrefix;
 
 /// The certified ledger, as far as the replica keeps it in memory. [`Ledger`] lends it for
 /// reading only.
@@ -97,7 +97,7 @@ pub(super) struct Downloaded {
 pub(crate) struct Ledger {
     /// `None` until the genesis documents are known.
     chain: Option<Chain>,
-    before: Before,
+    before: LedgerPrefix,
     /// Trxs of blocks that this turn has recorded. The journal does not know them yet.
     fresh: BTreeSet<TrxId>,
     /// The last block that the journal has durably with its certificate.
@@ -218,7 +218,7 @@ impl Ledger {
         out.record(Record::Block { id, bytes: block.to_bytes().into(), trx_ids });
         out.record(Record::Certificate { id, bytes: certificate.to_bytes().into() });
         out.record(Record::Snapshot { id, state: state.clone() });
-        self.before = Before { begins: id, first: id, links };
+        self.before = LedgerPrefix { begins: id, first: id, links };
         for record in self.before.records() {
             out.record(record);
         }

@@ -27,7 +27,7 @@ use crate::api::{Notice, Output};
 use crate::dropped::{self, DropLog, Dropped};
 use crate::executor::Refusal;
 use crate::limits::{EARLY_BYTES, RESEND_MS};
-use crate::pool::{self, Added, Due, Pool, PoolFull, Way};
+use crate::pool::{self, Added, Due, Pool, PoolFull, SendRoute};
 use crate::wire::CheckedTrx;
 
 /// Note of [`Topic::Group`] with [`Mempool::floor`].
@@ -277,27 +277,34 @@ impl Mempool {
     }
 
     /// Queues an own trx to be sent at the end of the turn.
-    pub(super) fn resend(&mut self, trx: &CheckedTrx, way: Way) {
+    pub(super) fn resend(&mut self, trx: &CheckedTrx, way: SendRoute) {
         self.sending(way).push(trx.bytes.clone());
     }
 
     /// Replaces an own trx and its note by a copy with a new signature, and sends that.
-    pub(super) fn renew(&mut self, now: Time, id: TrxId, trx: CheckedTrx, way: Way, out: &mut Out) {
+    pub(super) fn renew(
+        &mut self,
+        now: Time,
+        id: TrxId,
+        trx: CheckedTrx,
+        way: SendRoute,
+        out: &mut Out,
+    ) {
         out.record(note_trx(&id, trx.bytes.clone()));
         self.resend(&trx, way);
         self.pool.renew(now.after(RESEND_MS), id, trx);
     }
 
     /// Takes the trxs that this turn has queued to be sent in this way.
-    pub(super) fn take_unsent(&mut self, way: Way) -> Vec<Arc<[u8]>> {
+    pub(super) fn take_unsent(&mut self, way: SendRoute) -> Vec<Arc<[u8]>> {
         std::mem::take(self.sending(way))
     }
 
     /// The queue of the trxs that this turn will send in this way.
-    const fn sending(&mut self, way: Way) -> &mut Vec<Arc<[u8]>> {
+    const fn sending(&mut self, way: SendRoute) -> &mut Vec<Arc<[u8]>> {
         match way {
-            Way::Gossip => &mut self.gossip,
-            Way::Producers => &mut self.resent,
+            SendRoute::Gossip => &mut self.gossip,
+            SendRoute::Producers => &mut self.resent,
         }
     }
 

@@ -35,19 +35,19 @@ use crate::api::{Address, GroupConfig, Notice, Output};
 use crate::block_maker::{Head, Pending, Votes};
 use crate::limits::{HANDOVER_LATEST_MS, HANDOVER_MS, MAX_QUEUED_DECISIONS, READ_RETRY_MS};
 use crate::wire;
-use begun::Begun;
+use begun::EpochHeads;
 use producer::Producing;
 use recall::Past;
 
 /// Note of [`Topic::Group`] with the view, the next epoch, the core's epoch, the head, and
-/// [`begun::Begun`].
+/// [`begun::EpochHeads`].
 pub(super) const EPOCH_NOTE: &[u8] = b"epoch";
 
 /// A member's share of a view's joint key, if the committee has made one.
 pub(super) type JointKey<C> = Option<<<C as Core>::Generation as KeyGeneration>::Keys>;
 
 /// What a producer remembers of its view when its core starts.
-pub(super) struct Memory {
+pub(super) struct RecoveredProducer {
     /// The first epoch in which the producer takes part.
     pub(super) epoch: Epoch,
     /// The binding statements that the producer has made, in order.
@@ -56,7 +56,7 @@ pub(super) struct Memory {
     pub(super) past: Past,
 }
 
-impl Memory {
+impl RecoveredProducer {
     /// The memory of a producer that has sent nothing in the view.
     pub(super) const fn fresh(epoch: Epoch) -> Self {
         Self { epoch, votes: Vec::new(), past: Past::Nothing }
@@ -68,7 +68,7 @@ impl Memory {
 pub(super) struct Noted {
     /// The core's epoch.
     pub(super) core: Epoch,
-    begun: Begun,
+    begun: EpochHeads,
 }
 
 impl Noted {
@@ -76,7 +76,7 @@ impl Noted {
     pub(super) fn read(note: &[u8], view: ViewNumber) -> Option<Self> {
         let mut reader = Reader::new(note);
         let (of, next, core) = (reader.u64().ok()?, reader.u64().ok()?, reader.u64().ok()?);
-        let mut begun = Begun::default();
+        let mut begun = EpochHeads::default();
         // Earlier releases did not note the head.
         begun.note(Epoch(next), BlockId(reader.u64().unwrap_or(0)));
         begun.read(&mut reader);
@@ -101,7 +101,7 @@ pub(super) struct Ordering<C: Core> {
     /// First epoch of the view in force whose outcome this member has not applied.
     next_epoch: Epoch,
     /// Which block was the head when the latest epochs began.
-    begun: Begun,
+    begun: EpochHeads,
     /// The epochs in the note that was written last: the next epoch, and the core's.
     noted: (Epoch, Epoch),
 }
@@ -118,7 +118,7 @@ impl<C: Core> Ordering<C> {
             queue: BTreeMap::new(),
             reread_at: None,
             next_epoch: Epoch(0),
-            begun: Begun::default(),
+            begun: EpochHeads::default(),
             noted: (Epoch(u64::MAX), Epoch(u64::MAX)),
         }
     }
@@ -343,7 +343,7 @@ impl<C: Core> Ordering<C> {
         self.votes.clear();
         self.queue.clear();
         self.next_epoch = next.start_epoch;
-        self.begun = Begun::default();
+        self.begun = EpochHeads::default();
     }
 
     /// Ends the epochs that are known to have made no block after the head.

@@ -13,7 +13,7 @@ use crate::api::Address;
 use crate::executor::Refusal;
 use crate::limits::{BUNDLE_BYTES, MAX_BUNDLE_TRXS, RESEND_TRXS};
 use crate::packing::Capacity;
-use crate::pool::{Due, Way};
+use crate::pool::{Due, SendRoute};
 use crate::wire::{self, CheckedTrx};
 
 impl<C: Core> Replica<C> {
@@ -29,7 +29,7 @@ impl<C: Core> Replica<C> {
         }
     }
 
-    fn resend_trx(&mut self, now: Time, trx: CheckedTrx, way: Way, out: &mut Out) {
+    fn resend_trx(&mut self, now: Time, trx: CheckedTrx, way: SendRoute, out: &mut Out) {
         let time = self.time(now);
         let ours = self.can_sign(&trx.trx);
         // The trx may have expired by the time of the blocks, although it has not by this machine's clock.
@@ -50,9 +50,9 @@ impl<C: Core> Replica<C> {
 
     /// Sends the own trxs collected in this turn.
     pub(super) fn flush_trxs(&mut self, env: &mut Env, out: &mut Out) {
-        let gossip = self.pool.take_unsent(Way::Gossip);
+        let gossip = self.pool.take_unsent(SendRoute::Gossip);
         self.send_trxs(gossip, &[Address::Everybody], out);
-        let resent = self.pool.take_unsent(Way::Producers);
+        let resent = self.pool.take_unsent(SendRoute::Producers);
         if !resent.is_empty() {
             self.send_trxs(resent, &self.some_producers(env), out);
         }

@@ -24,7 +24,7 @@ use super::genesis::{self, GENESIS_NOTE, genesis_note};
 use super::ledger::{Chain, Ledger};
 use super::mempool::Mempool;
 use super::ordering::recall::{self, Past};
-use super::ordering::{EPOCH_NOTE, JointKey, Memory, Noted, Ordering};
+use super::ordering::{EPOCH_NOTE, JointKey, Noted, Ordering, RecoveredProducer};
 use super::succession::Succession;
 use super::sync::Syncer;
 use super::waiting::Watch;
@@ -179,7 +179,7 @@ impl<C: Core> Replica<C> {
         let head = self.ledger.head_id();
         let epoch = self.ordering.restore(head, unreached.noted).max(unreached.floor);
         let past = unreached.past[usize::from(view.producers.len() == 1)];
-        let memory = Memory { epoch, votes: unreached.votes, past };
+        let memory = RecoveredProducer { epoch, votes: unreached.votes, past };
         out.trace(Trace::said("VIEW", format!("takes part in view {} again", view.number)));
         self.open_core(env, keys, memory, out);
         true
@@ -339,7 +339,7 @@ impl<C: Core> Replica<C> {
         };
         match keys {
             Some(keys) => {
-                let memory = Memory { epoch, votes: sorted.votes, past };
+                let memory = RecoveredProducer { epoch, votes: sorted.votes, past };
                 self.open_core(env, keys, memory, out);
                 self.ordering.vote_for_pending(head.id, out);
             }

@@ -33,12 +33,12 @@ impl Message for Word {
     }
 }
 
-struct World {
+struct Fixture {
     context: VerifyContext,
     keys: Vec<(ViewKey, MemberKey)>,
 }
 
-fn world() -> World {
+fn world() -> Fixture {
     let mut rng = ChaCha20Rng::seed_from_u64(1);
     let keys: Vec<_> = (0..4).map(|i| (ViewKey::generate(&mut rng), member(i))).collect();
     let group = config(0).descriptor.id;
@@ -60,10 +60,10 @@ fn world() -> World {
         nonce: 5,
         proof_trx_id: String::new(),
     };
-    World { context: VerifyContext { group, views: vec![Arc::new(view)], known: None }, keys }
+    Fixture { context: VerifyContext { group, views: vec![Arc::new(view)], known: None }, keys }
 }
 
-impl World {
+impl Fixture {
     fn group(&self) -> GroupId {
         self.context.group
     }
@@ -138,11 +138,11 @@ fn status() -> Status {
     }
 }
 
-fn samples(world: &World) -> Vec<Arc<[u8]>> {
+fn samples(world: &Fixture) -> Vec<Arc<[u8]>> {
     drafts(world).iter().map(|packet| Arc::clone(packet.bytes())).collect()
 }
 
-fn drafts(world: &World) -> Vec<Packet> {
+fn drafts(world: &Fixture) -> Vec<Packet> {
     let group = world.group();
     let payloads = [
         encode_payload(&CommitteeMessage::Core(Word(1))),

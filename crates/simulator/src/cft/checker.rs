@@ -21,7 +21,7 @@ use crate::properties::Violation;
 
 /// What a restarted member has found on its disk.
 #[derive(Clone, Debug, Default)]
-pub struct Found {
+pub struct RecoveredLog {
     /// Its view.
     pub view: View,
     /// Its vote.
@@ -586,7 +586,7 @@ impl Checker {
     ///
     /// # Errors
     /// If durable data are missing or changed.
-    pub fn reopened(&mut self, who: usize, found: &Found) -> CheckResult {
+    pub fn reopened(&mut self, who: usize, found: &RecoveredLog) -> CheckResult {
         let member = &self.members[who];
         let (promised, uncertain) = (member.promised, member.uncertain);
         let kept = found.base + found.entries.len() as Seqno;
@@ -616,7 +616,7 @@ impl Checker {
 
     /// Rebuilds a member's model from the log that it has found, and compares that with its log
     /// before the restart.
-    fn rebuild(&mut self, who: usize, found: &Found) -> CheckResult {
+    fn rebuild(&mut self, who: usize, found: &RecoveredLog) -> CheckResult {
         let old = self.members[who].clone();
         let mut fresh = MemberModel::new(old.id);
         (fresh.view, fresh.voted_for) = (found.view, found.voted_for);

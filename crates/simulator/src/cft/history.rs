@@ -26,7 +26,7 @@ const SEARCHED: usize = 24;
 
 /// A client's request.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Wish {
+pub enum Request {
     /// A write transaction.
     Write {
         /// Its operations, without the mark.
@@ -58,7 +58,7 @@ enum OperationResult {
 
 #[derive(Debug)]
 struct Operation {
-    wish: Wish,
+    wish: Request,
     invoked: u64,
     /// When the client got the final answer: the latest time at which the operation can have taken
     /// effect.
@@ -76,7 +76,7 @@ struct Operation {
 
 /// What a client does next.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Next {
+pub enum ClientAction {
     /// The operation has ended. The value is the last transaction that it saw.
     Over(Option<TxId>),
     /// The attempt had no effect, so the client may retry.
@@ -152,7 +152,7 @@ impl History {
     }
 
     /// Records the start of an operation, and returns its number.
-    pub fn begin(&mut self, wish: Wish, session: Option<TxId>, now: u64) -> usize {
+    pub fn begin(&mut self, wish: Request, session: Option<TxId>, now: u64) -> usize {
         self.operations.push(Operation {
             wish,
             invoked: now,
@@ -179,7 +179,7 @@ impl History {
         let attempt = operation.attempts;
         operation.unknown.insert(attempt);
         let command = match &operation.wish {
-            Wish::Write { ops, again, wait } => {
+            Request::Write { ops, again, wait } => {
                 let mut ops = ops.clone();
                 // A retry with an idempotency key must repeat the same request.
                 let value = if *again { 0 } else { attempt };
@@ -192,7 +192,7 @@ impl History {
                     session: operation.session,
                 }
             }
-            Wish::Read { ops, consistency } => Command::Read {
+            Request::Read { ops, consistency } => Command::Read {
                 ops: ops.clone(),
                 consistency: *consistency,
                 session: operation.session,
@@ -205,8 +205,8 @@ impl History {
     #[must_use]
     pub fn may_try_again(&self, number: usize) -> bool {
         match &self.operations[number].wish {
-            Wish::Write { again, .. } => *again,
-            Wish::Read { .. } => true,
+            Request::Write { again, .. } => *again,
+            Request::Read { .. } => true,
         }
     }
 
@@ -220,7 +220,7 @@ impl History {
         result: &Result<Reply, Error>,
         now: u64,
         checker: &Checker,
-    ) -> Result<Next, Violation> {
+    ) -> Result<ClientAction, Violation> {
         match result {
             Ok(Reply::Written { tx, status, results, repeated }) => {
                 self.written((number, *tx, *status, *repeated), results, now, checker)
@@ -234,7 +234,7 @@ impl History {
         }
     }
 
-    fn refused(&mut self, number: usize, attempt: u64, error: &Error, now: u64) -> Next {
+    fn refused(&mut self, number: usize, attempt: u64, error: &Error, now: u64) -> ClientAction {
         let operation = &mut self.operations[number];
         let unknown = matches!(
             error.code,
@@ -243,21 +243,21 @@ impl History {
                 | Code::InternalError
         );
         if unknown {
-            return Next::Unknown;
+            return ClientAction::Unknown;
         }
         operation.unknown.remove(&attempt);
         match error.code {
-            Code::SessionConsistencyLost => Next::Lost,
+            Code::SessionConsistencyLost => ClientAction::Lost,
             Code::PreconditionFailed if operation.unknown.is_empty() => {
                 operation.fate = OperationResult::Compared;
                 operation.returned = Some(now);
-                Next::Over(None)
+                ClientAction::Over(None)
             }
             Code::PreconditionFailed
             | Code::InvalidInput
             | Code::IdempotencyKeyReused
-            | Code::RequestBodyTooLarge => Next::Over(None),
-            _ => Next::Again,
+            | Code::RequestBodyTooLarge => ClientAction::Over(None),
+            _ => ClientAction::Again,
         }
     }
 
@@ -267,12 +267,12 @@ impl History {
         results: &[OpResult],
         now: u64,
         checker: &Checker,
-    ) -> Result<Next, Violation> {
+    ) -> Result<ClientAction, Violation> {
         self.says(tx, status, checker)?;
         let operation = &mut self.operations[number];
         operation.told.insert(tx);
         if status == TxStatus::Invalid {
-            return Ok(Next::Lost);
+            return Ok(ClientAction::Lost);
         }
         if let OperationResult::Done(before, _) = &operation.fate
             && *before != tx
@@ -280,7 +280,7 @@ impl History {
         {
             if status != TxStatus::Committed {
                 // The answer comes from a deposed leader that has not noticed the election yet.
-                return Ok(Next::Over(Some(*before)));
+                return Ok(ClientAction::Over(Some(*before)));
             }
             let text = format!("operation {number} is transaction {before} and {tx}");
             return Err(Violation::new("exactly_once", text));
@@ -296,7 +296,7 @@ impl History {
             self.floor = self.floor.max(checker.kv().writes_up_to(tx.seqno));
         }
         self.settle(checker)?;
-        Ok(Next::Over(Some(tx)))
+        Ok(ClientAction::Over(Some(tx)))
     }
 
     fn is_after(
@@ -328,11 +328,11 @@ impl History {
         results: &[OpResult],
         now: u64,
         checker: &Checker,
-    ) -> Result<Next, Violation> {
+    ) -> Result<ClientAction, Violation> {
         let operation = &mut self.operations[number];
         let consistency = match operation.wish {
-            Wish::Read { consistency, .. } => consistency,
-            Wish::Write { .. } => {
+            Request::Read { consistency, .. } => consistency,
+            Request::Write { .. } => {
                 let text = format!("operation {number} is a write, and was answered as a read");
                 return Err(Violation::new("truthful_answers", text));
             }
@@ -353,7 +353,7 @@ impl History {
             self.floor = self.floor.max(checker.kv().writes_up_to(tx.seqno));
         }
         self.settle(checker)?;
-        Ok(Next::Over(Some(tx)))
+        Ok(ClientAction::Over(Some(tx)))
     }
 
     /// Checks and records a transaction status that a client has received.
@@ -414,7 +414,7 @@ impl History {
         }
         self.keeps_its_session(number, *tx, checker)?;
         match &operation.wish {
-            Wish::Write { ops, .. } => {
+            Request::Write { ops, .. } => {
                 let own = made.and_then(|made| made.writes.get(MARKS, &mark(number)));
                 if own.is_none() {
                     let text = format!("operation {number} is not in transaction {tx}, as it says");
@@ -425,7 +425,9 @@ impl History {
                 }
                 self.gave(number, ops, results, (tx.seqno - 1, true), checker)
             }
-            Wish::Read { ops, .. } => self.gave(number, ops, results, (tx.seqno, false), checker),
+            Request::Read { ops, .. } => {
+                self.gave(number, ops, results, (tx.seqno, false), checker)
+            }
         }
     }
 
@@ -544,7 +546,7 @@ impl History {
         }
         for (number, operation) in self.operations.iter().enumerate() {
             let done = marks.get(&mark(number)).map_or(&[][..], Vec::as_slice);
-            let Wish::Write { again, .. } = &operation.wish else { continue };
+            let Request::Write { again, .. } = &operation.wish else { continue };
             let values: BTreeSet<_> = done.iter().map(|(_, value)| value).collect();
             if values.len() < done.len() || (*again && done.len() > 1) {
                 let places: Vec<Seqno> = done.iter().map(|(seqno, _)| *seqno).collect();
@@ -590,7 +592,7 @@ impl Operation {
     fn calls(&self) -> Vec<(MapKey, RegisterCall<Value>)> {
         let at = |map: &Arc<str>, key: &Vec<u8>| (map.to_string(), key.clone());
         match &self.wish {
-            Wish::Write { ops, wait, .. } => {
+            Request::Write { ops, wait, .. } => {
                 // An unanswered write may have taken effect, or may still do so.
                 let possible = !self.unknown.is_empty() || !self.told.is_empty();
                 // Without waiting for the commit, a comparison can fail on a value that is later
@@ -620,7 +622,7 @@ impl Operation {
                     })
                     .collect()
             }
-            Wish::Read { ops, consistency: Consistency::Linearizable } => {
+            Request::Read { ops, consistency: Consistency::Linearizable } => {
                 let OperationResult::Done(_, results) = &self.fate else { return Vec::new() };
                 let pairs = ops.iter().zip(results);
                 pairs
@@ -632,7 +634,7 @@ impl Operation {
                     })
                     .collect()
             }
-            Wish::Read { .. } => Vec::new(),
+            Request::Read { .. } => Vec::new(),
         }
     }
 }

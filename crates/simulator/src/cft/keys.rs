@@ -14,7 +14,7 @@ use quorate_testbed::notary::{self, HashKeys, Proven};
 
 /// Which keys the nodes of a seed have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
+pub enum KeyScheme {
     /// Keyed hashes.
     Hashed,
     /// The production keys.
@@ -48,7 +48,7 @@ fn host(address: &str) -> &str {
     address.split_once(':').map_or(address, |(host, _)| host)
 }
 
-impl Kind {
+impl KeyScheme {
     /// The keys of the node with this number.
     #[must_use]
     pub fn keys(self, node: u64) -> NodeKeys {
@@ -187,8 +187,8 @@ impl Keys for NodeKeys {
     fn check_snapshot<'a>(&self, file: &'a [u8], service: &str) -> Result<&'a [u8], String> {
         let (snapshot, receipt) = snapshot::split(file).map_err(|error| error.to_string())?;
         let kind = match self {
-            Self::Hashed(_) => Kind::Hashed,
-            Self::Real(_) => Kind::Real,
+            Self::Hashed(_) => KeyScheme::Hashed,
+            Self::Real(_) => KeyScheme::Real,
         };
         let (_, claims) = kind.check_receipt(receipt, service)?;
         if claims == sha256(snapshot) {
@@ -207,11 +207,11 @@ mod tests {
     use quorate_ledger::ccf::{Notary as _, TxId};
     use quorate_replica::cft::keys::Keys as _;
 
-    use super::{Kind, NodeKeys};
+    use super::{KeyScheme, NodeKeys};
 
     const AT_MS: u64 = 1_700_000_000_000;
 
-    fn founder(kind: Kind, name: &[u8]) -> NodeKeys {
+    fn founder(kind: KeyScheme, name: &[u8]) -> NodeKeys {
         let mut keys = kind.keys(0);
         keys.enter(&kind.found(0, name, AT_MS)).expect("its own service");
         keys
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn both_kinds_sign_the_same_way_every_time_and_refuse_the_same() {
         let _memory = made::repeat();
-        for kind in [Kind::Hashed, Kind::Real] {
+        for kind in [KeyScheme::Hashed, KeyScheme::Real] {
             let (one, again) = (founder(kind, b"service"), founder(kind, b"service"));
             let (root, other, id) = (sha256(b"root"), sha256(b"other"), TxId::new(2, 7));
             let signed = one.sign(&root, id, AT_MS);

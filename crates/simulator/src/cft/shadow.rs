@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use quorate_consensus::raft::{Configuration, Kind, NodeId, Phase, Seqno, View};
+use quorate_consensus::raft::{Configuration, EntryKind, NodeId, Phase, Seqno, View};
 use quorate_ledger::ccf::maps::NodeStatus;
 
 use super::made::{DecodedEntry, Members};
@@ -188,19 +188,19 @@ impl MemberModel {
 
     /// The Raft kind of the last entry, derived from its writes.
     #[must_use]
-    pub fn last_kind(&self) -> Option<Kind> {
+    pub fn last_kind(&self) -> Option<EntryKind> {
         let last = self.entries.last()?;
         if last.signature {
-            return Some(Kind::Signature);
+            return Some(EntryKind::Signature);
         }
         if let Some((at, members)) = self.configurations.last()
             && *at == last.seqno
         {
-            return Some(Kind::Configuration(members.keys().copied().collect()));
+            return Some(EntryKind::Configuration(members.keys().copied().collect()));
         }
         let retired = self.retired.iter().filter(|(at, _)| *at == last.seqno);
         let retired: Vec<NodeId> = retired.map(|(_, node)| *node).collect();
-        Some(if retired.is_empty() { Kind::Raw } else { Kind::Retired(retired) })
+        Some(if retired.is_empty() { EntryKind::Raw } else { EntryKind::Retired(retired) })
     }
 
     /// Drops the entries after `after`.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use quorate_consensus::core::{Durable, Env, Time};
 use quorate_consensus::raft::message::{AppendEntries, AppendEntriesResponse, VoteResponse};
 use quorate_consensus::raft::{
-    Config, Entry, Event, Kind, LogRecord, NewEntry, NodeId, Raft, RaftMessage, RaftStep,
+    Config, Entry, EntryKind, Event, LogRecord, NewEntry, NodeId, Raft, RaftMessage, RaftStep,
 };
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Digest;
@@ -21,8 +21,8 @@ use quorate_replica::cft::api::{
 use rand::SeedableRng;
 use rand_chacha::ChaCha20Rng;
 
-use super::checker::{Checker, Found};
-use super::history::{History, MARKS, Next, Wish};
+use super::checker::{Checker, RecoveredLog};
+use super::history::{ClientAction, History, MARKS, Request};
 use super::watched::DurableWrite;
 use crate::properties::Violation;
 
@@ -49,7 +49,7 @@ fn table(key: &str, value: &str) -> WriteSet {
 
 fn append(view: u64, seqno: u64, writes: WriteSet) -> DurableWrite {
     let bytes = bytes(view, seqno, writes);
-    DurableWrite::Record(LogRecord::Append(Entry { view, seqno, kind: Kind::Raw, bytes }))
+    DurableWrite::Record(LogRecord::Append(Entry { view, seqno, kind: EntryKind::Raw, bytes }))
 }
 
 fn property(result: Result<(), Violation>) -> &'static str {
@@ -104,7 +104,7 @@ impl SingleNode {
         assert_eq!(self.checker.stands(0, &self.raft, 5), Ok(()));
     }
 
-    fn next(&self, writes: WriteSet, kind: Kind) -> Event {
+    fn next(&self, writes: WriteSet, kind: EntryKind) -> Event {
         let seqno = self.raft.last_idx() + 1;
         let bytes = bytes(self.raft.view(), seqno, writes);
         Event::Append(NewEntry { kind, bytes, weight: 1, user: false })
@@ -117,13 +117,13 @@ impl SingleNode {
     }
 
     fn sign(&mut self) {
-        let event = self.next(Self::signature(), Kind::Signature);
+        let event = self.next(Self::signature(), EntryKind::Signature);
         self.step(event);
     }
 
     /// Commits a transaction.
     fn commit(&mut self, writes: WriteSet) -> TxId {
-        let event = self.next(writes, Kind::Raw);
+        let event = self.next(writes, EntryKind::Raw);
         self.step(event);
         let tx = TxId::new(self.raft.view(), self.raft.last_idx());
         self.sign();
@@ -153,14 +153,14 @@ fn an_honest_node_is_believed() {
     assert_eq!(value(2), None);
     assert_eq!(value(3), Some(Value::from(&b"1"[..])));
     let entries: Vec<_> = one.checker.committed().iter().map(|made| made.bytes.clone()).collect();
-    let found = Found { view: 2, voted_for: None, commit: 4, base: 0, entries };
+    let found = RecoveredLog { view: 2, voted_for: None, commit: 4, base: 0, entries };
     assert_eq!(one.checker.reopened(0, &found), Ok(()));
 }
 
 #[test]
 fn what_was_not_written_is_not_believed() {
     let mut one = SingleNode::new();
-    let event = one.next(table("a", "1"), Kind::Raw);
+    let event = one.next(table("a", "1"), EntryKind::Raw);
     one.unseen(event);
     assert_eq!(property(one.checker.stands(0, &one.raft, 5)), "durable_before_said");
     let answer = RaftMessage::AppendEntriesResponse(AppendEntriesResponse {
@@ -203,7 +203,7 @@ fn another_log_is_seen() {
     assert_eq!(property(checker.durable(1, vec![append(2, 1, table("a", "2"))])), "log_matching");
     let mut checker = SingleNode::new().checker;
     let own = checker.committed().to_vec();
-    let kinds = [Kind::Configuration(BTreeSet::from([id(1)])), Kind::Signature];
+    let kinds = [EntryKind::Configuration(BTreeSet::from([id(1)])), EntryKind::Signature];
     for (made, kind) in own.iter().zip(kinds) {
         let (view, seqno, bytes) = (made.view, made.seqno, made.bytes.clone());
         let fact = DurableWrite::Record(LogRecord::Append(Entry { view, seqno, kind, bytes }));
@@ -219,7 +219,7 @@ fn another_log_is_seen() {
     let event = DurableWrite::Record(LogRecord::Append(Entry {
         view: 2,
         seqno: 3,
-        kind: Kind::Configuration(BTreeSet::from([id(2)])),
+        kind: EntryKind::Configuration(BTreeSet::from([id(2)])),
         bytes: bytes(2, 3, table("a", "1")),
     }));
     assert_eq!(property(checker.durable(0, vec![event])), "configurations");
@@ -230,7 +230,7 @@ fn a_disk_that_has_less_than_it_was_given_is_seen() {
     let mut one = SingleNode::new();
     one.commit(table("a", "1"));
     let entries: Vec<_> = one.checker.committed().iter().map(|made| made.bytes.clone()).collect();
-    let found = |view, entries: &[Arc<[u8]>]| Found {
+    let found = |view, entries: &[Arc<[u8]>]| RecoveredLog {
         view,
         voted_for: None,
         commit: 0,
@@ -246,14 +246,17 @@ fn a_disk_that_has_less_than_it_was_given_is_seen() {
     assert_eq!(property(one.checker.reopened(0, &found(2, &entries[..3]))), "durability");
 }
 
-fn put(key: &str, value: &str) -> Wish {
+fn put(key: &str, value: &str) -> Request {
     let (map, key) = (MAP.into(), key.as_bytes().to_vec());
     let ops = vec![Op::Put { map, key, value: Value::from(value.as_bytes()) }];
-    Wish::Write { ops, again: true, wait: Wait::Response }
+    Request::Write { ops, again: true, wait: Wait::Response }
 }
 
-fn get(key: &str, consistency: Consistency) -> Wish {
-    Wish::Read { ops: vec![Op::Get { map: MAP.into(), key: key.as_bytes().to_vec() }], consistency }
+fn get(key: &str, consistency: Consistency) -> Request {
+    Request::Read {
+        ops: vec![Op::Get { map: MAP.into(), key: key.as_bytes().to_vec() }],
+        consistency,
+    }
 }
 
 fn written(tx: TxId, status: TxStatus) -> Result<Reply, Error> {
@@ -265,7 +268,7 @@ fn found(tx: TxId, value: Option<&str>) -> Result<Reply, Error> {
     Ok(Reply::Read { tx, results: vec![OpResult::Value(value)] })
 }
 
-fn seen(result: Result<Next, Violation>) -> &'static str {
+fn seen(result: Result<ClientAction, Violation>) -> &'static str {
     property(result.map(|_| ()))
 }
 
@@ -277,12 +280,12 @@ fn answers_that_are_true_are_believed() {
     let tx = one.carry_out(&command);
     let answer =
         history.answer((write, attempt), &written(tx, TxStatus::Committed), 20, &one.checker);
-    assert_eq!(answer, Ok(Next::Over(Some(tx))));
+    assert_eq!(answer, Ok(ClientAction::Over(Some(tx))));
     let read = history.begin(get("a", Consistency::Linearizable), Some(tx), 30);
     let (_, attempt) = history.attempt(read);
     let head = TxId::new(2, 4);
     let answer = history.answer((read, attempt), &found(head, Some("1")), 40, &one.checker);
-    assert_eq!(answer, Ok(Next::Over(Some(head))));
+    assert_eq!(answer, Ok(ClientAction::Over(Some(head))));
     assert_eq!(history.examine(&one.checker), Ok(()));
     assert_eq!(history.answered(), (1, 1));
 }
@@ -336,7 +339,7 @@ fn a_refused_write_that_is_done_is_seen() {
     let (command, attempt) = history.attempt(write);
     let refusal = Err(Error::new(Code::PrimaryNotFound, "an election"));
     let answer = history.answer((write, attempt), &refusal, 20, &one.checker);
-    assert_eq!(answer, Ok(Next::Again));
+    assert_eq!(answer, Ok(ClientAction::Again));
     assert_eq!(history.examine(&one.checker), Ok(()));
     one.carry_out(&command);
     assert_eq!(property(history.examine(&one.checker)), "truthful_answers");
@@ -385,7 +388,7 @@ fn a_write_has_a_mark_of_its_own() {
 fn lost() -> (SingleNode, TxId, TxId) {
     let mut one = SingleNode::new();
     let first = one.checker.committed().to_vec();
-    let kinds = [Kind::Configuration(BTreeSet::from([id(1)])), Kind::Signature];
+    let kinds = [EntryKind::Configuration(BTreeSet::from([id(1)])), EntryKind::Signature];
     for (made, kind) in first.iter().zip(kinds) {
         let (view, seqno, bytes) = (made.view, made.seqno, made.bytes.clone());
         let fact = DurableWrite::Record(LogRecord::Append(Entry { view, seqno, kind, bytes }));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_consensus::raft::{LogRecord, Seqno, durable};
 use quorate_replica::cft::history::{Examined, History};
-use quorate_storage::cft::{MemberLog, Options, SignedLog, Watch};
+use quorate_storage::cft::{LogObserver, MemberLog, Options, SignedLog};
 use quorate_storage::disk::Disk;
 use quorate_storage::error::{OpenError, StoreError};
 
@@ -42,7 +42,7 @@ impl DurableWrites {
     }
 }
 
-impl Watch for DurableWrites {
+impl LogObserver for DurableWrites {
     fn end(&mut self, records: &[LogRecord]) {
         self.writes += u64::from(!records.is_empty());
         self.new.get_mut().extend(records.iter().cloned().map(DurableWrite::Record));

@@ -40,7 +40,7 @@ fn wrong<T>(what: impl Into<String>) -> Result<T, Stop> {
 }
 
 /// The node under verification.
-pub struct Witness<'a> {
+pub struct NodeUnderTest<'a> {
     /// Its name in reports.
     pub who: &'a str,
     /// Its status.
@@ -60,7 +60,7 @@ pub struct Witness<'a> {
     pub damaged: bool,
 }
 
-impl<'a> Witness<'a> {
+impl<'a> NodeUnderTest<'a> {
     /// The node with this driver.
     pub fn new<C: Core, J: Journal<Error: Display>>(
         who: &'a str,
@@ -104,13 +104,13 @@ fn carried<T: Canonical>(value: &T, what: &str) -> Result<T, Stop> {
 /// The verifier of one group. Verification is deterministic, so it skips bytes that it has already
 /// verified.
 #[derive(Debug)]
-pub struct Verifier {
+pub struct ChainVerifier {
     genesis: GenesisBlock,
     chains: BTreeMap<Digest, Arc<[View]>>,
     blocks: BTreeSet<Digest>,
 }
 
-impl Verifier {
+impl ChainVerifier {
     /// A verifier that trusts only this genesis block.
     #[must_use]
     pub const fn new(genesis: GenesisBlock) -> Self {
@@ -121,7 +121,7 @@ impl Verifier {
     ///
     /// # Errors
     /// If they are invalid or differ from the views that the node uses.
-    pub fn views<G>(&mut self, witness: Witness<'_>) -> Result<(), Violation>
+    pub fn views<G>(&mut self, witness: NodeUnderTest<'_>) -> Result<(), Violation>
     where
         G: KeyGeneration,
     {
@@ -133,7 +133,7 @@ impl Verifier {
     ///
     /// # Errors
     /// If one of them is invalid.
-    pub fn whole<G>(&mut self, witness: Witness<'_>) -> Result<(), Violation>
+    pub fn whole<G>(&mut self, witness: NodeUnderTest<'_>) -> Result<(), Violation>
     where
         G: KeyGeneration,
     {
@@ -144,7 +144,7 @@ impl Verifier {
         witness.judge(found)
     }
 
-    fn chain<G>(&mut self, witness: &Witness<'_>) -> Result<Arc<[View]>, Stop>
+    fn chain<G>(&mut self, witness: &NodeUnderTest<'_>) -> Result<Arc<[View]>, Stop>
     where
         G: KeyGeneration,
     {
@@ -172,7 +172,7 @@ impl Verifier {
         Ok(views)
     }
 
-    fn proofs(&self, witness: &Witness<'_>, views: &[View]) -> Result<(), Stop> {
+    fn proofs(&self, witness: &NodeUnderTest<'_>, views: &[View]) -> Result<(), Stop> {
         let proofs = witness.shown("proofs", witness.proofs.clone())?;
         let mut nonces = Vec::with_capacity(proofs.len());
         for bundle in &proofs {
@@ -189,7 +189,7 @@ impl Verifier {
         }
     }
 
-    fn blocks(&mut self, witness: &Witness<'_>, views: &[View]) -> Result<(), Stop> {
+    fn blocks(&mut self, witness: &NodeUnderTest<'_>, views: &[View]) -> Result<(), Stop> {
         let status = &witness.status;
         let mut previous = self.genesis.hash();
         for id in (status.first.0..=status.head.0).map(BlockId) {

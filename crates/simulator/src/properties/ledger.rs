@@ -14,7 +14,7 @@ use super::{Violation, limits};
 
 /// The union of the blocks and views that correct nodes have reported.
 #[derive(Debug)]
-pub struct Ledger {
+pub struct LedgerChecker {
     group: GroupId,
     blocks: BTreeMap<BlockId, Digest>,
     trxs: BTreeMap<TrxId, BlockId>,
@@ -24,7 +24,7 @@ pub struct Ledger {
     digest: Digest,
 }
 
-impl Ledger {
+impl LedgerChecker {
     /// The empty ledger of a group whose genesis block has this hash.
     #[must_use]
     pub fn new(group: GroupId, genesis: Digest) -> Self {

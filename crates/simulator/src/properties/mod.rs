@@ -24,7 +24,7 @@ mod testing;
 
 use std::fmt;
 
-pub use ledger::Ledger;
+pub use ledger::LedgerChecker;
 
 /// A property that the simulator checks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,20 +45,20 @@ pub const PROPERTIES: &[Property] = &[
         name: "agreement",
         source: "HoneyBadgerBFT, section 3: Agreement",
         text: "no two correct nodes have different blocks of one id",
-        checker: "Ledger::committed",
+        checker: "LedgerChecker::committed",
     },
     Property {
         name: "total_order",
         source: "HoneyBadgerBFT, section 3: Total Order",
         text: "a node's blocks are final one by one, in order, each linked to the one before: \
                every node has a prefix of the one ledger",
-        checker: "Ledger::committed",
+        checker: "LedgerChecker::committed",
     },
     Property {
         name: "validity",
         source: "reference quorum.md, 9 defect 5",
         text: "every trx in a block is well-formed and signed by its sender",
-        checker: "Ledger::committed",
+        checker: "LedgerChecker::committed",
     },
     Property {
         name: "integrity",
@@ -71,26 +71,26 @@ pub const PROPERTIES: &[Property] = &[
         source: "quorum: each trx once",
         text: "no trx is in two places of the ledger, no submission makes two trxs, no trx is \
                acknowledged twice",
-        checker: "Ledger::committed, Origins::ordered, History::acknowledge",
+        checker: "LedgerChecker::committed, Origins::ordered, History::acknowledge",
     },
     Property {
         name: "certificate",
         source: "design, Blocks: 2f+1 signatures",
         text: "every final block has a certificate of its view's committee",
-        checker: "Ledger::committed",
+        checker: "LedgerChecker::committed",
     },
     Property {
         name: "one_view",
         source: "design, view chain",
         text: "no two correct nodes have different views of one number",
-        checker: "Ledger::view",
+        checker: "LedgerChecker::view",
     },
     Property {
         name: "view_chain",
         source: "design, Blocks, certificates, receipts, views: the view chain",
         text: "views, proofs, blocks and receipts that a node shows verify offline, from the \
                genesis block to the head",
-        checker: "Verifier::views, Verifier::whole",
+        checker: "ChainVerifier::views, ChainVerifier::whole",
     },
     Property {
         name: "state_digest",
@@ -109,7 +109,7 @@ pub const PROPERTIES: &[Property] = &[
         name: "no_acknowledged_loss",
         source: "reference quorum.md, 9 defect 7",
         text: "every acknowledged trx is ordered after the faults end, even if all crashed",
-        checker: "Ledger::missing",
+        checker: "LedgerChecker::missing",
     },
     Property {
         name: "prefix_reads",

@@ -8,7 +8,7 @@ use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::state::State;
 use quorate_ledger::view::View;
-use quorate_replica::executor::{self, Ground};
+use quorate_replica::executor::{self, RuleContext};
 
 use super::Violation;
 
@@ -51,7 +51,7 @@ impl States {
     /// If its writes do not match its header.
     pub fn ordered(&mut self, view: &View, block: &Block) -> Result<(), Violation> {
         let id = block.header.id;
-        let ground = Ground { descriptor: &self.descriptor, state: &self.state };
+        let ground = RuleContext { descriptor: &self.descriptor, state: &self.state };
         let writes = executor::redo(&ground, view, block)
             .map_err(|error| Violation::new("state_digest", format!("block {id}: {error}")))?;
         self.state.apply(&writes);

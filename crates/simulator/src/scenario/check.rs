@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_consensus::raft::{Entry, Kind, NodeId, Seqno, View};
+use quorate_consensus::raft::{Entry, EntryKind, NodeId, Seqno, View};
 
 use super::group::{Group, Node};
 
@@ -141,7 +141,7 @@ fn said(group: &Group) -> Result<(), String> {
 fn committed_at_a_signature(id: NodeId, node: &Node) -> Result<(), String> {
     let commit_idx = node.raft.commit_idx();
     let last = prefix(node, commit_idx).and_then(<[Entry]>::last);
-    if last.is_some_and(|entry| entry.kind != Kind::Signature) {
+    if last.is_some_and(|entry| entry.kind != EntryKind::Signature) {
         return Err(format!("commits at signatures: node {id} has committed {commit_idx}"));
     }
     Ok(())

@@ -1,6 +1,6 @@
 //! The state of a group as JSON, for comparison with other programs.
 
-use quorate_consensus::raft::{Entry, Kind, NodeId};
+use quorate_consensus::raft::{Entry, EntryKind, NodeId};
 use serde_json::{Map, Value, json};
 
 use super::group::{Group, Node};
@@ -13,10 +13,10 @@ fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> Value {
 
 fn entry(entry: &Entry) -> Value {
     let (kind, data) = match &entry.kind {
-        Kind::Raw => ("raw", json!(String::from_utf8_lossy(&entry.bytes))),
-        Kind::Signature => ("signature", Value::Null),
-        Kind::Configuration(nodes) => ("config", names(nodes)),
-        Kind::Retired(nodes) => ("retired", names(nodes)),
+        EntryKind::Raw => ("raw", json!(String::from_utf8_lossy(&entry.bytes))),
+        EntryKind::Signature => ("signature", Value::Null),
+        EntryKind::Configuration(nodes) => ("config", names(nodes)),
+        EntryKind::Retired(nodes) => ("retired", names(nodes)),
     };
     json!({ "view": entry.view, "kind": kind, "data": data })
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Durable, Env, Time, Verified};
 use quorate_consensus::raft::{
-    Config, Entry, Event, Kind, NewEntry, NodeId, Output, Raft, RaftMessage, RaftStep, Refusal,
-    RestartError, Role, Seqno, View,
+    Config, Entry, EntryKind, Event, NewEntry, NodeId, Output, Raft, RaftMessage, RaftStep,
+    Refusal, RestartError, Role, Seqno, View,
 };
 use quorate_testbed::raft::RaftDisk;
 use rand::seq::SliceRandom as _;
@@ -48,7 +48,7 @@ impl Node {
 
 /// The votes and leaders seen so far, which must be unique in each view.
 #[derive(Clone, Debug, Default)]
-pub struct Said {
+pub struct ElectionRecord {
     /// Whom a node voted for in a view.
     pub votes: BTreeMap<(NodeId, View), BTreeSet<NodeId>>,
     /// Who led a view.
@@ -63,7 +63,7 @@ pub struct Group {
     /// Whether nodes created from now on use pre-vote.
     pub pre_vote: bool,
     /// The votes and leaders seen so far.
-    pub said: Said,
+    pub said: ElectionRecord,
     links: BTreeSet<(NodeId, NodeId)>,
     jitter_ms: u64,
     rng: ChaCha8Rng,
@@ -76,7 +76,7 @@ impl Group {
         Self {
             nodes: BTreeMap::new(),
             pre_vote: true,
-            said: Said::default(),
+            said: ElectionRecord::default(),
             links: BTreeSet::new(),
             jitter_ms: if seed == 0 { 0 } else { ELECTION_TIMEOUT_MS / 2 },
             rng: ChaCha8Rng::seed_from_u64(seed),
@@ -192,7 +192,7 @@ impl Group {
     ///
     /// # Errors
     /// As [`Group::step`].
-    pub fn append(&mut self, id: NodeId, kind: Kind, bytes: &[u8]) -> Result<(), String> {
+    pub fn append(&mut self, id: NodeId, kind: EntryKind, bytes: &[u8]) -> Result<(), String> {
         let weight = weight(bytes.len());
         let entry = NewEntry { kind, bytes: bytes.into(), weight, user: false };
         self.step(id, Event::Append(entry))

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_consensus::raft::{Configuration, Entry, Kind, NodeId, Phase, Role};
+use quorate_consensus::raft::{Configuration, Entry, EntryKind, NodeId, Phase, Role};
 
 use super::group::{Group, Node};
 
@@ -100,7 +100,7 @@ fn leader_completeness(group: &Group, id: NodeId, leader: &Node) -> Result<(), S
 fn configurations(log: &[Entry]) -> Vec<Configuration> {
     let mut found: Vec<Configuration> = Vec::new();
     for entry in log {
-        if let Kind::Configuration(nodes) = &entry.kind
+        if let EntryKind::Configuration(nodes) = &entry.kind
             && found.last().is_none_or(|last| last.nodes != *nodes)
         {
             found.push(Configuration { idx: entry.seqno, nodes: nodes.clone() });
@@ -138,9 +138,9 @@ fn phase_follows(id: NodeId, node: &Node) -> Result<(), String> {
     };
     let commit_idx = node.raft.commit_idx();
     let later = node.log().iter().skip_while(|entry| entry.seqno <= left_at);
-    let signed = later.clone().find(|entry| entry.kind == Kind::Signature).map(|e| e.seqno);
+    let signed = later.clone().find(|entry| entry.kind == EntryKind::Signature).map(|e| e.seqno);
     let named = |entry: &Entry| match &entry.kind {
-        Kind::Retired(nodes) => nodes.contains(&id),
+        EntryKind::Retired(nodes) => nodes.contains(&id),
         _ => false,
     };
     let gone = node.log().iter().any(|entry| entry.seqno <= commit_idx && named(entry));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_consensus::raft::{Event, Kind, NodeId, Seqno};
+use quorate_consensus::raft::{EntryKind, Event, NodeId, Seqno};
 
 use super::check::{Checker, in_sync};
 use super::group::Group;
@@ -68,10 +68,12 @@ impl Runner {
             Command::SwapNodes { leader, join, leave } => self.reconfigure(*leader, join, leave)?,
             Command::CleanupNodes(leader, nodes) => {
                 self.known(nodes)?;
-                self.append(*leader, Kind::Retired(nodes.clone()), &joined(nodes))?;
+                self.append(*leader, EntryKind::Retired(nodes.clone()), &joined(nodes))?;
             }
-            Command::Replicate(leader, data) => self.append(*leader, Kind::Raw, data)?,
-            Command::EmitSignature(leader) => self.append(*leader, Kind::Signature, "signature")?,
+            Command::Replicate(leader, data) => self.append(*leader, EntryKind::Raw, data)?,
+            Command::EmitSignature(leader) => {
+                self.append(*leader, EntryKind::Signature, "signature")?
+            }
             Command::NominateSuccessor(id) => self.group.step(*id, Event::Nominate)?,
             Command::Connect(a, b) => self.link(*a, *b, true)?,
             Command::Disconnect(a, b) => self.link(*a, *b, false)?,
@@ -165,7 +167,7 @@ impl Runner {
         }
     }
 
-    fn append(&mut self, leader: Leader, kind: Kind, text: &str) -> Result<(), String> {
+    fn append(&mut self, leader: Leader, kind: EntryKind, text: &str) -> Result<(), String> {
         let Some(id) = self.leader(leader)? else { return Ok(()) };
         self.group.append(id, kind, text.as_bytes())
     }
@@ -192,7 +194,7 @@ impl Runner {
         let all = self.group.ids().into_iter();
         let members: BTreeSet<_> = all.filter(|id| !leave.contains(id)).collect();
         let text = joined(members.iter());
-        self.append(leader, Kind::Configuration(members), &text)
+        self.append(leader, EntryKind::Configuration(members), &text)
     }
 
     fn link(&mut self, a: NodeId, b: NodeId, connected: bool) -> Result<(), String> {
@@ -262,7 +264,7 @@ impl Runner {
         let leader = self.leader(Leader::Latest)?.ok_or("expected a leader, found none")?;
         let active = |id: &NodeId| self.group.nodes[id].is_active();
         let nodes: Vec<_> = self.group.ids().into_iter().filter(active).collect();
-        self.group.append(leader, Kind::Signature, b"signature")?;
+        self.group.append(leader, EntryKind::Signature, b"signature")?;
         nodes.iter().for_each(|id| self.group.link_all(*id, true));
         let mut synced = Ok(());
         for _ in 0..SYNC_ROUNDS {

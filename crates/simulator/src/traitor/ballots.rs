@@ -11,10 +11,10 @@ use quorate_replica::wire::{self, CommitteeMessage, Inbound, Packet};
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 
-use super::packets::{Addressed, Vantage};
-use super::purse::{Purse, ViewCredentials};
+use super::packets::{Addressed, AttackContext};
+use super::purse::{TraitorKeys, ViewCredentials};
 
-fn vote(purse: &Purse, seat: &ViewCredentials, id: BlockId, hash: Digest) -> BlockVote {
+fn vote(purse: &TraitorKeys, seat: &ViewCredentials, id: BlockId, hash: Digest) -> BlockVote {
     BlockVote {
         view: seat.view.number,
         id,
@@ -32,7 +32,7 @@ fn any_hash(rng: &mut ChaCha8Rng) -> Digest {
 
 /// Adds a false vote to each block vote in a frame, or replaces the vote by it.
 pub(super) fn rewrite<M: Message>(
-    from: &Vantage<'_>,
+    from: &AttackContext<'_>,
     rng: &mut ChaCha8Rng,
     packet: &Packet,
 ) -> Option<Vec<Packet>> {
@@ -57,7 +57,7 @@ pub(super) fn rewrite<M: Message>(
 }
 
 /// Sends votes for future block ids, inside and outside the vote window.
-pub(super) fn scheme<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
+pub(super) fn scheme<M: Message>(from: &AttackContext<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
     let Some(seat) = from.purse.seat() else { return Vec::new() };
     let head = from.status.head.0;
     let mut ids: Vec<u64> = (head + 1..=head + VOTE_WINDOW + 1).collect();

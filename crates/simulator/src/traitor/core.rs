@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use quorate_consensus::core::{Appetite, Core, Env, Event, Leadership, Setup, Step};
+use quorate_consensus::core::{Core, Env, Event, Leadership, ProposalDemand, Setup, Step};
 use quorate_consensus::footprint::Footprint;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::MemberPublicKey;
@@ -12,10 +12,10 @@ use quorate_crypto::view::ViewKey;
 use quorate_ledger::ids::{Epoch, GroupId};
 use quorate_ledger::view::View;
 
-use super::{Treason, role_of};
+use super::{Attack, role_of};
 
 /// A protocol core that the simulator can observe.
-pub trait Actor: Core {
+pub trait ObservedCore: Core {
     /// Checks a message of a correct member when another member receives it.
     fn overheard(group: GroupId, view: &View, from: NodeIndex, message: &Self::Message);
 }
@@ -35,7 +35,7 @@ pub trait Adversary<C: Core> {
     fn speaks(
         &mut self,
         env: &mut Env,
-        treason: Option<Treason>,
+        treason: Option<Attack>,
         epoch: Epoch,
         step: Step<C::Message>,
     ) -> Step<C::Message>;
@@ -54,7 +54,7 @@ impl<C: Core, A: Adversary<C>> Traitor<C, A> {
     }
 }
 
-impl<C: Core, A: Adversary<C>> Actor for Traitor<C, A> {
+impl<C: Core, A: Adversary<C>> ObservedCore for Traitor<C, A> {
     fn overheard(group: GroupId, view: &View, from: NodeIndex, message: &C::Message) {
         A::overheard(group, view, from, message);
     }
@@ -84,7 +84,7 @@ impl<C: Core, A: Adversary<C>> Core for Traitor<C, A> {
         self.betray(env, step)
     }
 
-    fn appetite(&self) -> Appetite {
+    fn appetite(&self) -> ProposalDemand {
         self.core.appetite()
     }
 

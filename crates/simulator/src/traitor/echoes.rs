@@ -8,12 +8,12 @@ use quorate_replica::wire::{self, CommitteeMessage, Inbound, MAGIC, Packet};
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 
-use super::packets::{Addressed, Vantage};
+use super::packets::{Addressed, AttackContext};
 
 /// Number of packets replayed at each tick.
 const AGAIN: usize = 4;
 
-pub(super) fn scheme<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
+pub(super) fn scheme<M: Message>(from: &AttackContext<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
     let mut sent = Vec::new();
     for _ in 0..AGAIN {
         let Some(packet) = from.memory.any(rng).cloned() else { break };
@@ -29,7 +29,7 @@ pub(super) fn scheme<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Ve
 }
 
 /// Another group of its machine, or else a random group id.
-fn elsewhere(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> GroupId {
+fn elsewhere(from: &AttackContext<'_>, rng: &mut ChaCha8Rng) -> GroupId {
     let others: Vec<&GroupId> = from.groups.iter().filter(|id| **id != from.purse.group).collect();
     if others.is_empty() {
         let mut bytes = [0; 16];
@@ -53,7 +53,7 @@ fn in_group(packet: &[u8], group: GroupId) -> Packet {
 /// Signs the payloads of a frame, including other members' votes, as the traitor's own in each of
 /// its views.
 fn in_own_frames<M: Message>(
-    from: &Vantage<'_>,
+    from: &AttackContext<'_>,
     rng: &mut ChaCha8Rng,
     packet: &Packet,
 ) -> Vec<Packet> {

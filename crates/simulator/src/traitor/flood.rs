@@ -20,7 +20,7 @@ use quorate_replica::wire::{self, CommitteeMessage, Packet, Status};
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 
-use super::packets::{Addressed, Vantage};
+use super::packets::{Addressed, AttackContext};
 use super::purse::ViewCredentials;
 use super::{in_slot, noise};
 
@@ -116,7 +116,7 @@ fn any_message(rng: &mut impl Rng, epoch: Epoch, proposer: NodeIndex) -> HoneyBa
     }
 }
 
-pub(super) fn scheme(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
+pub(super) fn scheme(from: &AttackContext<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
     let group = &from.purse.group;
     let mut packets: Vec<Packet> = (0..QUESTIONS)
         .map(|_| {
@@ -141,7 +141,7 @@ pub(super) fn scheme(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed>
 }
 
 /// The payloads of a frame with many requests for a full retransmission.
-fn statuses(from: &Vantage<'_>) -> Vec<(u8, Vec<u8>)> {
+fn statuses(from: &AttackContext<'_>) -> Vec<(u8, Vec<u8>)> {
     let (epoch, head, hash) = (from.status.epoch, from.status.head, from.status.head_hash);
     let status = Status {
         resend_from: Some(Epoch(0)),
@@ -164,7 +164,7 @@ fn junk(rng: &mut ChaCha8Rng) -> Vec<(u8, Vec<u8>)> {
 }
 
 /// Trxs with valid signatures and random payloads.
-fn junk_trxs(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Packet {
+fn junk_trxs(from: &AttackContext<'_>, rng: &mut ChaCha8Rng) -> Packet {
     let kinds = [TrxType::Post, TrxType::Announce, TrxType::User, TrxType::ChainConfig];
     let trxs: Vec<Arc<[u8]>> = (0..TRXS)
         .map(|_| {
@@ -182,7 +182,7 @@ fn junk_trxs(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Packet {
 }
 
 /// A message for a consensus change that was never requested.
-fn change(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &ViewCredentials) -> Packet {
+fn change(from: &AttackContext<'_>, rng: &mut ChaCha8Rng, seat: &ViewCredentials) -> Packet {
     let request = Digest(noise(rng, 32).try_into().expect("32 bytes"));
     let message = match rng.random_range(0..3) {
         0 => ChangeMessage::Ask { request },

@@ -20,12 +20,12 @@ use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 
 use super::noise;
-use super::packets::{Addressed, Vantage};
-use super::purse::{Purse, ViewCredentials};
+use super::packets::{Addressed, AttackContext};
+use super::purse::{TraitorKeys, ViewCredentials};
 
 /// Falsifies an outgoing packet that describes the ledger.
 pub(super) fn rewrite<M: Message>(
-    from: &Vantage<'_>,
+    from: &AttackContext<'_>,
     rng: &mut ChaCha8Rng,
     packet: &Packet,
 ) -> Option<Vec<Packet>> {
@@ -62,7 +62,7 @@ pub(super) fn rewrite<M: Message>(
 }
 
 /// Sends unsolicited false heads, statuses and blocks.
-pub(super) fn scheme<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
+pub(super) fn scheme<M: Message>(from: &AttackContext<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
     let mut sent = vec![(Address::Everybody, false_head(from, rng))];
     if let Some(seat) = from.purse.seat()
         && rng.random_bool(0.3)
@@ -103,7 +103,7 @@ fn any_digest(rng: &mut ChaCha8Rng) -> Digest {
     digest
 }
 
-fn false_head(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Packet {
+fn false_head(from: &AttackContext<'_>, rng: &mut ChaCha8Rng) -> Packet {
     let id = BlockId(somewhere(rng, from.status.head.0));
     let epoch = Epoch(somewhere(rng, from.status.epoch.0));
     wire::encode_head(&from.purse.group, id, &any_digest(rng), epoch)
@@ -127,7 +127,7 @@ fn false_status(own: &GroupStatus, asked: Option<u64>, rng: &mut ChaCha8Rng) -> 
 /// Falsifies genesis documents: changes the block, signs parts as the traitor, or damages the
 /// proof.
 fn false_documents(
-    from: &Vantage<'_>,
+    from: &AttackContext<'_>,
     rng: &mut ChaCha8Rng,
     mut documents: GenesisDocuments,
 ) -> GenesisDocuments {
@@ -157,7 +157,7 @@ fn false_documents(
 
 /// Corrupts one of the blocks or certificates, or their order.
 fn tamper(
-    purse: &Purse,
+    purse: &TraitorKeys,
     rng: &mut ChaCha8Rng,
     mut blocks: Vec<CertifiedBytes>,
 ) -> Vec<CertifiedBytes> {
@@ -223,7 +223,7 @@ fn false_certificate(rng: &mut ChaCha8Rng, mut certificate: Certificate) -> Cert
 /// Changes a block's trxs or write set. Half of the time it also adjusts the header and forges a
 /// certificate.
 fn false_block(
-    purse: &Purse,
+    purse: &TraitorKeys,
     rng: &mut ChaCha8Rng,
     mut block: Block,
     certificate: &Arc<[u8]>,
@@ -256,7 +256,7 @@ fn false_block(
 }
 
 /// A certificate that names a quorum of signers but has only the traitor's signature.
-fn own_certificate(purse: &Purse, seat: &ViewCredentials, block: &Block) -> Certificate {
+fn own_certificate(purse: &TraitorKeys, seat: &ViewCredentials, block: &Block) -> Certificate {
     let vote = BlockVote::sign(&block.header, seat.me, &seat.key, &purse.member);
     let n = seat.view.producers.len();
     let signers = (0..n - (n - 1) / 3).map(|i| quorate_crypto::threshold::NodeIndex(i as u16));

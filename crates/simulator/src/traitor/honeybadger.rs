@@ -14,7 +14,7 @@ use quorate_ledger::view::View;
 
 use super::core::{Adversary, Traitor};
 use super::flood::Flood;
-use super::{Treason, proposals, shares, silence, votes};
+use super::{Attack, proposals, shares, silence, votes};
 use crate::conduct::{self, ShareChecker};
 
 /// HoneyBadgerBFT as a member of the simulated network runs it.
@@ -65,37 +65,37 @@ where
     fn speaks(
         &mut self,
         env: &mut Env,
-        treason: Option<Treason>,
+        treason: Option<Attack>,
         epoch: Epoch,
         step: Step<HoneyBadgerMessage>,
     ) -> Step<HoneyBadgerMessage> {
         let (committee, me, n) = (self.committee, self.me, self.committee.size());
         match treason {
             None => self.watch(epoch, step),
-            Some(Treason::Silent) => step.redirect(|_, _| Vec::new()),
-            Some(Treason::Equivocator) => {
+            Some(Attack::Silent) => step.redirect(|_, _| Vec::new()),
+            Some(Attack::Equivocator) => {
                 step.redirect(|to, message| proposals::equivocate(committee, to, message))
             }
-            Some(Treason::WrongShards) => {
+            Some(Attack::WrongShards) => {
                 step.redirect(|to, message| proposals::spoil(committee, me, env, to, message))
             }
-            Some(Treason::Forger) => step.redirect(|to, message| shares::forge(env, to, message)),
-            Some(Treason::DoubleVoter) => {
+            Some(Attack::Forger) => step.redirect(|to, message| shares::forge(env, to, message)),
+            Some(Attack::DoubleVoter) => {
                 step.redirect(|to, message| votes::double(n, env, to, message))
             }
-            Some(Treason::Withholder) => {
+            Some(Attack::Withholder) => {
                 step.redirect(|to, message| silence::withhold(n, me, env, to, &message))
             }
-            Some(Treason::Flooder) => self.flood.pour(committee, epoch, env, step),
+            Some(Attack::Flooder) => self.flood.pour(committee, epoch, env, step),
             // These behaviours act on packets or machines, not on the core: see the table in
             // `mod.rs`.
             Some(
-                Treason::FalseHistorian
-                | Treason::Twins
-                | Treason::Amnesiac
-                | Treason::WrongBallots
-                | Treason::Echo
-                | Treason::Impersonator,
+                Attack::FalseHistorian
+                | Attack::Twins
+                | Attack::Amnesiac
+                | Attack::WrongBallots
+                | Attack::Echo
+                | Attack::Impersonator,
             ) => step,
         }
     }

@@ -16,10 +16,10 @@ use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 
 use super::noise;
-use super::packets::{Addressed, Vantage};
+use super::packets::{Addressed, AttackContext};
 use super::purse::ViewCredentials;
 
-pub(super) fn scheme<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
+pub(super) fn scheme<M: Message>(from: &AttackContext<'_>, rng: &mut ChaCha8Rng) -> Vec<Addressed> {
     let Some(seat) = from.purse.seat() else { return Vec::new() };
     let n = seat.view.producers.len() as u16;
     // The range includes one index outside the committee.
@@ -35,7 +35,7 @@ pub(super) fn scheme<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Ve
 }
 
 /// The payloads of a random frame that the traitor has recorded.
-fn heard<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<(u8, Vec<u8>)> {
+fn heard<M: Message>(from: &AttackContext<'_>, rng: &mut ChaCha8Rng) -> Vec<(u8, Vec<u8>)> {
     let packet = from.memory.any(rng).and_then(|packet| from.purse.open::<M>(packet));
     let Some(Inbound::Committee(frame)) = packet else { return Vec::new() };
     frame.into_inner().payloads.iter().map(wire::encode_payload).collect()
@@ -43,7 +43,7 @@ fn heard<M: Message>(from: &Vantage<'_>, rng: &mut ChaCha8Rng) -> Vec<(u8, Vec<u
 
 /// A vote in the victim's name, and a status with an epoch far ahead.
 fn lies<M: Message>(
-    from: &Vantage<'_>,
+    from: &AttackContext<'_>,
     seat: &ViewCredentials,
     victim: NodeIndex,
 ) -> Vec<(u8, Vec<u8>)> {
@@ -72,7 +72,11 @@ fn lies<M: Message>(
 }
 
 /// A member frame that names another key as its sender.
-fn another_members(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &ViewCredentials) -> Packet {
+fn another_members(
+    from: &AttackContext<'_>,
+    rng: &mut ChaCha8Rng,
+    seat: &ViewCredentials,
+) -> Packet {
     let producers = &seat.view.producers;
     let mut any = || producers[rng.random_range(0..producers.len())].member;
     let (victim, to) = (any(), any());
@@ -90,7 +94,11 @@ fn another_members(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &ViewCredenti
 }
 
 /// A trx whose sender is not its signer.
-fn another_senders_trx(from: &Vantage<'_>, rng: &mut ChaCha8Rng, seat: &ViewCredentials) -> Packet {
+fn another_senders_trx(
+    from: &AttackContext<'_>,
+    rng: &mut ChaCha8Rng,
+    seat: &ViewCredentials,
+) -> Packet {
     let mut bytes = [0; 16];
     rng.fill_bytes(&mut bytes);
     let id = TrxId(uuid::Builder::from_random_bytes(bytes).into_uuid());

@@ -15,7 +15,7 @@
 //! | `twins` | runs on two machines with the same keys and data | the world |
 //! | `amnesia` | forgets its votes at every restart | the world |
 //!
-//! A traitor signs with its own keys ([`purse::Purse`]) and cannot forge the signatures of others.
+//! A traitor signs with its own keys ([`purse::TraitorKeys`]) and cannot forge the signatures of others.
 //! At most `f` producers are traitors, and a pair of twins counts as one. The owner is always
 //! correct, because it leads consensus changes.
 
@@ -46,13 +46,13 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::Epoch;
 use rand::Rng;
 
-pub use self::core::{Actor, Adversary, Traitor};
+pub use self::core::{Adversary, ObservedCore, Traitor};
 pub use self::honeybadger::PoaTraitor;
 pub use self::modsmart::BlockTraitor;
 
 /// The behaviour of a Byzantine member.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum Treason {
+pub enum Attack {
     /// Sends no protocol messages.
     Silent,
     /// Sends a different proposal to the second half of the committee.
@@ -82,7 +82,7 @@ pub enum Treason {
     Impersonator,
 }
 
-impl Treason {
+impl Attack {
     /// All kinds.
     pub const ALL: [Self; 13] = [
         Self::Silent,
@@ -138,17 +138,17 @@ impl Treason {
 thread_local! {
     /// The traitors of this thread's simulation. A core gets only its view and keys, as in
     /// production, so it looks up its behaviour here by its member key.
-    static ROLES: RefCell<BTreeMap<MemberPublicKey, Treason>> = const { RefCell::new(BTreeMap::new()) };
+    static ROLES: RefCell<BTreeMap<MemberPublicKey, Attack>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 /// Sets the traitors of this thread's simulation, from the next step on.
-pub fn cast(roles: BTreeMap<MemberPublicKey, Treason>) {
+pub fn cast(roles: BTreeMap<MemberPublicKey, Attack>) {
     ROLES.with(|cell| *cell.borrow_mut() = roles);
 }
 
 /// A member's Byzantine behaviour; `None` if it is correct.
 #[must_use]
-pub fn role_of(member: &MemberPublicKey) -> Option<Treason> {
+pub fn role_of(member: &MemberPublicKey) -> Option<Attack> {
     ROLES.with(|cell| cell.borrow().get(member).copied())
 }
 

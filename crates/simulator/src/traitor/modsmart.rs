@@ -30,7 +30,7 @@ use rand::{Rng, RngExt};
 
 use super::core::{Adversary, Traitor};
 use super::honeybadger::PoaAdversary;
-use super::{Treason, each, noise, role_of};
+use super::{Attack, each, noise, role_of};
 use crate::conduct;
 
 /// A member of a group that either protocol may order, as the simulated network runs it.
@@ -107,7 +107,7 @@ where
     fn speaks(
         &mut self,
         env: &mut Env,
-        treason: Option<Treason>,
+        treason: Option<Attack>,
         epoch: Epoch,
         step: Step<OrderingMessage>,
     ) -> Step<OrderingMessage> {
@@ -139,7 +139,7 @@ impl BftAdversary {
     /// equivocating leader.
     fn hears(&mut self, message: &ModSmartMessage) {
         if let Body::Propose { value, .. } = &message.body
-            && role_of(&self.view.producers[self.me.get()].member) == Some(Treason::Equivocator)
+            && role_of(&self.view.producers[self.me.get()].member) == Some(Attack::Equivocator)
         {
             self.tell_two(value);
         }
@@ -157,29 +157,29 @@ impl BftAdversary {
     fn speaks(
         &mut self,
         env: &mut Env,
-        treason: Option<Treason>,
+        treason: Option<Attack>,
         epoch: Epoch,
         step: Step<ModSmartMessage>,
     ) -> Step<ModSmartMessage> {
         let n = self.view.producers.len();
         match treason {
-            Some(Treason::Silent) => step.redirect(|_, _| Vec::new()),
-            Some(Treason::Equivocator) => step.redirect(|to, said| self.equivocate(to, said)),
-            Some(Treason::WrongShards) => step.redirect(|to, said| self.spoil(env, to, said)),
-            Some(Treason::Forger) => step.redirect(|to, said| self.forge(env, to, said)),
-            Some(Treason::DoubleVoter) => step.redirect(|to, said| self.double(env, to, said)),
-            Some(Treason::Withholder) => step.redirect(|to, said| withhold(n, env, to, &said)),
-            Some(Treason::Flooder) => self.pour(env, epoch, step),
+            Some(Attack::Silent) => step.redirect(|_, _| Vec::new()),
+            Some(Attack::Equivocator) => step.redirect(|to, said| self.equivocate(to, said)),
+            Some(Attack::WrongShards) => step.redirect(|to, said| self.spoil(env, to, said)),
+            Some(Attack::Forger) => step.redirect(|to, said| self.forge(env, to, said)),
+            Some(Attack::DoubleVoter) => step.redirect(|to, said| self.double(env, to, said)),
+            Some(Attack::Withholder) => step.redirect(|to, said| withhold(n, env, to, &said)),
+            Some(Attack::Flooder) => self.pour(env, epoch, step),
             // These behaviours act on packets or machines, not on the core: see the table in
             // `mod.rs`.
             None
             | Some(
-                Treason::FalseHistorian
-                | Treason::Twins
-                | Treason::Amnesiac
-                | Treason::WrongBallots
-                | Treason::Echo
-                | Treason::Impersonator,
+                Attack::FalseHistorian
+                | Attack::Twins
+                | Attack::Amnesiac
+                | Attack::WrongBallots
+                | Attack::Echo
+                | Attack::Impersonator,
             ) => step,
         }
     }

@@ -7,8 +7,8 @@ use quorate_replica::wire::Packet;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::purse::Purse;
-use super::{Treason, ballots, echoes, flood, history, masks};
+use super::purse::TraitorKeys;
+use super::{Attack, ballots, echoes, flood, history, masks};
 
 /// Interval between the ticks at which a traitor acts on its own, in ms.
 pub const BEAT_MS: u64 = 100;
@@ -22,9 +22,9 @@ pub type Addressed = (Address, Packet);
 
 /// A random sample of the packets that a traitor has received and sent.
 #[derive(Clone, Default)]
-pub struct Memory(Vec<Packet>);
+pub struct PacketSample(Vec<Packet>);
 
-impl Memory {
+impl PacketSample {
     /// Keeps a packet. If the sample is full, the packet may replace a random one.
     pub fn keep(&mut self, rng: &mut ChaCha8Rng, packet: &Packet) {
         if packet.len() > MEMORABLE {
@@ -50,11 +50,11 @@ impl Memory {
 }
 
 /// The keys and knowledge of a traitor in one group.
-pub struct Vantage<'a> {
+pub struct AttackContext<'a> {
     /// Its keys.
-    pub purse: &'a Purse,
+    pub purse: &'a TraitorKeys,
     /// The packets that it has kept.
-    pub memory: &'a Memory,
+    pub memory: &'a PacketSample,
     /// The status of its own replica.
     pub status: &'a GroupStatus,
     /// All groups of its machine.
@@ -66,14 +66,14 @@ pub struct Vantage<'a> {
 /// The packets that a traitor sends in place of one of its replica; `None` leaves that unchanged.
 #[must_use]
 pub fn rewrite<M: Message>(
-    treason: Treason,
-    from: &Vantage<'_>,
+    treason: Attack,
+    from: &AttackContext<'_>,
     rng: &mut ChaCha8Rng,
     packet: &Packet,
 ) -> Option<Vec<Packet>> {
     match treason {
-        Treason::FalseHistorian => history::rewrite::<M>(from, rng, packet),
-        Treason::WrongBallots => ballots::rewrite::<M>(from, rng, packet),
+        Attack::FalseHistorian => history::rewrite::<M>(from, rng, packet),
+        Attack::WrongBallots => ballots::rewrite::<M>(from, rng, packet),
         _ => None,
     }
 }
@@ -81,16 +81,16 @@ pub fn rewrite<M: Message>(
 /// The packets that a traitor sends on its own at a tick.
 #[must_use]
 pub fn scheme<M: Message>(
-    treason: Treason,
-    from: &Vantage<'_>,
+    treason: Attack,
+    from: &AttackContext<'_>,
     rng: &mut ChaCha8Rng,
 ) -> Vec<Addressed> {
     match treason {
-        Treason::FalseHistorian => history::scheme::<M>(from, rng),
-        Treason::Flooder => flood::scheme(from, rng),
-        Treason::WrongBallots => ballots::scheme::<M>(from, rng),
-        Treason::Echo => echoes::scheme::<M>(from, rng),
-        Treason::Impersonator => masks::scheme::<M>(from, rng),
+        Attack::FalseHistorian => history::scheme::<M>(from, rng),
+        Attack::Flooder => flood::scheme(from, rng),
+        Attack::WrongBallots => ballots::scheme::<M>(from, rng),
+        Attack::Echo => echoes::scheme::<M>(from, rng),
+        Attack::Impersonator => masks::scheme::<M>(from, rng),
         _ => Vec::new(),
     }
 }

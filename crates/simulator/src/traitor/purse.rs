@@ -25,7 +25,7 @@ pub struct ViewCredentials {
 
 /// A traitor's keys in one group.
 #[derive(Clone)]
-pub struct Purse {
+pub struct TraitorKeys {
     /// The group.
     pub group: GroupId,
     /// Its member key.
@@ -34,7 +34,7 @@ pub struct Purse {
     pub seats: Vec<ViewCredentials>,
 }
 
-impl Purse {
+impl TraitorKeys {
     /// A key set without view keys.
     #[must_use]
     pub const fn new(group: GroupId, member: MemberKey) -> Self {

@@ -19,7 +19,7 @@ use quorate_ledger::proto::Trx;
 use quorate_ledger::view::View;
 use quorate_replica::api::{Command, CommandError, Input, Notice, Output, PeerRef, Reply, Ticket};
 use quorate_replica::blocks::BlockDriver;
-use quorate_replica::driver::Turn;
+use quorate_replica::driver::TurnOutput;
 use quorate_storage::store::GroupStore;
 use quorate_testbed::keyed::KeyedKeys;
 use quorate_testbed::queue::EventQueue;
@@ -32,10 +32,10 @@ use super::links::Link;
 use super::load::Load;
 use super::packets::Packet;
 use super::processor::{Done, Processor};
-use super::stage::Stage;
+use super::stage::InitialState;
 use super::{Core, Message};
 use crate::disk::FaultyDisk;
-use crate::properties::{Ledger, Violation};
+use crate::properties::{LedgerChecker, Violation};
 
 /// The virtual start time, in ms since the Unix epoch.
 pub(super) const BEGIN_MS: u64 = 1_700_000_000_000;
@@ -82,7 +82,7 @@ pub(super) enum Job {
     Looked,
 }
 
-pub(super) enum Event {
+pub(super) enum EngineEvent {
     /// A core's time slice ends, unless it was preempted.
     Slice {
         processor: usize,
@@ -153,7 +153,7 @@ pub(super) struct Node {
     /// For each thread pool, whether its last job found it asleep.
     pub asleep: [bool; POOLS],
     /// The output of the turn in progress, and its number of disk syncs.
-    pub turn: Option<(Turn, u64)>,
+    pub turn: Option<(TurnOutput, u64)>,
     /// Its incarnation. Each start and crash raises it, which voids older jobs.
     pub life: u64,
     /// When its uplink will have sent all queued bytes.
@@ -180,14 +180,14 @@ pub(super) struct Engine {
     pub committee: CommitteeCosts,
     pub rng: ChaCha8Rng,
     pub now: u64,
-    queue: EventQueue<Event>,
+    queue: EventQueue<EngineEvent>,
     pub nodes: Vec<Node>,
     pub by_member: BTreeMap<MemberPublicKey, usize>,
     pub processors: Vec<Processor<Job>>,
     pub descriptor: GroupDescriptor,
-    pub stage: Stage<KeyedKeys>,
+    pub stage: InitialState<KeyedKeys>,
     pub load: Load,
-    ledger: Ledger,
+    ledger: LedgerChecker,
     pub violation: Option<Violation>,
     tickets: u64,
     /// Posts whose acceptance is awaited, with the node asked.
@@ -199,13 +199,13 @@ pub(super) struct Engine {
 }
 
 /// The arguments of [`Engine::new`].
-pub(super) struct Parts {
+pub(super) struct EngineSetup {
     pub conditions: Conditions,
     pub costs: Costs,
     pub cores: usize,
     pub descriptor: GroupDescriptor,
     pub members: Vec<(MemberKey, EncryptKey)>,
-    pub stage: Stage<KeyedKeys>,
+    pub stage: InitialState<KeyedKeys>,
     pub load: Load,
     pub seed: u64,
 }
@@ -228,8 +228,9 @@ pub(super) const POOLS: usize = 4;
 
 impl Engine {
     /// An engine whose nodes are not started yet.
-    pub fn new(parts: Parts) -> Self {
-        let Parts { conditions, costs, cores, descriptor, members, stage, load, seed } = parts;
+    pub fn new(parts: EngineSetup) -> Self {
+        let EngineSetup { conditions, costs, cores, descriptor, members, stage, load, seed } =
+            parts;
         let count = members.len();
         let widths = || [1, 1, cores.min(MAX_VERIFIERS), 1];
         let processors = if conditions.one_machine {
@@ -277,7 +278,7 @@ impl Engine {
             nodes: nodes.collect(),
             by_member,
             processors,
-            ledger: Ledger::new(descriptor.id, descriptor.genesis.hash()),
+            ledger: LedgerChecker::new(descriptor.id, descriptor.genesis.hash()),
             descriptor,
             stage,
             load,
@@ -294,7 +295,7 @@ impl Engine {
         Time(BEGIN_MS + self.now / 1_000)
     }
 
-    pub fn at(&mut self, time: u64, event: Event) {
+    pub fn at(&mut self, time: u64, event: EngineEvent) {
         self.queue.push(time.max(self.now), event);
     }
 
@@ -316,41 +317,41 @@ impl Engine {
         false
     }
 
-    fn happen(&mut self, event: Event) {
+    fn happen(&mut self, event: EngineEvent) {
         match event {
-            Event::Slice { processor, slice } => {
+            EngineEvent::Slice { processor, slice } => {
                 if let Some(Done { pool, job, stint }) = self.processors[processor].end(slice) {
                     self.complete((processor, pool), stint, job);
                 }
                 self.run_cores(processor);
             }
-            Event::Arrive { from, to, packet } => {
+            EngineEvent::Arrive { from, to, packet } => {
                 let life = self.nodes[to].life;
                 if self.is_up(to) {
                     self.push(to, Threads::Network, Job::Receive { from, to, life, packet });
                 }
             }
-            Event::Wake { node } => {
+            EngineEvent::Wake { node } => {
                 let due = self.nodes[node].wake.is_some_and(|wake| wake <= self.clock());
                 if due {
                     self.ask_turn(node);
                 }
             }
-            Event::Synced { node, life } => self.release(node, life),
-            Event::Connect { node, other } => {
+            EngineEvent::Synced { node, life } => self.release(node, life),
+            EngineEvent::Connect { node, other } => {
                 if self.is_up(other) {
                     self.give(node, Input::Connected(peer(other)), 0);
                 }
             }
-            Event::Link { node, life, other, trip, accepts } => {
+            EngineEvent::Link { node, life, other, trip, accepts } => {
                 self.link_arrives(node, life, other, trip, accepts);
             }
-            Event::Restart { node } => self.start(node),
-            Event::Post => self.next_post(),
-            Event::Again { node, post } => self.offer(node, post),
-            Event::Seen { ids } => self.seen(&ids),
-            Event::Upkeep { node } => self.upkeep(node),
-            Event::Look => self.look(),
+            EngineEvent::Restart { node } => self.start(node),
+            EngineEvent::Post => self.next_post(),
+            EngineEvent::Again { node, post } => self.offer(node, post),
+            EngineEvent::Seen { ids } => self.seen(&ids),
+            EngineEvent::Upkeep { node } => self.upkeep(node),
+            EngineEvent::Look => self.look(),
         }
     }
 
@@ -445,7 +446,7 @@ impl Engine {
                 None => self.begin(&ready.job),
             };
             let (end, slice) = self.processors[at].run(self.now, ready, left);
-            self.at(end, Event::Slice { processor: at, slice });
+            self.at(end, EngineEvent::Slice { processor: at, slice });
         }
     }
 
@@ -564,7 +565,7 @@ impl Engine {
         let each = alone + busy.saturating_sub(alone) * others / BUSY_SYNCS;
         let end = now + syncs * each / 1_000;
         self.syncs.push(end);
-        self.at(end, Event::Synced { node: at, life });
+        self.at(end, EngineEvent::Synced { node: at, life });
         true
     }
 
@@ -599,7 +600,7 @@ impl Engine {
         if let Some(wake) = turn.wake {
             let moment = wake.0.saturating_sub(BEGIN_MS).saturating_mul(1_000);
             if wake > self.clock() && moment < u64::MAX / 4 {
-                self.at(moment, Event::Wake { node: at });
+                self.at(moment, EngineEvent::Wake { node: at });
             }
         }
         let mut sent: Vec<Rc<Packet>> = Vec::new();

@@ -11,7 +11,7 @@ use quorate_replica::api::{GroupConfig, Input};
 use quorate_replica::blocks::BlockDriver;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 
-use super::engine::{Engine, Event, Job, Threads, peer};
+use super::engine::{Engine, EngineEvent, Job, Threads, peer};
 use super::open_store;
 use super::packets::Packet;
 
@@ -116,8 +116,8 @@ impl Engine {
         }
         for other in (0..self.nodes.len()).filter(|&other| other != at) {
             let moment = self.now + self.conditions.travel_us(at, other) * 4 + 1_000;
-            self.at(moment, Event::Connect { node: at, other });
-            self.at(moment, Event::Connect { node: other, other: at });
+            self.at(moment, EngineEvent::Connect { node: at, other });
+            self.at(moment, EngineEvent::Connect { node: other, other: at });
         }
     }
 
@@ -148,7 +148,7 @@ impl Engine {
             let (_, post) = self.asked.remove(&ticket).expect("just seen");
             self.again(post);
         }
-        self.at(self.now + down_us, Event::Restart { node: at });
+        self.at(self.now + down_us, EngineEvent::Restart { node: at });
     }
 
     /// Makes a restarted node look up the others' addresses and dial them.
@@ -158,7 +158,7 @@ impl Engine {
         let look_up = LOOK_UP_TRIPS * 2 * self.conditions.travel_us(node, usize::from(node == 0));
         let moment = self.now + look_up + self.costs.link_wait / 1_000;
         for other in (0..self.nodes.len()).filter(|other| *other != node) {
-            self.at(moment, Event::Link { node, life, other, trip: 1, accepts: false });
+            self.at(moment, EngineEvent::Link { node, life, other, trip: 1, accepts: false });
         }
     }
 
@@ -184,7 +184,7 @@ impl Engine {
     pub fn link_says(&mut self, node: usize, life: u64, other: usize, trip: u64, accepted: bool) {
         let (trip, moment) = (trip + u64::from(accepted), self.conditions.travel_us(node, other));
         let accepts = !accepted;
-        self.at(self.now + moment, Event::Link { node, life, other, trip, accepts });
+        self.at(self.now + moment, EngineEvent::Link { node, life, other, trip, accepts });
     }
 
     /// Connects two nodes, and sends the packets that they have queued for each other.

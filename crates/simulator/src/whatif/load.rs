@@ -12,7 +12,7 @@ use quorate_replica::api::CommandError;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha20Rng;
 
-use super::engine::{BEGIN_MS, Engine, Event, Job, Threads};
+use super::engine::{BEGIN_MS, Engine, EngineEvent, Job, Threads};
 
 /// Number of members that sign posts, as in the load benchmark.
 const SIGNERS: usize = 64;
@@ -96,10 +96,10 @@ impl Engine {
     pub fn begin_load(&mut self) {
         match self.load.demand {
             Demand::UnderWay(count) => (0..count).for_each(|_| self.post()),
-            Demand::Rate(_) => self.at(self.now, Event::Post),
+            Demand::Rate(_) => self.at(self.now, EngineEvent::Post),
         }
         if self.conditions.one_machine {
-            self.at(self.now, Event::Look);
+            self.at(self.now, EngineEvent::Look);
         }
     }
 
@@ -107,7 +107,7 @@ impl Engine {
     pub fn next_post(&mut self) {
         if let Demand::Rate(rate) = self.load.demand {
             self.post();
-            self.at(self.now + 1_000_000 / rate.max(1), Event::Post);
+            self.at(self.now + 1_000_000 / rate.max(1), EngineEvent::Post);
         }
     }
 
@@ -163,7 +163,7 @@ impl Engine {
             self.load.posted.remove(&post.id().expect("it was made here"));
             return;
         }
-        self.at(self.now + BACK_OFF_US, Event::Again { node, post });
+        self.at(self.now + BACK_OFF_US, EngineEvent::Again { node, post });
     }
 
     /// Notifies a node's clients of a final block. Clients that share the nodes' machine all watch
@@ -179,7 +179,7 @@ impl Engine {
         };
         let ids = block.trxs.iter().filter_map(|trx| trx.id()).filter(mine).collect();
         let moment = if one_machine { self.now.next_multiple_of(WATCH_US) } else { self.now };
-        self.at(moment, Event::Seen { ids });
+        self.at(moment, EngineEvent::Seen { ids });
     }
 
     /// Records the latencies of posts that clients have seen in a block. A closed loop replaces

@@ -55,7 +55,7 @@ use serde::Serialize;
 use crate::disk::FaultyDisk;
 use conditions::{Conditions, ConditionsError};
 use costs::{Costs, CostsError};
-use engine::{BEGIN_MS, Engine, Parts};
+use engine::{BEGIN_MS, Engine, EngineSetup};
 pub use load::Demand;
 use load::{Load, WATCH_US};
 
@@ -104,7 +104,7 @@ pub struct Scenario {
 
 /// The effect of one node's crash.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct Recovery {
+pub struct CrashImpact {
     /// The node's downtime including the start of its process, in ms.
     pub down_ms: f64,
     /// Longest time without a block from the crash on, ms.
@@ -116,7 +116,7 @@ pub struct Recovery {
 
 /// Processor time of a kind of thread.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Used {
+pub struct ThreadUsage {
     /// The kind of thread.
     pub kind: &'static str,
     /// Percent of a core: the average per node, or the client's own.
@@ -158,11 +158,11 @@ pub struct Prediction {
     /// Share of their cores that the nodes (and, on one machine, the clients) use, in percent.
     pub busy_percent: f64,
     /// Processor use by kind of thread.
-    pub threads: Vec<Used>,
+    pub threads: Vec<ThreadUsage>,
     /// Number of times that a node has refused a post.
     pub refused: u64,
     /// The effect of a crash, if the scenario includes one.
-    pub recovery: Option<Recovery>,
+    pub recovery: Option<CrashImpact>,
 }
 
 /// Why there is no prediction.
@@ -239,7 +239,7 @@ impl Scenario {
             self.trx_bytes,
             self.seed,
         );
-        Engine::new(Parts {
+        Engine::new(EngineSetup {
             conditions: self.conditions.clone(),
             costs: self.costs.clone(),
             cores: self.cores,
@@ -299,7 +299,7 @@ pub fn predict(
     engine.run_until(QUIET_MS * MS, |_| false);
     engine.begin_load();
     until_blocks(&mut engine, scenario.warm_up, &mut progress)?;
-    let began = Mark::of(&engine);
+    let began = Counters::of(&engine);
     (engine.load.latencies, engine.load.refused) = (Vec::new(), 0);
     until_blocks(&mut engine, scenario.warm_up + scenario.blocks, &mut progress)?;
     let mut prediction = began.prediction(scenario, &mut engine);
@@ -338,7 +338,7 @@ fn holds(engine: &Engine) -> Result<(), WhatIfError> {
 }
 
 /// The engine's counters at the start or end of a measurement.
-struct Mark {
+struct Counters {
     now: u64,
     blocks: usize,
     sent: Vec<u64>,
@@ -347,7 +347,7 @@ struct Mark {
     used: Vec<u64>,
 }
 
-impl Mark {
+impl Counters {
     fn of(engine: &Engine) -> Self {
         Self {
             now: engine.now,
@@ -406,11 +406,11 @@ impl Mark {
 }
 
 /// How much of a core each kind of thread used.
-fn threads(used: &[u64], us: f64, nodes: usize) -> Vec<Used> {
+fn threads(used: &[u64], us: f64, nodes: usize) -> Vec<ThreadUsage> {
     const KINDS: [&str; engine::POOLS + 1] = ["network", "API", "verifying", "group", "client"];
     let of = |(kind, used): (&&'static str, &u64)| {
         let share = if *kind == KINDS[engine::POOLS] { 1 } else { nodes };
-        Used { kind, percent: round(*used as f64 / 10.0 / us / share as f64) }
+        ThreadUsage { kind, percent: round(*used as f64 / 10.0 / us / share as f64) }
     };
     KINDS.iter().zip(used).map(of).collect()
 }
@@ -421,9 +421,9 @@ fn crash(
     engine: &mut Engine,
     prediction: &Prediction,
     progress: &mut impl FnMut(usize),
-) -> Result<Recovery, WhatIfError> {
+) -> Result<CrashImpact, WhatIfError> {
     let block = (prediction.block_ms as u64 * MS).max(1);
-    let mut sum = Recovery { down_ms: 0.0, gap_ms: 0.0, catch_up_ms: 0.0 };
+    let mut sum = CrashImpact { down_ms: 0.0, gap_ms: 0.0, catch_up_ms: 0.0 };
     for phase in 0..CRASHES {
         // Wait two blocks, so that the restarted node takes part again.
         until_blocks(engine, engine.blocks.len() + 2, progress)?;
@@ -436,7 +436,7 @@ fn crash(
         sum.catch_up_ms += one.catch_up_ms;
     }
     let mean = |sum: f64| round(sum / CRASHES as f64);
-    Ok(Recovery {
+    Ok(CrashImpact {
         down_ms: mean(sum.down_ms),
         gap_ms: mean(sum.gap_ms),
         catch_up_ms: mean(sum.catch_up_ms),
@@ -447,7 +447,7 @@ fn crash_once(
     engine: &mut Engine,
     prediction: &Prediction,
     progress: &mut impl FnMut(usize),
-) -> Result<Recovery, WhatIfError> {
+) -> Result<CrashImpact, WhatIfError> {
     let victim = engine.nodes.len() - 1;
     let crashed = engine.now;
     let ledger: usize = engine.blocks.iter().map(|(_, trxs)| trxs).sum();
@@ -476,7 +476,7 @@ fn crash_once(
     moments.push(engine.now);
     let gap = moments.windows(2).map(|pair| pair[1] - pair[0].max(crashed)).max().unwrap_or(0);
     let ms = |us: u64| round(us as f64 / 1e3);
-    Ok(Recovery { down_ms: ms(back - crashed), gap_ms: ms(gap), catch_up_ms: ms(catch_up) })
+    Ok(CrashImpact { down_ms: ms(back - crashed), gap_ms: ms(gap), catch_up_ms: ms(catch_up) })
 }
 
 /// Rounds to two decimal places. The model is no more precise.

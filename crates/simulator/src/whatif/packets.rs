@@ -12,7 +12,7 @@ use rand::RngExt;
 
 use super::Message;
 use super::costs::Costs;
-use super::engine::{Engine, Event, Job, Threads, node_of, peer};
+use super::engine::{Engine, EngineEvent, Job, Threads, node_of, peer};
 
 /// Payload of one TCP segment at an MTU of 1,500, in bytes.
 const SEGMENT: u64 = 1_448;
@@ -147,7 +147,7 @@ impl Engine {
         node.line_free = out;
         let arrives = (out + travel + jitter).max(node.arrivals[to]);
         node.arrivals[to] = arrives;
-        self.at(arrives, Event::Arrive { from, to, packet });
+        self.at(arrives, EngineEvent::Arrive { from, to, packet });
     }
 
     /// Queues a packet for the verifier threads. They verify missing blocks in parallel.

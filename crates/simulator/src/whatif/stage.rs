@@ -32,14 +32,14 @@ use crate::whatif::{Core, open_store};
 type Note = (Topic, Vec<u8>, Arc<[u8]>);
 
 /// The initial data of all nodes of a group.
-pub(crate) struct Stage<K> {
+pub(crate) struct InitialState<K> {
     /// Notes that hold the genesis documents.
     pub notes: Vec<Note>,
     view: View,
     keys: Vec<(ViewKey, K)>,
 }
 
-impl<K: Clone> Stage<K> {
+impl<K: Clone> InitialState<K> {
     /// The view, and the keys of a node in it.
     pub fn assumed(&self, node: usize) -> Assumed<K> {
         Assumed { view: self.view.clone(), keys: self.keys.get(node).cloned() }
@@ -109,7 +109,7 @@ pub(crate) fn set(
     now: Time,
     interval_ms: u64,
     seed: u64,
-) -> Stage<KeyedKeys> {
+) -> InitialState<KeyedKeys> {
     let mut rng = ChaCha20Rng::seed_from_u64(seed ^ 0x0073_7461_6765);
     let keys = committee(members.len(), &mut rng);
     let view = view(descriptor, members, &keys, interval_ms);
@@ -128,5 +128,5 @@ pub(crate) fn set(
     drop(opened.expect("the owner creates its group"));
     let (_, recovered) = open_store(&disk, seed);
     let genesis = |(topic, key, _): &Note| *topic == Topic::Group && key == b"genesis";
-    Stage { notes: recovered.notes.into_iter().filter(genesis).collect(), view, keys }
+    InitialState { notes: recovered.notes.into_iter().filter(genesis).collect(), view, keys }
 }

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use quorate_ledger::block::Block;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_replica::api::{Address, Input, Notice, Output};
-use quorate_replica::driver::Turn;
+use quorate_replica::driver::TurnOutput;
 use quorate_replica::wire::{Inbound, Packet};
 use quorate_testbed::keyed;
 
 use super::Message;
 use super::costs::Costs;
 use super::engine::{Engine, Threads};
-use crate::disk::Wear;
+use crate::disk::IoCounters;
 
 /// Maximum number of inputs in one turn, as in the node.
 const TURN_INPUTS: usize = 4_096;
@@ -45,7 +45,7 @@ impl Engine {
         let turn = driver.turn(&mut node.env, inputs);
         let ordered = driver.journal().stats().trxs - trxs;
         let after = node.disk.wear();
-        let worn = Wear { syncs: after.syncs - wear.syncs, bytes: after.bytes - wear.bytes };
+        let worn = IoCounters { syncs: after.syncs - wear.syncs, bytes: after.bytes - wear.bytes };
         let costs = &self.costs;
         let mut cost = u64::from(woken) * costs.thread_wake + costs.turn + price;
         let fetched = fetched(&turn, &offered).min(ordered);
@@ -70,7 +70,7 @@ impl Engine {
 
     /// The cost of the erasure coding, votes and frame signatures that a turn's trace and outputs
     /// show.
-    fn said(&self, turn: &Turn) -> u64 {
+    fn said(&self, turn: &TurnOutput) -> u64 {
         let mut cost = 0;
         for trace in &turn.trace {
             let bytes = bytes_in(&trace.text.to_string()).unwrap_or(0);
@@ -106,7 +106,7 @@ fn offered(inputs: &[Input<Message>]) -> BTreeSet<BlockId> {
 }
 
 /// Number of trxs in the received blocks that a turn has applied without deciding them itself.
-fn fetched(turn: &Turn, offered: &BTreeSet<BlockId>) -> u64 {
+fn fetched(turn: &TurnOutput, offered: &BTreeSet<BlockId>) -> u64 {
     let decided = |block: &Block| {
         let said = format!("block {} of ", block.header.id);
         turn.trace.iter().any(|t| t.line == "BLK-1" && t.text.to_string().starts_with(&said))
@@ -124,7 +124,7 @@ fn fetched(turn: &Turn, offered: &BTreeSet<BlockId>) -> u64 {
 }
 
 /// Number of trxs in a turn's final blocks whose signatures the node had not verified before.
-fn unchecked(turn: &Turn, checked: Option<&BTreeSet<TrxId>>) -> u64 {
+fn unchecked(turn: &TurnOutput, checked: Option<&BTreeSet<TrxId>>) -> u64 {
     let Some(checked) = checked else { return 0 };
     let mut count = 0;
     for output in &turn.outputs {

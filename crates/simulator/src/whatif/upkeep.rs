@@ -1,6 +1,6 @@
 //! Work that does not depend on the load: the nodes' background tasks and the client's polling.
 
-use super::engine::{Engine, Event, Job, Threads};
+use super::engine::{Engine, EngineEvent, Job, Threads};
 use super::load::WATCH_US;
 
 /// Interval at which the model charges a node's background work, in microseconds.
@@ -15,7 +15,7 @@ impl Engine {
             let (processor, pool) = self.place(node, Threads::Network);
             self.push_to(processor, pool, Job::Upkeep);
         }
-        self.at(self.now + UPKEEP_US, Event::Upkeep { node });
+        self.at(self.now + UPKEEP_US, EngineEvent::Upkeep { node });
     }
 
     /// The cost of one interval of background work, in ns.
@@ -27,7 +27,7 @@ impl Engine {
     pub fn look(&mut self) {
         let pool = self.client_pool();
         self.push_to(0, pool, Job::Look);
-        self.at(self.now + WATCH_US, Event::Look);
+        self.at(self.now + WATCH_US, EngineEvent::Look);
     }
 
     /// Queues the first node's answer to that poll.

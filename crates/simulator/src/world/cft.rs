@@ -37,21 +37,21 @@ use quorate_ledger::ids::GroupId;
 use quorate_replica::api::PeerRef;
 use quorate_replica::cft::api::{Admission, Config, Input, NodeId, Settings};
 use quorate_replica::cft::wire::Packet as Said;
-use quorate_replica::cft::{CftDriver, Chores, Turn};
+use quorate_replica::cft::{CftDriver, CftTurnOutput, DeferredWork};
 use quorate_replica::wire::{MAGIC, WIRE_VERSION};
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha20Rng;
 
 use self::second_life::SecondLife;
 use super::network::Packet;
-use super::play::{Play, Start};
-use super::{BEGIN, Place, Plan, World, peer};
+use super::play::{SimulatedProtocol, StartResult};
+use super::{BEGIN, MemberId, Plan, World, peer};
 use crate::cft::Checker;
 use crate::cft::history::History;
-use crate::cft::keys::{Kind, NodeKeys};
+use crate::cft::keys::{KeyScheme, NodeKeys};
 use crate::cft::watched::Watched;
 use crate::disk::FaultyDisk;
-use crate::faults::Harm;
+use crate::faults::DiskDamage;
 
 /// A world of signed Raft.
 pub type CftWorld = World<Cft>;
@@ -61,7 +61,7 @@ pub struct Cft {
     group: GroupId,
     config: Config,
     secret: LedgerSecret,
-    kind: Kind,
+    kind: KeyScheme,
     /// The service secrets of the first node.
     service: ServiceSecrets,
     /// The number from which machine 0 derives its keys. The other machines count on from it.
@@ -96,7 +96,7 @@ enum Asker {
 }
 
 /// The events specific to signed Raft.
-pub enum CftHappening {
+pub enum CftEvent {
     /// A client begins or retries an operation.
     Client {
         /// The client's index.
@@ -113,7 +113,7 @@ pub enum CftHappening {
 
 /// The simulator's own data about a member.
 #[derive(Default)]
-pub struct Record {
+pub struct MemberData {
     /// The secrets from its admission, which a real node keeps in its keystore.
     admission: Option<Admission>,
     /// Why the member has stopped itself, if it has.
@@ -145,7 +145,7 @@ impl Health {
 impl CftWorld {
     /// Builds the world of a seed, whose nodes have keys of this kind.
     #[must_use]
-    pub fn new(seed: u64, plan: Plan, kind: Kind) -> Self {
+    pub fn new(seed: u64, plan: Plan, kind: KeyScheme) -> Self {
         Self::build(seed, plan, |plan, machines, keys| {
             let cft = Cft::new(plan, machines.len(), kind, keys, SecondLife::new(seed));
             Cft { leader_lost_after: founder::is_lost_after(seed), ..cft }
@@ -157,7 +157,7 @@ impl Cft {
     fn new(
         plan: &Plan,
         machines: usize,
-        kind: Kind,
+        kind: KeyScheme,
         keys: &mut ChaCha20Rng,
         second_life: SecondLife,
     ) -> Self {
@@ -233,17 +233,17 @@ fn raft_of(driver: &CftDriver<NodeKeys, Watched<FaultyDisk>>) -> Option<&Raft> {
 }
 
 /// The id of the node whose keys are derived from `number`.
-fn id_of(kind: Kind, number: u64) -> NodeId {
+fn id_of(kind: KeyScheme, number: u64) -> NodeId {
     NodeId(kind.keys(number).node().0)
 }
 
-impl Play for Cft {
+impl SimulatedProtocol for Cft {
     type Member = CftDriver<NodeKeys, Watched<FaultyDisk>>;
     type Input = Input;
-    type Turn = Turn;
-    type Happening = CftHappening;
-    type Checked = members::Checked;
-    type Record = Record;
+    type TurnOutput = CftTurnOutput;
+    type Event = CftEvent;
+    type PacketCache = members::DecodedPacket;
+    type MemberData = MemberData;
     type Health = Health;
 
     /// Packets are not signed; the links that carry them are authenticated.
@@ -251,7 +251,7 @@ impl Play for Cft {
 
     /// Links are streams and never duplicate packets. Only Raft messages are duplicated, because
     /// Raft must tolerate that.
-    fn repeats(packet: &Packet<Self::Checked>) -> bool {
+    fn repeats(packet: &Packet<Self::PacketCache>) -> bool {
         matches!(members::said(packet), Ok((_, Said::Raft { .. })))
     }
 
@@ -267,7 +267,7 @@ impl Play for Cft {
         packet[MAGIC.len()] = WIRE_VERSION + 1;
     }
 
-    fn turn(member: &mut Self::Member, env: &mut Env, inputs: Vec<Input>) -> (Turn, bool) {
+    fn turn(member: &mut Self::Member, env: &mut Env, inputs: Vec<Input>) -> (CftTurnOutput, bool) {
         let writes = member.log().watch().writes();
         let turn = member.turn(env, inputs, None);
         (turn, member.log().watch().writes() > writes)
@@ -277,42 +277,47 @@ impl Play for Cft {
         member.footprint(into);
     }
 
-    fn open(world: &mut CftWorld, node: usize) -> Start<Turn> {
+    fn open(world: &mut CftWorld, node: usize) -> StartResult<CftTurnOutput> {
         world.open_all(node)
     }
 
-    fn opened(world: &mut CftWorld, place: Place, first: &Turn) {
+    fn opened(world: &mut CftWorld, place: MemberId, first: &CftTurnOutput) {
         world.look_at(place, first);
     }
 
-    fn left(world: &mut CftWorld, place: Place, turn: &mut Turn) {
+    fn left(world: &mut CftWorld, place: MemberId, turn: &mut CftTurnOutput) {
         world.send(place, std::mem::take(&mut turn.ahead));
     }
 
-    fn taken(world: &mut CftWorld, place: Place, turn: &Turn) {
+    fn taken(world: &mut CftWorld, place: MemberId, turn: &CftTurnOutput) {
         world.look_at(place, turn);
     }
 
-    fn dispatch(world: &mut CftWorld, place: Place, turn: Turn) {
+    fn dispatch(world: &mut CftWorld, place: MemberId, turn: CftTurnOutput) {
         world.release(place, turn);
     }
 
     fn settle(member: &mut Self::Member, now: Time, lazy: bool) -> Option<Time> {
-        if lazy && member.chores() == Chores::Few && member.stats().turns.is_multiple_of(2) {
+        if lazy && member.chores() == DeferredWork::Few && member.stats().turns.is_multiple_of(2) {
             return Some(now.after(PUT_OFF_MS));
         }
         member.settle(now)
     }
 
-    fn arrive(world: &mut CftWorld, from: usize, to: Place, packet: &Rc<Packet<Self::Checked>>) {
+    fn arrive(
+        world: &mut CftWorld,
+        from: usize,
+        to: MemberId,
+        packet: &Rc<Packet<Self::PacketCache>>,
+    ) {
         world.take_in(from, to, packet);
     }
 
-    fn happen(world: &mut CftWorld, happening: CftHappening) {
+    fn happen(world: &mut CftWorld, happening: CftEvent) {
         match happening {
-            CftHappening::Client { client } => world.client_acts(client),
-            CftHappening::Patience { ticket } => world.loses_patience(ticket),
-            CftHappening::Operate => world.operator_acts(),
+            CftEvent::Client { client } => world.client_acts(client),
+            CftEvent::Patience { ticket } => world.loses_patience(ticket),
+            CftEvent::Operate => world.operator_acts(),
         }
     }
 
@@ -324,7 +329,7 @@ impl Play for Cft {
         world.compare_disk(node);
     }
 
-    fn harm(world: &mut CftWorld, node: usize, harm: Harm) {
+    fn harm(world: &mut CftWorld, node: usize, harm: DiskDamage) {
         world.harm(node, harm);
     }
 
@@ -340,7 +345,7 @@ impl Play for Cft {
         world.replace_if_it_complains(node)
     }
 
-    fn stands(world: &CftWorld, place: Place) -> String {
+    fn stands(world: &CftWorld, place: MemberId) -> String {
         world.stands(place)
     }
 

@@ -35,8 +35,8 @@ use rand_chacha::{ChaCha8Rng, ChaCha20Rng};
 pub use self::checks::PROPERTIES;
 pub use self::hosts::Host;
 pub use self::story::run_seed;
-use super::play::Play;
-use super::{Happening, MS, Place, World};
+use super::play::SimulatedProtocol;
+use super::{MS, MemberId, World, WorldEvent};
 use crate::properties::Violation;
 
 /// The machine of the main group's owner.
@@ -47,7 +47,7 @@ const ISSUED: u64 = 1_000;
 const SETUP_MS: u64 = 120_000;
 
 /// What parallel chains need of a protocol. The main group is the first group of the world.
-pub trait MainProtocol: Play {
+pub trait MainProtocol: SimulatedProtocol {
     /// What the group puts before the names of the system's maps.
     const MAP_PREFIX: &'static str;
 
@@ -183,7 +183,7 @@ impl<P: MainProtocol> ChainWorld<P> {
     fn deliver(&mut self, node: usize, trx: Trx) -> Option<u64> {
         replica(&self.main, node)?;
         // A machine takes its inputs with the next event, and an idle group has none for seconds.
-        self.main.at(self.main.now, Happening::Wake { place: Place { node, group: 0 } });
+        self.main.at(self.main.now, WorldEvent::Wake { place: MemberId { node, group: 0 } });
         Some(P::submit(&mut self.main, node, trx))
     }
 
@@ -213,7 +213,7 @@ impl<P: MainProtocol> ChainWorld<P> {
         let until = self.main.now + ms * MS;
         self.main.faulty = true;
         self.main.island = (BTreeSet::from([node]), until);
-        self.main.at(until, Happening::Reunite { until });
+        self.main.at(until, WorldEvent::Reunite { until });
     }
 
     /// The machine that leads a `cft` group.
@@ -242,6 +242,6 @@ impl<P: MainProtocol> ChainWorld<P> {
 }
 
 /// The main group's replica on a machine, unless the machine is down.
-fn replica<P: Play>(main: &World<P>, node: usize) -> Option<&P::Member> {
+fn replica<P: SimulatedProtocol>(main: &World<P>, node: usize) -> Option<&P::Member> {
     main.nodes[node].seats[0].member.as_ref()
 }

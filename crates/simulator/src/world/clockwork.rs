@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use quorate_consensus::core::Time;
 
-use super::play::Play;
-use super::{BEGIN, Happening, MS, Place, World, peer};
+use super::play::SimulatedProtocol;
+use super::{BEGIN, MS, MemberId, World, WorldEvent, peer};
 
 /// Maximum number of rounds of turns at one virtual instant. Messages take time, so only a member
 /// that keeps asking for an immediate wake-up exceeds it.
@@ -45,12 +45,12 @@ impl Clock {
     }
 }
 
-impl<P: Play> World<P> {
-    pub(super) fn at(&mut self, time: u64, happening: Happening<P>) {
+impl<P: SimulatedProtocol> World<P> {
+    pub(super) fn at(&mut self, time: u64, happening: WorldEvent<P>) {
         self.queue.push(time, happening);
     }
 
-    pub(super) fn in_ms(&mut self, ms: u64, happening: Happening<P>) {
+    pub(super) fn in_ms(&mut self, ms: u64, happening: WorldEvent<P>) {
         self.at(self.now + ms * MS, happening);
     }
 
@@ -84,48 +84,48 @@ impl<P: Play> World<P> {
         false
     }
 
-    fn happen(&mut self, happening: Happening<P>) {
+    fn happen(&mut self, happening: WorldEvent<P>) {
         match happening {
-            Happening::Deliver { from, to, packet } => P::arrive(self, from, to, &packet),
-            Happening::Wake { place } => {
+            WorldEvent::Deliver { from, to, packet } => P::arrive(self, from, to, &packet),
+            WorldEvent::Wake { place } => {
                 let shown = self.clock(place.node);
                 if self.seat(place).wake.is_some_and(|wake| wake <= shown) {
                     self.give(place, P::wake());
                 }
             }
-            Happening::Free { place } => {
+            WorldEvent::Free { place } => {
                 self.seat_mut(place).waits = false;
                 self.due.insert(place);
             }
-            Happening::Release { place, life, turn } => {
+            WorldEvent::Release { place, life, turn } => {
                 if self.nodes[place.node].life == life && self.seat(place).member.is_some() {
                     self.dispatch(place, *turn);
                 }
             }
-            Happening::Connect { place, other } => {
+            WorldEvent::Connect { place, other } => {
                 if self.is_up(other) {
                     self.give(place, P::connected(peer(other)));
                 }
             }
-            Happening::Restart { node } => {
+            WorldEvent::Restart { node } => {
                 if !self.is_up(node) {
                     self.start(node);
                 }
             }
-            Happening::Blow(blow) => self.strike(blow),
-            Happening::DiskWell { node } => self.mend_disk(node),
-            Happening::Reunite { until } => {
+            WorldEvent::Blow(blow) => self.strike(blow),
+            WorldEvent::DiskWell { node } => self.mend_disk(node),
+            WorldEvent::Reunite { until } => {
                 if self.island.1 == until {
                     self.island = (BTreeSet::new(), 0);
                     self.connect_all();
                 }
             }
-            Happening::Play(happening) => P::happen(self, happening),
+            WorldEvent::Play(happening) => P::happen(self, happening),
         }
     }
 
     /// Adds an input to a member's inbox, unless its machine is down.
-    pub(super) fn give(&mut self, place: Place, input: P::Input) {
+    pub(super) fn give(&mut self, place: MemberId, input: P::Input) {
         let seat = self.seat_mut(place);
         if seat.member.is_some() {
             seat.inbox.push(input);
@@ -134,7 +134,7 @@ impl<P: Play> World<P> {
     }
 
     /// Lets a member take a turn with its whole inbox, now or when it is no longer busy or paused.
-    fn feed(&mut self, place: Place) {
+    fn feed(&mut self, place: MemberId) {
         let machine = &mut self.nodes[place.node];
         let seat = &mut machine.seats[place.group];
         if seat.waits || seat.inbox.is_empty() {
@@ -143,7 +143,7 @@ impl<P: Play> World<P> {
         let able = machine.paused_until.max(seat.busy_until);
         if able > self.now {
             seat.waits = true;
-            self.at(able, Happening::Free { place });
+            self.at(able, WorldEvent::Free { place });
             return;
         }
         let inputs = std::mem::take(&mut seat.inbox);
@@ -155,13 +155,13 @@ impl<P: Play> World<P> {
         Time(BEGIN + self.nodes[node].clock.shows(self.now) / MS)
     }
 
-    pub(super) fn schedule_wake(&mut self, place: Place) {
+    pub(super) fn schedule_wake(&mut self, place: MemberId) {
         if let Some(wake) = self.seat(place).wake {
             let shown = wake.0.saturating_sub(BEGIN).saturating_mul(MS);
             // A wake-up in the far future means never, and needs no event.
             if shown < u64::MAX / 4 {
                 let moment = self.nodes[place.node].clock.moment(shown, self.now);
-                self.at(moment, Happening::Wake { place });
+                self.at(moment, WorldEvent::Wake { place });
             }
         }
     }

@@ -2,20 +2,20 @@
 
 use rand::RngExt;
 
-use super::play::Play;
-use super::{Happening, MS, Place, World};
+use super::play::SimulatedProtocol;
+use super::{MS, MemberId, World, WorldEvent};
 use crate::disk::DiskFaults;
-use crate::faults::{Harm, Misfortune, Outage};
+use crate::faults::{DiskDamage, Fault, Outage};
 
-impl<P: Play> World<P> {
+impl<P: SimulatedProtocol> World<P> {
     /// Queues the timed faults and the starts of the joiners.
     pub(super) fn schedule_blows(&mut self) {
         for blow in 0..self.plan.schedule.len() {
-            self.in_ms(self.plan.schedule[blow].at_ms, Happening::Blow(blow));
+            self.in_ms(self.plan.schedule[blow].at_ms, WorldEvent::Blow(blow));
         }
         for node in self.plan.founders()..self.plan.nodes() {
             let moment = self.rng.random_range(0..self.plan.faulty_ms.max(1));
-            self.in_ms(moment, Happening::Restart { node });
+            self.in_ms(moment, WorldEvent::Restart { node });
         }
     }
 
@@ -28,7 +28,7 @@ impl<P: Play> World<P> {
         self.tell(|| format!("blow {blow}: {misfortune:?}"));
         let until = |ms: u64| self.now + ms * MS;
         match misfortune {
-            Misfortune::Crash(outages) => {
+            Fault::Crash(outages) => {
                 if outages.len() > 1 {
                     self.counts.add("crash_all");
                 }
@@ -36,53 +36,53 @@ impl<P: Play> World<P> {
                     self.cut_power(node, outage);
                 }
             }
-            Misfortune::Partition { side, ms } => {
+            Fault::Partition { side, ms } => {
                 if self.island.1 <= self.now {
                     let until = until(ms);
                     self.island = (side, until);
                     self.counts.add("partition");
-                    self.at(until, Happening::Reunite { until });
+                    self.at(until, WorldEvent::Reunite { until });
                 }
             }
-            Misfortune::OneWay { from, to, ms } => {
+            Fault::OneWay { from, to, ms } => {
                 self.cuts.insert((from, to), until(ms));
                 self.counts.add("one_way");
             }
-            Misfortune::Clog { node, ms } => self.nodes[node].clogged_until = until(ms),
-            Misfortune::SlowLink { node, ms } => self.nodes[node].slow_until = until(ms),
-            Misfortune::Bandwidth { node, bytes_per_ms, ms } => {
+            Fault::Clog { node, ms } => self.nodes[node].clogged_until = until(ms),
+            Fault::SlowLink { node, ms } => self.nodes[node].slow_until = until(ms),
+            Fault::Bandwidth { node, bytes_per_ms, ms } => {
                 let until = until(ms);
                 let line = &mut self.nodes[node].line;
                 (line.bytes_per_ms, line.until) = (bytes_per_ms, until);
             }
-            Misfortune::Pause { node, ms } => {
+            Fault::Pause { node, ms } => {
                 self.nodes[node].paused_until = until(ms);
                 self.counts.add("pause");
             }
-            Misfortune::ClockJump { node, ms } => {
+            Fault::ClockJump { node, ms } => {
                 self.nodes[node].clock.jump(ms * MS);
                 self.counts.add("clock_jump");
                 self.wake_all(node);
             }
-            Misfortune::ClockDrift { node, ppm } => {
+            Fault::ClockDrift { node, ppm } => {
                 let now = self.now;
                 self.nodes[node].clock.drift(ppm, now);
                 self.counts.add("clock_drift");
                 self.wake_all(node);
             }
-            Misfortune::WireVersion { node, ms } => self.nodes[node].foreign_until = until(ms),
-            Misfortune::FullDisk { node, ms } => {
+            Fault::WireVersion { node, ms } => self.nodes[node].foreign_until = until(ms),
+            Fault::FullDisk { node, ms } => {
                 let capacity = self.nodes[node].disk.used().max(1);
                 let faults = DiskFaults { capacity, ..DiskFaults::default() };
                 self.nodes[node].disk.set_faults(faults);
-                self.in_ms(ms, Happening::DiskWell { node });
+                self.in_ms(ms, WorldEvent::DiskWell { node });
             }
-            Misfortune::SlowSync { node, sync_ms, ms } => {
+            Fault::SlowSync { node, sync_ms, ms } => {
                 self.nodes[node].sync_us = sync_ms * MS;
                 self.counts.add("slow_sync");
-                self.in_ms(ms, Happening::DiskWell { node });
+                self.in_ms(ms, WorldEvent::DiskWell { node });
             }
-            Misfortune::BadDisk { node, ms } => {
+            Fault::BadDisk { node, ms } => {
                 let misdirect = self.plan.faults.misdirect;
                 let astray = misdirect > 0.0 && P::goes_astray(self, node);
                 let knobs = &self.plan.faults;
@@ -93,11 +93,11 @@ impl<P: Play> World<P> {
                     misdirect: if astray { misdirect } else { 0.0 },
                 };
                 self.nodes[node].disk.set_faults(faults);
-                self.in_ms(ms, Happening::DiskWell { node });
+                self.in_ms(ms, WorldEvent::DiskWell { node });
             }
-            Misfortune::Rot { node } => {
+            Fault::Rot { node } => {
                 if self.is_up(node) {
-                    P::harm(self, node, Harm::BitFlip);
+                    P::harm(self, node, DiskDamage::BitFlip);
                     self.counts.add("rot");
                 }
             }
@@ -143,7 +143,7 @@ impl<P: Play> World<P> {
     /// Reschedules a machine's wake-ups after its clock has changed.
     pub(super) fn wake_all(&mut self, node: usize) {
         for group in 0..self.plan.groups {
-            self.schedule_wake(Place { node, group });
+            self.schedule_wake(MemberId { node, group });
         }
     }
 

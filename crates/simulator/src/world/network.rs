@@ -9,15 +9,15 @@ use quorate_replica::api::Address;
 use quorate_replica::wire;
 use rand::RngExt;
 
-use super::play::Play;
-use super::{Happening, MS, Place, World, node_of};
+use super::play::SimulatedProtocol;
+use super::{MS, MemberId, World, WorldEvent, node_of};
 
 /// Maximum delay of a packet without faults, in ms.
 const QUIET_DELAY_MS: u64 = 10;
 
 /// A machine's uplink.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Line {
+pub(super) struct Uplink {
     /// Its bandwidth while it is throttled.
     pub bytes_per_ms: u64,
     /// When the throttling ends.
@@ -26,7 +26,7 @@ pub(super) struct Line {
     free_at: u64,
 }
 
-impl Line {
+impl Uplink {
     /// Queues `len` bytes at `now`, and returns when they will have been sent.
     fn carry(&mut self, len: usize, now: u64) -> u64 {
         if self.until <= now || self.bytes_per_ms == 0 {
@@ -83,30 +83,35 @@ impl<K> Packet<K> {
     }
 }
 
-impl<P: Play> World<P> {
+impl<P: SimulatedProtocol> World<P> {
     /// Routes a packet to all machines that `to` addresses.
-    pub(super) fn put(&mut self, from: Place, to: &Address, packet: &Rc<Packet<P::Checked>>) {
+    pub(super) fn put(
+        &mut self,
+        from: MemberId,
+        to: &Address,
+        packet: &Rc<Packet<P::PacketCache>>,
+    ) {
         let group = from.group;
         match to {
             Address::Member(member) => {
                 for at in 0..self.by_member.get(member).map_or(0, Vec::len) {
                     let node = self.by_member[member][at];
-                    self.route(from.node, Place { node, group }, packet);
+                    self.route(from.node, MemberId { node, group }, packet);
                 }
             }
             Address::Peer(peer) => {
-                self.route(from.node, Place { node: node_of(peer), group }, packet);
+                self.route(from.node, MemberId { node: node_of(peer), group }, packet);
             }
             Address::Everybody => {
                 for node in 0..self.nodes.len() {
-                    self.route(from.node, Place { node, group }, packet);
+                    self.route(from.node, MemberId { node, group }, packet);
                 }
             }
             Address::Somebody => {
                 if self.nodes.len() > 1 {
                     let mut node = self.rng.random_range(0..self.nodes.len() - 1);
                     node += usize::from(node >= from.node);
-                    self.route(from.node, Place { node, group }, packet);
+                    self.route(from.node, MemberId { node, group }, packet);
                 }
             }
         }
@@ -122,7 +127,7 @@ impl<P: Play> World<P> {
         self.faulty && rate > 0.0 && self.rng.random_bool(rate)
     }
 
-    fn route(&mut self, from: usize, to: Place, packet: &Rc<Packet<P::Checked>>) {
+    fn route(&mut self, from: usize, to: MemberId, packet: &Rc<Packet<P::PacketCache>>) {
         // There were more machines before the group was recovered.
         let is_gone = to.node >= self.nodes.len();
         if from == to.node || is_gone || P::misses(self, from, to.node) {
@@ -158,12 +163,12 @@ impl<P: Play> World<P> {
         if self.chance(self.plan.faults.replay) && P::repeats(&packet) {
             self.counts.add("replay");
             let later = self.now + self.rng.random_range(1_000..10_000) * MS;
-            self.at(later, Happening::Deliver { from, to, packet: Rc::clone(&packet) });
+            self.at(later, WorldEvent::Deliver { from, to, packet: Rc::clone(&packet) });
         }
         self.deliver(from, to, packet);
     }
 
-    fn deliver(&mut self, from: usize, to: Place, packet: Rc<Packet<P::Checked>>) {
+    fn deliver(&mut self, from: usize, to: MemberId, packet: Rc<Packet<P::PacketCache>>) {
         let most = if self.faulty { self.plan.faults.delay_ms.max(2) } else { QUIET_DELAY_MS };
         let mut delay = self.rng.random_range(MS..=most * MS);
         if delay > QUIET_DELAY_MS * MS {
@@ -190,7 +195,7 @@ impl<P: Play> World<P> {
             time = clogged_until;
             self.counts.add("clog");
         }
-        self.at(time, Happening::Deliver { from, to, packet });
+        self.at(time, WorldEvent::Deliver { from, to, packet });
     }
 
     pub(super) fn connect_all(&mut self) {
@@ -198,7 +203,7 @@ impl<P: Play> World<P> {
             for other in 0..self.nodes.len() {
                 if place.node != other {
                     let delay = self.rng.random_range(MS..20 * MS);
-                    self.at(self.now + delay, Happening::Connect { place, other });
+                    self.at(self.now + delay, WorldEvent::Connect { place, other });
                 }
             }
         }

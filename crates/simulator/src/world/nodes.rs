@@ -4,29 +4,29 @@ use std::fmt;
 
 use rand::RngExt;
 
-use super::play::{Play, Start};
-use super::{Happening, MS, Place, World};
-use crate::faults::{Harm, Outage};
+use super::play::{SimulatedProtocol, StartResult};
+use super::{MS, MemberId, World, WorldEvent};
+use crate::faults::{DiskDamage, Outage};
 use crate::properties::limits;
 
 /// Delay before a machine retries a start that a disk error has interrupted, in ms.
 const START_AGAIN_MS: u64 = 500;
 
-impl fmt::Display for Place {
+impl fmt::Display for MemberId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "n{}/g{}", self.node, self.group)
     }
 }
 
-impl<P: Play> World<P> {
+impl<P: SimulatedProtocol> World<P> {
     /// Starts a machine with all its groups.
     pub(super) fn start(&mut self, node: usize) {
         self.nodes[node].life += 1;
         let turns = match P::open(self, node) {
-            Start::Up(turns) => turns,
-            Start::Later => return self.start_later(node),
-            Start::Gone => return,
-            Start::Broken(why) => return self.fail("starts_again", why),
+            StartResult::Up(turns) => turns,
+            StartResult::Later => return self.start_later(node),
+            StartResult::Gone => return,
+            StartResult::Broken(why) => return self.fail("starts_again", why),
         };
         if node >= self.plan.founders() && self.nodes[node].life == 1 {
             self.counts.add("joiner");
@@ -37,9 +37,9 @@ impl<P: Play> World<P> {
             self.dispatch(place, turn);
             for other in (0..self.nodes.len()).filter(|&other| other != node) {
                 let moment = self.now + self.rng.random_range(MS..20 * MS);
-                self.at(moment, Happening::Connect { place, other });
-                let there = Place { node: other, ..place };
-                self.at(moment, Happening::Connect { place: there, other: node });
+                self.at(moment, WorldEvent::Connect { place, other });
+                let there = MemberId { node: other, ..place };
+                self.at(moment, WorldEvent::Connect { place: there, other: node });
             }
         }
     }
@@ -47,7 +47,8 @@ impl<P: Play> World<P> {
     /// Aborts a start after a disk error, and schedules another attempt.
     fn start_later(&mut self, node: usize) {
         if self.violation.is_none() {
-            let outage = Outage { fuse: None, back_after_ms: START_AGAIN_MS, harm: Harm::None };
+            let outage =
+                Outage { fuse: None, back_after_ms: START_AGAIN_MS, harm: DiskDamage::None };
             self.crash(node, outage);
         }
     }
@@ -68,11 +69,11 @@ impl<P: Play> World<P> {
         P::stopped(self, node);
         self.tell(|| format!("n{node} loses power: {outage:?}"));
         self.counts.add("crash");
-        self.in_ms(outage.back_after_ms, Happening::Restart { node });
+        self.in_ms(outage.back_after_ms, WorldEvent::Restart { node });
     }
 
     /// Runs a member's turn. Its outputs and its next turn wait until its disk has synced.
-    pub(super) fn turn(&mut self, place: Place, inputs: Vec<P::Input>) {
+    pub(super) fn turn(&mut self, place: MemberId, inputs: Vec<P::Input>) {
         let now = self.clock(place.node);
         let machine = &mut self.nodes[place.node];
         let seat = &mut machine.seats[place.group];
@@ -91,13 +92,13 @@ impl<P: Play> World<P> {
         if wrote && sync_us > 0 {
             let until = self.now + sync_us;
             self.seat_mut(place).busy_until = until;
-            return self.at(until, Happening::Release { place, life, turn: Box::new(turn) });
+            return self.at(until, WorldEvent::Release { place, life, turn: Box::new(turn) });
         }
         self.dispatch(place, turn);
     }
 
     /// Releases the outputs of a turn, then lets the member do its deferred writes.
-    pub(super) fn dispatch(&mut self, place: Place, turn: P::Turn) {
+    pub(super) fn dispatch(&mut self, place: MemberId, turn: P::TurnOutput) {
         P::dispatch(self, place, turn);
         let machine = &mut self.nodes[place.node];
         let seat = &mut machine.seats[place.group];
@@ -117,12 +118,12 @@ impl<P: Play> World<P> {
         let outage = self.nodes[node].outage.take();
         self.counts.add("power_cut_in_a_turn");
         let back_after_ms = START_AGAIN_MS;
-        let outage = outage.unwrap_or(Outage { fuse: None, back_after_ms, harm: Harm::None });
+        let outage = outage.unwrap_or(Outage { fuse: None, back_after_ms, harm: DiskDamage::None });
         self.crash(node, outage);
     }
 
     /// Checks a correct member's buffers against their limits.
-    fn measure(&mut self, place: Place) {
+    fn measure(&mut self, place: MemberId) {
         let machine = &self.nodes[place.node];
         let Some(member) = &machine.seats[place.group].member else { return };
         if !machine.traitor {

@@ -1,6 +1,6 @@
 //! What the simulator must know about a protocol.
 //!
-//! The world provides machines, clocks, packets, disks and faults. [`Play`] has everything that is
+//! The world provides machines, clocks, packets, disks and faults. [`SimulatedProtocol`] has everything that is
 //! specific to a protocol. Most of its hooks receive the whole world.
 
 use std::rc::Rc;
@@ -11,13 +11,13 @@ use quorate_crypto::hash::Digest;
 use quorate_replica::api::PeerRef;
 
 use super::network::Packet;
-use super::{Place, World};
-use crate::faults::Harm;
+use super::{MemberId, World};
+use crate::faults::DiskDamage;
 
 /// The result of starting a machine.
-pub enum Start<T> {
+pub enum StartResult<T> {
     /// All its members have opened, with these first turns.
-    Up(Vec<(Place, T)>),
+    Up(Vec<(MemberId, T)>),
     /// Its disk has failed, and the world will retry.
     Later,
     /// The node is permanently lost, as the injected damage allows.
@@ -27,19 +27,19 @@ pub enum Start<T> {
 }
 
 /// The types and hooks through which the world runs a protocol.
-pub trait Play: Sized {
+pub trait SimulatedProtocol: Sized {
     /// One group's member on one machine, with its storage.
     type Member;
     /// An input of a member.
     type Input;
     /// The outputs of a member's turn.
-    type Turn;
+    type TurnOutput;
     /// The protocol's own events.
-    type Happening;
+    type Event;
     /// The cached result of decoding and verifying a packet.
-    type Checked;
+    type PacketCache;
     /// The protocol's own data about each member.
-    type Record: Default;
+    type MemberData: Default;
     /// The protocol's record of the damage to each machine.
     type Health: Default;
 
@@ -47,7 +47,7 @@ pub trait Play: Sized {
     const LINKS_NOTICE: bool = false;
 
     /// Whether the network may duplicate or replay this packet.
-    fn repeats(_: &Packet<Self::Checked>) -> bool {
+    fn repeats(_: &Packet<Self::PacketCache>) -> bool {
         true
     }
 
@@ -62,37 +62,42 @@ pub trait Play: Sized {
         member: &mut Self::Member,
         env: &mut Env,
         inputs: Vec<Self::Input>,
-    ) -> (Self::Turn, bool);
+    ) -> (Self::TurnOutput, bool);
     /// Reports how full a member's buffers are.
     fn footprint(member: &Self::Member, into: &mut Footprint);
 
     /// Opens all members of a machine that starts.
-    fn open(world: &mut World<Self>, node: usize) -> Start<Self::Turn>;
+    fn open(world: &mut World<Self>, node: usize) -> StartResult<Self::TurnOutput>;
     /// Runs after a member has opened, before the outputs of its first turn are released.
-    fn opened(world: &mut World<Self>, place: Place, first: &Self::Turn);
+    fn opened(world: &mut World<Self>, place: MemberId, first: &Self::TurnOutput);
     /// Sends the packets that a turn releases before its disk has synced. It runs even if the power
     /// failed in the turn.
-    fn left(_: &mut World<Self>, _place: Place, _turn: &mut Self::Turn) {}
+    fn left(_: &mut World<Self>, _place: MemberId, _turn: &mut Self::TurnOutput) {}
     /// Runs after a turn that the machine has survived, before its other outputs are released.
-    fn taken(_: &mut World<Self>, _place: Place, _turn: &Self::Turn) {}
+    fn taken(_: &mut World<Self>, _place: MemberId, _turn: &Self::TurnOutput) {}
     /// Sends what a turn released, and shows it to the checkers.
-    fn dispatch(world: &mut World<Self>, place: Place, turn: Self::Turn);
+    fn dispatch(world: &mut World<Self>, place: MemberId, turn: Self::TurnOutput);
     /// Lets a member do the writes that follow a turn, which it may defer if `lazy`. Returns when
     /// it needs a wake-up for them.
     fn settle(_: &mut Self::Member, _now: Time, _lazy: bool) -> Option<Time> {
         None
     }
     /// Delivers a packet to a member.
-    fn arrive(world: &mut World<Self>, from: usize, to: Place, packet: &Rc<Packet<Self::Checked>>);
+    fn arrive(
+        world: &mut World<Self>,
+        from: usize,
+        to: MemberId,
+        packet: &Rc<Packet<Self::PacketCache>>,
+    );
     /// Handles one of the protocol's own events.
-    fn happen(world: &mut World<Self>, happening: Self::Happening);
+    fn happen(world: &mut World<Self>, happening: Self::Event);
 
     /// Runs just before a machine loses power.
     fn stops(world: &mut World<Self>, node: usize);
     /// Runs after a power loss and the disk damage that comes with it.
     fn stopped(world: &mut World<Self>, node: usize);
     /// Damages a disk, if the protocol's fault model allows it.
-    fn harm(world: &mut World<Self>, node: usize, harm: Harm);
+    fn harm(world: &mut World<Self>, node: usize, harm: DiskDamage);
     /// Returns whether a machine may misdirect writes for a while.
     fn goes_astray(world: &mut World<Self>, node: usize) -> bool;
     /// Runs when a machine's disk faults end.
@@ -105,7 +110,7 @@ pub trait Play: Sized {
     }
 
     /// Describes a member's state for the report of a violation.
-    fn stands(world: &World<Self>, place: Place) -> String;
+    fn stands(world: &World<Self>, place: MemberId) -> String;
     /// Runs the final checks, which are too expensive for every turn.
     fn examine(world: &mut World<Self>);
     /// The number of decisions and the digest of the run.

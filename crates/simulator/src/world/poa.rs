@@ -40,29 +40,29 @@ use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::view::{Protocol, View};
 use quorate_replica::api::{Input, PeerRef, Ticket};
 use quorate_replica::blocks::BlockDriver;
-use quorate_replica::driver::Turn;
+use quorate_replica::driver::TurnOutput;
 use quorate_replica::wire::{MAGIC, WIRE_VERSION};
 use quorate_storage::store::GroupStore;
 use rand::Rng;
 use rand_chacha::ChaCha20Rng;
 
 use super::network::Packet;
-use super::play::{Play, Start};
-use super::{BEGIN, Place, Plan, World};
+use super::play::{SimulatedProtocol, StartResult};
+use super::{BEGIN, MemberId, Plan, World};
 use crate::disk::FaultyDisk;
-use crate::faults::Harm;
-use crate::properties::Ledger;
+use crate::faults::DiskDamage;
+use crate::properties::LedgerChecker;
 use crate::traitor::twins::Twins;
-use crate::traitor::{self, Actor};
+use crate::traitor::{self, ObservedCore};
 
 /// A world whose groups run the ordering core `C`.
 pub type PoaWorld<C> = World<Poa<C>>;
 
 /// The simulator's state for `poa` and `bft` groups.
 pub struct Poa<C> {
-    groups: Vec<Group>,
+    groups: Vec<GroupState>,
     /// The state of each traitor, by machine.
-    plots: BTreeMap<usize, betrayal::Plot>,
+    plots: BTreeMap<usize, betrayal::TraitorState>,
     twins: Vec<Twins>,
     /// Whether committees may vote to rotate every few blocks.
     rotates: bool,
@@ -70,7 +70,7 @@ pub struct Poa<C> {
 }
 
 /// The events specific to `poa` and `bft` groups.
-pub enum PoaHappening {
+pub enum PoaEvent {
     /// A client posts.
     Post {
         /// The group's index.
@@ -105,7 +105,7 @@ pub enum PoaHappening {
 
 /// The simulator's own data about a replica.
 #[derive(Default)]
-pub struct Record {
+pub struct ReplicaData {
     views: Vec<Arc<View>>,
     /// The last block that it has reported as final since its disk was last damaged.
     head: BlockId,
@@ -116,27 +116,27 @@ pub struct Record {
 }
 
 /// The simulator's data and checkers for one group.
-struct Group {
+struct GroupState {
     descriptor: GroupDescriptor,
-    ledger: Ledger,
+    ledger: LedgerChecker,
     checks: watch::Checks,
     posted: usize,
     /// Commands that the rules may refuse after a node has accepted them: votes and payments.
     refusable: BTreeSet<Ticket>,
-    ends: conflicts::Ends,
+    ends: conflicts::RefusableTrxs,
     ready: BTreeSet<usize>,
     installed: BTreeSet<usize>,
     /// The interned views, so that equal views compare by pointer.
     views: Vec<Arc<View>>,
 }
 
-impl<C: Actor> PoaWorld<C> {
+impl<C: ObservedCore> PoaWorld<C> {
     /// Builds the world of a seed.
     #[must_use]
     pub fn new(seed: u64, plan: Plan) -> Self {
         traitor::cast(BTreeMap::new());
         Self::build(seed, plan, |plan, machines, keys| Poa {
-            groups: (0..plan.groups).map(|_| Group::new(&machines[0].member, keys)).collect(),
+            groups: (0..plan.groups).map(|_| GroupState::new(&machines[0].member, keys)).collect(),
             plots: BTreeMap::new(),
             twins: Vec::new(),
             rotates: true,
@@ -145,13 +145,13 @@ impl<C: Actor> PoaWorld<C> {
     }
 }
 
-impl<C: Actor> Play for Poa<C> {
+impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
     type Member = BlockDriver<C, GroupStore<FaultyDisk>>;
     type Input = Input<C::Message>;
-    type Turn = Turn;
-    type Happening = PoaHappening;
-    type Checked = members::Checked<C::Message>;
-    type Record = Record;
+    type TurnOutput = TurnOutput;
+    type Event = PoaEvent;
+    type PacketCache = members::VerifiedPacket<C::Message>;
+    type MemberData = ReplicaData;
     type Health = harm::Health;
 
     fn wake() -> Self::Input {
@@ -170,7 +170,7 @@ impl<C: Actor> Play for Poa<C> {
         member: &mut Self::Member,
         env: &mut Env,
         inputs: Vec<Self::Input>,
-    ) -> (Self::Turn, bool) {
+    ) -> (Self::TurnOutput, bool) {
         let writes = member.stats().writes;
         let turn = member.turn(env, inputs);
         (turn, member.stats().writes > writes)
@@ -180,37 +180,42 @@ impl<C: Actor> Play for Poa<C> {
         member.footprint(into);
     }
 
-    fn open(world: &mut World<Self>, node: usize) -> Start<Self::Turn> {
+    fn open(world: &mut World<Self>, node: usize) -> StartResult<Self::TurnOutput> {
         world.open_all(node)
     }
 
-    fn opened(world: &mut World<Self>, place: Place, first: &Self::Turn) {
+    fn opened(world: &mut World<Self>, place: MemberId, first: &Self::TurnOutput) {
         world.compare_with_before(place, first);
     }
 
-    fn dispatch(world: &mut World<Self>, place: Place, turn: Self::Turn) {
+    fn dispatch(world: &mut World<Self>, place: MemberId, turn: Self::TurnOutput) {
         world.release(place, turn);
     }
 
-    fn arrive(world: &mut World<Self>, from: usize, to: Place, packet: &Rc<Packet<Self::Checked>>) {
+    fn arrive(
+        world: &mut World<Self>,
+        from: usize,
+        to: MemberId,
+        packet: &Rc<Packet<Self::PacketCache>>,
+    ) {
         world.take_in(from, to, packet);
     }
 
-    fn happen(world: &mut World<Self>, happening: Self::Happening) {
+    fn happen(world: &mut World<Self>, happening: Self::Event) {
         match happening {
-            PoaHappening::Post { group } => {
+            PoaEvent::Post { group } => {
                 world.post(group);
                 world.read_soon(group);
             }
-            PoaHappening::Read { group } => world.read(group),
-            PoaHappening::Change { protocol } => {
+            PoaEvent::Read { group } => world.read(group),
+            PoaEvent::Change { protocol } => {
                 world.change_to(world.plan.producers, story::FIRST_EPOCH, Some(protocol));
             }
-            PoaHappening::Vote { rotate_after } => {
+            PoaEvent::Vote { rotate_after } => {
                 world.vote(rotate_after.filter(|_| world.play.rotates));
             }
-            PoaHappening::Prune { node } => world.prune(node),
-            PoaHappening::Beat { node } => world.beat(node),
+            PoaEvent::Prune { node } => world.prune(node),
+            PoaEvent::Beat { node } => world.beat(node),
         }
     }
 
@@ -222,7 +227,7 @@ impl<C: Actor> Play for Poa<C> {
         world.settle_losses(node);
     }
 
-    fn harm(world: &mut World<Self>, node: usize, harm: Harm) {
+    fn harm(world: &mut World<Self>, node: usize, harm: DiskDamage) {
         world.harm(node, harm);
     }
 
@@ -242,7 +247,7 @@ impl<C: Actor> Play for Poa<C> {
         world.misses_twin(from, to)
     }
 
-    fn stands(world: &World<Self>, place: Place) -> String {
+    fn stands(world: &World<Self>, place: MemberId) -> String {
         world.stands(place)
     }
 
@@ -252,11 +257,11 @@ impl<C: Actor> Play for Poa<C> {
 
     fn came_to(&self) -> (u64, Digest) {
         let blocks = self.groups.iter().map(|g| g.ledger.head().0.0).sum();
-        (blocks, Ledger::digest_of(self.groups.iter().map(|g| &g.ledger)))
+        (blocks, LedgerChecker::digest_of(self.groups.iter().map(|g| &g.ledger)))
     }
 }
 
-impl Group {
+impl GroupState {
     fn new(owner: &MemberKey, keys: &mut ChaCha20Rng) -> Self {
         let mut uuid = [0u8; 16];
         keys.fill_bytes(&mut uuid);
@@ -271,10 +276,11 @@ impl Group {
             app_key: "simulation".into(),
             genesis: GenesisBlock::build(owner, id, (BEGIN * 1_000_000) as i64),
         };
-        let ledger = Ledger::new(id, descriptor.genesis.hash());
+        let ledger = LedgerChecker::new(id, descriptor.genesis.hash());
         let checks = watch::Checks::new(&descriptor);
         let (ready, installed) = (BTreeSet::new(), BTreeSet::new());
-        let (views, refusable, ends) = (Vec::new(), BTreeSet::new(), conflicts::Ends::default());
+        let (views, refusable, ends) =
+            (Vec::new(), BTreeSet::new(), conflicts::RefusableTrxs::default());
         Self { descriptor, ledger, checks, posted: 0, refusable, ends, ready, installed, views }
     }
 }

@@ -4,9 +4,9 @@
 //! `cargo nextest run --workspace --test simulation mutants::cft --no-capture`
 
 use quorate_ledger::mutants::{Mutant, activate};
-use quorate_simulator::cft::keys::Kind;
+use quorate_simulator::cft::keys::KeyScheme;
 use quorate_simulator::faults::{self, Faults};
-use quorate_simulator::world::{CftWorld, Outcome, Plan};
+use quorate_simulator::world::{CftWorld, Plan, SeedResult};
 use quorate_simulator::{Crypto, Options, Protocol, guarded, plan};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -36,8 +36,8 @@ fn seed_plan(faults: Option<&Faults>, nodes: usize, seed: u64) -> Plan {
     plan
 }
 
-fn run(plan: &Plan, seed: u64) -> Outcome {
-    guarded(|| CftWorld::new(seed, plan.clone(), Kind::Hashed).run())
+fn run(plan: &Plan, seed: u64) -> SeedResult {
+    guarded(|| CftWorld::new(seed, plan.clone(), KeyScheme::Hashed).run())
 }
 
 fn hunt(mutant: Mutant, faults: Option<&Faults>, caught_by: &[&str]) {

@@ -7,8 +7,8 @@ use std::time::Instant;
 
 use quorate_ledger::mutants::{Mutant, activate};
 use quorate_simulator::faults::{self, Faults};
-use quorate_simulator::traitor::{Actor, BlockTraitor, PoaTraitor, Treason};
-use quorate_simulator::world::{Outcome, Plan, PoaWorld};
+use quorate_simulator::traitor::{Attack, BlockTraitor, ObservedCore, PoaTraitor};
+use quorate_simulator::world::{Plan, PoaWorld, SeedResult};
 use quorate_simulator::{Crypto, Options, Protocol, guarded, plan};
 use quorate_testbed::keyed::{self, KeyedGeneration};
 use rand::SeedableRng;
@@ -34,7 +34,7 @@ const STORAGE: &[&str] =
 
 /// The scenario that a seed runs.
 #[derive(Clone, Copy)]
-enum Story {
+enum Scenario {
     /// The fault phase, then healing.
     Usual,
     /// The producers get new keys while old frames still arrive.
@@ -45,31 +45,31 @@ enum Story {
 
 /// The conditions under which a mutant runs, and the properties that may catch it.
 #[derive(Clone)]
-struct Hunt {
+struct MutantTest {
     protocol: Protocol,
     nodes: usize,
-    traitors: Vec<Treason>,
+    traitors: Vec<Attack>,
     /// Maximum number of seeds in which the mutant must be caught.
     seeds: u64,
-    story: Story,
+    story: Scenario,
     faults: Option<Faults>,
     caught_by: &'static [&'static str],
 }
 
 /// Runs `poa` with `nodes` producers under the usual mix of faults.
-fn among(nodes: usize, caught_by: &'static [&'static str]) -> Hunt {
+fn among(nodes: usize, caught_by: &'static [&'static str]) -> MutantTest {
     let traitors = Vec::new();
-    let (protocol, story, faults) = (Protocol::Poa, Story::Usual, None);
-    Hunt { protocol, nodes, traitors, seeds: 100, story, faults, caught_by }
+    let (protocol, story, faults) = (Protocol::Poa, Scenario::Usual, None);
+    MutantTest { protocol, nodes, traitors, seeds: 100, story, faults, caught_by }
 }
 
 /// As [`among`], for `bft`.
-fn led(nodes: usize, caught_by: &'static [&'static str]) -> Hunt {
-    Hunt { protocol: Protocol::Bft, seeds: 100, ..among(nodes, caught_by) }
+fn led(nodes: usize, caught_by: &'static [&'static str]) -> MutantTest {
+    MutantTest { protocol: Protocol::Bft, seeds: 100, ..among(nodes, caught_by) }
 }
 
-impl Hunt {
-    fn with(self, traitors: &[Treason]) -> Self {
+impl MutantTest {
+    fn with(self, traitors: &[Attack]) -> Self {
         Self { traitors: traitors.to_vec(), ..self }
     }
 
@@ -77,12 +77,12 @@ impl Hunt {
         Self { faults: Some(faults), ..self }
     }
 
-    fn told(self, story: Story) -> Self {
+    fn told(self, story: Scenario) -> Self {
         Self { story, ..self }
     }
 
     fn with_conflicts(self) -> Self {
-        self.told(Story::Conflicts).under(Faults::none())
+        self.told(Scenario::Conflicts).under(Faults::none())
     }
 
     fn plan(&self, seed: u64) -> Plan {
@@ -98,7 +98,7 @@ impl Hunt {
             trace: std::env::var_os("QUORATE_TRACE").is_some(),
         };
         let mut plan = plan(&options, seed);
-        plan.conflicts = matches!(self.story, Story::Conflicts);
+        plan.conflicts = matches!(self.story, Scenario::Conflicts);
         if plan.conflicts {
             // Nodes drop refused payments only where blocks cannot hold them.
             plan.format = Some(quorate_ledger::format::Format::WITH_NEXT_VIEW);
@@ -112,7 +112,7 @@ impl Hunt {
         plan
     }
 
-    fn run(&self, seed: u64) -> Outcome {
+    fn run(&self, seed: u64) -> SeedResult {
         let _memory = quorate_crypto::made::stand_in(keyed::signature);
         match self.protocol {
             Protocol::Bft => guarded(|| self.play::<BlockTraitor<KeyedGeneration>>(seed)),
@@ -120,16 +120,16 @@ impl Hunt {
         }
     }
 
-    fn play<C: Actor>(&self, seed: u64) -> Outcome {
+    fn play<C: ObservedCore>(&self, seed: u64) -> SeedResult {
         let world = PoaWorld::<C>::new(seed, self.plan(seed));
         match self.story {
-            Story::Usual | Story::Conflicts => world.run(),
-            Story::Renewal => world.run_renewal(),
+            Scenario::Usual | Scenario::Conflicts => world.run(),
+            Scenario::Renewal => world.run_renewal(),
         }
     }
 }
 
-fn hunt(mutant: Mutant, hunt: &Hunt) {
+fn hunt(mutant: Mutant, hunt: &MutantTest) {
     let began = Instant::now();
     for seed in FIRST..FIRST + hunt.seeds {
         let outcome = {
@@ -186,22 +186,22 @@ fn crashes() -> Faults {
 }
 
 hunts! {
-    quorum_off_by_one: QuorumOffByOne => among(4, SAFETY).with(&[Treason::DoubleVoter]);
-    certain_off_by_one: CertainOffByOne => among(4, SAFETY).with(&[Treason::Withholder]);
+    quorum_off_by_one: QuorumOffByOne => among(4, SAFETY).with(&[Attack::DoubleVoter]);
+    certain_off_by_one: CertainOffByOne => among(4, SAFETY).with(&[Attack::Withholder]);
     certificate_off_by_one: CertificateOffByOne => among(4, &["certificate"]);
     signer_counted_twice: SignerCountedTwice => among(4, &["certificate"]);
     echo_per_message: EchoPerMessage =>
         among(4, SAFETY).under(Faults { duplicate: 0.3, ..Faults::none() });
     bval_per_message: BvalPerMessage =>
-        among(7, SAFETY).with(&[Treason::DoubleVoter, Treason::Silent]).under(Faults::none());
-    root_not_recomputed: RootNotRecomputed => among(4, SAFETY).with(&[Treason::WrongShards])
+        among(7, SAFETY).with(&[Attack::DoubleVoter, Attack::Silent]).under(Faults::none());
+    root_not_recomputed: RootNotRecomputed => among(4, SAFETY).with(&[Attack::WrongShards])
         .under(Faults { drop: 0.1, delay_ms: 200, ..Faults::none() });
     coin_unverified: CoinUnverified =>
-        among(4, &["common_coin", "agreement"]).with(&[Treason::DoubleVoter]);
+        among(4, &["common_coin", "agreement"]).with(&[Attack::DoubleVoter]);
     coin_shares_unverified: CoinSharesUnverified =>
-        among(4, &["common_coin", "agreement"]).with(&[Treason::DoubleVoter]);
-    local_coin: LocalCoin => among(4, SAFETY).with(&[Treason::DoubleVoter]);
-    no_conf_round: NoConfRound => among(4, &["secrecy"]).with(&[Treason::DoubleVoter]);
+        among(4, &["common_coin", "agreement"]).with(&[Attack::DoubleVoter]);
+    local_coin: LocalCoin => among(4, SAFETY).with(&[Attack::DoubleVoter]);
+    no_conf_round: NoConfRound => among(4, &["secrecy"]).with(&[Attack::DoubleVoter]);
     early_share: EarlyShare => among(4, &["secrecy"]);
     append_unsynced: AppendUnsynced => among(4, STORAGE).under(crashes());
     release_unwritten: ReleaseUnwritten =>
@@ -212,7 +212,7 @@ hunts! {
     duplicate_trx: DuplicateTrx => among(4, &["exactly_once"]);
     own_evicted: OwnEvicted => among(4, SAFETY);
     own_timestamp: OwnTimestamp => among(4, SAFETY);
-    stale_view: StaleView => among(4, SAFETY).told(Story::Renewal).with(&[Treason::Echo])
+    stale_view: StaleView => among(4, SAFETY).told(Scenario::Renewal).with(&[Attack::Echo])
         .under(Faults { replay: 1.0, ..Faults::none() });
     wrong_handover: WrongHandover => among(4, &["one_view"]);
     unchecked_block: UncheckedBlock => among(4, &["certificate"])
@@ -222,10 +222,10 @@ hunts! {
     refused_payment_is_made_later: ProducerKeepsRefused =>
         among(4, &["dropped_stays_dropped"]).with_conflicts();
     awaits_refused: BftAwaitsRefused => led(4, &["leader_stays"]).with_conflicts();
-    backoff_stays: BftBackoffStays => led(4, &["timeouts_recover"]).told(Story::Conflicts);
-    led_by_a_quorum_off_by_one: QuorumOffByOne => led(4, SAFETY).with(&[Treason::Equivocator]);
+    backoff_stays: BftBackoffStays => led(4, &["timeouts_recover"]).told(Scenario::Conflicts);
+    led_by_a_quorum_off_by_one: QuorumOffByOne => led(4, SAFETY).with(&[Attack::Equivocator]);
     led_with_votes_forgotten: VoteForgotten => led(4, SAFETY)
         .under(Faults { crash: 1.0, crash_all: 0.5, delay_ms: 200, ..Faults::none() });
-    proof_unverified: BftProofUnverified => led(4, SAFETY).with(&[Treason::Forger])
+    proof_unverified: BftProofUnverified => led(4, SAFETY).with(&[Attack::Forger])
         .under(Faults { drop: 0.3, delay_ms: 300, ..Faults::none() });
 }

@@ -1,6 +1,6 @@
 //! Runs one random scenario.
 
-use quorate_consensus::raft::{Kind, NodeId};
+use quorate_consensus::raft::{EntryKind, NodeId};
 use quorate_simulator::scenario::group::INCONSISTENT;
 use quorate_simulator::scenario::invariants::Invariants;
 use quorate_simulator::scenario::parse::Command;
@@ -70,7 +70,7 @@ fn restart(runner: &mut Runner, rng: &mut impl Rng, script: &mut String) -> Resu
     let Some(id) = ids.choose(rng) else { return Ok(()) };
     let node = runner.group().node(*id)?;
     let committed = node.raft.commit_idx();
-    let signed = node.log().iter().filter(|e| e.kind == Kind::Signature).map(|e| e.seqno);
+    let signed = node.log().iter().filter(|e| e.kind == EntryKind::Signature).map(|e| e.seqno);
     let mut stored: Vec<_> = signed.filter(|seqno| *seqno < committed).collect();
     stored.push(0);
     let earlier = rng.random_bool(0.3);

@@ -2,7 +2,7 @@
 //! this when no other node has them.
 
 use quorate_consensus::core::Durable as _;
-use quorate_consensus::raft::{Entry, Kind, LogRecord};
+use quorate_consensus::raft::{Entry, EntryKind, LogRecord};
 use quorate_ledger::ccf::Head;
 
 use super::files::read_whole;
@@ -60,7 +60,7 @@ impl<D: Disk> SignedLog<D> {
             let view = Head::read(&bytes).map_err(|error| wrong(error.to_string()))?.id.view;
             size += bytes.len();
             let bytes = bytes.into();
-            records.push(LogRecord::Append(Entry { view, seqno, kind: Kind::Raw, bytes }));
+            records.push(LogRecord::Append(Entry { view, seqno, kind: EntryKind::Raw, bytes }));
             if size >= PART {
                 self.append(&std::mem::take(&mut records))?;
                 size = 0;

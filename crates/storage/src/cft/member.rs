@@ -12,7 +12,7 @@ use crate::disk::Disk;
 use crate::error::{OpenError, StoreError};
 
 /// Is told what a member's log writes: for metrics, and for checkers.
-pub trait Watch {
+pub trait LogObserver {
     /// An append begins.
     fn begin(&mut self) {}
 
@@ -28,19 +28,19 @@ pub trait Watch {
 
 /// The thread that writes snapshots: each with the entry after which the log begins then.
 #[derive(Debug)]
-struct Writer(std::sync::mpsc::Sender<(Arc<SnapshotFile>, u64)>);
+struct SnapshotWriter(std::sync::mpsc::Sender<(Arc<SnapshotFile>, u64)>);
 
 /// The log of one member on its disk.
 #[derive(Debug)]
 pub struct MemberLog<D, W> {
     log: SignedLog<D>,
     /// Writes snapshots on another thread, on a handle of its own for the same directory.
-    writer: Option<Writer>,
+    writer: Option<SnapshotWriter>,
     kept_snapshots: usize,
     watch: W,
 }
 
-impl<D: Disk, W: Watch> MemberLog<D, W> {
+impl<D: Disk, W: LogObserver> MemberLog<D, W> {
     /// Opens the log on a disk, with what it had. What it lacks is read from `read_only`; of its
     /// snapshots the newest `kept_snapshots` are kept.
     ///
@@ -76,7 +76,7 @@ impl<D: Disk, W: Watch> MemberLog<D, W> {
             }
         };
         background::spawn("snapshots", write)?;
-        self.writer = Some(Writer(snapshots));
+        self.writer = Some(SnapshotWriter(snapshots));
         Ok(())
     }
 
@@ -141,7 +141,7 @@ impl<D: Disk, W: Watch> MemberLog<D, W> {
     }
 }
 
-impl<D: Disk, W: Watch> Durable<LogRecord> for MemberLog<D, W> {
+impl<D: Disk, W: LogObserver> Durable<LogRecord> for MemberLog<D, W> {
     type Error = StoreError;
 
     fn append(&mut self, records: &[LogRecord]) -> Result<(), StoreError> {
@@ -152,7 +152,7 @@ impl<D: Disk, W: Watch> Durable<LogRecord> for MemberLog<D, W> {
     }
 }
 
-impl<D: Disk, W: Watch> Log for MemberLog<D, W> {
+impl<D: Disk, W: LogObserver> Log for MemberLog<D, W> {
     fn entries(
         &self,
         from: Seqno,
@@ -180,7 +180,7 @@ impl<D: Disk, W: Watch> Log for MemberLog<D, W> {
     }
 
     fn store_snapshot(&mut self, snapshot: &Arc<SnapshotFile>) -> Result<(), StoreError> {
-        if let Some(Writer(writer)) = &self.writer {
+        if let Some(SnapshotWriter(writer)) = &self.writer {
             // The thread ends only with this log.
             let _ = writer.send((Arc::clone(snapshot), self.log.base()));
             self.watch.stored();

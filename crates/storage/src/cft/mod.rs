@@ -76,7 +76,7 @@ pub(crate) use self::archive::Archive;
 pub use self::entry::is_framed;
 use self::files::{Files, Survey};
 use self::journal::{Checkpoint, Journal};
-pub use self::member::{MemberLog, Watch};
+pub use self::member::{LogObserver, MemberLog};
 use self::names::FileName as _;
 pub use self::reader::Reader;
 pub use quorate_ledger::ccf::files::SnapshotName;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Durable as _;
 use quorate_consensus::raft::durable::{Log as _, SnapshotFile};
-use quorate_consensus::raft::{Entry, Kind, LogRecord, NodeId};
+use quorate_consensus::raft::{Entry, EntryKind, LogRecord, NodeId};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::ccf::files::ChunkName;
 use rand_chacha::ChaCha20Rng;
 
 use super::names::FileName;
-use super::{MemberLog, Options, Recovered, SignedLog, SnapshotName, Watch, journal};
+use super::{LogObserver, MemberLog, Options, Recovered, SignedLog, SnapshotName, journal};
 use crate::error::{OpenError, StoreError};
 use crate::testing::{Fault, MemDisk, below, rng};
 
@@ -31,7 +31,7 @@ fn framed(seqno: u64, view: u64, flags: u8, len: usize) -> LogRecord {
     let mut bytes = vec![1, flags];
     bytes.extend_from_slice(&((len - 8) as u64).to_le_bytes()[..6]);
     bytes.extend((8..len).map(|i| (i as u64 * 7 + seqno * 13 + view * 31) as u8));
-    let kind = if flags & 1 == 1 { Kind::Signature } else { Kind::Raw };
+    let kind = if flags & 1 == 1 { EntryKind::Signature } else { EntryKind::Raw };
     LogRecord::Append(Entry { view, seqno, kind, bytes: bytes.into() })
 }
 
@@ -526,7 +526,7 @@ fn snapshots_are_whole_or_absent_and_pruned() {
 #[test]
 fn a_member_finds_the_first_snapshot_of_its_log_and_the_latest() {
     struct Nobody;
-    impl Watch for Nobody {}
+    impl LogObserver for Nobody {}
     let disk = MemDisk::default();
     let open = |seed| MemberLog::open(disk.clone(), Vec::new(), 1, options(seed), Nobody);
     let snapshot = |seqno| SnapshotFile {

@@ -27,7 +27,7 @@ static OPEN: AtomicUsize = AtomicUsize::new(0);
 /// Number of files that were opened so far: the clock by which uses are compared.
 static OPENED: AtomicU64 = AtomicU64::new(0);
 /// The tables of all disks.
-static TABLES: Mutex<Vec<Weak<Mutex<Table>>>> = Mutex::new(Vec::new());
+static TABLES: Mutex<Vec<Weak<Mutex<HandleTable>>>> = Mutex::new(Vec::new());
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -35,9 +35,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// An open file. It counts until it is closed.
 #[derive(Debug)]
-pub struct Opened(File);
+pub struct OpenFile(File);
 
-impl Deref for Opened {
+impl Deref for OpenFile {
     type Target = File;
 
     fn deref(&self) -> &File {
@@ -45,7 +45,7 @@ impl Deref for Opened {
     }
 }
 
-impl Drop for Opened {
+impl Drop for OpenFile {
     fn drop(&mut self) {
         OPEN.fetch_sub(1, Relaxed);
     }
@@ -64,15 +64,15 @@ pub enum Mode {
 
 #[derive(Debug)]
 struct Handle {
-    file: Arc<Opened>,
+    file: Arc<OpenFile>,
     /// Value of [`OPENED`] when it was last used.
     used: u64,
 }
 
 #[derive(Debug, Default)]
-struct Table([BTreeMap<String, Handle>; 3]);
+struct HandleTable([BTreeMap<String, Handle>; 3]);
 
-impl Table {
+impl HandleTable {
     /// The file that has been unused for longest, with the time of its last use.
     fn oldest(&self) -> Option<(u64, usize, &String)> {
         let handles = self.0.iter().enumerate().flat_map(|(mode, handles)| {
@@ -90,7 +90,7 @@ impl Table {
 
 /// The open files of one disk.
 #[derive(Debug)]
-pub struct Handles(Arc<Mutex<Table>>);
+pub struct Handles(Arc<Mutex<HandleTable>>);
 
 impl Handles {
     /// A disk without open files.
@@ -103,7 +103,7 @@ impl Handles {
     }
 
     /// The file, if it is open.
-    pub fn get(&self, mode: Mode, path: &str) -> Option<Arc<Opened>> {
+    pub fn get(&self, mode: Mode, path: &str) -> Option<Arc<OpenFile>> {
         let mut table = lock(&self.0);
         let handle = table.0[mode as usize].get_mut(path)?;
         handle.used = OPENED.load(Relaxed);
@@ -111,11 +111,11 @@ impl Handles {
     }
 
     /// Keeps a file that was just opened, and closes another one if there are too many.
-    pub fn keep(&self, mode: Mode, path: &str, file: File) -> Arc<Opened> {
+    pub fn keep(&self, mode: Mode, path: &str, file: File) -> Arc<OpenFile> {
         if OPEN.fetch_add(1, Relaxed) >= *MOST {
             make_room();
         }
-        let file = Arc::new(Opened(file));
+        let file = Arc::new(OpenFile(file));
         let used = OPENED.fetch_add(1, Relaxed) + 1;
         let handle = Handle { file: Arc::clone(&file), used };
         lock(&self.0).0[mode as usize].insert(path.to_owned(), handle);
@@ -136,7 +136,8 @@ fn make_room() {
     let all = lock(&TABLES);
     let tables: Vec<_> = all.iter().filter_map(Weak::upgrade).collect();
     for _ in *MOST..OPEN.load(Relaxed) {
-        let oldest = |table: &Arc<Mutex<Table>>| Some((lock(table).oldest()?.0, Arc::clone(table)));
+        let oldest =
+            |table: &Arc<Mutex<HandleTable>>| Some((lock(table).oldest()?.0, Arc::clone(table)));
         let oldest = tables.iter().filter_map(oldest).min_by_key(|(used, _)| *used);
         let Some((_, table)) = oldest else { return };
         lock(&table).close_oldest();

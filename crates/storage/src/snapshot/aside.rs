@@ -25,7 +25,7 @@ struct Ended<D> {
 
 /// The thread, and its own handle for the directory.
 #[derive(Debug)]
-pub(crate) struct Aside<D> {
+pub(crate) struct BackgroundWriter<D> {
     /// The handle, while no snapshot is being written.
     disk: Option<D>,
     thread: Option<JoinHandle<Ended<D>>>,
@@ -40,7 +40,7 @@ impl<D> std::fmt::Debug for Ended<D> {
     }
 }
 
-impl<D> Drop for Aside<D> {
+impl<D> Drop for BackgroundWriter<D> {
     /// Nothing writes in the directory when the store is closed: the caller may remove it.
     fn drop(&mut self) {
         self.wanted = None;
@@ -51,7 +51,7 @@ impl<D> Drop for Aside<D> {
     }
 }
 
-impl<D: Disk> Aside<D> {
+impl<D: Disk> BackgroundWriter<D> {
     pub fn new(disk: D) -> Self {
         Self { disk: Some(disk), thread: None, wanted: None, not_before: Instant::now() }
     }

@@ -10,7 +10,7 @@ use quorate_ledger::ids::BlockId;
 use super::GroupStore;
 use crate::disk::Disk;
 use crate::error::StoreError;
-use crate::index::{self, Key, Place, Unsure};
+use crate::index::{self, BadIndexPage, Key, TrxLocation};
 use crate::snapshot;
 
 impl<D: Disk> GroupStore<D> {
@@ -23,7 +23,7 @@ impl<D: Disk> GroupStore<D> {
     }
 
     /// Looks for a trx in the blocks of a closed chunk: its index is bad.
-    fn scan(&self, key: &Key, chunk: Unsure) -> Result<Option<Place>, StoreError> {
+    fn scan(&self, key: &Key, chunk: BadIndexPage) -> Result<Option<TrxLocation>, StoreError> {
         if chunk.last < self.blocks.span().first {
             return Err(index::irreplaceable(chunk.first, chunk.last));
         }
@@ -40,7 +40,7 @@ impl<D: Disk> GroupStore<D> {
 
 impl<D: Disk> Journal for GroupStore<D> {
     fn settle(&mut self) -> Result<(), StoreError> {
-        let ended = self.aside.as_ref().is_some_and(snapshot::Aside::has_ended);
+        let ended = self.aside.as_ref().is_some_and(snapshot::BackgroundWriter::has_ended);
         if !ended && self.written.is_empty() {
             return Ok(());
         }

@@ -1,6 +1,6 @@
 //! The position of a copy: its offset, and block hashes that identify the history it has read.
 
-use quorate_node::stream::events::{Kind, Offset};
+use quorate_node::stream::events::{EventKind, Offset};
 use serde::{Deserialize, Serialize};
 
 use crate::api::stream::StreamEvent;
@@ -83,12 +83,15 @@ pub fn offset_of(event: &StreamEvent) -> Option<Offset> {
 /// must not change.
 pub fn selection_flags(selection: &Selection) -> String {
     let filter = selection.filter();
-    let kinds: Vec<_> =
-        Kind::ALL.into_iter().filter(|kind| filter.wants(*kind)).map(Kind::name).collect();
+    let kinds: Vec<_> = EventKind::ALL
+        .into_iter()
+        .filter(|kind| filter.wants(*kind))
+        .map(EventKind::name)
+        .collect();
     let mut flags = format!("--type {}", kinds.join(","));
     for (flag, value) in [("map", &selection.map), ("prefix", &selection.prefix)] {
         if let Some(value) =
-            value.as_ref().filter(|value| !value.is_empty() && filter.wants(Kind::Write))
+            value.as_ref().filter(|value| !value.is_empty() && filter.wants(EventKind::Write))
         {
             flags += &format!(" --{flag} '{}'", value.escape_default());
         }

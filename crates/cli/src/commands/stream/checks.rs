@@ -13,7 +13,7 @@ use quorate_ledger::seed::Seed;
 use quorate_ledger::state::WriteSet;
 use quorate_ledger::view::{View, ViewChain};
 use quorate_ledger::written::Written;
-use quorate_node::stream::events::{self, Filter, Kind, Offset, Opener};
+use quorate_node::stream::events::{self, EventKind, Filter, Offset, Opener};
 use serde_json::{Value, json};
 
 use crate::api::Api;
@@ -104,7 +104,7 @@ impl BlockVerifier {
                 data: event.data,
             })
             .collect();
-        if self.filter.wants(Kind::Block) {
+        if self.filter.wants(EventKind::Block) {
             let mut data = json!({ "block_id": id, "hash": hash, "verified": true });
             events::add_failed(&block, &mut data);
             let data = data.to_string();

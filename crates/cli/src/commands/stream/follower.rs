@@ -10,7 +10,7 @@ use crate::api::Api;
 use crate::api::stream::{Events, StreamEvent};
 use crate::args::Selection;
 use crate::commands::seed::anchor;
-use crate::error::{CliError, Kind, Result};
+use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{print_note, text};
 use crate::tls;
 
@@ -227,14 +227,15 @@ impl<'a> Follower<'a> {
 }
 
 fn interrupted(message: String) -> CliError {
-    CliError::new(Kind::Unreachable, message).hint("run the command again when the node is ready")
+    CliError::new(ErrorKind::Unreachable, message)
+        .hint("run the command again when the node is ready")
 }
 
 /// Whether the node, or a proxy in front of it, may answer the same request later.
 pub fn may_pass(error: &CliError) -> bool {
     let status = error.partial.get("status").and_then(serde_json::Value::as_u64);
     matches!(status, Some(429 | 502..=504))
-        || (error.kind == Kind::Unreachable && tls::advice(&error.message, "").is_none())
+        || (error.kind == ErrorKind::Unreachable && tls::advice(&error.message, "").is_none())
 }
 
 /// Whether the node has refused an offset because its ledger ends before it.

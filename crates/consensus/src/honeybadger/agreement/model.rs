@@ -25,8 +25,8 @@
 //! all members have passed are dropped, because nobody uses them.
 //!
 //! # What the bounds leave out
-//! Rounds after [`Table::rounds`], members more than [`Table::lag`] rounds behind, and more than
-//! [`Table::most`] transitions, breadth first. But from one in [`Table::heal`] states the run
+//! Rounds after [`AgreementModel::rounds`], members more than [`AgreementModel::lag`] rounds behind, and more than
+//! [`AgreementModel::most`] transitions, breadth first. But from one in [`AgreementModel::heal`] states the run
 //! continues without these bounds, with the faulty member silent and every message delivered, and
 //! all must decide alike.
 //!
@@ -48,10 +48,10 @@ use stateright::{Checker, HasDiscoveries, Model, Property};
 use super::{Agreement, AgreementStep, ESTIMATE, RELAY};
 use crate::committee::Committee;
 use crate::core::{Durable, Record, Released, Target, Topic};
-use crate::honeybadger::Seat;
+use crate::honeybadger::SlotContext;
 use crate::honeybadger::coin::{Coin, Unkeyed};
 use crate::honeybadger::message::{AgreementMessage, Values};
-use crate::honeybadger::votes::{Kind, Notes, Reading, Vote};
+use crate::honeybadger::votes::{Notes, ParsedNote, Vote, VoteKind};
 
 /// Rounds whose statements are kept.
 const KEPT: usize = 6;
@@ -89,7 +89,7 @@ impl Member {
     /// Adds a statement; an error says how it contradicts an earlier one.
     fn note(&mut self, vote: &Vote) -> Result<(), &'static str> {
         let byte = *vote.payload.first().ok_or("an empty note")?;
-        if vote.kind == Kind::Term {
+        if vote.kind == VoteKind::Term {
             let term = (byte == 1, vote.round);
             let known = self.term.replace(term);
             return if known.is_none_or(|known| known == term) { Ok(()) } else { Err("two TERM") };
@@ -100,8 +100,8 @@ impl Member {
         };
         let before = *said;
         match vote.kind {
-            Kind::BValFalse | Kind::BValTrue => {
-                let value = usize::from(vote.kind == Kind::BValTrue);
+            VoteKind::BValFalse | VoteKind::BValTrue => {
+                let value = usize::from(vote.kind == VoteKind::BValTrue);
                 let [estimate, relay] = BVAL[value];
                 *said &= !(estimate | relay);
                 *said |= if byte == ESTIMATE { estimate } else { relay };
@@ -113,13 +113,13 @@ impl Member {
                     return Err("an estimate becomes a relay");
                 }
             }
-            Kind::Aux => {
+            VoteKind::Aux => {
                 *said |= AUX[usize::from(byte)];
                 if before & AUX[1 - usize::from(byte)] != 0 {
                     return Err("two AUX");
                 }
             }
-            Kind::Conf => {
+            VoteKind::Conf => {
                 let known = before / CONF;
                 *said = before % CONF + byte * CONF;
                 if known != 0 && known != byte {
@@ -139,7 +139,8 @@ impl Member {
             votes.push(Vote { proposer: NodeIndex(0), kind, round, payload: vec![byte] });
         };
         for (round, said) in self.rounds.iter().enumerate() {
-            for (kind, [estimate, relay]) in [Kind::BValFalse, Kind::BValTrue].into_iter().zip(BVAL)
+            for (kind, [estimate, relay]) in
+                [VoteKind::BValFalse, VoteKind::BValTrue].into_iter().zip(BVAL)
             {
                 if said & estimate != 0 {
                     add(kind, round, ESTIMATE);
@@ -150,16 +151,16 @@ impl Member {
             }
             for value in [0, 1] {
                 if said & AUX[usize::from(value)] != 0 {
-                    add(Kind::Aux, round, value);
+                    add(VoteKind::Aux, round, value);
                 }
             }
             if said / CONF != 0 {
-                add(Kind::Conf, round, said / CONF);
+                add(VoteKind::Conf, round, said / CONF);
             }
         }
         if let Some((value, from)) = self.term {
             let payload = vec![u8::from(value)];
-            let term = Vote { proposer: NodeIndex(0), kind: Kind::Term, round: from, payload };
+            let term = Vote { proposer: NodeIndex(0), kind: VoteKind::Term, round: from, payload };
             votes.push(term);
         }
         votes
@@ -231,7 +232,7 @@ impl State {
         Self { members, wrong: None }
     }
 
-    fn after(mut self, who: usize, outcome: Outcome) -> Self {
+    fn after(mut self, who: usize, outcome: SessionResult) -> Self {
         self.members[who] = outcome.member;
         self.wrong = self.wrong.or(outcome.wrong);
         let passed = self.members.iter().map(Member::round).min().unwrap_or(0);
@@ -269,7 +270,7 @@ impl State {
 
 /// What a member has said after a session.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-struct Outcome {
+struct SessionResult {
     member: Member,
     wrong: Option<&'static str>,
 }
@@ -279,9 +280,9 @@ type Heard = Vec<(NodeIndex, AgreementMessage)>;
 
 /// Keeps what a step wants to be durable, for the model to read.
 #[derive(Default)]
-struct Scribe(Vec<Record>);
+struct RecordCollector(Vec<Record>);
 
-impl Durable for Scribe {
+impl Durable for RecordCollector {
     type Error = Infallible;
 
     fn append(&mut self, records: &[Record]) -> Result<(), Infallible> {
@@ -298,20 +299,20 @@ fn notes() -> Notes {
 #[derive(Clone)]
 struct Session {
     agreement: Agreement<Unkeyed>,
-    outcome: Outcome,
+    outcome: SessionResult,
     /// What it has sent and nobody took yet.
     sent: Vec<(Target, AgreementMessage)>,
     decisions: usize,
 }
 
 impl Session {
-    fn open(table: &Table, me: NodeIndex, member: Member, seed: Digest) -> Self {
+    fn open(table: &AgreementModel, me: NodeIndex, member: Member, seed: Digest) -> Self {
         let mut votes = member.votes();
         votes.retain(|vote| Some(vote.kind) != table.forgets);
         let proposer = NodeIndex(0);
-        let seat = Seat { committee: table.committee, me, proposer, notes: notes() };
+        let seat = SlotContext { committee: table.committee, me, proposer, notes: notes() };
         let (agreement, step) = Agreement::open(seat, Coin::Public { seed, proposer }, &votes);
-        let outcome = Outcome { member, wrong: None };
+        let outcome = SessionResult { member, wrong: None };
         let mut session = Self { agreement, outcome, sent: Vec::new(), decisions: 0 };
         session.take(step);
         session
@@ -323,11 +324,13 @@ impl Session {
 
     /// Takes a step over; whether it noted anything.
     fn take(&mut self, step: AgreementStep) -> bool {
-        let mut scribe = Scribe::default();
+        let mut scribe = RecordCollector::default();
         let Ok(Released { sends, outputs, evidence, .. }) = scribe.persist(step);
         for record in &scribe.0 {
             let Record::Note { key, bytes, .. } = record else { panic!("no vote: {record:?}") };
-            let Reading::Vote(vote) = notes().read(key, bytes) else { panic!("not its own note") };
+            let ParsedNote::Vote(vote) = notes().read(key, bytes) else {
+                panic!("not its own note")
+            };
             if let Err(what) = self.outcome.member.note(&vote) {
                 self.wrong(what);
             }
@@ -376,11 +379,11 @@ const fn rank(message: &AgreementMessage) -> u8 {
 }
 
 /// The highest rank of what a member can use in its round, but for TERM.
-fn useful(me: &Member, forgets: Option<Kind>) -> u8 {
+fn useful(me: &Member, forgets: Option<VoteKind>) -> u8 {
     let said = me.rounds[me.round()];
-    if said & (AUX[0] | AUX[1]) == 0 || forgets == Some(Kind::Aux) {
+    if said & (AUX[0] | AUX[1]) == 0 || forgets == Some(VoteKind::Aux) {
         0
-    } else if said / CONF == 0 || forgets == Some(Kind::Conf) {
+    } else if said / CONF == 0 || forgets == Some(VoteKind::Conf) {
         1
     } else {
         2
@@ -411,7 +414,7 @@ fn listen(
     before: Member,
     slots: &[Slot],
     heard: &mut Heard,
-    outcomes: &mut BTreeMap<Outcome, Heard>,
+    outcomes: &mut BTreeMap<SessionResult, Heard>,
 ) {
     if session.outcome.member != before || session.outcome.wrong.is_some() {
         outcomes.entry(session.outcome).or_insert_with(|| heard.clone());
@@ -429,16 +432,16 @@ fn listen(
 }
 
 /// A round, a member, and the two others as it may hear them.
-type Scene = (usize, Member, [Member; 2]);
+type SessionInput = (usize, Member, [Member; 2]);
 /// What may follow, and after hearing what.
-type Scenes = BTreeMap<Scene, Arc<Vec<(Outcome, Arc<Heard>)>>>;
+type SessionCache = BTreeMap<SessionInput, Arc<Vec<(SessionResult, Arc<Heard>)>>>;
 
 /// What is explored.
-struct Table {
+struct AgreementModel {
     /// Thresholds; a test that wants a broken member gives another size.
     committee: Committee,
     /// Notes of this kind are lost in a crash: a test's broken member.
-    forgets: Option<Kind>,
+    forgets: Option<VoteKind>,
     /// Seeds of the public coin; more than one is a test's broken coin, each member its own.
     seeds: Vec<Digest>,
     inputs: Vec<[bool; 3]>,
@@ -450,10 +453,10 @@ struct Table {
     heal: u64,
     /// Stops after about so many transitions, breadth first.
     most: usize,
-    scenes: Mutex<Scenes>,
+    scenes: Mutex<SessionCache>,
 }
 
-impl Table {
+impl AgreementModel {
     fn new(rounds: usize, lag: usize) -> Self {
         assert!(rounds < KEPT, "the round after the last is kept, too");
         Self {
@@ -465,13 +468,18 @@ impl Table {
             lag,
             heal: 256,
             most: usize::MAX,
-            scenes: Mutex::new(Scenes::new()),
+            scenes: Mutex::new(SessionCache::new()),
         }
     }
 
     /// What a member may have said after it heard something of round `at`: its own, or one it has
     /// passed.
-    fn next(&self, me: Member, others: [Member; 2], at: usize) -> Arc<Vec<(Outcome, Arc<Heard>)>> {
+    fn next(
+        &self,
+        me: Member,
+        others: [Member; 2],
+        at: usize,
+    ) -> Arc<Vec<(SessionResult, Arc<Heard>)>> {
         let mut others = others.map(|other| other.within(at..at + 1));
         others.sort_unstable();
         let scene = (at, me.within(at..KEPT), others);
@@ -494,7 +502,7 @@ impl Table {
     }
 
     /// What a member may be given to hear, in the order of the rules.
-    fn offers(&self, scene: &Scene) -> Vec<Vec<Slot>> {
+    fn offers(&self, scene: &SessionInput) -> Vec<Vec<Slot>> {
         let (at, me, others) = scene;
         let rank_now = if *at < me.round() { 0 } else { useful(me, self.forgets) };
         let terms = OTHERS
@@ -523,7 +531,7 @@ impl Table {
         offers
     }
 
-    fn input(&self, me: Member) -> Outcome {
+    fn input(&self, me: Member) -> SessionResult {
         let mut session = Session::open(self, ME, me, self.seeds[0]);
         let step = session.agreement.input(me.input);
         session.take(step);
@@ -605,12 +613,12 @@ struct Findings {
 #[derive(Clone, PartialEq, Debug)]
 enum Action {
     /// A member gets its input.
-    Input(usize, Outcome),
+    Input(usize, SessionResult),
     /// A member hears this, and then has said what the outcome has.
-    Hears(usize, Arc<Heard>, Outcome),
+    Hears(usize, Arc<Heard>, SessionResult),
 }
 
-impl Model for Table {
+impl Model for AgreementModel {
     type State = State;
     type Action = Action;
 

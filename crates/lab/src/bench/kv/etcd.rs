@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use prost::Message;
 use quorate_cli::error::{CliError, Result};
-use quorate_cli::wait::{Look, until};
+use quorate_cli::wait::{Polled, until};
 
 use super::wire::{Channel, Prepared, Transport, WireError, grpc_frame};
 
@@ -151,16 +151,16 @@ impl Etcd {
             let mut leader = None;
             for (n, member) in self.members.iter().enumerate() {
                 match status(member.client).await {
-                    Ok(s) if s.leader == 0 => return Look::NotYet("no leader".to_owned()),
+                    Ok(s) if s.leader == 0 => return Polled::NotYet("no leader".to_owned()),
                     Ok(s) => {
                         if s.header.is_some_and(|h| h.member_id == s.leader) {
                             leader = Some(n);
                         }
                     }
-                    Err(error) => return Look::NotYet(error.to_string()),
+                    Err(error) => return Polled::NotYet(error.to_string()),
                 }
             }
-            leader.map_or_else(|| Look::NotYet("no leader".to_owned()), Look::Done)
+            leader.map_or_else(|| Polled::NotYet("no leader".to_owned()), Polled::Done)
         });
         Ok(late.await?)
     }

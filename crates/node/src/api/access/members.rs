@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::RECHECK;
 use crate::api::ApiError;
-use crate::audit::Record;
+use crate::audit::AuditRecord;
 use crate::node::{Hosted, Node};
 use crate::token::{Holder, Membership, Revoke, TokenError};
 
@@ -91,7 +91,7 @@ pub async fn revoke_removed(node: &Node) {
             if let Ok(Ok(ids)) = tokio::task::spawn_blocking(revoke).await {
                 let details =
                     json!({ "ids": ids, "group_id": holder.group, "member": holder.member });
-                let record = Record::new("revoke token of removed member", "node", details);
+                let record = AuditRecord::new("revoke token of removed member", "node", details);
                 record.store_or_warn(&node.inner().config.data_dir).await;
             }
         }

@@ -7,7 +7,7 @@ use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{Sender, TrxType};
 use serde_json::Map;
 
-use super::Pass;
+use super::Authorization;
 use crate::api::input::Params;
 use crate::api::{ApiError, Context};
 use crate::groups::blocks::Group;
@@ -16,7 +16,7 @@ use crate::groups::blocks::Group;
 pub const WITHHELD: &str = "the group's lists keep some members from reading (REQ_BLOCK), and one of them may hold this seed";
 
 /// Whether the caller has a seed that a member without this permission may hold.
-fn is_suspect(pass: &Pass, group: &Group, kind: TrxType) -> bool {
+fn is_suspect(pass: &Authorization, group: &Group, kind: TrxType) -> bool {
     let Some(known) = pass.grant().and_then(|grant| grant.denials_before_seed()) else {
         return false;
     };
@@ -29,7 +29,7 @@ fn is_suspect(pass: &Pass, group: &Group, kind: TrxType) -> bool {
 ///
 /// # Errors
 /// 403.
-pub fn check_reader(pass: &Pass, group: &Group) -> Result<(), ApiError> {
+pub fn check_reader(pass: &Authorization, group: &Group) -> Result<(), ApiError> {
     if is_suspect(pass, group, TrxType::ReqBlock) {
         return Err(ApiError::forbidden(WITHHELD)
             .hint("ask the node's operator for a new seed, or for a token of your own"));
@@ -44,7 +44,7 @@ pub fn check_reader(pass: &Pass, group: &Group) -> Result<(), ApiError> {
 /// 403.
 pub async fn check_sender(
     ctx: &Context,
-    pass: &Pass,
+    pass: &Authorization,
     group: &Group,
     trx: &Trx,
 ) -> Result<(), ApiError> {

@@ -12,7 +12,7 @@ use axum::http::{Version, header};
 
 /// Where a request comes from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Source {
+pub enum RequestOrigin {
     /// A program on this machine, or the node's own dashboard there.
     Local,
     /// A browser on this machine, for a page of `api.allowed_origins` or for its address bar. A link in a mail looks
@@ -26,7 +26,7 @@ pub enum Source {
     Remote,
 }
 
-impl Source {
+impl RequestOrigin {
     /// The source of a request that has arrived from the address `peer`.
     pub fn of(peer: IpAddr, parts: &Parts, allowed_origins: &[String]) -> Self {
         if !peer.to_canonical().is_loopback() {
@@ -42,7 +42,7 @@ impl Source {
 }
 
 /// Tells programs from pages, by the headers that browsers set and pages cannot forge.
-fn on_this_machine(parts: &Parts, allowed_origins: &[String]) -> Source {
+fn on_this_machine(parts: &Parts, allowed_origins: &[String]) -> RequestOrigin {
     let text = |name: &str| parts.headers.get(name).map(|value| value.to_str().unwrap_or_default());
     let is_own = |url: &str| {
         let named = url.strip_prefix("http://").and_then(|rest| rest.split('/').next());
@@ -50,21 +50,21 @@ fn on_this_machine(parts: &Parts, allowed_origins: &[String]) -> Source {
     };
     match (text("origin"), text("sec-fetch-site")) {
         (Some(origin), _) if allowed_origins.iter().any(|allowed| allowed == origin) => {
-            Source::Browser
+            RequestOrigin::Browser
         }
-        (Some(origin), _) if !is_own(origin) => Source::ForeignPage,
-        (_, Some("same-origin")) | (Some(_), None) => Source::Local,
-        (_, Some("none")) => Source::Browser,
+        (Some(origin), _) if !is_own(origin) => RequestOrigin::ForeignPage,
+        (_, Some("same-origin")) | (Some(_), None) => RequestOrigin::Local,
+        (_, Some("none")) => RequestOrigin::Browser,
         // This includes `same-site`: a page on another port of this machine.
-        (_, Some(_)) => Source::ForeignPage,
+        (_, Some(_)) => RequestOrigin::ForeignPage,
         // Old browsers send neither header for a picture, and no browser sends them to 0.0.0.0 or to the machine's
         // name. A page can suppress `Referer`, but not the browser's `User-Agent`, and all of those mention Gecko.
         (None, None) => match text("referer") {
-            Some(page) if is_own(page) => Source::Local,
+            Some(page) if is_own(page) => RequestOrigin::Local,
             None if !text("user-agent").is_some_and(|agent| agent.contains("Gecko")) => {
-                Source::Local
+                RequestOrigin::Local
             }
-            _ => Source::ForeignPage,
+            _ => RequestOrigin::ForeignPage,
         },
     }
 }
@@ -212,11 +212,11 @@ mod tests {
 
     #[test]
     fn pages_of_other_origins_are_told_from_programs_and_from_the_dashboard() {
-        use Source::{Browser, ForeignPage, Local};
+        use RequestOrigin::{Browser, ForeignPage, Local};
         let chromium =
             ("user-agent", "Mozilla/5.0 AppleWebKit/537.36 (KHTML, like Gecko) Chrome/156.0");
         let site = |value| ("sec-fetch-site", value);
-        let cases: [(&[(&str, &str)], Source); 17] = [
+        let cases: [(&[(&str, &str)], RequestOrigin); 17] = [
             (&[("user-agent", "curl/8.5.0")], Local),
             (&[("user-agent", "node"), ("sec-fetch-mode", "cors")], Local),
             (&[("user-agent", "Mozilla/5.0 (Windows NT 10.0) PowerShell/7.4")], Local),
@@ -239,11 +239,14 @@ mod tests {
         for (headers, expected) in cases {
             let parts = parts(Version::HTTP_11, &[headers, &[("host", "127.0.0.1:8002")]].concat());
             assert_eq!(
-                Source::of([127, 0, 0, 1].into(), &parts, &allowed),
+                RequestOrigin::of([127, 0, 0, 1].into(), &parts, &allowed),
                 expected,
                 "{headers:?}"
             );
-            assert_eq!(Source::of([192, 0, 2, 7].into(), &parts, &allowed), Source::Remote);
+            assert_eq!(
+                RequestOrigin::of([192, 0, 2, 7].into(), &parts, &allowed),
+                RequestOrigin::Remote
+            );
         }
     }
 }

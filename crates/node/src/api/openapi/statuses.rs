@@ -6,7 +6,7 @@ use crate::api::routes::{Endpoint, Method};
 
 /// What the body of an answer is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Has {
+pub enum BodyKind {
     /// The answer that the endpoint describes.
     Answer,
     /// Why the node refuses.
@@ -18,18 +18,18 @@ pub enum Has {
 }
 
 /// The statuses of an endpoint with their bodies.
-pub fn of(endpoint: &Endpoint) -> Vec<(&'static str, Has)> {
+pub fn of(endpoint: &Endpoint) -> Vec<(&'static str, BodyKind)> {
     let mut all = good(endpoint).to_vec();
     let refusals = refusals(endpoint).into_iter();
-    all.extend(refusals.map(|status| (status, Has::Refusal)));
+    all.extend(refusals.map(|status| (status, BodyKind::Refusal)));
     if matches!(path_in_group(endpoint), "/livez" | "/readyz") {
-        all.push(("503", Has::Text));
+        all.push(("503", BodyKind::Text));
     }
     all
 }
 
-fn good(endpoint: &Endpoint) -> &'static [(&'static str, Has)] {
-    use Has::{Answer, Nothing};
+fn good(endpoint: &Endpoint) -> &'static [(&'static str, BodyKind)] {
+    use BodyKind::{Answer, Nothing};
     match (endpoint.method, path_in_group(endpoint)) {
         (_, "/stream" | "/parallel/{title}/stream") => &[("200", Answer), ("204", Nothing)],
         (_, "/startsync") => &[],

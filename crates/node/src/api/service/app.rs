@@ -16,7 +16,8 @@ use super::kv::{body_of, consistency, outcome, redirection, wait_of};
 use super::names::{bound, bytes_of, map_of, next};
 use super::ops::{Encoding, Operation, Shown, json_of, operations};
 use super::{
-    REPLAYED, Refusal, Served, TRANSACTION, Target, idempotency, session, status_name, tx_header,
+    REPLAYED, Refusal, Served, ServiceTarget, TRANSACTION, idempotency, session, status_name,
+    tx_header,
 };
 use crate::api::input::Params;
 use crate::api::limits::MAX_RANGE_ENTRIES;
@@ -34,7 +35,7 @@ fn answer(value: &Value, tx: TxId) -> Response {
 pub async fn named(
     State(ctx): State<Context>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
-    target: Target,
+    target: ServiceTarget,
     params: Params,
     request: Request,
 ) -> Served {
@@ -47,12 +48,12 @@ pub async fn named(
 }
 
 /// `GET /app/kv/{map}`
-pub async fn range(target: Target, params: Params, request: Request) -> Served {
+pub async fn range(target: ServiceTarget, params: Params, request: Request) -> Served {
     let (parts, _) = request.into_parts();
     list(&target, target.parameter("map"), &params, &parts).await
 }
 
-async fn list(target: &Target, map: &str, params: &Params, parts: &Parts) -> Served {
+async fn list(target: &ServiceTarget, map: &str, params: &Params, parts: &Parts) -> Served {
     let query = parts.uri.query().unwrap_or_default();
     let (op, encoding) = range_of(map, params, query)?;
     let command = Command::Read {
@@ -127,7 +128,7 @@ struct Batch<'a> {
 }
 
 /// `POST /app/batch`
-pub async fn batch(State(ctx): State<Context>, target: Target, request: Request) -> Served {
+pub async fn batch(State(ctx): State<Context>, target: ServiceTarget, request: Request) -> Served {
     let (parts, body) = request.into_parts();
     if let Some(elsewhere) = redirection(&ctx, &target.service, &parts) {
         return Ok(elsewhere);

@@ -15,7 +15,7 @@ use quorate_storage::cft::SnapshotName;
 use tower::ServiceExt as _;
 use tower_http::services::ServeFile;
 
-use super::{Refusal, Served, Target};
+use super::{Refusal, Served, ServiceTarget};
 use crate::api::input::Params;
 use crate::api::limits::MAX_DIGESTED;
 use crate::groups::cft::Service;
@@ -73,14 +73,14 @@ fn moved(location: String) -> Served {
 
 /// The URL at which the leader may have what this node lacks. `None` if this node leads or knows no
 /// leader.
-fn at_leader(target: &Target, path: &str) -> Option<String> {
+fn at_leader(target: &ServiceTarget, path: &str) -> Option<String> {
     let live = target.service.live();
     let address = if live.leads() { None } else { live.leader_address() }?;
     Some(format!("{}{}{path}", target.node.url_at(address), target.root))
 }
 
 /// `GET /node/ledger_chunk?since=N`: the file with entry N.
-pub async fn find_chunk(target: Target, params: Params) -> Served {
+pub async fn find_chunk(target: ServiceTarget, params: Params) -> Served {
     let since = since(&params, 1)?.max(1);
     let names = names(chunk_directories(&target.service)).await?;
     let mut ranges: Vec<(u64, u64, &String)> =
@@ -102,7 +102,7 @@ pub async fn find_chunk(target: Target, params: Params) -> Served {
 }
 
 /// `GET /node/ledger_chunk/{name}`
-pub async fn chunk_file(target: Target, request: Request) -> Served {
+pub async fn chunk_file(target: ServiceTarget, request: Request) -> Served {
     let name = target.parameter("name").to_owned();
     let Some((first, _)) = committed_chunk(&name) else {
         return Err(Refusal::not_found("that is not the name of a committed ledger file"));
@@ -120,7 +120,7 @@ pub async fn chunk_file(target: Target, request: Request) -> Served {
 }
 
 /// `GET /node/snapshot?since=N`: the latest snapshot, if it is of a later entry than N.
-pub async fn find_snapshot(target: Target, params: Params) -> Served {
+pub async fn find_snapshot(target: ServiceTarget, params: Params) -> Served {
     let since = since(&params, 0)?;
     let names = names(vec![target.service.dir().join(SNAPSHOTS)]).await?;
     let committed =
@@ -136,7 +136,7 @@ pub async fn find_snapshot(target: Target, params: Params) -> Served {
 }
 
 /// `GET /node/snapshot/{name}`
-pub async fn snapshot_file(target: Target, request: Request) -> Served {
+pub async fn snapshot_file(target: ServiceTarget, request: Request) -> Served {
     let name = target.parameter("name").to_owned();
     let path = target.service.dir().join(SNAPSHOTS).join(&name);
     if !name.parse::<SnapshotName>().is_ok_and(|name| name.committed) || !path.is_file() {

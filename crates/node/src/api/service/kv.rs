@@ -150,7 +150,7 @@ pub fn redirection(context: &Context, service: &Service, parts: &Parts) -> Optio
 }
 
 /// The options in the query of a write.
-struct Options {
+struct WriteOptions {
     wait: Wait,
     condition: Option<Option<state::Value>>,
 }
@@ -183,7 +183,7 @@ pub fn wait_of(query: &str) -> Result<Wait, Refusal> {
     Ok(if committed { Wait::Committed { timeout_ms } } else { Wait::Response })
 }
 
-fn options(query: &str) -> Result<Options, Refusal> {
+fn options(query: &str) -> Result<WriteOptions, Refusal> {
     let mut condition = None;
     for (name, text) in pairs(query) {
         match name {
@@ -200,7 +200,7 @@ fn options(query: &str) -> Result<Options, Refusal> {
             _ => {}
         }
     }
-    Ok(Options { wait: wait_of(query)?, condition })
+    Ok(WriteOptions { wait: wait_of(query)?, condition })
 }
 
 async fn write(

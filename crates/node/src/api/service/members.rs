@@ -14,9 +14,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::kv::body_of;
-use super::{Refusal, Served, Target, json as to_json};
+use super::{Refusal, Served, ServiceTarget, json as to_json};
 use crate::api::Cause;
-use crate::groups::cft::{Change, Service, member_change};
+use crate::groups::cft::{RequestedChange, Service, member_change};
 
 /// The map whose only row is the change of the members in progress.
 const MEMBER_CHANGE: &str = "public:quorate.member_change";
@@ -57,7 +57,7 @@ pub const fn status_text(status: NodeStatus) -> &'static str {
 }
 
 /// `GET /node/members`
-pub async fn list(target: Target) -> Served {
+pub async fn list(target: ServiceTarget) -> Served {
     let service = &target.service;
     let (nodes, info, blocked) = service
         .read(|ledger| Ok((ledger.nodes()?, ledger.consensus()?, ledger.removable()?.blocked)))
@@ -116,14 +116,14 @@ struct Learning {
 
 /// The progress of a change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Progress {
+enum ChangeProgress {
     CatchingUp,
     Appended,
     Committed,
     Aborted,
 }
 
-impl Progress {
+impl ChangeProgress {
     const fn name(self) -> &'static str {
         match self {
             Self::CatchingUp => "CatchingUp",
@@ -135,7 +135,7 @@ impl Progress {
 
     /// The progress of a change that no longer waits for learners, according to the committed state
     /// and the configurations.
-    fn of(change: &Change, nodes: &[NodeInfo], info: &ConsensusInfo) -> Self {
+    fn of(change: &RequestedChange, nodes: &[NodeInfo], info: &ConsensusInfo) -> Self {
         let status = |id: &NodeId| nodes.iter().find(|node| node.node_id == *id).map(|n| n.status);
         // The leader leaves out joiners that have died, so one that has joined is enough.
         let some =
@@ -159,7 +159,7 @@ fn texts(ids: &[NodeId]) -> Vec<String> {
     ids.iter().map(NodeId::to_string).collect()
 }
 
-fn shown(change: &Change, progress: Progress) -> Value {
+fn shown(change: &RequestedChange, progress: ChangeProgress) -> Value {
     json!({
         "id": change.tx.to_string(),
         "add": texts(&change.add),
@@ -171,7 +171,7 @@ fn shown(change: &Change, progress: Progress) -> Value {
 
 /// The change in progress, whoever has requested it. If there is none, the last one that was
 /// requested on this node.
-async fn current(service: &Service) -> Result<(Option<Progress>, Value), Refusal> {
+async fn current(service: &Service) -> Result<(Option<ChangeProgress>, Value), Refusal> {
     let last = service.change();
     let read = service.read(|ledger| {
         let row = ledger.local_value(MEMBER_CHANGE, &SINGLE)?;
@@ -184,16 +184,16 @@ async fn current(service: &Service) -> Result<(Option<Progress>, Value), Refusal
 /// Describes a change from one moment of the member. `last` is the change that was last requested
 /// on this node, `head` the last entry of the log, and `row` that of [`MEMBER_CHANGE`].
 fn describe(
-    last: Option<Change>,
+    last: Option<RequestedChange>,
     head: u64,
     row: Option<&[u8]>,
     members: impl FnOnce() -> Result<(Vec<NodeInfo>, ConsensusInfo), Error>,
-) -> Result<(Option<Progress>, Value), Refusal> {
+) -> Result<(Option<ChangeProgress>, Value), Refusal> {
     if let Some(row) = row {
         let row: Learning = serde_json::from_slice(row).map_err(|error| {
             Error::new(Code::InternalError, format!("{MEMBER_CHANGE}: {error}"))
         })?;
-        let same = |last: &Change| {
+        let same = |last: &RequestedChange| {
             let joins: BTreeSet<String> = texts(&last.add).into_iter().collect();
             joins.iter().eq(&row.joins)
         };
@@ -202,22 +202,23 @@ fn describe(
             "id": tx,
             "add": row.joins,
             "remove": row.leaves,
-            "state": Progress::CatchingUp.name(),
+            "state": ChangeProgress::CatchingUp.name(),
         });
         if let Some(tx) = tx {
             shown["transaction_id"] = json!(tx);
         }
-        return Ok((Some(Progress::CatchingUp), shown));
+        return Ok((Some(ChangeProgress::CatchingUp), shown));
     }
     let Some(mut last) = last else { return Ok((None, Value::Null)) };
     if head < last.tx.seqno {
         // The change was requested on this node, but its row is not in the log here yet.
-        let progress = if last.add.is_empty() { Progress::Appended } else { Progress::CatchingUp };
+        let progress =
+            if last.add.is_empty() { ChangeProgress::Appended } else { ChangeProgress::CatchingUp };
         return Ok((Some(progress), shown(&last, progress)));
     }
     let (nodes, info) = members()?;
-    let progress = Progress::of(&last, &nodes, &info);
-    if matches!(progress, Progress::Appended | Progress::Committed) {
+    let progress = ChangeProgress::of(&last, &nodes, &info);
+    if matches!(progress, ChangeProgress::Appended | ChangeProgress::Committed) {
         // The leader has left out those that did not answer: they still wait to be let in.
         last.add.retain(|id| {
             info.configs.last().is_some_and(|config| config.nodes.contains_key(id))
@@ -268,7 +269,7 @@ fn unknown_node(refusal: Refusal) -> Refusal {
 }
 
 /// `POST /node/members/plan`
-pub async fn plan(target: Target, request: Request) -> Served {
+pub async fn plan(target: ServiceTarget, request: Request) -> Served {
     let service = &target.service;
     let (add, remove) = wanted(service, request).await?;
     let change = member_change(&add, &remove)?;
@@ -293,36 +294,37 @@ pub async fn plan(target: Target, request: Request) -> Served {
 }
 
 /// `POST /node/members`
-pub async fn start(target: Target, request: Request) -> Served {
+pub async fn start(target: ServiceTarget, request: Request) -> Served {
     let (add, remove) = wanted(&target.service, request).await?;
-    let progress = if add.is_empty() { Progress::Appended } else { Progress::CatchingUp };
+    let progress =
+        if add.is_empty() { ChangeProgress::Appended } else { ChangeProgress::CatchingUp };
     let change = target.service.start_change(add, remove).await?;
     let body = Json(json!({ "change": shown(&change, progress) }));
     Ok((StatusCode::ACCEPTED, body).into_response())
 }
 
 /// `GET /node/members/change`
-pub async fn change(target: Target) -> Served {
+pub async fn change(target: ServiceTarget) -> Served {
     let (_, change) = current(&target.service).await?;
     Ok(to_json(&json!({ "change": change })))
 }
 
 /// `DELETE /node/members/change`
-pub async fn abort(target: Target) -> Served {
+pub async fn abort(target: ServiceTarget) -> Served {
     let (progress, mut change) = current(&target.service).await?;
     match progress {
-        Some(Progress::CatchingUp) => {
+        Some(ChangeProgress::CatchingUp) => {
             target.service.abort_change().await?;
-            change["state"] = json!(Progress::Aborted.name());
+            change["state"] = json!(ChangeProgress::Aborted.name());
             Ok(to_json(&json!({ "change": change })))
         }
-        Some(Progress::Appended | Progress::Committed) => Err(Refusal::new(
+        Some(ChangeProgress::Appended | ChangeProgress::Committed) => Err(Refusal::new(
             StatusCode::CONFLICT,
             "TooLate",
             "the change is in the ledger already",
             "wait until it is committed, then change it back",
         )),
-        Some(Progress::Aborted) | None => {
+        Some(ChangeProgress::Aborted) | None => {
             Err(Refusal::not_found("no change of the members is going on")
                 .cause(Cause::NoChange)
                 .hint("GET /node/members shows them"))
@@ -331,7 +333,7 @@ pub async fn abort(target: Target) -> Served {
 }
 
 /// `POST /node/members/nominate`
-pub async fn nominate(target: Target) -> Served {
+pub async fn nominate(target: ServiceTarget) -> Served {
     target.service.command(Command::Nominate).await?;
     let kind = [(header::CONTENT_TYPE, "application/json")];
     Ok((StatusCode::ACCEPTED, kind, r#"{"nominated":true}"#).into_response())
@@ -345,7 +347,7 @@ mod tests {
         ConfigurationInfo, ConsensusInfo, NodeId, NodeInfo, NodeStatus, PeerRef, TxId,
     };
 
-    use super::{Change, Progress, describe, find_node};
+    use super::{ChangeProgress, RequestedChange, describe, find_node};
 
     fn node(first: u8, last: u8) -> NodeInfo {
         let mut id = [first; 32];
@@ -397,10 +399,10 @@ mod tests {
         add: &[&NodeInfo],
         row: Option<&str>,
         config: &[&NodeInfo],
-    ) -> (Option<Progress>, serde_json::Value) {
+    ) -> (Option<ChangeProgress>, serde_json::Value) {
         let nodes = add.iter().map(|node| (*node).clone()).collect();
         let add = add.iter().map(|node| node.node_id).collect();
-        let last = Change { tx: TxId::new(2, 7), add, remove: Vec::new(), aborted: false };
+        let last = RequestedChange { tx: TxId::new(2, 7), add, remove: Vec::new(), aborted: false };
         let members = || Ok((nodes, consensus(config)));
         describe(Some(last), 9, row.map(str::as_bytes), members).expect("it is answered")
     }
@@ -409,7 +411,7 @@ mod tests {
     fn a_node_that_did_not_answer_is_not_shown_as_added() {
         let (joined, dead) = (node(2, 2), NodeInfo { status: NodeStatus::Pending, ..node(3, 3) });
         let (progress, shown) = seen(&[&dead, &joined], None, &[&joined]);
-        assert_eq!(progress, Some(Progress::Committed));
+        assert_eq!(progress, Some(ChangeProgress::Committed));
         assert_eq!(shown["add"], serde_json::json!([joined.node_id.to_string()]));
     }
 
@@ -418,9 +420,9 @@ mod tests {
         let (first, joined) = (node(1, 1), node(2, 2));
         let pending = NodeInfo { status: NodeStatus::Pending, ..joined.clone() };
         let row = format!(r#"{{"joins":["{}"],"leaves":[]}}"#, joined.node_id);
-        assert_eq!(seen(&[&pending], Some(&row), &[&first]).0, Some(Progress::CatchingUp));
-        assert_eq!(seen(&[&pending], None, &[&first, &pending]).0, Some(Progress::Appended));
-        assert_eq!(seen(&[&joined], None, &[&first, &joined]).0, Some(Progress::Committed));
-        assert_eq!(seen(&[&pending], None, &[&first]).0, Some(Progress::Aborted));
+        assert_eq!(seen(&[&pending], Some(&row), &[&first]).0, Some(ChangeProgress::CatchingUp));
+        assert_eq!(seen(&[&pending], None, &[&first, &pending]).0, Some(ChangeProgress::Appended));
+        assert_eq!(seen(&[&joined], None, &[&first, &joined]).0, Some(ChangeProgress::Committed));
+        assert_eq!(seen(&[&pending], None, &[&first]).0, Some(ChangeProgress::Aborted));
     }
 }

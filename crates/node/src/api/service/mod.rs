@@ -41,7 +41,7 @@ pub use app::list_state;
 pub use kv::{is_key, serve as serve_key};
 use refusal::Refusal;
 pub use refusal::refusal_of;
-use target::Target;
+use target::ServiceTarget;
 
 use crate::api::limits::{MAX_IDEMPOTENCY_KEY, MAX_WAIT_MS};
 

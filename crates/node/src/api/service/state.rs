@@ -8,12 +8,12 @@ use quorate_replica::cft::api::{Command, MemberChange, NodeInfo, NodeStatus, Rem
 use serde_json::{Map, Value, json};
 
 use super::members::{find_node, peer_text, status_text};
-use super::{Refusal, Served, Target, json as to_json};
+use super::{Refusal, Served, ServiceTarget, json as to_json};
 use crate::api::Context;
 use crate::api::input::Params;
 
 /// `GET /node/consensus`
-pub async fn consensus(target: Target) -> Served {
+pub async fn consensus(target: ServiceTarget) -> Served {
     let info = target.service.read(|ledger| ledger.consensus()).await?;
     let configs: Vec<Value> = info
         .configs
@@ -54,7 +54,7 @@ pub async fn consensus(target: Target) -> Served {
 }
 
 /// `GET /node/network`
-pub async fn network(target: Target) -> Served {
+pub async fn network(target: ServiceTarget) -> Served {
     let info = target.service.read(|ledger| ledger.network()).await?;
     Ok(to_json(&json!({
         "service_status": info.service_status,
@@ -84,7 +84,7 @@ fn node_json(node: &NodeInfo) -> Value {
     })
 }
 
-async fn all(target: &Target) -> Result<Vec<NodeInfo>, Refusal> {
+async fn all(target: &ServiceTarget) -> Result<Vec<NodeInfo>, Refusal> {
     Ok(target.service.read(|ledger| ledger.nodes()).await?)
 }
 
@@ -93,7 +93,7 @@ fn list(nodes: &[NodeInfo]) -> Vec<Value> {
 }
 
 /// `GET /node/network/nodes`
-pub async fn nodes(target: Target, params: Params) -> Served {
+pub async fn nodes(target: ServiceTarget, params: Params) -> Served {
     let status = match params.get("status") {
         None => None,
         Some("Pending") => Some(NodeStatus::Pending),
@@ -119,7 +119,7 @@ fn no_node() -> Refusal {
 }
 
 /// `GET /node/network/nodes/self`
-pub async fn own_node(target: Target) -> Served {
+pub async fn own_node(target: ServiceTarget) -> Served {
     let own = target.service.read(|ledger| ledger.node_state()).await?.node_id;
     let nodes = all(&target).await?;
     let node = nodes.iter().find(|node| node.node_id == own).ok_or_else(no_node)?;
@@ -127,14 +127,14 @@ pub async fn own_node(target: Target) -> Served {
 }
 
 /// `GET /node/network/nodes/primary`
-pub async fn primary_node(target: Target) -> Served {
+pub async fn primary_node(target: ServiceTarget) -> Served {
     let primary = target.service.read(|ledger| ledger.primary()).await?;
     let node = primary.ok_or_else(|| Refusal::not_found("no leader is known"))?;
     Ok(to_json(&node_json(&node)))
 }
 
 /// `GET /node/network/nodes/{node}`
-pub async fn one_node(target: Target) -> Served {
+pub async fn one_node(target: ServiceTarget) -> Served {
     let nodes = all(&target).await?;
     let id = find_node(&nodes, target.parameter("node"))?;
     let node = nodes.iter().find(|node| node.node_id == id).ok_or_else(no_node)?;
@@ -142,7 +142,7 @@ pub async fn one_node(target: Target) -> Served {
 }
 
 /// `GET /node/network/removable_nodes`
-pub async fn removable(target: Target) -> Served {
+pub async fn removable(target: ServiceTarget) -> Served {
     let Removable { nodes, blocked } = target.service.read(|ledger| ledger.removable()).await?;
     let blocked: Vec<Value> = blocked
         .iter()
@@ -158,7 +158,7 @@ pub async fn removable(target: Target) -> Served {
 }
 
 /// `DELETE /node/network/nodes/{node}`
-pub async fn forget(target: Target) -> Served {
+pub async fn forget(target: ServiceTarget) -> Served {
     let nodes = all(&target).await?;
     let id = find_node(&nodes, target.parameter("node"))?;
     target.service.write(Command::Member(MemberChange::Forget(id))).await?;
@@ -166,7 +166,7 @@ pub async fn forget(target: Target) -> Served {
 }
 
 /// `GET /node/state`
-pub async fn state(target: Target) -> Served {
+pub async fn state(target: ServiceTarget) -> Served {
     let state = target.service.read(|ledger| ledger.node_state()).await?;
     Ok(to_json(&json!({
         "node_id": state.node_id.to_string(),
@@ -178,14 +178,14 @@ pub async fn state(target: Target) -> Served {
 }
 
 /// Whether this node leads. If not, the leader, if it is known.
-async fn leader(target: &Target) -> Result<(bool, Option<NodeInfo>), Refusal> {
+async fn leader(target: &ServiceTarget) -> Result<(bool, Option<NodeInfo>), Refusal> {
     let own = target.service.read(|ledger| ledger.node_state()).await?.node_id;
     let node = target.service.read(|ledger| ledger.primary()).await?;
     Ok((node.as_ref().is_some_and(|node| node.node_id == own), node))
 }
 
 /// `GET /node/primary`
-pub async fn primary(target: Target) -> Served {
+pub async fn primary(target: ServiceTarget) -> Served {
     match leader(&target).await? {
         (true, _) => Ok(StatusCode::OK.into_response()),
         (false, _) => Err(Refusal::not_found("this node does not lead")
@@ -194,7 +194,7 @@ pub async fn primary(target: Target) -> Served {
 }
 
 /// `HEAD /node/primary`
-pub async fn head_primary(target: Target) -> Response {
+pub async fn head_primary(target: ServiceTarget) -> Response {
     match leader(&target).await {
         Ok((true, _)) => StatusCode::OK.into_response(),
         Ok((false, Some(node))) => {
@@ -212,7 +212,7 @@ pub async fn head_primary(target: Target) -> Response {
 }
 
 /// `GET /node/ready/app`, `GET /node/ready/gov`
-pub async fn ready(target: Target) -> Served {
+pub async fn ready(target: ServiceTarget) -> Served {
     let ready = target.service.read(|ledger| ledger.is_ready()).await?;
     let live = target.service.live();
     let stands_still = live.stalled.is_some() || live.status.waiting_for.is_some();
@@ -224,14 +224,14 @@ pub async fn ready(target: Target) -> Served {
 }
 
 /// `GET /node/version`
-pub async fn version(_target: Target) -> Served {
+pub async fn version(_target: ServiceTarget) -> Served {
     let version = env!("CARGO_PKG_VERSION");
     let shown = json!({ "ccf_version": format!("quorate-{version}"), "version": version });
     Ok(to_json(&shown))
 }
 
 /// `GET /node/metrics`
-pub async fn metrics(target: Target) -> Served {
+pub async fn metrics(target: ServiceTarget) -> Served {
     let live = target.service.live();
     let status = &live.status;
     Ok(to_json(&json!({
@@ -249,6 +249,6 @@ pub async fn metrics(target: Target) -> Served {
 }
 
 /// `GET /node/api`, `GET /app/api`
-pub async fn api(State(ctx): State<Context>, _target: Target) -> Served {
+pub async fn api(State(ctx): State<Context>, _target: ServiceTarget) -> Served {
     Ok(to_json(&ctx.openapi))
 }

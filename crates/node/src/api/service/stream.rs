@@ -26,13 +26,13 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use super::kv::{outcome, redirection};
 use super::ops::{Encoding, Operation, Shown, Text, json_of, operations};
 use super::{
-    COMMIT_WAIT_MS, MAX_WAIT_MS, Refusal, Served, Target, good_idempotency_key, status_name,
+    COMMIT_WAIT_MS, MAX_WAIT_MS, Refusal, Served, ServiceTarget, good_idempotency_key, status_name,
 };
-use crate::api::access::Pass;
+use crate::api::access::Authorization;
 use crate::api::limits::MAX_UNDER_WAY;
-use crate::api::watch::{Pulse, close, dismiss, stopped};
+use crate::api::watch::{KeepAlive, close, dismiss, stopped};
 use crate::api::{Context, MAX_BODY};
-use crate::groups::cft::{Line, Outcome, Service, patience, unanswered, unexpected};
+use crate::groups::cft::{CommandResult, ReplyChannel, Service, patience, unanswered, unexpected};
 
 /// How many bytes are read at once. The buffer for them is cleared each time.
 const READ: usize = 16 * 1024;
@@ -44,8 +44,8 @@ const LOOK: Duration = Duration::from_secs(1);
 /// `GET /app/stream`
 pub async fn open(
     State(context): State<Context>,
-    Extension(pass): Extension<Pass>,
-    target: Target,
+    Extension(pass): Extension<Authorization>,
+    target: ServiceTarget,
     parts: Parts,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Served {
@@ -63,11 +63,17 @@ pub async fn open(
 }
 
 /// Serves a stream until it, its token or the node ends.
-async fn serve(context: Context, pass: Pass, service: Arc<Service>, mut socket: WebSocket) {
+async fn serve(
+    context: Context,
+    pass: Authorization,
+    service: Arc<Service>,
+    mut socket: WebSocket,
+) {
     let mut stop = context.node.inner().stop.subscribe();
     let (line, mut outcomes) = mpsc::unbounded_channel();
-    let mut desk = Desk { service, line, under_way: HashMap::new(), next: 0, unsaid: Vec::new() };
-    let mut pulse = Pulse::new(context.connections.limits());
+    let mut desk =
+        Dispatcher { service, line, under_way: HashMap::new(), next: 0, unsaid: Vec::new() };
+    let mut pulse = KeepAlive::new(context.connections.limits());
     let mut look = interval(LOOK);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -126,7 +132,7 @@ async fn serve(context: Context, pass: Pass, service: Arc<Service>, mut socket: 
 /// When the caller of a write gets its answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum When {
+enum WaitMode {
     #[default]
     Response,
     Committed,
@@ -135,7 +141,7 @@ enum When {
 /// How recent the state must be that a read sees.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Sees {
+enum ReadConsistency {
     #[default]
     Linearizable,
     Committed,
@@ -152,14 +158,14 @@ struct Request<'a> {
     #[serde(default)]
     encoding: Encoding,
     #[serde(default)]
-    wait: When,
+    wait: WaitMode,
     timeout_ms: Option<u64>,
     #[serde(borrow, default)]
     idempotency_key: Option<Text<'a>>,
     #[serde(borrow, default)]
     session: Option<Text<'a>>,
     #[serde(default)]
-    consistency: Sees,
+    consistency: ReadConsistency,
 }
 
 impl Request<'_> {
@@ -170,9 +176,9 @@ impl Request<'_> {
         let session = session.map_err(|_| Refusal::input("session must be a transaction id"))?;
         if ops.iter().all(|op| matches!(op, Op::Get { .. })) {
             let consistency = match self.consistency {
-                Sees::Linearizable => Consistency::Linearizable,
-                Sees::Committed => Consistency::Committed,
-                Sees::Local => Consistency::Local,
+                ReadConsistency::Linearizable => Consistency::Linearizable,
+                ReadConsistency::Committed => Consistency::Committed,
+                ReadConsistency::Local => Consistency::Local,
             };
             return Ok(Command::Read { ops, consistency, session });
         }
@@ -182,8 +188,8 @@ impl Request<'_> {
             return Err(Refusal::parameter(message));
         }
         let wait = match self.wait {
-            When::Response => Wait::Response,
-            When::Committed => Wait::Committed { timeout_ms },
+            WaitMode::Response => Wait::Response,
+            WaitMode::Committed => Wait::Committed { timeout_ms },
         };
         let key = self.idempotency_key.map(|text| good_idempotency_key(text.0.as_bytes()));
         Ok(Command::Write { ops, idempotency: key.transpose()?, wait, session })
@@ -198,7 +204,7 @@ struct Id {
 
 /// The answer to a request.
 #[derive(Serialize)]
-struct Answer {
+struct StreamAnswer {
     id: u64,
     #[serde(serialize_with = "as_text")]
     transaction_id: TxId,
@@ -214,7 +220,7 @@ fn as_text<S: Serializer>(tx: &TxId, serializer: S) -> Result<S::Ok, S::Error> {
 }
 
 /// A request without an answer yet.
-struct UnderWay {
+struct PendingRequest {
     id: u64,
     encoding: Encoding,
     wait: Wait,
@@ -223,17 +229,17 @@ struct UnderWay {
 }
 
 /// Takes the requests of a stream and collects the answers.
-struct Desk {
+struct Dispatcher {
     service: Arc<Service>,
-    line: Line,
+    line: ReplyChannel,
     /// Requests in progress, by the number under which the service knows them.
-    under_way: HashMap<u64, UnderWay>,
+    under_way: HashMap<u64, PendingRequest>,
     next: u64,
     /// Answers that have not been sent, one per line.
     unsaid: Vec<u8>,
 }
 
-impl Desk {
+impl Dispatcher {
     /// Reads the requests in a message, and gives them to the service.
     fn take(&mut self, message: &[u8]) {
         let now = Instant::now();
@@ -286,12 +292,12 @@ impl Desk {
         let limit = patience(&command);
         let until = now + limit;
         self.next += 1;
-        self.under_way.insert(self.next, UnderWay { id, encoding, wait, limit, until });
+        self.under_way.insert(self.next, PendingRequest { id, encoding, wait, limit, until });
         Some(command)
     }
 
     /// Collects the answers to completed requests.
-    fn answer(&mut self, outcomes: Vec<(u64, Outcome)>) {
+    fn answer(&mut self, outcomes: Vec<(u64, CommandResult)>) {
         for (number, outcome) in outcomes {
             // A request may be completed after it has already got an error for lack of an answer in
             // time.
@@ -307,8 +313,8 @@ impl Desk {
     /// Answers requests that had no answer in time.
     fn give_up(&mut self, now: Instant) {
         let late = self.under_way.extract_if(|_, request| request.until <= now);
-        let late: Vec<UnderWay> = late.map(|(_, request)| request).collect();
-        for UnderWay { id, limit, .. } in late {
+        let late: Vec<PendingRequest> = late.map(|(_, request)| request).collect();
+        for PendingRequest { id, limit, .. } in late {
             self.refuse(Some(id), &unanswered(limit).into());
         }
     }
@@ -331,8 +337,8 @@ impl Desk {
     }
 }
 
-fn answer_to(request: UnderWay, result: Outcome) -> Result<Answer, Refusal> {
-    let UnderWay { id, encoding, wait, .. } = request;
+fn answer_to(request: PendingRequest, result: CommandResult) -> Result<StreamAnswer, Refusal> {
+    let PendingRequest { id, encoding, wait, .. } = request;
     let (transaction_id, status, results, replayed) = match result? {
         Reply::Written { tx, status, results, repeated } => {
             outcome(tx, status, wait)?;
@@ -343,5 +349,5 @@ fn answer_to(request: UnderWay, result: Outcome) -> Result<Answer, Refusal> {
     };
     let results = results.iter().map(|result| Shown::of(result, encoding));
     let results = results.collect::<Result<_, _>>()?;
-    Ok(Answer { id, transaction_id, status, results, replayed })
+    Ok(StreamAnswer { id, transaction_id, status, results, replayed })
 }

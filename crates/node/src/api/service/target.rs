@@ -14,7 +14,7 @@ use crate::groups::cft::Service;
 use crate::node::{Hosted, Node};
 
 /// A service, and the other parameters of the path.
-pub struct Target {
+pub struct ServiceTarget {
     /// The node.
     pub node: Node,
     /// The service.
@@ -63,7 +63,7 @@ pub fn find(context: &Context, gid: Option<&str>) -> Result<Arc<Service>, Refusa
     }
 }
 
-impl FromRequestParts<Context> for Target {
+impl FromRequestParts<Context> for ServiceTarget {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, context: &Context) -> Result<Self, Refusal> {
@@ -78,7 +78,7 @@ impl FromRequestParts<Context> for Target {
     }
 }
 
-impl Target {
+impl ServiceTarget {
     /// A parameter of the path.
     pub fn parameter(&self, name: &str) -> &str {
         let found = self.parameters.iter().find(|(of, _)| of == name);

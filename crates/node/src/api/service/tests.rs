@@ -17,26 +17,26 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::api::tests::{DEADLINE, Host, config, same_keys};
+use crate::api::tests::{DEADLINE, TestNode, config, same_keys};
 use crate::config::{NodeConfig, Restart};
 use crate::node::NodeKind;
 
 const TX: &str = "x-ms-ccf-transaction-id";
 
 struct Service {
-    host: Host,
+    host: TestNode,
     gid: String,
 }
 
-async fn host() -> Host {
+async fn host() -> TestNode {
     near(&[]).await
 }
 
 /// A node that waits only briefly for a leader.
-async fn near(peers: &[String]) -> Host {
+async fn near(peers: &[String]) -> TestNode {
     let dir = tempfile::tempdir().expect("a directory");
     let config = quick(&dir, peers);
-    Host::with(dir, config, NodeKind::Full).await
+    TestNode::with(dir, config, NodeKind::Full).await
 }
 
 fn quick(dir: &TempDir, peers: &[String]) -> NodeConfig {
@@ -396,7 +396,7 @@ async fn a_restarted_node_is_the_same_node_with_the_same_data() {
     // This member has the only ledger, so it does not join anew.
     let mut again = quick(&dir, &[]);
     again.service.restart = Restart::Rejoin;
-    let host = Host::with(dir, again, NodeKind::Full).await;
+    let host = TestNode::with(dir, again, NodeKind::Full).await;
     let service = Service { host, gid };
     service.open().await;
     assert_eq!(service.good("/node/state").await["node_id"], before);

@@ -9,7 +9,7 @@ use quorate_replica::cft::api::{Code, Command, Error, TxId, TxStatus, View, Wait
 use serde_json::json;
 
 use super::kv::wait_of;
-use super::{Refusal, Served, TRANSACTION, Target, json as to_json, status_name, tx_header};
+use super::{Refusal, Served, ServiceTarget, TRANSACTION, json as to_json, status_name, tx_header};
 use crate::api::Cause;
 use crate::api::input::Params;
 
@@ -34,7 +34,7 @@ fn history(params: &Params) -> Result<Option<View>, Refusal> {
 }
 
 /// `GET /node/commit`, `GET /app/commit`
-pub async fn commit(target: Target, params: Params) -> Served {
+pub async fn commit(target: ServiceTarget, params: Params) -> Served {
     let history_since = history(&params)?;
     let answer = target.service.read(move |ledger| {
         Ok((ledger.commit()?, history_since.map(|since| ledger.view_history(since)).transpose()?))
@@ -63,7 +63,7 @@ fn transaction(params: &Params) -> Result<TxId, Refusal> {
 }
 
 /// `GET /node/tx`, `GET /app/tx`
-pub async fn status(target: Target, params: Params, RawQuery(query): RawQuery) -> Served {
+pub async fn status(target: ServiceTarget, params: Params, RawQuery(query): RawQuery) -> Served {
     let tx = transaction(&params)?;
     let status = match wait_of(query.as_deref().unwrap_or_default())? {
         Wait::Response => target.service.read(move |ledger| ledger.tx_status(tx)).await?,
@@ -77,7 +77,7 @@ pub async fn status(target: Target, params: Params, RawQuery(query): RawQuery) -
 
 /// Waits for the commit of a transaction if the caller wants that. Returns an answer for the caller
 /// if the commit does not come in time.
-async fn ready(target: &Target, tx: TxId, wait: Wait) -> Result<Option<Response>, Refusal> {
+async fn ready(target: &ServiceTarget, tx: TxId, wait: Wait) -> Result<Option<Response>, Refusal> {
     let Wait::Committed { timeout_ms } = wait else { return Ok(None) };
     let status = target.service.write(Command::Await { tx, timeout_ms }).await?.status;
     match status {
@@ -112,7 +112,7 @@ fn no_receipt(tx: TxId, error: Error) -> Refusal {
 }
 
 /// `GET /node/receipt`, `GET /app/receipt`
-pub async fn receipt(target: Target, params: Params, RawQuery(query): RawQuery) -> Served {
+pub async fn receipt(target: ServiceTarget, params: Params, RawQuery(query): RawQuery) -> Served {
     let tx = transaction(&params)?;
     if let Some(not_yet) =
         ready(&target, tx, wait_of(query.as_deref().unwrap_or_default())?).await?
@@ -130,7 +130,11 @@ pub async fn receipt(target: Target, params: Params, RawQuery(query): RawQuery) 
 }
 
 /// `GET /node/receipt/cose`, `GET /app/receipt/cose`
-pub async fn cose_receipt(target: Target, params: Params, RawQuery(query): RawQuery) -> Served {
+pub async fn cose_receipt(
+    target: ServiceTarget,
+    params: Params,
+    RawQuery(query): RawQuery,
+) -> Served {
     let tx = transaction(&params)?;
     if let Some(not_yet) =
         ready(&target, tx, wait_of(query.as_deref().unwrap_or_default())?).await?

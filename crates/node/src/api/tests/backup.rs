@@ -6,15 +6,15 @@ use axum::body::Body;
 use axum::http::{Request, header};
 use serde_json::json;
 
-use super::{Host, config};
+use super::{TestNode, config};
 use crate::backup::restore::check;
 use crate::backup::save::{Groups, running};
-use crate::backup::{BackupError, Ledgers, Role};
+use crate::backup::{BackupError, GroupRole, Ledgers};
 use crate::config::Secret;
 use crate::node::NodeKind;
 
 async fn save(
-    host: &Host,
+    host: &TestNode,
     ledgers: Ledgers,
     out: impl io::Write + Send + 'static,
 ) -> Result<(), BackupError> {
@@ -26,7 +26,7 @@ async fn save(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_does_not_silently_lack_the_only_copy_of_a_ledger() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     host.until(&format!("/api/v1/group/{gid}/status"), |status| status["ready"] == true).await;
     let dir = host.stop().await;
@@ -36,7 +36,7 @@ async fn a_backup_does_not_silently_lack_the_only_copy_of_a_ledger() {
     fs::write(&store, "").expect("written");
 
     let config = config(&dir, &[]);
-    let host = Host::with(dir, config, NodeKind::Full).await;
+    let host = TestNode::with(dir, config, NodeKind::Full).await;
     let backup = |ledgers| save(&host, ledgers, io::sink());
     let error = backup(Ledgers::Needed).await.expect_err("it is missing");
     assert!(error.to_string().contains("it is not open"), "{error}");
@@ -46,7 +46,7 @@ async fn a_backup_does_not_silently_lack_the_only_copy_of_a_ledger() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_that_accepts_compressed_answers_gets_the_whole_backup() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let ask = Request::get("/api/v1/backup").header(header::ACCEPT_ENCODING, "gzip");
     let answer = host.call([127, 0, 0, 1], ask.body(Body::empty()).expect("a request")).await;
     assert_eq!(answer.headers()[header::CONTENT_ENCODING], "gzip");
@@ -60,7 +60,7 @@ async fn a_client_that_accepts_compressed_answers_gets_the_whole_backup() {
 /// Leaving a group keeps its data. If this node was the only producer, nobody else may have them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_has_the_ledger_of_a_group_that_was_left() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, seed) = host.create().await;
     let id = json!({ "group_id": gid });
     host.good_post(&format!("/api/v1/group/{gid}/content"), json!({ "data": { "n": 1 } })).await;
@@ -72,7 +72,7 @@ async fn a_backup_has_the_ledger_of_a_group_that_was_left() {
     save(&host, Ledgers::Needed, out).await.expect("saved");
     let contents = check(&file, &Secret::new("password")).expect("a good backup");
     let group = &contents.groups[0];
-    assert_eq!((group.joined, group.role), (false, Role::OnlyProducerStopped));
+    assert_eq!((group.joined, group.role), (false, GroupRole::OnlyProducerStopped));
     assert_eq!(group.ledger, Some(1), "the last block");
 
     // While a backup reads the files, nothing else opens or removes them.

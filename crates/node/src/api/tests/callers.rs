@@ -11,7 +11,7 @@ use tokio_tungstenite::tungstenite::Message;
 
 use super::super::limits::Limits;
 use super::super::serve_within;
-use super::{DEADLINE, Host, config};
+use super::{DEADLINE, TestNode, config};
 use crate::node::NodeKind;
 
 const HERE: [u8; 4] = [127, 0, 0, 1];
@@ -25,8 +25,8 @@ fn request(method: Method, path: &str, headers: &[(&str, &str)], body: &Value) -
     request.body(Body::from(body.to_string())).expect("a request")
 }
 
-async fn start() -> Host {
-    Host::open(tempfile::tempdir().expect("a directory"), &[], NodeKind::Full).await
+async fn start() -> TestNode {
+    TestNode::open(tempfile::tempdir().expect("a directory"), &[], NodeKind::Full).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -67,7 +67,7 @@ async fn with_require_token_callers_on_this_machine_need_one_too() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut config = config(&dir, &[]);
     config.api.require_token = true;
-    let host = Host::with(dir, config, NodeKind::Full).await;
+    let host = TestNode::with(dir, config, NodeKind::Full).await;
     for path in ["/api/v1/groups", "/api/quit", "/app/api/v1/token/list"] {
         let (status, answer) = host.get(path).await;
         assert_eq!(status, StatusCode::UNAUTHORIZED, "{path}");
@@ -178,7 +178,7 @@ async fn websockets_are_pinged_and_end_with_their_peer_or_its_token() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut config = config(&dir, &[]);
     config.api.require_token = true;
-    let host = Host::with(dir, config, NodeKind::Full).await;
+    let host = TestNode::with(dir, config, NodeKind::Full).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address");
     let limits = Limits {

@@ -8,14 +8,14 @@ use quorate_ledger::view::Protocol;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
-use super::{DEADLINE, Host};
+use super::{DEADLINE, TestNode};
 use crate::keystore::ServiceKeys;
 use crate::node::{NewGroup, NodeError};
 
 /// A second attempt would open the same files while the first one still uses them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_is_made_although_who_asked_for_it_has_gone() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let new = || NewGroup {
         name: "a group".to_owned(),
         app_key: "test_app".to_owned(),
@@ -39,7 +39,7 @@ async fn a_group_is_made_although_who_asked_for_it_has_gone() {
 /// service instead can join it anew.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_service_that_was_cleared_needs_no_recovery() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, seed) = host.create_of("cft").await;
     host.good_post("/api/v1/group/leave", json!({ "group_id": gid })).await;
     let begun = ServiceKeys { node_key: Vec::new(), membership: None };

@@ -3,10 +3,10 @@
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 
-use super::Host;
+use super::TestNode;
 
 /// A group whose blocks have the format that parallel chains need.
-async fn group(host: &Host) -> String {
+async fn group(host: &TestNode) -> String {
     let (gid, _) = host.create_of("poa").await;
     let owner = host.good("/api/v1/groups").await["groups"][0]["owner_pubkey"].clone();
     let change = json!({ "group_id": gid, "start_from_epoch": 1, "trx_epoch_tick": 500,
@@ -19,7 +19,7 @@ async fn group(host: &Host) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_parallel_chain_is_founded_written_and_read() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let gid = group(&host).await;
     let path = format!("/api/v1/group/{gid}/parallel");
     let create = json!({ "action": "create", "title": "store" });
@@ -52,7 +52,7 @@ async fn a_parallel_chain_is_founded_written_and_read() {
 /// comes back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn assets_move_to_a_chain_and_back() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let gid = group(&host).await;
     let chain = format!("/api/v1/group/{gid}/parallel");
     host.good_post(&chain, json!({ "action": "create", "title": "store" })).await;
@@ -87,7 +87,7 @@ async fn assets_move_to_a_chain_and_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_requests_about_parallel_chains_say_what_is_wrong() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let gid = group(&host).await;
     let path = format!("/api/v1/group/{gid}/parallel");
     for (body, message) in [

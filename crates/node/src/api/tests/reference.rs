@@ -13,7 +13,7 @@ use quorate_ledger::proto::{ActionType, AnnounceType, Trx};
 use quorate_ledger::trx::{self, TrxType, encrypt_payload};
 use serde_json::{Value, json};
 
-use super::{Host, config, same_keys};
+use super::{TestNode, config, same_keys};
 use crate::node::{NodeKind, now_ns};
 
 /// The parts of an RLP list whose parts are all short.
@@ -30,7 +30,7 @@ fn parts(list: &[u8]) -> Vec<&[u8]> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_ethereum_transaction_is_signed_for_callers_on_this_machine() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     let to = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
     let good = json!({ "keyalias": gid, "nonce": 7, "to": to, "value": "1000000000000000000",
@@ -106,7 +106,7 @@ async fn an_ethereum_transaction_is_signed_for_callers_on_this_machine() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sent_trxs_are_listed_until_they_are_acknowledged() {
-    let owner = Host::start(&[]).await;
+    let owner = TestNode::start(&[]).await;
     let (gid, seed) = owner.create().await;
     let queue = format!("/api/v1/group/{gid}/pubqueue");
     let content = format!("/api/v1/group/{gid}/content");
@@ -135,7 +135,7 @@ async fn sent_trxs_are_listed_until_they_are_acknowledged() {
         .refused("/api/v1/trx/ack", json!({ "trx_ids": [] }), "Trx id list can not be empty")
         .await;
 
-    let user = Host::start(&owner.node.listen_addrs()).await;
+    let user = TestNode::start(&owner.node.listen_addrs()).await;
     user.good_post("/api/v2/group/join", json!({ "seed": seed })).await;
     user.until(&format!("/api/v1/group/{gid}/status"), |status| status["head"] == 1).await;
     owner.stop().await;
@@ -151,7 +151,7 @@ async fn sent_trxs_are_listed_until_they_are_acknowledged() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_older_producer_calls_show_who_orders_and_how_to_change_it() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     let group = host.good(&format!("/api/v1/group/{gid}")).await;
     let list = host.good(&format!("/api/v1/group/{gid}/producers")).await;
@@ -199,7 +199,7 @@ impl Light {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn older_light_clients_post_read_and_announce() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     let group: GroupId = gid.parse().expect("an id");
     let cipher = host.node.group(group).expect("it is here").descriptor().cipher_key.clone();
@@ -277,8 +277,8 @@ async fn older_light_clients_post_read_and_announce() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_refused_peer_stays_away_until_it_is_admitted() {
-    let node = Host::start(&[]).await;
-    let other = Host::start(&node.node.listen_addrs()).await;
+    let node = TestNode::start(&[]).await;
+    let other = TestNode::start(&node.node.listen_addrs()).await;
     let id = other.node.peer_id();
     let connected = |wanted: bool| {
         let id = id.clone();
@@ -297,7 +297,7 @@ async fn a_refused_peer_stays_away_until_it_is_admitted() {
     let denied = json!({ "AllowReserve": false, "AllowConnect": false });
     assert_eq!(node.good(&permissions).await, denied);
 
-    let node = Host::open(node.stop().await, &other.node.listen_addrs(), NodeKind::Full).await;
+    let node = TestNode::open(node.stop().await, &other.node.listen_addrs(), NodeKind::Full).await;
     assert_eq!(node.good("/relay/v1/blacklist").await["peers"], json!([id]));
     let own = node.node.peer_id();
     let stranger = libp2p::PeerId::random().to_string();
@@ -322,8 +322,8 @@ async fn a_node_has_an_address_at_a_relay() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut serves = config(&dir, &[]);
     serves.network.relay = true;
-    let relay = Host::with(dir, serves, NodeKind::Bootstrap).await;
-    let node = Host::start(&[]).await;
+    let relay = TestNode::with(dir, serves, NodeKind::Bootstrap).await;
+    let node = TestNode::start(&[]).await;
     let path = "/api/v1/network/relay";
     node.refused(
         path,

@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 use super::super::routes::{Endpoint, Field, Method, endpoints};
 use super::super::service;
 use super::super::token::{Claims, Role};
-use super::{Host, config};
+use super::{TestNode, config};
 use crate::config::Secret;
 use crate::node::NodeKind;
 
@@ -30,8 +30,8 @@ const KEY: &str = "AqdrgpUpRj41BBZmpcfu8VahwZ9IXx8yJl0iaCPW3b7B";
 const LARGE: usize = 900 * 1024;
 
 /// A node with a group of each kind.
-struct World {
-    host: Host,
+struct Fixture {
+    host: TestNode,
     poa: String,
     cft: String,
     seed: String,
@@ -44,12 +44,12 @@ struct Bad {
     body: Vec<u8>,
 }
 
-impl World {
+impl Fixture {
     async fn start() -> Self {
         let dir = tempfile::tempdir().expect("a directory");
         let mut config = config(&dir, &[]);
         config.api.jwt_key = Some(Secret::new(TOKEN_KEY));
-        let host = Host::with(dir, config, NodeKind::Full).await;
+        let host = TestNode::with(dir, config, NodeKind::Full).await;
         let (poa, _) = host.create().await;
         let (cft, _) = host.create_of("cft").await;
         // Without a URL, so that the node calls no other machine if it should accept a request to join.
@@ -320,7 +320,7 @@ fn all_endpoints() -> Vec<Endpoint> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_route_refuses_bad_input_and_nothing_changes() {
-    let world = World::start().await;
+    let world = Fixture::start().await;
     let before = world.state().await;
     let mut faults = Vec::new();
     let mut sent = 0;
@@ -342,7 +342,7 @@ async fn every_route_refuses_bad_input_and_nothing_changes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_route_refuses_callers_without_a_good_token() {
-    let world = World::start().await;
+    let world = Fixture::start().await;
     let before = world.state().await;
     let signed = |key: &str, role, exp| {
         let claims = Claims::new("a token".to_owned(), role, vec![UNKNOWN.to_owned()], exp);
@@ -385,8 +385,8 @@ async fn every_route_refuses_callers_without_a_good_token() {
 /// refused there, before anything is sent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_without_permission_are_refused_by_their_own_node() {
-    let owner = Host::start(&[]).await;
-    let user = Host::start(&owner.node.listen_addrs()).await;
+    let owner = TestNode::start(&[]).await;
+    let user = TestNode::start(&owner.node.listen_addrs()).await;
     let (gid, seed) = owner.create().await;
     let joined = user.good_post("/api/v2/group/join", json!({ "seed": seed })).await;
     let path = |rest: &str| format!("/api/v1/group/{gid}/{rest}");

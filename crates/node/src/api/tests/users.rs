@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use super::{Host, same_keys};
+use super::{TestNode, same_keys};
 
 const STRANGER: &str = "AqdrgpUpRj41BBZmpcfu8VahwZ9IXx8yJl0iaCPW3b7B";
 
@@ -15,7 +15,7 @@ fn new_group(consensus: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn changes_of_users_are_refused_with_a_reason() {
-    let host = Host::start(&[]).await;
+    let host = TestNode::start(&[]).await;
     let (public, _) = host.create().await;
     let gid = host.good_post("/api/v1/group", new_group("poa")).await["group_id"].clone();
     let owner = host.good(&format!("/api/v1/group/{}", gid.as_str().expect("an id"))).await;
@@ -53,8 +53,8 @@ async fn changes_of_users_are_refused_with_a_reason() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_approved_member_reads_later_posts_and_earlier_ones_are_empty_objects() {
-    let owner = Host::start(&[]).await;
-    let user = Host::start(&owner.node.listen_addrs()).await;
+    let owner = TestNode::start(&[]).await;
+    let user = TestNode::start(&owner.node.listen_addrs()).await;
     let made = owner.good_post("/api/v1/group", new_group("bft")).await;
     let gid = made["group_id"].as_str().expect("an id").to_owned();
     let joined = user.good_post("/api/v2/group/join", json!({ "seed": made["seed"] })).await;

@@ -24,7 +24,7 @@ const NAME: &str = "tokens.json";
 
 /// What the list has about a token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
+pub struct TokenEntry {
     /// A name by which operators recognise the token.
     pub name: String,
     /// What it allows.
@@ -54,7 +54,7 @@ pub struct Entry {
     pub holder: Option<Holder>,
 }
 
-impl Entry {
+impl TokenEntry {
     /// The entry of a valid token of which the node knows only the claims.
     pub(super) fn of(claims: &Claims) -> Self {
         Self {
@@ -115,7 +115,7 @@ pub struct Restore {
 pub struct Content {
     version: u32,
     /// The tokens by id.
-    pub tokens: BTreeMap<String, Entry>,
+    pub tokens: BTreeMap<String, TokenEntry>,
     /// For each group a time. Tokens from the group's seeds are refused if they expire at this time
     /// or earlier.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -194,7 +194,7 @@ impl Content {
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Stamp(u64, u64, i64, i64);
 
-struct Seen {
+struct CachedContent {
     stamp: Option<Stamp>,
     content: Arc<Content>,
 }
@@ -202,7 +202,7 @@ struct Seen {
 /// The file, and its content when it was last read.
 pub struct Register {
     dir: PathBuf,
-    seen: ArcSwap<Seen>,
+    seen: ArcSwap<CachedContent>,
 }
 
 impl Register {
@@ -210,7 +210,7 @@ impl Register {
     pub fn open(dir: &Path) -> Result<Self, TokenError> {
         let register = Self {
             dir: dir.to_owned(),
-            seen: ArcSwap::from_pointee(Seen { stamp: None, content: Arc::default() }),
+            seen: ArcSwap::from_pointee(CachedContent { stamp: None, content: Arc::default() }),
         };
         register.look()?;
         Ok(register)
@@ -243,7 +243,7 @@ impl Register {
                 format!("{why}; restore it from a backup: it says which tokens are revoked"),
             ))
         })?);
-        self.seen.store(Arc::new(Seen { stamp, content: Arc::clone(&content) }));
+        self.seen.store(Arc::new(CachedContent { stamp, content: Arc::clone(&content) }));
         Ok(content)
     }
 

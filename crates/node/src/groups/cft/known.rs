@@ -16,7 +16,7 @@ pub const FILE: &str = "nodes.json";
 
 /// A node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Known {
+pub struct KnownNode {
     /// Its id.
     pub node_id: String,
     /// Whether the node is a member, so that it counts for a quorum.
@@ -31,9 +31,9 @@ pub struct Known {
 /// # Errors
 /// An error of the disk.
 pub fn write(path: &Path, nodes: &[NodeInfo]) -> io::Result<()> {
-    let known: Vec<Known> = nodes
+    let known: Vec<KnownNode> = nodes
         .iter()
-        .map(|node| Known {
+        .map(|node| KnownNode {
             node_id: node.node_id.to_string(),
             trusted: node.status == NodeStatus::Trusted,
             address: node.rpc_address.clone(),
@@ -45,7 +45,7 @@ pub fn write(path: &Path, nodes: &[NodeInfo]) -> io::Result<()> {
 }
 
 /// Reads the nodes. A file that is missing or cannot be read counts as empty.
-fn read(path: &Path) -> Vec<Known> {
+fn read(path: &Path) -> Vec<KnownNode> {
     let known = fs::read(path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
     known.unwrap_or_default()
 }

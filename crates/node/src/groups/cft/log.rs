@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use metrics::Histogram;
 use quorate_consensus::raft::LogRecord;
-use quorate_storage::cft::{MemberLog, Options, Recovered, Watch};
+use quorate_storage::cft::{LogObserver, MemberLog, Options, Recovered};
 use quorate_storage::disk::RealDisk;
 use quorate_storage::error::OpenError;
 
@@ -19,7 +19,7 @@ pub struct SyncTimes {
     began: Instant,
 }
 
-impl Watch for SyncTimes {
+impl LogObserver for SyncTimes {
     fn begin(&mut self) {
         self.began = Instant::now();
     }

@@ -41,7 +41,7 @@ use tokio::task::AbortHandle;
 
 use self::cleanup::Cleanup;
 use self::worker::{CftWorker, CommandAnswer};
-pub use self::worker::{Ledger, Line, Outcome};
+pub use self::worker::{CommandResult, Ledger, ReplyChannel};
 use crate::groups::{Busy, Class, Host};
 use crate::keystore::GroupKeys;
 use crate::p2p::{Incoming, Network, Verdict};
@@ -102,7 +102,7 @@ impl Live {
 
 /// A change of the members that was requested on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
+pub struct RequestedChange {
     /// The transaction with which it began.
     pub tx: TxId,
     /// Nodes that join.
@@ -130,7 +130,7 @@ pub struct Service {
     live: Arc<ArcSwap<Live>>,
     parallel: watch::Receiver<u64>,
     commits: watch::Receiver<u64>,
-    change: Mutex<Option<Change>>,
+    change: Mutex<Option<RequestedChange>>,
     network: Network,
     read_only: Vec<PathBuf>,
     cleanup: AbortHandle,
@@ -300,7 +300,11 @@ impl Service {
     ///
     /// # Errors
     /// How many commands were accepted, and why the others were not.
-    pub fn submit(&self, commands: Vec<(u64, Command)>, line: &Line) -> Result<(), (usize, Error)> {
+    pub fn submit(
+        &self,
+        commands: Vec<(u64, Command)>,
+        line: &ReplyChannel,
+    ) -> Result<(), (usize, Error)> {
         let commands = commands.into_iter().map(|(number, command)| {
             let patient = command.awaits_commit();
             ((command, CommandAnswer::Line(line.clone(), number)), patient)
@@ -325,7 +329,7 @@ impl Service {
 
     /// The last change of the members that was requested on this node.
     #[must_use]
-    pub fn change(&self) -> Option<Change> {
+    pub fn change(&self) -> Option<RequestedChange> {
         self.change.lock().clone()
     }
 
@@ -337,9 +341,10 @@ impl Service {
         &self,
         add: Vec<NodeId>,
         remove: Vec<NodeId>,
-    ) -> Result<Change, Error> {
+    ) -> Result<RequestedChange, Error> {
         let command = Command::Member(member_change(&add, &remove)?);
-        let change = Change { tx: self.write(command).await?.tx, add, remove, aborted: false };
+        let change =
+            RequestedChange { tx: self.write(command).await?.tx, add, remove, aborted: false };
         *self.change.lock() = Some(change.clone());
         Ok(change)
     }

@@ -29,7 +29,7 @@ use tokio::sync::{mpsc, watch};
 use super::identity::Identity;
 use super::keys::{KeyError, NodeKeys};
 use super::log;
-use super::worker::{self, CftWorker, Figures};
+use super::worker::{self, CftWorker, ServiceMetrics};
 use super::{Live, files, known};
 use crate::config::{Restart, ServiceConfig};
 use crate::groups::{Callers, Died, Host, Timer, rng};
@@ -209,7 +209,7 @@ pub(super) fn start(opening: Opening) -> Result<Started, ServiceError> {
     let read_only = read_only(group, &opening.config)?;
     let archived = read_only.iter().map(RealDisk::read_only).collect();
     let kept = opening.config.files_cleanup.max_snapshots;
-    let (mut log, found) = log::open(disk, &read_only, kept, options, Figures::syncs(group))
+    let (mut log, found) = log::open(disk, &read_only, kept, options, ServiceMetrics::syncs(group))
         .map_err(|source| unreadable(group, source))?;
     log.write_snapshots_aside(RealDisk::existing(&opening.dir))
         .map_err(|source| ServiceError::Thread { group, source })?;
@@ -238,7 +238,7 @@ pub(super) fn start(opening: Opening) -> Result<Started, ServiceError> {
         began: false,
         known: opening.dir.join(known::FILE),
         answers,
-        figures: Figures::new(group),
+        figures: ServiceMetrics::new(group),
         callers: Callers::new(),
         stalled_at: None,
         unkept: None,

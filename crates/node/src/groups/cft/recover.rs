@@ -21,7 +21,7 @@ use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
 use quorate_ledger::ids::GroupId;
 use quorate_replica::cft::api::{Begin, Config, Input, PeerRef, TxId};
-use quorate_replica::cft::{CftDriver, Turn};
+use quorate_replica::cft::{CftDriver, CftTurnOutput};
 use quorate_storage::cft::Options;
 use quorate_storage::disk::RealDisk;
 
@@ -30,7 +30,7 @@ use super::keys::{self, NodeKeys};
 use super::known;
 use super::log;
 use super::open::{self, ServiceError};
-use super::worker::{Driver, Figures};
+use super::worker::{Driver, ServiceMetrics};
 use crate::config::{NodeConfig, ServiceConfig};
 use crate::groups::{Clock, rng};
 use crate::keystore::{Keystore, Membership, ServiceKeys};
@@ -177,12 +177,12 @@ struct Reopened {
 }
 
 impl Reopened {
-    fn begin(&self, node: NodeKeys, begin: Begin) -> Result<(Driver, Turn), ServiceError> {
+    fn begin(&self, node: NodeKeys, begin: Begin) -> Result<(Driver, CftTurnOutput), ServiceError> {
         let group = self.group;
         let disk =
             RealDisk::open(&self.dir).map_err(|source| ServiceError::Disk { group, source })?;
         let options = Options::new(self.sealing_key.clone(), rng());
-        let syncs = Figures::syncs(group);
+        let syncs = ServiceMetrics::syncs(group);
         let opened = log::open(disk, &self.read_only, self.kept_snapshots, options, syncs);
         let (mut log, mut found) = opened.map_err(|source| open::unreadable(group, source))?;
         let unread = |source| ServiceError::Read { group, source };
@@ -199,7 +199,7 @@ impl Reopened {
 
     /// Takes turns until everything is committed. Before that, a restart would drop the first
     /// entries of the service.
-    fn commit(&self, mut driver: Driver, mut turn: Turn) -> Result<TxId, ServiceError> {
+    fn commit(&self, mut driver: Driver, mut turn: CftTurnOutput) -> Result<TxId, ServiceError> {
         let mut env = Env { now: self.clock.now(), rng: rng() };
         for _ in 0..MAX_RECOVERY_TURNS {
             let status = driver.status();

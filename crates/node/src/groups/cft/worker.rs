@@ -14,7 +14,7 @@ use quorate_consensus::core::Time;
 use quorate_consensus::raft::Role;
 use quorate_ledger::ids::GroupId;
 use quorate_replica::cft::api::{Admission, Code, Command, Error, Input, Notice, Output, Reply};
-use quorate_replica::cft::{CftDriver, CftLedger, Chores, Turn};
+use quorate_replica::cft::{CftDriver, CftLedger, CftTurnOutput, DeferredWork};
 use quorate_storage::background;
 use quorate_storage::cft::Reader;
 use quorate_storage::disk::RealDisk;
@@ -26,11 +26,11 @@ use super::identity::Identity;
 use super::keys::NodeKeys;
 use super::known;
 use super::log::DiskLog;
-use crate::groups::{AtOnce, Callers, Limits, Next, Timer, Worker, log_stall, send};
+use crate::groups::{AtOnce, Callers, NextTurn, QueueLimits, Timer, Worker, log_stall, send};
 use crate::p2p::Network;
 
 /// The limits of the waiting work. One turn takes all waiting commands.
-pub const LIMITS: Limits = Limits {
+pub const LIMITS: QueueLimits = QueueLimits {
     packets: 16_384,
     packet_bytes: 64 * 1024 * 1024,
     commands: 16_384,
@@ -56,26 +56,26 @@ const READ_PAUSE: Duration = Duration::from_secs(1);
 /// The driver of a member.
 pub type Driver = CftDriver<NodeKeys, DiskLog>;
 /// The result of a command.
-pub type Outcome = Result<Reply, Error>;
+pub type CommandResult = Result<Reply, Error>;
 /// Takes the answers to many commands, each with the number of its command. The channel has no
 /// limit, so whoever makes a line must limit the number of commands in progress.
-pub type Line = mpsc::UnboundedSender<Vec<(u64, Outcome)>>;
+pub type ReplyChannel = mpsc::UnboundedSender<Vec<(u64, CommandResult)>>;
 
 /// The caller that waits for the answer to a command.
 pub enum CommandAnswer {
     /// A caller that waits for this answer only.
-    Single(oneshot::Sender<Outcome>),
+    Single(oneshot::Sender<CommandResult>),
     /// A caller with many commands in progress, and the number of this one.
-    Line(Line, u64),
+    Line(ReplyChannel, u64),
 }
 
 /// What callers can read of a member.
 pub type Ledger<'a> = CftLedger<'a, NodeKeys, DiskLog>;
 /// The answers of one turn, each with its caller.
-pub type Answers = Vec<(CommandAnswer, Outcome)>;
+pub type Answers = Vec<(CommandAnswer, CommandResult)>;
 
 /// The metrics of one group.
-pub struct Figures {
+pub struct ServiceMetrics {
     /// How long turns take, in seconds.
     turns: Histogram,
     /// How many commands a turn has, for turns with any.
@@ -89,7 +89,7 @@ pub struct Figures {
     damaged: Gauge,
 }
 
-impl Figures {
+impl ServiceMetrics {
     /// The metrics of a group.
     pub fn new(group: GroupId) -> Self {
         crate::waiting::opened(group);
@@ -126,14 +126,14 @@ pub(super) struct CftWorker {
     /// The file with the last known nodes.
     pub known: PathBuf,
     pub answers: mpsc::UnboundedSender<Answers>,
-    pub figures: Figures,
+    pub figures: ServiceMetrics,
     pub callers: Callers<CommandAnswer>,
     /// When the disk began to refuse writes. `None` while it accepts them.
     pub stalled_at: Option<Time>,
     /// The secrets that the service has given this node, while the keystore cannot store them.
     /// Without them the node could not continue after a restart. So it sends nothing until they are
     /// stored, and no other node relies on it.
-    pub unkept: Option<Unkept>,
+    pub unkept: Option<UnstoredSecrets>,
     /// Counts the changes of the log's PARALLEL trxs.
     pub parallel: watch::Sender<u64>,
     /// The last committed transaction.
@@ -145,7 +145,7 @@ pub(super) struct CftWorker {
 }
 
 /// Secrets of the service that the keystore has not stored yet.
-pub struct Unkept {
+pub struct UnstoredSecrets {
     admission: Box<Admission>,
     reason: String,
     again: Time,
@@ -157,7 +157,7 @@ pub struct Unkept {
 pub async fn deliver(mut answers: mpsc::UnboundedReceiver<Answers>) {
     // A caller may not wait any more. Then its answer is dropped.
     while let Some(batch) = answers.recv().await {
-        let mut together: Option<(Line, Vec<(u64, Outcome)>)> = None;
+        let mut together: Option<(ReplyChannel, Vec<(u64, CommandResult)>)> = None;
         for (answer, outcome) in batch {
             let (line, number) = match answer {
                 CommandAnswer::Single(answer) => {
@@ -189,16 +189,16 @@ impl Worker for CftWorker {
     type Input = Input;
     type Command = (Command, CommandAnswer);
 
-    fn next(&self) -> Next {
+    fn next(&self) -> NextTurn {
         let look = (!self.aside.is_empty()).then_some(ASIDE_LOOK);
-        Next {
+        NextTurn {
             wait: self.timer.wait().into_iter().chain(look).min(),
             holds: self.driver.holds_writes(),
             long: self.driver.may_take_long(),
         }
     }
 
-    fn chores(&self) -> Chores {
+    fn chores(&self) -> DeferredWork {
         self.driver.chores()
     }
 
@@ -242,7 +242,7 @@ impl Worker for CftWorker {
 
 impl CftWorker {
     /// Dispatches the outputs of a turn.
-    pub fn dispatch(&mut self, turn: Turn) {
+    pub fn dispatch(&mut self, turn: CftTurnOutput) {
         for trace in &turn.trace {
             tracing::trace!(group = %self.group, line = trace.line, "{}", trace.text);
         }
@@ -321,7 +321,7 @@ impl CftWorker {
             Err(error) => {
                 let reason = format!("the secrets of the service cannot be kept: {error}");
                 let again = self.timer.env.now.after(KEEP_AGAIN_MS);
-                self.unkept = Some(Unkept { admission, reason, again });
+                self.unkept = Some(UnstoredSecrets { admission, reason, again });
             }
         }
     }

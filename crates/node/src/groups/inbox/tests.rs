@@ -1,7 +1,7 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use super::{AtOnce, Busy, Class, Inbox, Limits, MAX_ROUNDS, Next, Queued, Waits, Work};
+use super::{AtOnce, Busy, Class, Inbox, MAX_ROUNDS, NextTurn, QueueLimits, Queued, Waits, Work};
 
 /// Queues work for the group's thread, without taking the turn.
 impl<I, C, Q> Inbox<I, C, Q> {
@@ -16,7 +16,7 @@ impl<I, C, Q> Inbox<I, C, Q> {
     }
 }
 
-const LIMITS: Limits = Limits {
+const LIMITS: QueueLimits = QueueLimits {
     packets: 100,
     packet_bytes: 1000,
     commands: 50,
@@ -27,11 +27,11 @@ const LIMITS: Limits = Limits {
     look: Duration::from_micros(100),
 };
 
-const IDLE: Next = Next { wait: None, holds: false, long: false };
-const DUE: Next = Next { wait: Some(Duration::ZERO), ..IDLE };
-const HOLDS: Next = Next { holds: true, ..IDLE };
+const IDLE: NextTurn = NextTurn { wait: None, holds: false, long: false };
+const DUE: NextTurn = NextTurn { wait: Some(Duration::ZERO), ..IDLE };
+const HOLDS: NextTurn = NextTurn { holds: true, ..IDLE };
 /// The group's thread takes all turns.
-const THREAD: Limits = Limits { at_once: AtOnce::NOTHING, ..LIMITS };
+const THREAD: QueueLimits = QueueLimits { at_once: AtOnce::NOTHING, ..LIMITS };
 
 fn queue<I, C, Q>(inbox: &Inbox<I, C, Q>, commands: impl IntoIterator<Item = (C, bool)>) -> Queued {
     let (turn, result) = inbox.commands_at_once(commands);
@@ -40,20 +40,20 @@ fn queue<I, C, Q>(inbox: &Inbox<I, C, Q>, commands: impl IntoIterator<Item = (C,
 }
 
 /// A inbox without a turn in progress.
-fn idle<I, C, Q>(limits: Limits) -> Inbox<I, C, Q> {
+fn idle<I, C, Q>(limits: QueueLimits) -> Inbox<I, C, Q> {
     let inbox = Inbox::new(limits);
     end(&inbox, IDLE);
     inbox
 }
 
 /// Lets the group's thread ask for work, as if it had just ended a turn.
-fn take<I, C, Q>(inbox: &Inbox<I, C, Q>, next: Next) -> Option<Work<I, C, Q>> {
+fn take<I, C, Q>(inbox: &Inbox<I, C, Q>, next: NextTurn) -> Option<Work<I, C, Q>> {
     inbox.queues.lock().thread_turns = true;
     inbox.take(next)
 }
 
 /// Ends the turn of the group's thread.
-fn end<I, C, Q>(inbox: &Inbox<I, C, Q>, next: Next) {
+fn end<I, C, Q>(inbox: &Inbox<I, C, Q>, next: NextTurn) {
     let mut inbox = inbox.queues.lock();
     assert!(std::mem::take(&mut inbox.thread_turns), "it was another");
     inbox.end(next);
@@ -112,7 +112,7 @@ fn patient_commands_wait_while_they_are_held_and_no_longer() {
     let inbox: Inbox<(), u32, ()> = Inbox::new(THREAD);
     assert_eq!(queue(&inbox, [(1, true), (2, false)]), Ok(()));
     assert_eq!(inbox.take(HOLDS).expect("work").commands, [2]);
-    let nothing = inbox.take(Next { holds: true, ..DUE }).expect("the time is up");
+    let nothing = inbox.take(NextTurn { holds: true, ..DUE }).expect("the time is up");
     assert!(nothing.commands.is_empty());
     assert_eq!(inbox.command(3), Ok(()));
     assert_eq!(inbox.take(IDLE).expect("work").commands, [3, 1]);
@@ -125,7 +125,7 @@ fn patient_commands_wait_while_they_are_held_and_no_longer() {
 #[test]
 fn who_looks_for_work_finds_it_and_heeds_the_time_and_the_end() {
     let look = Duration::from_secs(3_600);
-    let inbox: Inbox<u8, (), ()> = Inbox::new(Limits { look, ..LIMITS });
+    let inbox: Inbox<u8, (), ()> = Inbox::new(QueueLimits { look, ..LIMITS });
     inbox.queues.lock().waits = Waits::SHORT;
     std::thread::scope(|scope| {
         let taken = scope.spawn(|| inbox.take(IDLE).expect("work").inputs);
@@ -161,7 +161,7 @@ fn of_several_commands_those_are_taken_that_there_is_room_for() {
 #[test]
 fn a_closed_port_refuses_and_an_idle_one_times_out() {
     let inbox: Inbox<(), (), ()> = Inbox::new(LIMITS);
-    let work = inbox.take(Next { wait: Some(Duration::from_millis(1)), ..IDLE }).expect("open");
+    let work = inbox.take(NextTurn { wait: Some(Duration::from_millis(1)), ..IDLE }).expect("open");
     assert!(work.inputs.is_empty() && work.commands.is_empty() && work.queries.is_empty());
     assert_eq!((inbox.query(()), inbox.query(())), (Ok(()), Ok(())));
     assert_eq!(inbox.query(()), Err(Busy::Full));
@@ -213,7 +213,7 @@ fn the_thread_does_what_is_more_than_a_little() {
         inbox
             .packet_at_once(Class::Protocol, 1, 1)
             .expect("nobody turns")
-            .end(Next { long: true, ..IDLE })
+            .end(NextTurn { long: true, ..IDLE })
             .is_none()
     );
     assert_eq!(take(&inbox, IDLE).expect("work").inputs, [1]);
@@ -222,7 +222,7 @@ fn the_thread_does_what_is_more_than_a_little() {
     assert!(inbox.packet_at_once(Class::Protocol, 2, 1).is_none());
     assert_eq!(take(&inbox, IDLE).expect("work").inputs, [2]);
     // Patient commands start no turn while the group asks them to wait.
-    assert!(take(&inbox, Next { holds: true, ..DUE }).is_some());
+    assert!(take(&inbox, NextTurn { holds: true, ..DUE }).is_some());
     end(&inbox, HOLDS);
     inbox.queues.lock().turns_take = Duration::ZERO;
     assert_eq!(queue(&inbox, [(5, true)]), Ok(()));
@@ -308,7 +308,7 @@ fn the_thread_ends_when_a_turn_of_another_did_not() {
 fn one_turns_at_a_time_and_nothing_is_left() {
     const EACH: usize = 3_000;
     let inbox: Inbox<(), (), ()> =
-        Inbox::new(Limits { packets: 2 * EACH, packet_bytes: usize::MAX, ..LIMITS });
+        Inbox::new(QueueLimits { packets: 2 * EACH, packet_bytes: usize::MAX, ..LIMITS });
     let (turns, done) = (AtomicBool::new(false), AtomicUsize::new(0));
     let turn = |inputs: usize| {
         assert!(!turns.swap(true, Ordering::AcqRel), "two turn at once");
@@ -343,7 +343,7 @@ fn one_turns_at_a_time_and_nothing_is_left() {
 #[test]
 fn a_closed_inbox_ends_a_thread_whose_next_turn_is_due() {
     let inbox = Inbox::<(), (), ()>::new(LIMITS);
-    let at_once = Next { wait: Some(Duration::ZERO), ..Next::default() };
+    let at_once = NextTurn { wait: Some(Duration::ZERO), ..NextTurn::default() };
     assert!(inbox.take(at_once).is_some());
     inbox.close();
     assert!(inbox.take(at_once).is_none());

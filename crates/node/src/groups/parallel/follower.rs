@@ -19,10 +19,10 @@ use quorate_storage::store::{GroupStore, Options};
 use tokio::sync::watch;
 
 use super::main::Main;
-use crate::groups::{AskError, AtOnce, Died, Host, Limits, Next, Timer, Worker, rng};
+use crate::groups::{AskError, AtOnce, Died, Host, NextTurn, QueueLimits, Timer, Worker, rng};
 
 /// The limits of what waits for the thread. A chain gets no packets, and its only command is a poke.
-const LIMITS: Limits = Limits {
+const LIMITS: QueueLimits = QueueLimits {
     packets: 0,
     packet_bytes: 0,
     commands: 1,
@@ -199,8 +199,8 @@ impl Worker for ChainWorker {
         self.tell();
     }
 
-    fn next(&self) -> Next {
-        Next { wait: self.timer.wait(), ..Next::default() }
+    fn next(&self) -> NextTurn {
+        NextTurn { wait: self.timer.wait(), ..NextTurn::default() }
     }
 }
 

@@ -10,7 +10,7 @@ use quorate_ledger::trx;
 use quorate_replica::api::{Command, QueryError};
 use quorate_replica::cft::api as cft;
 use quorate_replica::executor::parallel::final_height;
-use quorate_replica::parallel::{Ends, MainGroup, Standing, falsify};
+use quorate_replica::parallel::{ChainRecord, MainGroup, MainHeights, falsify};
 use quorate_replica::query::parallel::{MAX_BLOCKS, MainLedger};
 use tokio::runtime::Handle;
 use uuid::Uuid;
@@ -114,7 +114,7 @@ impl Main {
 impl MainGroup for Main {
     type Error = String;
 
-    fn ends(&self) -> Result<Ends, String> {
+    fn ends(&self) -> Result<MainHeights, String> {
         self.read(|main| main.ends())
     }
 
@@ -144,7 +144,7 @@ impl MainGroup for Main {
         title: &Title,
         first: u64,
         count: usize,
-    ) -> Result<Option<Standing>, String> {
+    ) -> Result<Option<ChainRecord>, String> {
         let title = title.clone();
         self.read(move |main| main.standing(&title, first, count))
     }

@@ -30,7 +30,7 @@ use crate::config::ParallelConfig;
 use crate::groups::AskError;
 use crate::groups::blocks::Committed;
 use crate::limits::MAX_CHAINS;
-use crate::node::{End, Hosted, ends_node};
+use crate::node::{ExitReason, Hosted, ends_node};
 
 /// Reports when parallel chains may have something to do.
 pub enum Changes {
@@ -101,7 +101,7 @@ pub struct Followers {
     /// Held while a chain is opened or its data are replaced, and while a group is pruned.
     opening: tokio::sync::Mutex<()>,
     /// Ends the node if the thread of a chain panics.
-    stop: watch::Sender<Option<End>>,
+    stop: watch::Sender<Option<ExitReason>>,
 }
 
 /// The directory with a group's parallel chains.
@@ -146,7 +146,7 @@ fn remove_chain(dir: &Path) -> std::io::Result<()> {
 impl Followers {
     /// The chains of a node that follows none yet.
     #[must_use]
-    pub fn new(config: ParallelConfig, stop: watch::Sender<Option<End>>) -> Self {
+    pub fn new(config: ParallelConfig, stop: watch::Sender<Option<ExitReason>>) -> Self {
         if config.wrong_results {
             tracing::warn!("parallel.wrong_results is set: this node computes wrong results");
         }

@@ -54,7 +54,7 @@ struct Connection {
 
 /// A connected peer whose subscriptions are still to be checked.
 #[derive(Debug)]
-struct Check {
+struct SubscriptionCheck {
     next: Instant,
     /// How often it was disconnected.
     renewed: u32,
@@ -75,7 +75,7 @@ enum Remedy {
     Forget,
 }
 
-impl Check {
+impl SubscriptionCheck {
     const fn new(now: Instant) -> Self {
         Self { next: now, renewed: 0, asked: 0, present: BTreeSet::new() }
     }
@@ -112,7 +112,7 @@ impl Check {
 #[derive(Debug, Default)]
 pub struct Connections {
     open: BTreeMap<PeerId, Vec<Connection>>,
-    checks: BTreeMap<PeerId, Check>,
+    checks: BTreeMap<PeerId, SubscriptionCheck>,
     /// Connected peers that use this node as their relay.
     relayed: BTreeSet<PeerId>,
 }
@@ -127,7 +127,11 @@ impl Task {
             lost = connections.iter().any(|old| now.duration_since(old.since) >= LOST);
         }
         connections.push(Connection { id, since: now, answered: now });
-        self.connections.checks.entry(peer).or_insert_with(|| Check::new(now)).begin(now);
+        self.connections
+            .checks
+            .entry(peer)
+            .or_insert_with(|| SubscriptionCheck::new(now))
+            .begin(now);
         if lost {
             tracing::debug!(%peer, "it has lost its connection: all begin anew");
             self.renew(peer);
@@ -277,13 +281,13 @@ mod tests {
     use quorate_ledger::ids::GroupId;
     use uuid::Uuid;
 
-    use super::{Check, MAX_TRIES, Remedy, SETTLED};
+    use super::{MAX_TRIES, Remedy, SETTLED, SubscriptionCheck};
 
     #[test]
     fn who_has_left_a_group_is_asked_and_never_disconnected() {
         let (left, other) = (GroupId(Uuid::from_u128(1)), GroupId(Uuid::from_u128(2)));
         let mut now = Instant::now();
-        let mut check = Check::new(now);
+        let mut check = SubscriptionCheck::new(now);
         check.begin(now);
         check.hear(other, now);
         for _ in 0..MAX_TRIES {
@@ -298,7 +302,7 @@ mod tests {
     fn who_is_in_the_group_without_a_subscription_is_connected_anew() {
         let group = GroupId(Uuid::from_u128(1));
         let now = Instant::now();
-        let mut check = Check::new(now);
+        let mut check = SubscriptionCheck::new(now);
         check.begin(now);
         assert_eq!(check.next, now + SETTLED);
         assert_eq!(check.remedy(&[group], check.next), Remedy::Ask);

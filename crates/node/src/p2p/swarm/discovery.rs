@@ -12,7 +12,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::GroupId;
 
 use super::{REDIAL, Task, split_peer};
-use crate::p2p::book::Kind;
+use crate::p2p::book::PeerKind;
 use crate::p2p::{Unreachable, behaviour, is_loopback, now_ms};
 
 /// Pause between the first lookups of a group that has no peers yet.
@@ -201,7 +201,7 @@ impl Task {
             node.next = Instant::now();
             node.reported = false;
             if dialed.is_some() {
-                self.shared.book.lock().met(peer, dialed.as_ref(), Kind::Bootstrap, now_ms());
+                self.shared.book.lock().met(peer, dialed.as_ref(), PeerKind::Bootstrap, now_ms());
             }
         }
         // Loopback addresses of other machines lead to this machine.

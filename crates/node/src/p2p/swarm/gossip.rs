@@ -9,10 +9,10 @@ use quorate_crypto::hash::Hasher;
 use quorate_ledger::ids::GroupId;
 
 use super::Task;
-use crate::p2p::frame::Kind;
-use crate::p2p::presence::{Learnt, Presence};
-use crate::p2p::score::Misdeed;
-use crate::p2p::{Delivery, Incoming, Source, Verdict, now_ms};
+use crate::p2p::frame::FrameKind;
+use crate::p2p::presence::{Presence, PresenceUpdate};
+use crate::p2p::score::PeerFault;
+use crate::p2p::{Delivery, Incoming, PacketSource, Verdict, now_ms};
 
 /// Largest number of bytes that gossip puts before a packet: kind and stamp.
 pub const GOSSIP_OVERHEAD: usize = 64;
@@ -70,7 +70,7 @@ fn stamp(slot: u16, local: &PeerId, peers: &BTreeSet<PeerId>) -> u32 {
 
 impl Task {
     /// Publishes to all connected peers of the group, as gossipsub's flood publishing does.
-    pub(super) fn publish(&mut self, id: GroupId, kind: Kind, payload: &[u8]) {
+    pub(super) fn publish(&mut self, id: GroupId, kind: FrameKind, payload: &[u8]) {
         let Some(group) = self.groups.get(&id) else { return };
         let slot = (now_ms() / GOSSIP_SLOT_MS) as u16;
         let mut message = Vec::with_capacity(5 + payload.len());
@@ -136,29 +136,29 @@ impl Task {
 
     pub(super) fn gossiped(&mut self, peer: PeerId, id: MessageId, message: &gossipsub::Message) {
         metrics::counter!("pubsub_in_bytes_total").increment(message.data.len() as u64);
-        let mut source = Source { peer, gossip: Some(id), spread: false };
+        let mut source = PacketSource { peer, gossip: Some(id), spread: false };
         let Some(group) = self.topics.get(&message.topic).copied() else {
             return self.judge(source, Verdict::Ignore);
         };
         source.spread = self.is_spread(group, &message.data);
-        let kind = message.data.first().copied().and_then(Kind::from_byte);
+        let kind = message.data.first().copied().and_then(FrameKind::from_byte);
         let (Some(kind), Some(payload)) = (kind, message.data.get(5..)) else {
             return self.judge(source, Verdict::Malformed);
         };
         match kind {
-            Kind::Ask => self.judge(source, Verdict::Malformed),
-            Kind::Presence => match Presence::open(payload, now_ms()) {
+            FrameKind::Ask => self.judge(source, Verdict::Malformed),
+            FrameKind::Presence => match Presence::open(payload, now_ms()) {
                 Some(item) if item.group == group => {
                     // Outdated items are not passed on, so that nobody can keep them circulating.
                     let verdict = match self.learn(item) {
-                        Learnt::Stale => Verdict::Ignore,
-                        Learnt::New | Learnt::Refreshed => Verdict::Good,
+                        PresenceUpdate::Stale => Verdict::Ignore,
+                        PresenceUpdate::New | PresenceUpdate::Refreshed => Verdict::Good,
                     };
                     self.judge(source, verdict);
                 }
                 _ => self.judge(source, Verdict::Malformed),
             },
-            Kind::Packet => {
+            FrameKind::Packet => {
                 let room = self.shared.budgets.try_gossip(payload.len());
                 match (self.shared.sink(group), room) {
                     (Some(sink), Some(budget)) => {
@@ -192,7 +192,7 @@ impl Task {
         given.map(u32::from_be_bytes).is_some_and(|given| given == self.stamp(id, given as u16))
     }
 
-    pub(super) fn judge(&mut self, source: Source, verdict: Verdict) {
+    pub(super) fn judge(&mut self, source: PacketSource, verdict: Verdict) {
         if let Some(message) = &source.gossip {
             let acceptance = match verdict {
                 // Gossipsub passes on messages that are accepted.
@@ -208,11 +208,11 @@ impl Task {
             );
         }
         if verdict == Verdict::Malformed {
-            self.accuse(source.peer, Misdeed::Malformed);
+            self.accuse(source.peer, PeerFault::Malformed);
         }
     }
 
-    pub(super) fn accuse(&mut self, peer: PeerId, misdeed: Misdeed) {
+    pub(super) fn accuse(&mut self, peer: PeerId, misdeed: PeerFault) {
         metrics::counter!("quorate_peer_misdeeds_total", "kind" => format!("{misdeed:?}"))
             .increment(1);
         if self.scores.note(peer, misdeed, Instant::now()) {

@@ -15,7 +15,7 @@ use rand::RngExt as _;
 
 use super::discovery::ENOUGH_PEERS;
 use super::{Bootstrap, REDIAL, Task, split_peer};
-use crate::p2p::book::{self, Book, Kind, MAX_ITEMS};
+use crate::p2p::book::{self, Book, MAX_ITEMS, PeerKind};
 use crate::p2p::limits::{MAX_AVOIDED_ADDRESSES, MAX_BOOTSTRAP, MAX_DIALS, MAX_REDIALS};
 use crate::p2p::presence::Presence;
 use crate::p2p::reach::Unreachable;
@@ -94,11 +94,11 @@ impl Task {
                 self.shared.contacts.lock().seen(*peer, entry.last_seen);
             }
             match entry.kind {
-                Kind::Added => self.plan_dial(*peer, now),
-                Kind::Bootstrap => {
+                PeerKind::Added => self.plan_dial(*peer, now),
+                PeerKind::Bootstrap => {
                     bootstrap.push((entry.last_seen, *peer, entry.addresses.first()))
                 }
-                Kind::Member => {}
+                PeerKind::Member => {}
             }
         }
         bootstrap.sort_unstable_by_key(|(seen, ..)| std::cmp::Reverse(*seen));
@@ -170,7 +170,7 @@ impl Task {
 
     /// The longest pause between attempts to reach a peer; `None` if this node does not need the peer.
     fn longest_pause(&self, peer: &PeerId) -> Option<Duration> {
-        if self.shared.book.lock().get(peer).is_some_and(|entry| entry.kind == Kind::Added) {
+        if self.shared.book.lock().get(peer).is_some_and(|entry| entry.kind == PeerKind::Added) {
             return Some(PAUSE_NEEDED);
         }
         let groups = self.shared.groups.read();
@@ -258,7 +258,7 @@ impl Task {
     /// Records the address of a connected member in the address book.
     pub(super) fn met_member(&self, peer: PeerId) {
         let dialed = self.shared.peers.read().get(&peer).and_then(|info| info.dialed.clone());
-        self.shared.book.lock().met(peer, dialed.as_ref(), Kind::Member, now_ms());
+        self.shared.book.lock().met(peer, dialed.as_ref(), PeerKind::Member, now_ms());
     }
 
     /// Logs once that a member cannot be reached, and once that it can again. This applies to members that
@@ -339,7 +339,7 @@ pub fn save(shared: &Shared) {
     let mut writing = shared.saving.lock();
     let open: BTreeMap<GroupId, Vec<Vec<u8>>> = {
         let groups = shared.groups.read();
-        let items = |table: &crate::p2p::presence::Table| {
+        let items = |table: &crate::p2p::presence::PresenceTable| {
             let mut items: Vec<&Presence> = table.iter().collect();
             items.sort_unstable_by_key(|item| std::cmp::Reverse(item.time_ms));
             items.iter().take(MAX_ITEMS).map(|item| item.raw.to_vec()).collect()

@@ -8,8 +8,8 @@ use quorate_crypto::member::MemberKey;
 use quorate_ledger::ids::GroupId;
 
 use super::{PRESENCE_WAIT, Task};
-use crate::p2p::frame::{Frame, Kind};
-use crate::p2p::presence::{Learnt, Presence, with_clock};
+use crate::p2p::frame::{Frame, FrameKind};
+use crate::p2p::presence::{Presence, PresenceUpdate, with_clock};
 use crate::p2p::{Delivery, now_ms, peer_ref};
 
 impl Task {
@@ -32,22 +32,22 @@ impl Task {
             if let Some(member) = self.shared.groups.write().get_mut(&id) {
                 member.item = Some(Arc::clone(&item));
             }
-            self.publish(id, Kind::Presence, &item);
+            self.publish(id, FrameKind::Presence, &item);
         }
     }
 
-    pub(super) fn learn(&mut self, item: Presence) -> Learnt {
+    pub(super) fn learn(&mut self, item: Presence) -> PresenceUpdate {
         let mut groups = self.shared.groups.write();
-        let Some(member) = groups.get_mut(&item.group) else { return Learnt::Stale };
+        let Some(member) = groups.get_mut(&item.group) else { return PresenceUpdate::Stale };
         let (peer, group) = (item.peer, item.group);
         if peer == *self.swarm.local_peer_id() {
-            return Learnt::Stale;
+            return PresenceUpdate::Stale;
         }
         let addresses = item.addresses.clone();
         let learnt = member.table.learn(item);
         let wanted = member.table.wants(&peer);
         drop(groups);
-        if learnt == Learnt::New {
+        if learnt == PresenceUpdate::New {
             tracing::debug!(%group, %peer, "a member's place is known");
             for address in addresses {
                 self.swarm.behaviour_mut().kad.add_address(&peer, address);
@@ -80,7 +80,7 @@ impl Task {
 
     /// Asks a connected peer where its member of the group is.
     pub(super) fn ask(&self, group: GroupId, peer: PeerId) {
-        self.links.send(peer, Frame { kind: Kind::Ask, group, payload: Arc::from([]) });
+        self.links.send(peer, Frame { kind: FrameKind::Ask, group, payload: Arc::from([]) });
     }
 
     /// Asks peers for the time of their clocks now and then. The answer to [`Task::ask`] contains it.
@@ -97,7 +97,7 @@ impl Task {
     pub(super) fn tell(&self, id: GroupId, peer: PeerId) {
         if let Some(group) = self.groups.get(&id) {
             let payload = with_clock(&group.item, now_ms()).into();
-            self.links.send(peer, Frame { kind: Kind::Presence, group: id, payload });
+            self.links.send(peer, Frame { kind: FrameKind::Presence, group: id, payload });
         }
     }
 

@@ -127,7 +127,7 @@ async fn who_leaves_a_group_is_not_looked_for_in_it() {
 }
 
 /// A TCP relay between two nodes that can disconnect each side separately.
-struct Cable {
+struct TcpProxy {
     address: SocketAddr,
     /// While true, nothing that arrives is passed on.
     silent: watch::Sender<bool>,
@@ -135,7 +135,7 @@ struct Cable {
     cut: watch::Sender<bool>,
 }
 
-impl Cable {
+impl TcpProxy {
     async fn to(target: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound");
@@ -202,9 +202,9 @@ fn socket(network: &Network) -> SocketAddr {
 }
 
 /// Two members, the second of which has dialed the first through a cable.
-async fn over_a_cable(dirs: [&Path; 2]) -> (Network, Network, Cable, Inbox, Inbox) {
+async fn over_a_cable(dirs: [&Path; 2]) -> (Network, Network, TcpProxy, Inbox, Inbox) {
     let a = start(2, anywhere(), Vec::new(), dirs[0]).await;
-    let cable = Cable::to(socket(&a)).await;
+    let cable = TcpProxy::to(socket(&a)).await;
     let b = start(3, anywhere(), vec![cable.multiaddr()], dirs[1]).await;
     let (mut at_a, mut at_b) = (join(&a, 2).await, join(&b, 3).await);
     connected(&mut at_a).await;

@@ -23,7 +23,7 @@ use crate::cft::wire::{JoinRequest, Packet};
 
 /// Whether and when this node has to report its address to the leader.
 #[derive(Debug, Default)]
-pub(super) struct Telling {
+pub(super) struct AddressReport {
     /// Whether the ledger has another address for this node.
     differs: bool,
     /// The earliest time of the next report.
@@ -32,7 +32,7 @@ pub(super) struct Telling {
     pause_ms: u64,
 }
 
-impl Telling {
+impl AddressReport {
     /// When the next report is due, if the ledger has another address.
     pub(super) fn wake(&self) -> Option<Time> {
         self.differs.then_some(self.next)

@@ -11,19 +11,19 @@ use quorate_ledger::state::WriteSet;
 use rand_core::Rng as _;
 
 use super::keyed::KeyedRow;
-use super::reads::{PendingRead, Then};
+use super::reads::{AfterConfirmation, PendingRead};
 use super::{Member, refused};
 use crate::cft::api::{
     Code, Command, Consistency, Error, Op, OpResult, Reply, Ticket, TxStatus, Wait,
 };
-use crate::cft::execute::{Outcome, View, check, execute};
+use crate::cft::execute::{ExecutionResult, ReadState, check, execute};
 use crate::cft::keys::Keys;
 use crate::cft::limits::{
     IDEMPOTENCY_FORGET, IDEMPOTENCY_MS, MAX_FORWARDS, MAX_IDEMPOTENCY, MAX_QUEUED, MAX_WAIT_MS,
     MAX_WAITERS,
 };
 use crate::cft::parallel;
-use crate::cft::waits::{Answer, Origin, Waiter};
+use crate::cft::waits::{Origin, PendingAnswer, Waiter};
 use crate::cft::wire::codec::write_ops;
 
 /// Approximate length of a result in a packet, in bytes.
@@ -64,7 +64,7 @@ impl<K: Keys> Member<K> {
             Command::Await { tx, timeout_ms } => {
                 let status = self.status(tx);
                 let deadline = env.now.after(timeout_ms.min(MAX_WAIT_MS));
-                self.wait(origin, tx, status, deadline, Answer::Status);
+                self.wait(origin, tx, status, deadline, PendingAnswer::Status);
             }
             Command::Member(_) | Command::Nominate if !self.leads() => {
                 self.forward(env, origin, command);
@@ -183,9 +183,9 @@ impl<K: Keys> Member<K> {
         let outcome = match ops.as_slice() {
             [Op::Parallel(trx)] => {
                 parallel::execute(self.log.store(), self.config.group, (env.now, at), trx)
-                    .map(|writes| Outcome { writes, results: vec![OpResult::Done] })
+                    .map(|writes| ExecutionResult { writes, results: vec![OpResult::Done] })
             }
-            ops => execute(View::Head(self.log.store()), ops),
+            ops => execute(ReadState::Head(self.log.store()), ops),
         };
         let outcome = match outcome {
             Ok(outcome) => outcome,
@@ -202,7 +202,7 @@ impl<K: Keys> Member<K> {
         }
         match self.append(env, writes, true) {
             Ok(tx) => {
-                let answer = Answer::Written { results: outcome.results, repeated: false };
+                let answer = PendingAnswer::Written { results: outcome.results, repeated: false };
                 self.respond(origin, tx, deadline, answer);
             }
             Err(error) => self.reply(&origin, Err(error)),
@@ -248,7 +248,7 @@ impl<K: Keys> Member<K> {
             let message = format!("the key was used for another request, transaction {}", row.tx);
             return self.reply(&origin, Err(Error::new(Code::IdempotencyKeyReused, message)));
         }
-        let answer = Answer::Written { results: Vec::new(), repeated: true };
+        let answer = PendingAnswer::Written { results: Vec::new(), repeated: true };
         self.respond(origin, row.tx, deadline, answer);
     }
 
@@ -276,16 +276,18 @@ impl<K: Keys> Member<K> {
     }
 
     /// Answers a write that is in the log, at once or after its commit.
-    fn respond(&mut self, origin: Origin, tx: TxId, deadline: Option<Time>, answer: Answer) {
+    fn respond(&mut self, origin: Origin, tx: TxId, deadline: Option<Time>, answer: PendingAnswer) {
         let mut status = self.status(tx);
         if mutated(Mutant::CftCommittedAtOnce) && deadline.is_some() {
             status = TxStatus::Committed;
         }
         let Some(deadline) = deadline else {
-            let Answer::Written { results, repeated } = answer else { return };
+            let PendingAnswer::Written { results, repeated } = answer else { return };
             return self.reply(&origin, Ok(Reply::Written { tx, status, results, repeated }));
         };
-        if let (Origin::Remote(..), Answer::Written { results, repeated }) = (&origin, &answer) {
+        if let (Origin::Remote(..), PendingAnswer::Written { results, repeated }) =
+            (&origin, &answer)
+        {
             let (results, repeated) = (results.clone(), *repeated);
             self.reply(&origin, Ok(Reply::Written { tx, status, results, repeated }));
             if matches!(status, TxStatus::Committed | TxStatus::Invalid) {
@@ -295,7 +297,14 @@ impl<K: Keys> Member<K> {
         self.wait(origin, tx, status, deadline, answer);
     }
 
-    fn wait(&mut self, origin: Origin, tx: TxId, status: TxStatus, deadline: Time, answer: Answer) {
+    fn wait(
+        &mut self,
+        origin: Origin,
+        tx: TxId,
+        status: TxStatus,
+        deadline: Time,
+        answer: PendingAnswer,
+    ) {
         let waiter = Waiter { tx, origin, deadline, answer, forward: None };
         if matches!(status, TxStatus::Committed | TxStatus::Invalid) {
             return self.answer_waiter(waiter, status);
@@ -322,10 +331,10 @@ impl<K: Keys> Member<K> {
         };
         let seen = self.last_tx();
         if self.status(seen) == TxStatus::Committed {
-            let then = Then::Answer(Err(error));
+            let then = AfterConfirmation::Answer(Err(error));
             return self.read_index(env, PendingRead { origin, then });
         }
-        self.wait(origin, seen, TxStatus::Pending, deadline, Answer::Refusal(error));
+        self.wait(origin, seen, TxStatus::Pending, deadline, PendingAnswer::Refusal(error));
     }
 
     /// Answers a request that has written nothing. Its transaction id is that of the last one that
@@ -341,10 +350,10 @@ impl<K: Keys> Member<K> {
         let status = self.status(tx);
         if deadline.is_some() && status == TxStatus::Committed {
             let reply = Reply::Written { tx, status, results, repeated: false };
-            let then = Then::Answer(Ok(reply));
+            let then = AfterConfirmation::Answer(Ok(reply));
             return self.read_index(env, PendingRead { origin, then });
         }
-        self.respond(origin, tx, deadline, Answer::Written { results, repeated: false });
+        self.respond(origin, tx, deadline, PendingAnswer::Written { results, repeated: false });
     }
 
     fn read(
@@ -362,7 +371,7 @@ impl<K: Keys> Member<K> {
             return self.forward(env, origin, command);
         }
         if consistency == Consistency::Linearizable && !mutated(Mutant::CftReadUnconfirmed) {
-            let then = Then::Read { ops, session };
+            let then = AfterConfirmation::Read { ops, session };
             return self.read_index(env, PendingRead { origin, then });
         }
         let result = self.read_now(&ops, consistency, session);
@@ -378,10 +387,10 @@ impl<K: Keys> Member<K> {
         self.check_session(session)?;
         let (view, tx) = match consistency {
             Consistency::Linearizable if mutated(Mutant::CftReadUncommitted) => {
-                (View::Head(self.log.store()), self.last_tx())
+                (ReadState::Head(self.log.store()), self.last_tx())
             }
-            Consistency::Local => (View::Head(self.log.store()), self.last_tx()),
-            _ => (View::Committed(self.log.store().committed()), self.committed_tx()),
+            Consistency::Local => (ReadState::Head(self.log.store()), self.last_tx()),
+            _ => (ReadState::Committed(self.log.store().committed()), self.committed_tx()),
         };
         let results = execute(view, ops)?.results;
         Ok(Reply::Read { tx, results })
@@ -399,8 +408,10 @@ impl<K: Keys> Member<K> {
 
     pub(super) fn finish_read(&mut self, read: PendingRead) {
         let result = match read.then {
-            Then::Read { ops, session } => self.read_now(&ops, Consistency::Linearizable, session),
-            Then::Answer(result) => result,
+            AfterConfirmation::Read { ops, session } => {
+                self.read_now(&ops, Consistency::Linearizable, session)
+            }
+            AfterConfirmation::Answer(result) => result,
         };
         self.reply(&read.origin, result);
     }
@@ -411,13 +422,13 @@ impl<K: Keys> Member<K> {
                 self.reads.keep_early(PendingRead { origin: read.origin, then });
             }
             (Refusal::TooManyPendingReads, _) => self.reply(&read.origin, Err(refused(reason))),
-            (_, Then::Read { ops, session }) => {
+            (_, AfterConfirmation::Read { ops, session }) => {
                 let consistency = Consistency::Linearizable;
                 if let Some(ticket) = self.admit_forward(&read.origin) {
                     self.keep_for_leader(ticket, Command::Read { ops, consistency, session });
                 }
             }
-            (_, Then::Answer(_)) => {
+            (_, AfterConfirmation::Answer(_)) => {
                 let message = "this node does not lead any more; nothing was written";
                 self.reply(&read.origin, Err(Error::new(Code::PrimaryNotFound, message)));
             }
@@ -445,7 +456,7 @@ impl<K: Keys> Member<K> {
             other => return self.reply(&origin, other),
         };
         let deadline = forward.deadline().max(env.now);
-        let answer = Answer::Written { results, repeated };
+        let answer = PendingAnswer::Written { results, repeated };
         let waiter = Waiter { tx, origin, deadline, answer, forward: Some(id) };
         match self.status(tx) {
             status @ (TxStatus::Committed | TxStatus::Invalid) => {

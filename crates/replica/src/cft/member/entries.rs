@@ -1,7 +1,7 @@
 //! Makes the leader's own entries, signatures among them.
 
 use quorate_consensus::core::Env;
-use quorate_consensus::raft::{Event, Kind, NewEntry};
+use quorate_consensus::raft::{EntryKind, Event, NewEntry};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::maps::ENDORSED_CERTIFICATES;
@@ -82,7 +82,7 @@ impl<K: Keys> Member<K> {
             Err(error) => return self.stop(format!("cannot sign: {error}")),
         };
         let weight = bytes.len() as u64;
-        let entry = NewEntry { kind: Kind::Signature, bytes, weight, user: false };
+        let entry = NewEntry { kind: EntryKind::Signature, bytes, weight, user: false };
         if self.raft.admits(&entry).is_err() {
             return;
         }

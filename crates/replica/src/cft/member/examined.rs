@@ -9,7 +9,7 @@ use crate::cft::keys::Keys;
 
 /// Which entries of the log the member can give to others.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct Known {
+pub(super) struct VerifiedRange {
     /// Those after this one.
     after: Seqno,
     /// Whether those before are being examined.
@@ -20,7 +20,8 @@ impl<K: Keys> Member<K> {
     /// Notes that the log begins with the first entry that this member has executed, or that the
     /// entries before it are being examined.
     pub(super) fn begins_after_snapshot(&mut self, history: Option<&History>) {
-        self.known = Known { after: self.raft.startup_seqno(), examines: history.is_some() };
+        self.known =
+            VerifiedRange { after: self.raft.startup_seqno(), examines: history.is_some() };
     }
 
     /// The log has entries after this one, and the member knows what they mean to the protocol.
@@ -51,7 +52,7 @@ impl<K: Keys> Member<K> {
         match result {
             Ok(kinds) => {
                 self.log.add_earlier_kinds(kinds);
-                self.known = Known { after: base, examines: false };
+                self.known = VerifiedRange { after: base, examines: false };
             }
             Err(why) => self.stop(format!("{why}; replace this node by one on a good disk")),
         }

@@ -21,7 +21,7 @@ use crate::cft::wire::{Introduction, Packet};
 
 /// The nodes with which this node is in contact.
 #[derive(Debug, Default)]
-pub(super) struct Acquaintances {
+pub(super) struct Contacts {
     /// When this node last heard each node of the ledger, or introduced itself to it.
     last: BTreeMap<NodeId, Time>,
     /// This node's introduction, which never changes.

@@ -14,7 +14,7 @@ use std::ops::BitOrAssign;
 
 use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
-use quorate_consensus::raft::{Entry, Kind, NodeId, Seqno, View};
+use quorate_consensus::raft::{Entry, EntryKind, NodeId, Seqno, View};
 use quorate_ledger::ccf::Transaction;
 use quorate_ledger::ccf::maps::{NodeStatus, SERVICE_INFO, SINGLE, ServiceInfo, read_row};
 use quorate_ledger::ccf::signature::is_signature;
@@ -53,7 +53,7 @@ pub(super) struct LogState {
     recent: Recent,
     /// The kinds of entries that mean something to the protocol and are no signatures. There are
     /// few of them.
-    kinds: BTreeMap<Seqno, Kind>,
+    kinds: BTreeMap<Seqno, EntryKind>,
     nodes: Nodes,
     keyed: Keyed,
     service: Option<ServiceInfo>,
@@ -91,12 +91,12 @@ impl LogState {
         let say = |what: String| format!("entry {}: {what}", entry.seqno);
         self.keyed.append(&self.store, &writes);
         let nodes = self.nodes.append(&writes).map_err(|e| say(e.to_string()))?;
-        let signs = entry.kind == Kind::Signature;
+        let signs = entry.kind == EntryKind::Signature;
         self.chain.append(&entry.bytes, signs, now).map_err(|e| say(e.to_string()))?;
         if let Some(Some(row)) = writes.get(SERVICE_INFO, &SINGLE) {
             self.service = Some(read_row(SERVICE_INFO, row).map_err(|e| say(e.to_string()))?);
         }
-        if matches!(entry.kind, Kind::Configuration(_) | Kind::Retired(_)) {
+        if matches!(entry.kind, EntryKind::Configuration(_) | EntryKind::Retired(_)) {
             self.kinds.insert(entry.seqno, entry.kind.clone());
         }
         let parallel = parallel::concerns(&writes);
@@ -149,7 +149,7 @@ impl LogState {
     }
 
     /// Adds the kinds of entries from before the snapshot with which this member has resumed.
-    pub(super) fn add_earlier_kinds(&mut self, mut kinds: BTreeMap<Seqno, Kind>) {
+    pub(super) fn add_earlier_kinds(&mut self, mut kinds: BTreeMap<Seqno, EntryKind>) {
         self.kinds.append(&mut kinds);
     }
 
@@ -199,13 +199,13 @@ impl LogState {
     }
 
     /// The kind that an entry of this log has for the protocol.
-    pub(super) fn kind_at(&self, seqno: Seqno, bytes: &[u8]) -> Kind {
+    pub(super) fn kind_at(&self, seqno: Seqno, bytes: &[u8]) -> EntryKind {
         if let Some(kind) = self.kinds.get(&seqno) {
             return kind.clone();
         }
         let transaction = Transaction::decode_public(bytes);
         let signs = transaction.is_ok_and(|transaction| is_signature(&transaction.writes));
-        if signs { Kind::Signature } else { Kind::Raw }
+        if signs { EntryKind::Signature } else { EntryKind::Raw }
     }
 
     /// The change that waits for learners.
@@ -226,8 +226,7 @@ impl LogState {
 
     /// The last entry that begins a configuration without this node.
     pub(super) fn last_configuration_without(&self, node: &NodeId) -> Option<Seqno> {
-        let lacks =
-            |kind: &Kind| matches!(kind, Kind::Configuration(nodes) if !nodes.contains(node));
+        let lacks = |kind: &EntryKind| matches!(kind, EntryKind::Configuration(nodes) if !nodes.contains(node));
         self.kinds.iter().rfind(|(_, kind)| lacks(kind)).map(|(seqno, _)| *seqno)
     }
 

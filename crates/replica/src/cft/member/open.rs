@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Env, Time};
 use quorate_consensus::raft::durable::{Log, Recovered};
-use quorate_consensus::raft::{Config as RaftConfig, Event, Kept, Kind, NewEntry, NodeId, Raft};
+use quorate_consensus::raft::{
+    Config as RaftConfig, EntryKind, Event, NewEntry, NodeId, PersistedState, Raft,
+};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::maps::{
     self, ENDORSED_CERTIFICATES, GENESIS, NodeInfo, NodeStatus, SERVICE_ENDORSEMENTS,
@@ -87,15 +89,15 @@ impl<K: Keys> Member<K> {
     fn empty(env: &mut Env, config: Config, keys: K, secret: LedgerSecret) -> Self {
         let id = me(&keys);
         let raft = Raft::new(raft_config(&config, id));
-        let probe = NewEntry { kind: Kind::Raw, bytes: Arc::default(), weight: 0, user: true };
+        let probe = NewEntry { kind: EntryKind::Raw, bytes: Arc::default(), weight: 0, user: true };
         Self {
             log: LogState::new(&config, secret),
             config,
             keys,
             raft,
-            acquaintances: super::Acquaintances::default(),
+            acquaintances: super::Contacts::default(),
             applicants: super::Applicants::new(env.now),
-            sole: super::Sole::new(env.now),
+            sole: super::SoleConfiguration::new(env.now),
             behind: super::Behind::default(),
             waits: Waits::default(),
             queued: std::collections::VecDeque::new(),
@@ -103,7 +105,7 @@ impl<K: Keys> Member<K> {
             replies: Replies::default(),
             reads: Reads::default(),
             snapshots: super::Snapshots::new(env.now),
-            known: super::Known::default(),
+            known: super::VerifiedRange::default(),
             caught_up: std::collections::BTreeSet::new(),
             clean_up: false,
             step: MemberStep::new(),
@@ -113,7 +115,7 @@ impl<K: Keys> Member<K> {
             role_changed: true,
             stopped: None,
             handed_over: None,
-            telling: super::Telling::default(),
+            telling: super::AddressReport::default(),
             now: env.now,
             watch: super::waiting::Watch::new(env.now),
             probe,
@@ -255,7 +257,7 @@ impl<K: Keys> Member<K> {
         &mut self,
         recovered: &Recovered,
         log: &L,
-    ) -> Result<(Kept, Start), OpenError> {
+    ) -> Result<(PersistedState, Start), OpenError> {
         let replayed = self.log.replay(self.now, &self.config, &self.keys, recovered, log)?;
         self.snapshots.begin_after(recovered.snapshot.as_ref().map_or(0, |file| file.seqno));
         self.touched.parallel = parallel::exists(self.log.store());
@@ -267,7 +269,7 @@ impl<K: Keys> Member<K> {
     fn start(&mut self, env: &mut Env, writes: WriteSet, id: TxId) -> Result<(), OpenError> {
         let wrong = |what: String| OpenError::Entry(id.seqno, what);
         let kind = self.log.nodes().kind_of(&writes, false).map_err(|e| wrong(e.to_string()))?;
-        assert_eq!(kind, Kind::Configuration([me(&self.keys)].into()), "this node alone");
+        assert_eq!(kind, EntryKind::Configuration([me(&self.keys)].into()), "this node alone");
         let encoded = self.log.chain().encode(id, writes, Digest::default());
         let (bytes, writes) = encoded.map_err(|e| wrong(e.to_string()))?;
         let weight = bytes.len() as u64;

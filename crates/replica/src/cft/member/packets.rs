@@ -7,7 +7,7 @@ use super::Member;
 use super::commands::{self};
 use crate::cft::api::{Command, PeerRef};
 use crate::cft::download::Part;
-use crate::cft::forward::Take;
+use crate::cft::forward::ForwardStatus;
 use crate::cft::keys::Keys;
 use crate::cft::limits::{MAX_FORWARDS, PACKET_BYTES};
 use crate::cft::waits::Origin;
@@ -94,9 +94,9 @@ impl<K: Keys> Member<K> {
             return self.command(env, origin, command);
         }
         match self.replies.take(peer, id) {
-            Take::New => self.command(env, origin, command),
-            Take::Open => {}
-            Take::Refused(error) => self.reply(&origin, Err(error)),
+            ForwardStatus::New => self.command(env, origin, command),
+            ForwardStatus::Open => {}
+            ForwardStatus::Refused(error) => self.reply(&origin, Err(error)),
         }
     }
 

@@ -12,7 +12,7 @@ use crate::cft::waits::Origin;
 
 /// What to do for a linearizable read when this node knows that it has led since the read arrived.
 #[derive(Debug)]
-pub(super) enum Then {
+pub(super) enum AfterConfirmation {
     /// Read the committed state.
     Read { ops: Vec<Op>, session: Option<TxId> },
     /// Send this answer, which was found before.
@@ -23,7 +23,7 @@ pub(super) enum Then {
 #[derive(Debug)]
 pub(super) struct PendingRead {
     pub(super) origin: Origin,
-    pub(super) then: Then,
+    pub(super) then: AfterConfirmation,
 }
 
 /// All reads that wait. Each waits either for the protocol's answer or for a commit.

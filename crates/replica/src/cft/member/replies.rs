@@ -11,7 +11,7 @@ use quorate_ledger::ccf::TxId;
 use super::packets::FORWARDS;
 use super::{MemberStep, commands};
 use crate::cft::api::{Code, Error, Output, PeerRef, Reply, Ticket, TxStatus};
-use crate::cft::forward::{Take, Taken};
+use crate::cft::forward::{ForwardStatus, ReceivedForwards};
 use crate::cft::limits::MAX_REFUSALS;
 use crate::cft::waits::Origin;
 use crate::cft::wire::{Forwarded, Packet};
@@ -20,7 +20,7 @@ use crate::cft::wire::{Forwarded, Packet};
 #[derive(Debug, Default)]
 pub(super) struct Replies {
     /// Commands of other nodes.
-    taken: Taken,
+    taken: ReceivedForwards,
     /// Callers whose write a leader may have carried out, although its answer is missing.
     doubtful: BTreeSet<Ticket>,
     /// Answers to commands of other nodes. Those for one node are sent together.
@@ -31,7 +31,7 @@ pub(super) struct Replies {
 
 impl Replies {
     /// Notes that a command of another node has arrived, and tells what to do with it.
-    pub(super) fn take(&mut self, peer: &PeerRef, id: u64) -> Take {
+    pub(super) fn take(&mut self, peer: &PeerRef, id: u64) -> ForwardStatus {
         self.taken.take(peer, id)
     }
 

@@ -22,14 +22,14 @@ use crate::cft::nodes::SETTLED;
 
 /// The only configuration that is in force at this node.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sole {
+pub(super) struct SoleConfiguration {
     /// The entry that began it; 0 if the member has seen no other configuration since it was opened.
     began: Seqno,
     /// When this node learned that the older configurations had ended.
     since: Time,
 }
 
-impl Sole {
+impl SoleConfiguration {
     /// The state of a member that is opened now.
     pub(super) const fn new(now: Time) -> Self {
         Self { began: 0, since: now }
@@ -55,7 +55,7 @@ impl<K: Keys> Member<K> {
         if let [only] = self.raft.configurations()
             && only.idx != self.sole.began
         {
-            self.sole = Sole { began: only.idx, since: self.now };
+            self.sole = SoleConfiguration { began: only.idx, since: self.now };
         }
     }
 

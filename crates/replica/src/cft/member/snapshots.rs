@@ -41,7 +41,7 @@ const ENCODING_MS: u64 = 600_000;
 
 /// A snapshot that is not complete yet.
 #[derive(Debug)]
-struct Taken {
+struct PendingSnapshot {
     seqno: Seqno,
     /// Its digest and bytes, once it is encoded.
     encoded: Option<(Digest, Vec<u8>)>,
@@ -58,7 +58,7 @@ pub(super) struct Snapshots {
     last: Seqno,
     /// When that transaction was committed on this node, or when the member was opened.
     last_at: Time,
-    taken: Option<Taken>,
+    taken: Option<PendingSnapshot>,
     complete: Vec<Arc<SnapshotFile>>,
     latest: Option<Arc<SnapshotFile>>,
 }
@@ -182,7 +182,7 @@ impl<K: Keys> Member<K> {
         let views = views(self.raft.view_history().starts(), at);
         let snapshot = Snapshot { id, leaf, views, state: self.log.store().committed().clone() };
         let (encoded, evidence, receipt) = (None, None, None);
-        self.snapshots.taken = Some(Taken { seqno: at, encoded, evidence, receipt });
+        self.snapshots.taken = Some(PendingSnapshot { seqno: at, encoded, evidence, receipt });
         let secret = self.log.chain().secret().clone();
         self.step.output(Output::Encode(Box::new(Encoding { snapshot, secret })));
         Ok(())
@@ -221,8 +221,12 @@ impl<K: Keys> Member<K> {
         if taken.receipt.is_none() {
             return;
         }
-        let Some(Taken { seqno, encoded: Some((_, mut bytes)), receipt: Some(receipt), .. }) =
-            self.snapshots.taken.take()
+        let Some(PendingSnapshot {
+            seqno,
+            encoded: Some((_, mut bytes)),
+            receipt: Some(receipt),
+            ..
+        }) = self.snapshots.taken.take()
         else {
             return;
         };
@@ -268,7 +272,8 @@ impl<K: Keys> Member<K> {
     /// Writes the digest of the snapshot in progress into the ledger, if it is not there yet. Only
     /// the leader does this.
     pub(super) fn drive_snapshots(&mut self, env: &mut Env) {
-        let Some(Taken { seqno, encoded: Some((digest, _)), .. }) = &self.snapshots.taken else {
+        let Some(PendingSnapshot { seqno, encoded: Some((digest, _)), .. }) = &self.snapshots.taken
+        else {
             return;
         };
         let row = self.log.store().head(SNAPSHOT_EVIDENCE, &SINGLE);

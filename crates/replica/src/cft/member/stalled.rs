@@ -10,7 +10,7 @@ use quorate_ledger::ccf::maps::{ENDORSED_CERTIFICATES, NODES_INFO, SERVICE_INFO}
 
 use super::Member;
 use crate::cft::api::{Code, Command, Consistency, Error, Input, Op, Output, Reply, TxStatus};
-use crate::cft::execute::{View, check, execute};
+use crate::cft::execute::{ReadState, check, execute};
 use crate::cft::keys::Keys;
 use crate::cft::nodes::MEMBER_CHANGE;
 
@@ -95,7 +95,7 @@ impl<K: Keys> Member<K> {
                 return Err(Error::new(Code::NodeCannotHandleRequest, message));
             }
         }
-        let results = execute(View::Settled(self.log.store()), ops)?.results;
+        let results = execute(ReadState::Settled(self.log.store()), ops)?.results;
         Ok(Reply::Read { tx: self.settled_tx(), results })
     }
 

@@ -17,7 +17,7 @@ use super::world::{GROUP, TestDriver, World, committed};
 use crate::cft::api::{Code, Command, Op, Ticket, Wait};
 use crate::parallel::commits::Settings;
 use crate::parallel::member::Reason;
-use crate::parallel::{ChainDriver, Config, Ends, MainGroup, Output, Standing};
+use crate::parallel::{ChainDriver, ChainRecord, Config, MainGroup, MainHeights, Output};
 use crate::testing::MemoryJournal;
 use prost::Message as _;
 
@@ -30,7 +30,7 @@ fn text(error: impl ToString) -> String {
 impl MainGroup for Main<'_> {
     type Error = String;
 
-    fn ends(&self) -> Result<Ends, String> {
+    fn ends(&self) -> Result<MainHeights, String> {
         self.0.ledger().main().map_err(text)?.ends().map_err(text)
     }
 
@@ -47,7 +47,7 @@ impl MainGroup for Main<'_> {
         title: &Title,
         first: u64,
         count: usize,
-    ) -> Result<Option<Standing>, String> {
+    ) -> Result<Option<ChainRecord>, String> {
         self.0.ledger().main().map_err(text)?.standing(title, first, count).map_err(text)
     }
 }
@@ -56,7 +56,7 @@ fn title() -> Title {
     "store".parse().expect("a title")
 }
 
-struct Play {
+struct Fixture {
     world: World,
     /// The nodes that the members follow, and their keys.
     seats: [(&'static str, MemberKey); 4],
@@ -66,7 +66,7 @@ struct Play {
     commits: Vec<ParallelItem>,
 }
 
-impl Play {
+impl Fixture {
     /// Three nodes and a chain of four members, two of which follow node "b".
     fn new(seed: u64) -> Self {
         let world = World::three(seed, |_| {});
@@ -167,7 +167,7 @@ fn item(action: ParallelAction) -> ParallelItem {
 
 #[test]
 fn a_chain_goes_back_with_the_log_of_a_lost_leader() {
-    let mut play = Play::new(1);
+    let mut play = Fixture::new(1);
     play.put("c", "1", committed(1_000));
     play.run(1_500);
     for member in 0..4 {
@@ -202,8 +202,8 @@ fn a_chain_goes_back_with_the_log_of_a_lost_leader() {
 
 #[test]
 fn a_trx_that_the_rules_forbid_writes_nothing() {
-    let mut play = Play::new(2);
-    let refused = |play: &mut Play, key: MemberKey, item: ParallelItem| {
+    let mut play = Fixture::new(2);
+    let refused = |play: &mut Fixture, key: MemberKey, item: ParallelItem| {
         let ticket = play.submit("a", &key, item, committed(1_000));
         play.world.run(100);
         match &play.world.replies[&ticket].result {
@@ -235,7 +235,7 @@ fn a_trx_that_the_rules_forbid_writes_nothing() {
 
 #[test]
 fn a_trx_that_is_signed_twice_is_written_once() {
-    let mut play = Play::new(3);
+    let mut play = Fixture::new(3);
     let first = play.put("b", "1", committed(1_000));
     let id = play.trxs;
     play.run(200);
@@ -254,7 +254,7 @@ fn a_trx_that_is_signed_twice_is_written_once() {
 #[test]
 fn a_commit_for_a_block_of_a_lost_leader_is_refused() {
     for seed in 0..20 {
-        let mut play = Play::new(seed);
+        let mut play = Fixture::new(seed);
         play.world.isolate("a");
         play.put("a", "lost", Wait::Response);
         play.run(300);
@@ -283,7 +283,7 @@ fn a_commit_for_a_block_of_a_lost_leader_is_refused() {
 
 #[test]
 fn a_member_with_a_full_disk_commits_nothing_and_goes_on_afterwards() {
-    let mut play = Play::new(1);
+    let mut play = Fixture::new(1);
     play.run(5_000);
     play.members.iter().for_each(|member| member.journal().set_full(true));
     let commits = play.commits.len();

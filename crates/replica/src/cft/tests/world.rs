@@ -27,7 +27,7 @@ use crate::cft::api::{
 use crate::cft::driver::OpenError;
 use crate::cft::keys::Keys;
 use crate::cft::wire::Packet;
-use crate::cft::{CftDriver, Chores};
+use crate::cft::{CftDriver, DeferredWork};
 use quorate_consensus::raft::durable::{Log, Recovered, SnapshotFile};
 
 impl Keys for HashKeys {
@@ -483,9 +483,9 @@ impl World {
             let host = self.hosts.get_mut(&name).expect("a host");
             let driver = host.driver.as_mut().expect("it runs");
             // A host may postpone this until the next turn that writes.
-            if driver.chores() == Chores::Many || !driver.stats().turns.is_multiple_of(2) {
+            if driver.chores() == DeferredWork::Many || !driver.stats().turns.is_multiple_of(2) {
                 assert_eq!(driver.settle(self.env.now), None, "this disk never fails");
-                assert_eq!(driver.chores(), Chores::None);
+                assert_eq!(driver.chores(), DeferredWork::None);
             }
         }
     }

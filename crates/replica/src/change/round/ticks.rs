@@ -8,20 +8,20 @@ use quorate_consensus::honeybadger::ProofMessage;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_ledger::codec::Canonical as _;
 
-use super::super::attempt::{Attempt, Said};
+use super::super::attempt::{Attempt, AttemptOutput};
 use super::super::limits::{
     ANSWER_PAUSE, ASK_PAUSE, ASK_PAUSE_PER_PARTICIPANT, MAX_ASK_PAUSE, MAX_ATTEMPT_TICKS,
 };
 use super::super::message::ChangeMessage;
-use super::super::notes::{self, Kind, Tick};
-use super::super::{Turn, proof};
+use super::super::notes::{self, NoteKind, Tick};
+use super::super::{StepContext, proof};
 use super::{Phase, Round, Verdict};
 
 impl<G: KeyGeneration> Round<G> {
     /// CHG-8: handles a message about an attempt. Ignores attempts before the previous one.
     pub(super) fn on_proof(
         &mut self,
-        turn: &mut Turn<'_, '_>,
+        turn: &mut StepContext<'_, '_>,
         from: usize,
         attempt: u64,
         message: ProofMessage,
@@ -47,7 +47,7 @@ impl<G: KeyGeneration> Round<G> {
     /// CHG-8: enters the later attempt in which another participant is. Participants may disagree on
     /// the length of an attempt, and none succeeds without all of them. A faulty participant gains
     /// nothing by hurrying: it can prevent the change by silence, too.
-    fn follow(&mut self, turn: &mut Turn<'_, '_>, attempt: u64) {
+    fn follow(&mut self, turn: &mut StepContext<'_, '_>, attempt: u64) {
         let decided = self.is_owner() && self.phase != Phase::Running;
         if attempt > self.tick.attempt && !decided && self.phase != Phase::Superseded {
             self.enter(turn, attempt, turn.env.now);
@@ -63,7 +63,7 @@ impl<G: KeyGeneration> Round<G> {
     }
 
     /// CHG-8: begins an attempt, and gives up all earlier ones.
-    fn enter(&mut self, turn: &mut Turn<'_, '_>, attempt: u64, began: Time) {
+    fn enter(&mut self, turn: &mut StepContext<'_, '_>, attempt: u64, began: Time) {
         self.trace(turn, "CHG-8", &format!("enters attempt {attempt}"));
         self.tick = Tick { attempt, began };
         self.write_tick(turn);
@@ -87,7 +87,7 @@ impl<G: KeyGeneration> Round<G> {
         }
     }
 
-    fn give_up(&mut self, turn: &mut Turn<'_, '_>, attempt: u64) {
+    fn give_up(&mut self, turn: &mut StepContext<'_, '_>, attempt: u64) {
         if let Some(running) = self.attempts.get_mut(&attempt) {
             let said = running.give_up(turn);
             self.after(turn, attempt, said);
@@ -96,7 +96,7 @@ impl<G: KeyGeneration> Round<G> {
 
     pub(super) fn open_attempt(
         &mut self,
-        turn: &mut Turn<'_, '_>,
+        turn: &mut StepContext<'_, '_>,
         attempt: u64,
         votes: &[(Vec<u8>, Arc<[u8]>)],
     ) {
@@ -109,7 +109,7 @@ impl<G: KeyGeneration> Round<G> {
     }
 
     /// Sends the messages of an attempt, and takes its outcome.
-    fn after(&mut self, turn: &mut Turn<'_, '_>, attempt: u64, said: Said) {
+    fn after(&mut self, turn: &mut StepContext<'_, '_>, attempt: u64, said: AttemptOutput) {
         for (to, message) in said.messages {
             let receivers = to.map_or_else(|| self.others(), |one| vec![one]);
             for to in receivers {
@@ -127,7 +127,7 @@ impl<G: KeyGeneration> Round<G> {
     }
 
     /// CHG-7: proposes this participant's proof in the attempt in progress.
-    pub(super) fn propose(&mut self, turn: &mut Turn<'_, '_>) {
+    pub(super) fn propose(&mut self, turn: &mut StepContext<'_, '_>) {
         let Some(response) = &self.response else { return };
         let current = self.tick.attempt;
         let Some(running) = self.attempts.get_mut(&current) else { return };
@@ -142,7 +142,7 @@ impl<G: KeyGeneration> Round<G> {
 
     /// CHG-11: repeats everything that this participant has sent to `to`, at most once in
     /// [`ANSWER_PAUSE`].
-    pub(super) fn answer(&mut self, turn: &mut Turn<'_, '_>, to: usize) {
+    pub(super) fn answer(&mut self, turn: &mut StepContext<'_, '_>, to: usize) {
         let now = turn.env.now;
         if self.answered.get(&to).is_some_and(|last| now < last.after(ANSWER_PAUSE)) {
             return;
@@ -165,7 +165,7 @@ impl<G: KeyGeneration> Round<G> {
     }
 
     /// Does what has become due with time: ends the tick, closes the log, asks for what is missing.
-    pub(in super::super) fn wake(&mut self, turn: &mut Turn<'_, '_>) {
+    pub(in super::super) fn wake(&mut self, turn: &mut StepContext<'_, '_>) {
         if self.phase != Phase::Running {
             return;
         }
@@ -177,7 +177,7 @@ impl<G: KeyGeneration> Round<G> {
     }
 
     /// CHG-8: at the end of an attempt, begins the next one, or ends the change with a timeout.
-    fn end_tick(&mut self, turn: &mut Turn<'_, '_>) {
+    fn end_tick(&mut self, turn: &mut StepContext<'_, '_>) {
         let length = self.attempt_length(turn.env.now);
         let passed = turn.env.now.0.saturating_sub(self.tick.began.0) / length;
         if passed == 0 {
@@ -202,7 +202,7 @@ impl<G: KeyGeneration> Round<G> {
 
     /// CHG-11: sends the first message again to participants that were not heard yet, and asks the
     /// others for what is missing.
-    fn ask(&mut self, turn: &mut Turn<'_, '_>) {
+    fn ask(&mut self, turn: &mut StepContext<'_, '_>) {
         for member in self.others() {
             if self.heard.contains(&member) {
                 self.send(turn, member, ChangeMessage::Ask { request: self.hash() });
@@ -236,12 +236,12 @@ impl<G: KeyGeneration> Round<G> {
         Some(at)
     }
 
-    pub(super) fn write_tick(&self, turn: &mut Turn<'_, '_>) {
-        turn.step.record(notes::write(self.nonce(), Kind::Tick, &self.tick.to_bytes()));
+    pub(super) fn write_tick(&self, turn: &mut StepContext<'_, '_>) {
+        turn.step.record(notes::write(self.nonce(), NoteKind::Tick, &self.tick.to_bytes()));
     }
 
     /// Ends all attempts, because the change has its result.
-    pub(in super::super) fn end_attempts(&mut self, turn: &mut Turn<'_, '_>) {
+    pub(in super::super) fn end_attempts(&mut self, turn: &mut StepContext<'_, '_>) {
         self.attempts.clear();
         turn.step.record(notes::forget_attempts(self.nonce()));
     }

@@ -73,23 +73,23 @@ const SIZE: usize = 3;
 const BEGUN: Time = Time(1_000_000);
 
 /// A result that the owner has published.
-type Outcome = (TrxId, ChangeConsensusResultBundle);
+type PublishedResult = (TrxId, ChangeConsensusResultBundle);
 
-fn nonce(outcome: &Outcome) -> u64 {
+fn nonce(outcome: &PublishedResult) -> u64 {
     outcome.1.req.as_ref().expect("a request").nonce
 }
 
-fn req_id(outcome: &Outcome) -> &str {
+fn req_id(outcome: &PublishedResult) -> &str {
     &outcome.1.req.as_ref().expect("a request").req_id
 }
 
-fn result(outcome: &Outcome) -> ChangeResult {
+fn result(outcome: &PublishedResult) -> ChangeResult {
     outcome.1.result().into()
 }
 
 /// A message on its way.
 #[derive(Clone)]
-struct Letter {
+struct InFlight {
     message: Arc<ChangeMessage>,
     digest: Digest,
 }
@@ -131,9 +131,9 @@ struct Bounds {
 #[derive(Clone)]
 struct Net {
     nodes: [Arc<Node>; SIZE],
-    links: [[Vec<Letter>; SIZE]; SIZE],
-    pending: Vec<Arc<Outcome>>,
-    chain: Vec<Arc<Outcome>>,
+    links: [[Vec<InFlight>; SIZE]; SIZE],
+    pending: Vec<Arc<PublishedResult>>,
+    chain: Vec<Arc<PublishedResult>>,
     /// The trx ids that the owner has chosen for SUCCESS, by nonce.
     promises: BTreeMap<u64, TrxId>,
     now: Time,
@@ -228,14 +228,14 @@ enum Action {
 
 /// An input of a participant.
 enum Input {
-    Letter(usize, Letter),
+    Letter(usize, InFlight),
     Wake,
     Result,
     Request(Vec<usize>),
 }
 
 /// The participants' keys, and the parameters of the exploration.
-struct Cast {
+struct ModelSetup {
     group: GroupId,
     descriptor: GroupDescriptor,
     keys: Vec<MemberKey>,
@@ -249,7 +249,7 @@ struct Cast {
     heal: u64,
 }
 
-impl Cast {
+impl ModelSetup {
     fn new(bounds: Bounds) -> Self {
         let world = World::<Hashed>::new(1, SIZE);
         Self {
@@ -449,7 +449,7 @@ impl Cast {
                     }
                     let to = self.keys.iter().position(|key| key.public() == to);
                     let digest = Hasher::new("model.letter").field(&message.encode()).finish();
-                    let letter = Letter { message: Arc::new(message), digest };
+                    let letter = InFlight { message: Arc::new(message), digest };
                     net.links[who][to.expect("a participant")].push(letter);
                 }
                 ChangeOutput::Publish { trx_id, bundle } => {
@@ -460,8 +460,9 @@ impl Cast {
         }
     }
 
-    fn publish(&self, net: &mut Net, who: usize, outcome: Outcome) {
-        let same = |known: &&Arc<Outcome>| known.0 == outcome.0 || nonce(known) == nonce(&outcome);
+    fn publish(&self, net: &mut Net, who: usize, outcome: PublishedResult) {
+        let same =
+            |known: &&Arc<PublishedResult>| known.0 == outcome.0 || nonce(known) == nonce(&outcome);
         let known = net.chain.iter().chain(&net.pending).find(same).cloned();
         let promised = net.promises.get(&nonce(&outcome)) == Some(&outcome.0);
         let success = result(&outcome) == ChangeResult::Success;
@@ -696,7 +697,7 @@ fn statement(message: &ChangeMessage) -> Option<(Subject, Vec<u8>)> {
 
 /// Whether all participants that know of a result know the same one, and exactly a SUCCESS has
 /// given keys to all listed producers.
-fn same_end(cast: &Cast, net: &Net) -> bool {
+fn same_end(cast: &ModelSetup, net: &Net) -> bool {
     net.nodes.iter().enumerate().all(|(who, node)| {
         let me = cast.keys[who].public().to_string();
         let known = &net.chain[..node.cursor];

@@ -46,7 +46,7 @@ fn work_together<K: Threshold>(keys: &BTreeMap<NodeIndex, K>) -> bool {
 
 /// What has happened to a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Fate {
+pub enum StepResult {
     /// Its outputs were sent.
     Done,
     /// The node died in the step, after its records were durable.
@@ -211,7 +211,7 @@ impl<G: Scheme> World<G> {
         &mut self,
         index: usize,
         call: impl FnOnce(&mut Change<G>, &mut Env, &ChangeContext<'_>) -> (T, ChangeStep),
-    ) -> (T, Fate) {
+    ) -> (T, StepResult) {
         let (group, now) = (self.group, self.now);
         let node = &mut self.nodes[index];
         node.env.now = now;
@@ -230,7 +230,7 @@ impl<G: Scheme> World<G> {
         (value, self.dispatch(index, step))
     }
 
-    fn dispatch(&mut self, index: usize, step: ChangeStep) -> Fate {
+    fn dispatch(&mut self, index: usize, step: ChangeStep) -> StepResult {
         let now = self.now;
         let crash = self.crash.filter(|crash| {
             crash.node == index && crash.step == self.nodes[index].steps && !self.crashed
@@ -249,7 +249,7 @@ impl<G: Scheme> World<G> {
                 for output in outputs {
                     self.out(index, output);
                 }
-                return Fate::Done;
+                return StepResult::Done;
             }
         }
         let crash = crash.expect("only a crash gets here");
@@ -257,7 +257,7 @@ impl<G: Scheme> World<G> {
         node.change = None;
         self.network.set_timer(index, Some(now.after(crash.down)));
         self.trace.push(format!("{} {index} crashes", now.0));
-        if crash.durable { Fate::Durable } else { Fate::Lost }
+        if crash.durable { StepResult::Durable } else { StepResult::Lost }
     }
 
     fn out(&mut self, index: usize, output: ChangeOutput) {
@@ -357,7 +357,11 @@ impl<G: Scheme> World<G> {
                 Err(error) => (Err(error), ChangeStep::new()),
             }
         });
-        if fate == Fate::Lost { Err(CommandError::Stalled("crashed".to_owned())) } else { answer }
+        if fate == StepResult::Lost {
+            Err(CommandError::Stalled("crashed".to_owned()))
+        } else {
+            answer
+        }
     }
 
     /// Lets the next event happen. Returns `false` if nothing will ever happen again.
@@ -407,7 +411,7 @@ impl<G: Scheme> World<G> {
             (keys, step)
         });
         // If the step was not durable, neither were its keys and its block.
-        if fate == Fate::Lost {
+        if fate == StepResult::Lost {
             return;
         }
         let node = &mut self.nodes[index];

@@ -14,14 +14,14 @@ fn title() -> Title {
 }
 
 /// A group whose blocks have the format that parallel chains need.
-fn group() -> World {
+fn group() -> Fixture {
     let mut world = world();
     world.view.format = Format::WITH_NEXT_VIEW;
     world
 }
 
 /// A group with a parallel chain that has `count` members.
-fn with_members(count: usize) -> (World, Vec<MemberKey>) {
+fn with_members(count: usize) -> (Fixture, Vec<MemberKey>) {
     let mut world = group();
     let members: Vec<_> = (1..=count).map(|number| member(number as u64)).collect();
     let owner = world.owner().clone();
@@ -54,7 +54,7 @@ fn commit(heights: std::ops::RangeInclusive<u64>, result: u8) -> ParallelItem {
     ParallelItem { outcomes, ..item(ParallelAction::Commit) }
 }
 
-impl World {
+impl Fixture {
     fn parallel(&mut self, key: &MemberKey, item: ParallelItem) -> Trx {
         let item = ParallelItem { group_id: self.descriptor().id.to_string(), ..item };
         self.trx(key, TrxType::Parallel, &item.encode_to_vec())
@@ -250,7 +250,7 @@ fn members_vote_about_members() {
     for (member, approve) in [(0, true), (1, false), (2, true)] {
         assert_eq!(world.say(&members[member], vote(approve)), TrxResult::Done);
     }
-    let joined = |world: &World| founded(&world.state, &title()).unwrap().members.len() == 4;
+    let joined = |world: &Fixture| founded(&world.state, &title()).unwrap().members.len() == 4;
     assert!(!joined(&world), "two of three are not more than two thirds");
     assert_eq!(proposals(&world.state, &title()).next().unwrap().1.votes.len(), 3);
     assert_eq!(world.say(&members[1], vote(true)), TrxResult::Done);

@@ -69,7 +69,7 @@ fn failures_only_add_to_the_history() {
 fn forged_results_are_refused() {
     let mut world = world();
     let good = world.bundle(1, ChangeResult::Success);
-    let refused = |world: &mut World, change: &dyn Fn(&mut ChangeConsensusResultBundle)| {
+    let refused = |world: &mut Fixture, change: &dyn Fn(&mut ChangeConsensusResultBundle)| {
         let mut bundle = good.clone();
         change(&mut bundle);
         let trx = world.result(&bundle);
@@ -169,7 +169,7 @@ fn what_does_not_fit_waits() {
     assert!(size <= MAX_CONTENT);
     let stamps: Vec<_> = planned.trxs.iter().map(|trx| trx.time_stamp - NOW).collect();
     assert_eq!(stamps, [-4, -3, -2, 1], "the oldest first, and what is small enough");
-    let heavy = |world: &mut World, n: u64| {
+    let heavy = |world: &mut Fixture, n: u64| {
         let entry = |i: u64| MapWrite {
             map: "m".to_owned(),
             key: (n * 1_024 + i).to_be_bytes().to_vec(),
@@ -194,12 +194,12 @@ fn map_batches_are_all_or_nothing() {
         value: value.to_vec(),
         expected: expected.map(<[u8]>::to_vec),
     };
-    let run = |world: &mut World, entries: Vec<MapWrite>| {
+    let run = |world: &mut Fixture, entries: Vec<MapWrite>| {
         let batch = MapWriteBatch { entries }.encode_to_vec();
         let trx = world.trx(&key, TrxType::MapWrite, &batch);
         world.apply(&[trx]);
     };
-    let get = |world: &World, name: &str| {
+    let get = |world: &Fixture, name: &str| {
         world.state.get("m", name.as_bytes()).map(|value| value.to_vec())
     };
     run(&mut world, vec![write(0, "a", b"1", None), write(2, "b", b"1", None)]);
@@ -213,7 +213,7 @@ fn map_batches_are_all_or_nothing() {
 }
 
 /// A world in a view that a change of the consensus made: its blocks have format 2.
-fn newer_world() -> World {
+fn newer_world() -> Fixture {
     let mut world = world();
     let bundle = world.bundle(1, ChangeResult::Success);
     let trx = world.result(&bundle);
@@ -262,7 +262,7 @@ fn blocks_of_others_are_judged_by_the_same_rules() {
     let planned = world.plan(&[&trxs]);
     let good = world.block(&planned);
     assert!(world.replay(&good).is_ok());
-    let judged = |world: &World, change: &dyn Fn(&mut Block)| {
+    let judged = |world: &Fixture, change: &dyn Fn(&mut Block)| {
         let mut block = good.clone();
         change(&mut block);
         world.replay(&block).expect_err("breaks a rule")
@@ -292,8 +292,10 @@ fn what_was_verified_before_is_not_verified_again() {
     let bytes: Arc<[u8]> = trx.encode_to_vec().into();
     let proposal = Proposal { time_ns: NOW, trxs: vec![bytes.clone()] }.encode();
     let batches = BTreeMap::from([(NodeIndex(0), proposal)]);
-    let ledger =
-        Ledger::<Infallible> { checked: &|_, other| *other == *bytes, packaged: &|_| Ok(false) };
+    let ledger = LedgerLookup::<Infallible> {
+        checked: &|_, other| *other == *bytes,
+        packaged: &|_| Ok(false),
+    };
     let Ok(planned) =
         plan::<BlsGeneration, _>(&world.ground(), &world.view, PARENT, EPOCH, &batches, &ledger);
     assert_eq!(planned.trxs, [trx]);
@@ -305,7 +307,7 @@ fn an_index_that_cannot_be_read_decides_nothing() {
     let trx = world.post(&member(5));
     let proposal = Proposal { time_ns: NOW, trxs: vec![trx.encode_to_vec()] }.encode();
     let batches = BTreeMap::from([(NodeIndex(0), proposal)]);
-    let ledger = Ledger { checked: &|_, _| false, packaged: &|_| Err("read error") };
+    let ledger = LedgerLookup { checked: &|_, _| false, packaged: &|_| Err("read error") };
     let planned =
         plan::<BlsGeneration, _>(&world.ground(), &world.view, PARENT, EPOCH, &batches, &ledger);
     assert_eq!(planned, Err("read error"));

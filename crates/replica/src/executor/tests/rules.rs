@@ -66,7 +66,7 @@ fn trx_3_no_id_twice() {
 fn trx_4_allow_deny_and_mode() {
     let mut world = world();
     let (owner, alice, bob) = (world.owner().clone(), member(5), member(6));
-    let setting = |world: &mut World, kind: ChainConfigType, data: Vec<u8>| {
+    let setting = |world: &mut Fixture, kind: ChainConfigType, data: Vec<u8>| {
         let mut item = ChainConfigItem {
             group_id: world.descriptor().id.to_string(),
             r#type: kind as i32,
@@ -87,7 +87,7 @@ fn trx_4_allow_deny_and_mode() {
         };
         rule.encode_to_vec()
     };
-    let may = |world: &mut World, key: &MemberKey| {
+    let may = |world: &mut Fixture, key: &MemberKey| {
         let trx = world.post(key);
         match world.admit(&trx) {
             Ok(_) => true,

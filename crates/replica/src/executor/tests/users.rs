@@ -5,11 +5,11 @@ use quorate_crypto::recipient;
 use super::*;
 use crate::executor::users::{self, MAX_USERS, UserError, approved};
 
-fn private() -> World {
+fn private() -> Fixture {
     world_of(Encryption::Private)
 }
 
-fn item(world: &World, user: &MemberKey, action: ActionType) -> UpdGroupUserItem {
+fn item(world: &Fixture, user: &MemberKey, action: ActionType) -> UpdGroupUserItem {
     UpdGroupUserItem {
         group_id: world.descriptor().id.to_string(),
         user_pubkey: user.public().to_string(),
@@ -18,13 +18,13 @@ fn item(world: &World, user: &MemberKey, action: ActionType) -> UpdGroupUserItem
     }
 }
 
-fn change(world: &mut World, sender: &MemberKey, user: &MemberKey, action: ActionType) -> Trx {
+fn change(world: &mut Fixture, sender: &MemberKey, user: &MemberKey, action: ActionType) -> Trx {
     let item = item(world, user, action);
     world.trx(sender, TrxType::User, &item.encode_to_vec())
 }
 
 /// A post as the members of private groups make them.
-fn sealed_post(world: &mut World, sender: &MemberKey) -> Trx {
+fn sealed_post(world: &mut Fixture, sender: &MemberKey) -> Trx {
     let readers = [AGE_KEY.parse().expect("a key")];
     let mut trx = world.post(sender);
     trx.data = recipient::encrypt_to(&readers, b"{}").expect("encrypted");
@@ -34,7 +34,7 @@ fn sealed_post(world: &mut World, sender: &MemberKey) -> Trx {
 
 /// Checks that a trx is refused when it is proposed, and when a block of other producers has it.
 /// Returns the reason.
-fn refused_everywhere(world: &World, trx: &Trx) -> Refusal {
+fn refused_everywhere(world: &Fixture, trx: &Trx) -> Refusal {
     let refusal = world.admit(trx).expect_err("the rules refuse it");
     let planned = world.plan(&[std::slice::from_ref(trx)]);
     assert_eq!(planned.trxs, [], "no block has it");
@@ -109,7 +109,7 @@ fn a_change_that_has_become_impossible_is_ordered_and_changes_nothing() {
     let mut world = private();
     let (owner, alice) = (world.owner().clone(), member(5));
     let key = alice.public();
-    let may = |world: &World, action| users::admit(&world.ground(), &item(world, &alice, action));
+    let may = |world: &Fixture, action| users::admit(&world.ground(), &item(world, &alice, action));
     assert_eq!(may(&world, ActionType::Add), Err(UserError::NotAnnounced(key)));
     assert_eq!(may(&world, ActionType::Remove), Err(UserError::NotApproved(key)));
     let announce = world.announcement(&alice, AnnounceType::AsUser, ActionType::Add);

@@ -20,7 +20,7 @@ const FIRST_NOTE: &[u8] = b"first";
 
 /// What this node knows of the ledger before the first block that it has stored.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Before {
+pub(super) struct LedgerPrefix {
     /// The node has begun with the state after this block, and does not know which trxs are in
     /// the blocks up to there. 0 if it has begun with the first block.
     pub(super) begins: BlockId,
@@ -30,7 +30,7 @@ pub(super) struct Before {
     pub(super) links: BTreeMap<ViewNumber, Arc<[u8]>>,
 }
 
-impl Before {
+impl LedgerPrefix {
     /// Takes in a note of [`Topic::Group`], if it is one of this module.
     pub(super) fn read(&mut self, key: &[u8], bytes: &Arc<[u8]>) {
         let id = || BlockId(bytes.first_chunk().map_or(0, |id| u64::from_be_bytes(*id)));

@@ -55,7 +55,7 @@ impl Chain {
         if block.header.previous != self.head.hash || id != self.head.id.next() {
             return Err(damaged(format!("block {id} does not follow the one before it")));
         }
-        let ground = executor::Ground { descriptor, state: &self.state };
+        let ground = executor::RuleContext { descriptor, state: &self.state };
         let writes = executor::redo(&ground, self.view(), block)
             .map_err(|error| damaged(format!("block {id}: {error}")))?;
         let made = writes.iter().any(|(map, _, _)| map == executor::VIEWS);
@@ -204,7 +204,7 @@ fn derive<G: KeyGeneration>(
     let wrong = |why: String| damaged(format!("view {number}: {why}"));
     let proof = executor::proof(state, entry.nonce)
         .ok_or_else(|| wrong("its proof is missing".to_owned()))?;
-    let ground = executor::Ground { descriptor, state };
+    let ground = executor::RuleContext { descriptor, state };
     let bundle = &proof.bundle;
     let view = executor::next_view::<G>(&ground, previous, bundle, &entry.trx_id)
         .map_err(|error| wrong(error.to_string()))?;

@@ -2,7 +2,7 @@
 //!
 //! A member remembers its votes of the last few epochs only. If damage removes the end of its
 //! ledger, the member decides those epochs again, but not the epochs between the ledger's new end
-//! and them. [`Begun`] tells whether these epochs made any block. Without it a sole producer would
+//! and them. [`EpochHeads`] tells whether these epochs made any block. Without it a sole producer would
 //! wait for their decisions for ever.
 
 use std::collections::BTreeMap;
@@ -14,9 +14,9 @@ use quorate_ledger::ids::{BlockId, Epoch};
 /// For each of the latest epochs of a view: the block that was the head when the epoch began, or a
 /// later one.
 #[derive(Clone, Default, Debug)]
-pub(super) struct Begun(BTreeMap<Epoch, BlockId>);
+pub(super) struct EpochHeads(BTreeMap<Epoch, BlockId>);
 
-impl Begun {
+impl EpochHeads {
     pub(super) fn note(&mut self, epoch: Epoch, head: BlockId) {
         self.0.insert(epoch, head);
         while self.0.len() as u64 > PAST_EPOCHS + 2 {

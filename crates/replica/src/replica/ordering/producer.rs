@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{
-    Appetite, Backlog, Core, Env, Event, Message as _, Setup, Step, Target, Time, Verified,
+    Backlog, Core, Env, Event, Message as _, ProposalDemand, Setup, Step, Target, Time, Verified,
 };
 use quorate_consensus::footprint::Footprint;
 use quorate_crypto::threshold::NodeIndex;
@@ -16,12 +16,12 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::view::View;
 
 use super::recall::{Heard, Hold, Past};
-use super::{JointKey, Memory, Ordering};
+use super::{JointKey, Ordering, RecoveredProducer};
 use crate::api::{Address, Output};
 use crate::change::limits::MIN_EPOCH_TICK;
 use crate::limits::{FRAME_BYTES, MAX_FRAME_PAYLOADS, STATUS_LATEST_MS, STATUS_MS};
 use crate::packing::Capacity;
-use crate::pool::{Lot, Pool};
+use crate::pool::{Pool, ProposerSlot};
 use crate::proposal::Proposal;
 use crate::replica::ledger::Chain;
 use crate::replica::{Out, adopt, earliest};
@@ -127,7 +127,7 @@ impl<C: Core> Producing<C> {
     /// Since when this producer has waited for the others; `None` while it has yet to propose.
     /// Without a core it waits for their answers (REC-1).
     pub(super) fn awaits_others_since(&self) -> Option<Time> {
-        let waits = self.core.as_ref().is_none_or(|core| core.appetite() == Appetite::Full);
+        let waits = self.core.as_ref().is_none_or(|core| core.appetite() == ProposalDemand::Full);
         waits.then(|| self.last_busy())
     }
 
@@ -139,13 +139,13 @@ impl<C: Core> Producing<C> {
     /// RHY-1: when the next batch is due, if the core wants one.
     fn proposal_due(&self, now: Time, pool: &Pool, backlog: Backlog) -> Option<Time> {
         match self.core.as_ref()?.appetite() {
-            Appetite::Full => None,
-            Appetite::Hungry => Some(now),
-            Appetite::Eager if backlog == Backlog::Empty => None,
+            ProposalDemand::Full => None,
+            ProposalDemand::Hungry => Some(now),
+            ProposalDemand::Eager if backlog == Backlog::Empty => None,
             // One epoch without a block removes expired trxs. After two, the next may be in vain, too.
-            Appetite::Eager if self.barren > 1 => Some(self.interval_over(now, pool)),
-            Appetite::Eager => Some(now),
-            Appetite::Ready => Some(self.interval_over(now, pool)),
+            ProposalDemand::Eager if self.barren > 1 => Some(self.interval_over(now, pool)),
+            ProposalDemand::Eager => Some(now),
+            ProposalDemand::Ready => Some(self.interval_over(now, pool)),
         }
     }
 
@@ -161,7 +161,7 @@ pub(in crate::replica) enum Selection {
     /// It leads, and proposes for the whole committee.
     Leader,
     /// Every producer proposes a share.
-    Share(Lot),
+    Share(ProposerSlot),
 }
 
 impl<C: Core> Ordering<C> {
@@ -171,7 +171,7 @@ impl<C: Core> Ordering<C> {
         env: &mut Env,
         chain: &Chain,
         keys: (ViewKey, JointKey<C>),
-        memory: Memory,
+        memory: RecoveredProducer,
         out: &mut Out,
     ) {
         let view = Arc::clone(chain.view());
@@ -214,10 +214,10 @@ impl<C: Core> Ordering<C> {
         self.broadcast_status(&chain.head, out);
     }
 
-    pub(super) fn start_core(&mut self, env: &mut Env, memory: Memory, out: &mut Out) {
+    pub(super) fn start_core(&mut self, env: &mut Env, memory: RecoveredProducer, out: &mut Out) {
         let Some(producing) = &mut self.producing else { return };
         let keys = producing.joint_key.clone();
-        let Memory { epoch, votes, .. } = memory;
+        let RecoveredProducer { epoch, votes, .. } = memory;
         let view = Arc::clone(&producing.view);
         let key = producing.key.clone();
         let setup = Setup { view, me: producing.me, key, keys, epoch, votes };
@@ -304,11 +304,11 @@ impl<C: Core> Ordering<C> {
     ) -> Option<Selection> {
         let producing = self.producing.as_ref().filter(|_| self.gate_open())?;
         producing.proposal_due(now, pool, backlog).filter(|at| *at <= now)?;
-        if self.core()?.appetite() == Appetite::Eager {
+        if self.core()?.appetite() == ProposalDemand::Eager {
             return Some(Selection::Leader);
         }
         let n = producing.committee.size() as u16;
-        Some(Selection::Share(Lot { me: producing.me.0, n, epoch: self.next_epoch.0 }))
+        Some(Selection::Share(ProposerSlot { me: producing.me.0, n, epoch: self.next_epoch.0 }))
     }
 
     /// Gives the core the batch that [`Self::wants_batch`] has asked for.

@@ -31,7 +31,7 @@ use quorate_ledger::ids::{BlockId, Epoch, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 use rand_core::Rng as _;
 
-use super::{Memory, Ordering};
+use super::{Ordering, RecoveredProducer};
 use crate::api::{CommandError, Reply, Silence};
 use crate::block_maker::Head;
 use crate::limits::{LISTEN_MS, LISTEN_SYNC_MS, MAX_WORDS};
@@ -142,7 +142,7 @@ pub(super) struct Hold {
     /// The answers of other producers: the epoch of each, and how far it has heard this member.
     said: BTreeMap<NodeIndex, (Epoch, Option<Spoken>)>,
     /// What this producer resumes from if its journal proves to be the newest copy.
-    memory: Option<Memory>,
+    memory: Option<RecoveredProducer>,
     last: Option<LastWord>,
     since: Time,
     /// When the ledger was last known to be behind.
@@ -153,7 +153,11 @@ pub(super) struct Hold {
 
 impl Hold {
     /// The hold for a producer that opens with this memory; `None` if it may send messages at once.
-    pub(super) fn new(env: &mut Env, memory: &Memory, committee: Committee) -> Option<Self> {
+    pub(super) fn new(
+        env: &mut Env,
+        memory: &RecoveredProducer,
+        committee: Committee,
+    ) -> Option<Self> {
         let (silence, last) = match memory.past {
             Past::Nothing => return None,
             Past::Noted(_) => (Silence::Listening, None),
@@ -176,7 +180,7 @@ impl Hold {
         }
     }
 
-    pub(super) fn keep(&mut self, memory: Memory) {
+    pub(super) fn keep(&mut self, memory: RecoveredProducer) {
         self.memory = Some(memory);
     }
 
@@ -230,7 +234,7 @@ impl Hold {
 }
 
 /// How a producer's silence ends.
-enum End {
+enum SilenceEnd {
     /// It resumes from its journal, which is the newest copy as far as the other members can tell.
     GoOn,
     /// It begins anew, in an epoch in which it has sent nothing.
@@ -275,7 +279,13 @@ impl<C: Core> Ordering<C> {
         progress.max(hold.behind_at).after(LISTEN_MS)
     }
 
-    fn end_of_silence(&self, now: Time, head: &Head, behind: bool, alone: bool) -> Option<End> {
+    fn end_of_silence(
+        &self,
+        now: Time,
+        head: &Head,
+        behind: bool,
+        alone: bool,
+    ) -> Option<SilenceEnd> {
         let producing = self.producing.as_ref()?;
         let hold = producing.hold.as_ref()?;
         let committee = producing.committee;
@@ -283,25 +293,25 @@ impl<C: Core> Ordering<C> {
         match hold.silence {
             Silence::Listening if committee.size() == 1 => {
                 // A peer that claims a false head can delay this producer only for so long.
-                (quiet || now >= hold.since.after(LISTEN_SYNC_MS)).then_some(End::GoOn)
+                (quiet || now >= hold.since.after(LISTEN_SYNC_MS)).then_some(SilenceEnd::GoOn)
             }
             Silence::Listening => {
                 if hold.is_old(committee) {
-                    return Some(End::Old);
+                    return Some(SilenceEnd::Old);
                 }
                 let enough = hold.said.len() + 1 >= committee.correct();
                 let level = !behind || now >= hold.since.after(LISTEN_MS);
-                ((enough && level) || alone).then_some(End::GoOn)
+                ((enough && level) || alone).then_some(SilenceEnd::GoOn)
             }
             Silence::Forgotten => {
                 let needed = committee.correct().min(committee.size() - 1);
                 let enough = hold.said.len() >= needed;
-                enough.then(|| End::Anew(hold.after(committee, self.next_epoch)))
+                enough.then(|| SilenceEnd::Anew(hold.after(committee, self.next_epoch)))
             }
             Silence::Returning(_) | Silence::Unsure => {
                 let head = LastWord { block: head.id, hash: head.hash };
                 let free = quiet && (hold.last == Some(head) || hold.resumed);
-                free.then(|| End::Anew(hold.after(committee, self.next_epoch)))
+                free.then(|| SilenceEnd::Anew(hold.after(committee, self.next_epoch)))
             }
         }
     }
@@ -322,18 +332,18 @@ impl<C: Core> Ordering<C> {
             hold.behind_at = env.now;
         }
         let Some(end) = self.end_of_silence(env.now, head, behind, alone) else { return };
-        if matches!(end, End::Old) {
+        if matches!(end, SilenceEnd::Old) {
             self.forgets(env, head, "other producers have heard it in later epochs", out);
             return;
         }
         let Some(producing) = &mut self.producing else { return };
         let Some(hold) = producing.hold.take() else { return };
         let memory = match end {
-            End::GoOn | End::Old => hold.memory,
-            End::Anew(_) => None,
+            SilenceEnd::GoOn | SilenceEnd::Old => hold.memory,
+            SilenceEnd::Anew(_) => None,
         };
         let memory = match (memory, end) {
-            (None, End::Anew(epoch)) => {
+            (None, SilenceEnd::Anew(epoch)) => {
                 let view = producing.view.number;
                 let committee = producing.committee;
                 if committee.faulty() == 0 {
@@ -348,13 +358,13 @@ impl<C: Core> Ordering<C> {
                 out.record(Record::Forget { topic: Topic::Vote, prefix: Vec::new() });
                 out.record(note(ANEW_NOTE, writer.finish()));
                 out.record(note(FORGOT_NOTE, Vec::new()));
-                Memory::fresh(epoch)
+                RecoveredProducer::fresh(epoch)
             }
             (Some(memory), _) => {
                 out.trace(Trace::said("REC-1", "its notes are the newest".to_owned()));
                 memory
             }
-            (None, _) => Memory::fresh(self.next_epoch),
+            (None, _) => RecoveredProducer::fresh(self.next_epoch),
         };
         self.start_core(env, memory, out);
     }

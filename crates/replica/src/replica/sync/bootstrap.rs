@@ -35,7 +35,7 @@ use crate::replica::{Out, earliest, send};
 use crate::wire::{self, InboundBlock, Offer};
 
 /// A state that enough producers have named, while it arrives.
-struct Target {
+struct TargetState {
     checkpoint: Checkpoint,
     download: Download,
     block: Option<(Arc<Block>, Certificate)>,
@@ -43,7 +43,7 @@ struct Target {
     until: Time,
 }
 
-impl Target {
+impl TargetState {
     fn is_lost(&self, now: Time) -> bool {
         !self.download.has_sources() || now >= self.until
     }
@@ -60,7 +60,7 @@ pub(in crate::replica) struct Bootstrap {
     links: BTreeMap<ViewNumber, Arc<[u8]>>,
     /// What producers of the last view have said, and through which peers.
     offers: BTreeMap<NodeIndex, (PeerRef, Vec<Checkpoint>)>,
-    target: Option<Target>,
+    target: Option<TargetState>,
     ask_at: Time,
     give_up_at: Time,
 }
@@ -87,7 +87,7 @@ impl Bootstrap {
     }
 
     /// BST-2: the latest state that enough producers have named, with those who have.
-    fn choose(&self, now: Time) -> Option<Target> {
+    fn choose(&self, now: Time) -> Option<TargetState> {
         let needed = Committee::new(self.view().producers.len()).one_correct();
         let mut named: BTreeMap<&Checkpoint, Vec<&PeerRef>> = BTreeMap::new();
         for (peer, checkpoints) in self.offers.values() {
@@ -98,7 +98,7 @@ impl Bootstrap {
         let (checkpoint, peers) = named.into_iter().rfind(|(_, peers)| peers.len() >= needed)?;
         let download = Download::new(checkpoint.segments.clone(), peers.into_iter().cloned());
         let until = now.after(OFFER_PATIENCE_MS);
-        Some(Target { checkpoint: checkpoint.clone(), download, block: None, until })
+        Some(TargetState { checkpoint: checkpoint.clone(), download, block: None, until })
     }
 
     /// BST-5: whether a correct producer says that it has stored no state.
@@ -281,7 +281,7 @@ mod tests {
         let peer = PeerRef(Arc::from([1]));
         let download = Download::new(segments.clone(), [peer.clone()]);
         let checkpoint = Checkpoint { block: BlockId(9), hash, segments };
-        let mut target = Target { checkpoint, download, block: None, until: Time(100) };
+        let mut target = TargetState { checkpoint, download, block: None, until: Time(100) };
         assert!(!target.is_lost(Time(99)) && target.is_lost(Time(100)));
         target.download.drop_source(&peer);
         assert!(target.is_lost(Time(0)));

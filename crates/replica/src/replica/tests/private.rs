@@ -6,7 +6,7 @@ use quorate_ledger::proto::{ActionType, UpdGroupUserItem};
 
 use super::*;
 use crate::executor::users::UserError;
-use crate::query::search::Wanted;
+use crate::query::search::SearchCriteria;
 use crate::testing::UNREADABLE;
 
 /// A private group of this many nodes. Node 0 is the owner's.
@@ -93,7 +93,7 @@ fn a_page_decrypts_no_more_posts_than_it_shows() {
     let posts = post_all(&mut net, 0, 0..5);
     ordered(&mut net, &posts);
     let (start, senders) = (None, Vec::new());
-    let query = Wanted { num: 2, start, reverse: true, include_start: false, senders };
+    let query = SearchCriteria { num: 2, start, reverse: true, include_start: false, senders };
     // Were posts for others left out, this member would search the whole ledger.
     assert_eq!(net.nodes[1].search(query), [UNREADABLE; 2]);
 }

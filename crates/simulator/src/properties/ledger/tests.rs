@@ -2,16 +2,16 @@ use super::*;
 use crate::properties::testing::TestGroup;
 
 /// A ledger that knows the group's view, and a first good block.
-fn begin() -> (TestGroup, Ledger, Block) {
+fn begin() -> (TestGroup, LedgerChecker, Block) {
     let mut group = TestGroup::new();
-    let mut ledger = Ledger::new(group.view().group, group.view().parent.1);
+    let mut ledger = LedgerChecker::new(group.view().group, group.view().parent.1);
     assert_eq!(ledger.view(&Arc::new(group.view().clone())), Ok(()));
     let member = group.member(1);
     let block = group.block(&[(&member, b"one")]);
     (group, ledger, block)
 }
 
-fn say(group: &TestGroup, ledger: &mut Ledger, block: &Block) -> Result<(), &'static str> {
+fn say(group: &TestGroup, ledger: &mut LedgerChecker, block: &Block) -> Result<(), &'static str> {
     let certificate = group.certificate(block);
     ledger.committed(block, &certificate).map_err(|violation| violation.property)
 }
@@ -96,7 +96,7 @@ fn views_that_differ_and_views_that_nobody_knows_are_seen() {
     let other = View { interval_ms: 1, ..group.view().clone() };
     let violation = ledger.view(&Arc::new(other)).expect_err("two views 0");
     assert_eq!(violation.property, "one_view");
-    let mut blank = Ledger::new(group.view().group, group.view().parent.1);
+    let mut blank = LedgerChecker::new(group.view().group, group.view().parent.1);
     assert_eq!(say(&group, &mut blank, &block), Err("one_view"));
 }
 
@@ -106,7 +106,7 @@ fn an_acknowledged_trx_is_missed_until_it_is_ordered_or_forgiven() {
     let id = block.trxs[0].id().expect("it has one");
     ledger.acknowledge(id, 3);
     assert_eq!(ledger.missing().collect::<Vec<_>>(), [&id]);
-    let mut wiped = Ledger::new(group.view().group, group.view().parent.1);
+    let mut wiped = LedgerChecker::new(group.view().group, group.view().parent.1);
     wiped.acknowledge(id, 3);
     wiped.forgive(2);
     assert_eq!(wiped.missing().count(), 1, "another node was wiped");

@@ -7,9 +7,9 @@ use quorate_ledger::state::Value;
 use quorate_replica::cft::api::{Code, Command, Consistency, Error, Op, Reply, TxId, Wait};
 use rand::RngExt;
 
-use super::{Asker, CftHappening, CftWorld, Place, raft_of};
-use crate::cft::history::{Next, Wish};
-use crate::world::{Happening, MS};
+use super::{Asker, CftEvent, CftWorld, MemberId, raft_of};
+use crate::cft::history::{ClientAction, Request};
+use crate::world::{MS, WorldEvent};
 
 /// A client's request timeout, in ms.
 const PATIENCE_MS: u64 = 3_000;
@@ -50,7 +50,7 @@ impl CftWorld {
         let gap = self.plan.faulty_ms * self.play.clients.len() as u64;
         let gap = (gap / (self.plan.posts.max(1) as u64)).clamp(2, 2_000);
         let later = self.now + (least_ms + self.clients.random_range(0..gap)) * MS;
-        self.at(later, Happening::Play(CftHappening::Client { client }));
+        self.at(later, WorldEvent::Play(CftEvent::Client { client }));
     }
 
     /// Lets a client begin or retry an operation.
@@ -87,7 +87,7 @@ impl CftWorld {
         let ticket = self.ask(node, Asker::Client(client, (number, attempt)), command);
         self.play.clients[client].waits = Some(ticket);
         let patience = self.clients.random_range(PATIENCE_MS / 10..PATIENCE_MS);
-        self.in_ms(patience, Happening::Play(CftHappening::Patience { ticket }));
+        self.in_ms(patience, WorldEvent::Play(CftEvent::Patience { ticket }));
         if self.clients.random_bool(0.3) {
             self.look_around(node);
         }
@@ -107,12 +107,12 @@ impl CftWorld {
     }
 
     /// Draws a client's next request to `node`.
-    fn wish(&mut self, client: usize, node: usize) -> Wish {
+    fn wish(&mut self, client: usize, node: usize) -> Request {
         if self.play.clients[client].insists {
             let (map, key) = self.place_of_key();
             let ops = vec![Op::Put { map, key, value: self.value() }];
             let wait = Wait::Committed { timeout_ms: PATIENCE_MS };
-            return Wish::Write { ops, again: true, wait };
+            return Request::Write { ops, again: true, wait };
         }
         if self.clients.random_bool(0.4) {
             let consistency = match self.clients.random_range(0..4) {
@@ -120,7 +120,7 @@ impl CftWorld {
                 1 => Consistency::Local,
                 _ => Consistency::Linearizable,
             };
-            return Wish::Read { ops: self.reading(), consistency };
+            return Request::Read { ops: self.reading(), consistency };
         }
         let mut ops = if self.clients.random_bool(0.2) { self.reading() } else { Vec::new() };
         for _ in 0..if self.clients.random_bool(0.2) { 3 } else { 1 } {
@@ -132,7 +132,7 @@ impl CftWorld {
         } else {
             Wait::Committed { timeout_ms: self.clients.random_range(100..PATIENCE_MS) }
         };
-        Wish::Write { ops, again: self.clients.random_bool(0.5), wait }
+        Request::Write { ops, again: self.clients.random_bool(0.5), wait }
     }
 
     fn reading(&mut self) -> Vec<Op> {
@@ -151,7 +151,7 @@ impl CftWorld {
             0 => Op::Delete { map, key },
             1 | 2 => {
                 // The client expects the value that this node has locally.
-                let seat = self.seat(Place { node, group: 0 });
+                let seat = self.seat(MemberId { node, group: 0 });
                 let ledger = seat.member.as_ref().map(|driver| driver.ledger());
                 let expected = ledger.and_then(|ledger| ledger.local_value(&map, &key).ok()?);
                 Op::CompareAndSet { map, key, expected, value: Some(value) }
@@ -188,14 +188,14 @@ impl CftWorld {
         &mut self,
         client: usize,
         number: usize,
-        next: Next,
+        next: ClientAction,
         result: &Result<Reply, Error>,
     ) {
         let may = self.play.history.may_try_again(number);
         let state = &mut self.play.clients[client];
         let tries = state.at.map_or(0, |(_, tries)| tries);
         match next {
-            Next::Over(seen) => {
+            ClientAction::Over(seen) => {
                 if state.minds {
                     state.session = seen.or(state.session);
                 }
@@ -205,13 +205,13 @@ impl CftWorld {
                 }
                 self.client_soon(client, 0);
             }
-            Next::Again if tries < TRIES || state.insists => self.client_soon(client, 50),
-            Next::Unknown if may && (tries < TRIES || state.insists) => {
+            ClientAction::Again if tries < TRIES || state.insists => self.client_soon(client, 50),
+            ClientAction::Unknown if may && (tries < TRIES || state.insists) => {
                 self.client_soon(client, 50);
             }
-            Next::Lost | Next::Again | Next::Unknown => {
+            ClientAction::Lost | ClientAction::Again | ClientAction::Unknown => {
                 state.at = None;
-                if next == Next::Lost {
+                if next == ClientAction::Lost {
                     state.session = None;
                 }
                 self.client_soon(client, 50);
@@ -226,7 +226,7 @@ impl CftWorld {
         self.play.clients[client].waits = None;
         let Some((number, _)) = self.play.clients[client].at else { return };
         let silence = Err(Error::new(Code::TransactionReplicationFailed, "no answer"));
-        self.client_goes_on(client, number, Next::Unknown, &silence);
+        self.client_goes_on(client, number, ClientAction::Unknown, &silence);
     }
 
     /// Fails the pending requests to a machine that stops, as a closed connection would.
@@ -259,7 +259,7 @@ impl CftWorld {
 
     /// Asks a node for the status of a random transaction, and checks the answer.
     fn look_around(&mut self, node: usize) {
-        let place = Place { node, group: 0 };
+        let place = MemberId { node, group: 0 };
         let known = self.play.checker.committed().len() as u64;
         let seqno = 1 + self.clients.random_range(0..known + 3);
         let Some(driver) = &self.seat(place).member else { return };

@@ -8,7 +8,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::CftWorld;
-use crate::faults::{Harm, Outage};
+use crate::faults::{DiskDamage, Outage};
 use crate::world::MS;
 
 /// Share of the seeds in which the leader is lost.
@@ -39,7 +39,7 @@ impl CftWorld {
         self.run_until(self.now + later * MS, |_| false);
         let leader = self.leader().unwrap_or_default();
         self.tell(|| format!("n{leader} is lost, {later} ms after the group has grown"));
-        self.crash(leader, Outage { fuse: None, back_after_ms: 0, harm: Harm::None });
+        self.crash(leader, Outage { fuse: None, back_after_ms: 0, harm: DiskDamage::None });
         self.lose(leader);
         self.counts.add("leader_lost_after_growth");
         self.run_until(end, |world| world.leader().is_some())

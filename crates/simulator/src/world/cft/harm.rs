@@ -24,8 +24,8 @@ use rand_chacha::ChaCha20Rng;
 use super::{CftWorld, id_of, members};
 use crate::cft::made::Members;
 use crate::cft::watched;
-use crate::faults::{Harm, Outage};
-use crate::world::{Happening, MS, Machine};
+use crate::faults::{DiskDamage, Outage};
+use crate::world::{MS, Machine, WorldEvent};
 
 /// The map that says which configurations have ended.
 const SETTLED_MEMBERS: &str = "public:quorate.settled_members";
@@ -60,8 +60,8 @@ impl CftWorld {
     }
 
     /// Damages a disk, if the group can tolerate losing its node.
-    pub(super) fn harm(&mut self, node: usize, harm: Harm) {
-        if harm == Harm::None || self.nodes[node].health.gone || !self.may_be_lost(node) {
+    pub(super) fn harm(&mut self, node: usize, harm: DiskDamage) {
+        if harm == DiskDamage::None || self.nodes[node].health.gone || !self.may_be_lost(node) {
             return;
         }
         let disk = self.nodes[node].disk.clone();
@@ -74,13 +74,13 @@ impl CftWorld {
             return;
         }
         let struck = match harm {
-            Harm::None => None,
-            Harm::Wipe => {
+            DiskDamage::None => None,
+            DiskDamage::Wipe => {
                 disk.wipe();
                 return self.lose(node);
             }
-            Harm::BitFlip => disk.flip_bit(|_| true),
-            Harm::Truncate => disk.cut_tail(|_| true),
+            DiskDamage::BitFlip => disk.flip_bit(|_| true),
+            DiskDamage::Truncate => disk.cut_tail(|_| true),
         };
         let Some(path) = struck else { return };
         self.tell(|| format!("n{node}: {path} is damaged"));
@@ -132,7 +132,7 @@ impl CftWorld {
             return false;
         }
         self.counts.add("replaced_for_damage");
-        self.crash(node, Outage { fuse: None, back_after_ms: 0, harm: Harm::None });
+        self.crash(node, Outage { fuse: None, back_after_ms: 0, harm: DiskDamage::None });
         true
     }
 
@@ -201,7 +201,7 @@ impl CftWorld {
         self.by_member.entry(machine.member.public()).or_default().push(fresh);
         self.nodes.push(machine);
         let later = self.now + self.rng.random_range(500..5_000) * MS;
-        self.at(later, Happening::Restart { node: fresh });
+        self.at(later, WorldEvent::Restart { node: fresh });
     }
 
     /// Names of the files of a node's directory, with their bytes.

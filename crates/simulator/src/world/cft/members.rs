@@ -14,18 +14,18 @@ use quorate_ledger::genesis::GenesisBlock;
 use quorate_ledger::ids::GroupId;
 use quorate_replica::cft::api::{Address, Begin, Command, Config, Input, Notice, Output, Ticket};
 use quorate_replica::cft::wire::Packet as Said;
-use quorate_replica::cft::{CftDriver, Turn};
+use quorate_replica::cft::{CftDriver, CftTurnOutput};
 use quorate_storage::cft::Options;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha20Rng;
 
-use super::{Asker, CftWorld, Place, raft_of};
-use crate::cft::checker::Found;
+use super::{Asker, CftWorld, MemberId, raft_of};
+use crate::cft::checker::RecoveredLog;
 use crate::cft::keys::NodeKeys;
 use crate::cft::watched;
 use crate::properties::limits;
 use crate::world::network::Packet;
-use crate::world::play::Start;
+use crate::world::play::StartResult;
 use crate::world::{node_of, peer};
 
 /// Size of a journal in bytes; small so that it fills up within a seed.
@@ -34,7 +34,7 @@ const JOURNAL_SIZE: u64 = 32 << 10;
 const CACHE_SIZE: usize = 2 << 10;
 
 /// A decoded packet, cached for its receivers and the checkers.
-pub type Checked = Result<(GroupId, Said), CodecError>;
+pub type DecodedPacket = Result<(GroupId, Said), CodecError>;
 
 /// The storage options of every node's log.
 pub(super) fn options(seed: u64) -> Options {
@@ -45,17 +45,17 @@ pub(super) fn options(seed: u64) -> Options {
     }
 }
 
-pub(super) fn said(packet: &Packet<Checked>) -> Checked {
+pub(super) fn said(packet: &Packet<DecodedPacket>) -> DecodedPacket {
     packet.checked().get_or_insert_with(|| Said::decode(packet.bytes())).clone()
 }
 
 impl CftWorld {
     /// Opens the member of a machine that is about to start.
-    pub(super) fn open_all(&mut self, node: usize) -> Start<Turn> {
+    pub(super) fn open_all(&mut self, node: usize) -> StartResult<CftTurnOutput> {
         if self.nodes[node].health.gone {
-            return Start::Gone;
+            return StartResult::Gone;
         }
-        let place = Place { node, group: 0 };
+        let place = MemberId { node, group: 0 };
         let seed = self.rng.next_u64();
         let now = self.clock(node);
         let machine = &mut self.nodes[node];
@@ -71,7 +71,7 @@ impl CftWorld {
         let is_empty = recovered.last_idx == 0;
         let base = recovered.last_idx - entries.len() as u64;
         let (view, voted_for, commit) = (recovered.view, recovered.voted_for, recovered.commit_idx);
-        let found = Found { view, voted_for, commit, base, entries };
+        let found = RecoveredLog { view, voted_for, commit, base, entries };
         match self.play.checker.reopened(node, &found) {
             // The disk has lost data since `compare_disk` checked it.
             Err(violation) if self.nodes[node].health.damaged => {
@@ -88,11 +88,11 @@ impl CftWorld {
         match CftDriver::open(&mut seat.env, config, begin, keys, recovered, log) {
             Ok((_, turn)) if disk.is_dead() || turn.stalled.is_some() => {
                 self.play.checker.doubt(node);
-                Start::Later
+                StartResult::Later
             }
             Ok((driver, turn)) => {
                 seat.member = Some(driver);
-                Start::Up(vec![(place, turn)])
+                StartResult::Up(vec![(place, turn)])
             }
             Err(error) => {
                 if disk.fails() {
@@ -103,17 +103,21 @@ impl CftWorld {
         }
     }
 
-    fn does_not_start(&mut self, place: Place, error: &dyn Display) -> Start<Turn> {
+    fn does_not_start(
+        &mut self,
+        place: MemberId,
+        error: &dyn Display,
+    ) -> StartResult<CftTurnOutput> {
         let machine = &self.nodes[place.node];
         if machine.disk.is_dead() || (machine.disk.fails() && !machine.health.damaged) {
-            return Start::Later;
+            return StartResult::Later;
         }
         if machine.health.damaged {
             self.tell(|| format!("{place}: {error}"));
             self.lose(place.node);
-            return Start::Gone;
+            return StartResult::Gone;
         }
-        Start::Broken(format!("{place}: {error}"))
+        StartResult::Broken(format!("{place}: {error}"))
     }
 
     /// The configuration, start mode and keys of a node. `is_empty` says whether its log is empty.
@@ -157,7 +161,7 @@ impl CftWorld {
     }
 
     /// Checks a member after a turn, before its outputs are released.
-    pub(super) fn look_at(&mut self, place: Place, turn: &Turn) {
+    pub(super) fn look_at(&mut self, place: MemberId, turn: &CftTurnOutput) {
         let node = place.node;
         let seat = &mut self.nodes[node].seats[0];
         let Some(driver) = &seat.member else { return };
@@ -205,12 +209,12 @@ impl CftWorld {
         let ticket = self.tickets;
         self.tell(|| format!("n{node} is asked {ticket} by {asker:?}: {command:?}"));
         self.play.asked.insert(ticket, (asker, node));
-        self.give(Place { node, group: 0 }, Input::Command(Ticket(ticket), command));
+        self.give(MemberId { node, group: 0 }, Input::Command(Ticket(ticket), command));
         ticket
     }
 
     /// Sends what a turn released, and shows it to the checkers.
-    pub(super) fn release(&mut self, place: Place, turn: Turn) {
+    pub(super) fn release(&mut self, place: MemberId, turn: CftTurnOutput) {
         for line in &turn.trace {
             self.tell(|| format!("{place} {} {}", line.line, line.text));
         }
@@ -224,7 +228,7 @@ impl CftWorld {
     }
 
     /// Carries out a member's outputs.
-    pub(super) fn send(&mut self, place: Place, outputs: Vec<Output>) {
+    pub(super) fn send(&mut self, place: MemberId, outputs: Vec<Output>) {
         let mut sent = Vec::new();
         for output in outputs {
             match output {
@@ -247,7 +251,7 @@ impl CftWorld {
     }
 
     /// Checks a packet that a member is about to send.
-    fn hear(&mut self, place: Place, to: &Address, packet: &Rc<Packet<Checked>>) {
+    fn hear(&mut self, place: MemberId, to: &Address, packet: &Rc<Packet<DecodedPacket>>) {
         match said(packet) {
             Ok((group, Said::Raft { from, to: whom, messages })) => {
                 let own = self.play.checker.member(place.node).id;
@@ -275,7 +279,7 @@ impl CftWorld {
     }
 
     /// Decodes a delivered packet into the member's inbox.
-    pub(super) fn take_in(&mut self, from: usize, to: Place, packet: &Packet<Checked>) {
+    pub(super) fn take_in(&mut self, from: usize, to: MemberId, packet: &Packet<DecodedPacket>) {
         if self.seat(to).member.is_none() {
             return;
         }
@@ -292,7 +296,7 @@ impl CftWorld {
         }
     }
 
-    fn notice(&mut self, place: Place, notice: Notice) {
+    fn notice(&mut self, place: MemberId, notice: Notice) {
         self.tell(|| {
             let text: String = format!("{notice:?}").chars().take(200).collect();
             format!("{place} notes {text}")
@@ -320,7 +324,7 @@ impl CftWorld {
     }
 
     /// Describes a member's state in one line.
-    pub(super) fn stands(&self, place: Place) -> String {
+    pub(super) fn stands(&self, place: MemberId) -> String {
         let shadow = self.play.checker.member(place.node);
         let disk =
             format!("view {}, {} of {} committed", shadow.view, shadow.promised, shadow.last());

@@ -8,9 +8,9 @@ use quorate_replica::cft::api::{
 };
 use rand::RngExt;
 
-use super::{CftHappening, CftWorld, Place};
+use super::{CftEvent, CftWorld, MemberId};
 use crate::cft::made::Members;
-use crate::world::{Happening, MS};
+use crate::world::{MS, WorldEvent};
 
 /// Maximum pause between two rounds of the operator, in ms.
 const PAUSE_MS: u64 = 1_500;
@@ -36,7 +36,7 @@ pub(super) struct Operator {
 impl CftWorld {
     pub(super) fn operator_soon(&mut self) {
         let later = self.now + self.clients.random_range(100..PAUSE_MS) * MS;
-        self.at(later, Happening::Play(CftHappening::Operate));
+        self.at(later, WorldEvent::Play(CftEvent::Operate));
     }
 
     pub(super) fn operator_hears(&mut self, result: &Result<Reply, Error>) {
@@ -108,7 +108,7 @@ impl CftWorld {
             return;
         }
         let node = live[self.clients.random_range(0..live.len())];
-        let Some(driver) = &self.seat(Place { node, group: 0 }).member else { return };
+        let Some(driver) = &self.seat(MemberId { node, group: 0 }).member else { return };
         let Ok(nodes) = driver.ledger().nodes() else { return };
         let Some(command) = self.choose(&nodes) else { return };
         self.tell(|| format!("the operator, at n{node}: {command:?}"));

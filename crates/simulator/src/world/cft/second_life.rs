@@ -18,7 +18,7 @@ use rand_chacha::{ChaCha8Rng, ChaCha20Rng};
 
 use super::{CftWorld, clients, id_of, operator};
 use crate::cft::keys::NodeKeys;
-use crate::faults::{self, Harm, Outage};
+use crate::faults::{self, DiskDamage, Outage};
 use crate::world::{MS, Machine, Plan};
 
 /// Share of the seeds with a second life.
@@ -39,7 +39,7 @@ pub(super) struct SecondLife {
 }
 
 /// The endorsement of the old service key, and that key's signature over the new certificate.
-type Link = (String, Option<Vec<u8>>);
+type ServiceLink = (String, Option<Vec<u8>>);
 
 impl SecondLife {
     /// Seeds the generator, and draws whether this seed has a second life.
@@ -110,7 +110,7 @@ impl CftWorld {
 
     /// Replaces all machines by new ones, the first of which gets the disk of `survivor`.
     fn lose_all_but(&mut self, survivor: usize) {
-        self.crash(survivor, Outage { fuse: None, back_after_ms: 0, harm: Harm::None });
+        self.crash(survivor, Outage { fuse: None, back_after_ms: 0, harm: DiskDamage::None });
         let cut = self.play.checker.member(survivor).last_signature();
         self.tell(|| format!("all is lost but the disk of n{survivor}, which has {cut} signed"));
         let disk = self.nodes[survivor].disk.clone();
@@ -140,7 +140,8 @@ impl CftWorld {
             // The node loses power during the recovery.
             let (fuse, back_after_ms) = (rng.random_range(1..60), rng.random_range(1..2_000));
             self.nodes[0].disk.light_fuse(fuse);
-            self.nodes[0].outage = Some(Outage { fuse: None, back_after_ms, harm: Harm::None });
+            self.nodes[0].outage =
+                Some(Outage { fuse: None, back_after_ms, harm: DiskDamage::None });
         }
         let play = &mut self.play;
         play.second_life.cut = Some(cut);
@@ -159,7 +160,7 @@ impl CftWorld {
 
     /// The link from the old service to the new one, while the first machine still has to recover
     /// the group: until its log has the signed recovery.
-    pub(super) fn recovery(&self, node: usize, keys: &NodeKeys) -> Option<Link> {
+    pub(super) fn recovery(&self, node: usize, keys: &NodeKeys) -> Option<ServiceLink> {
         let cut = self.play.second_life.cut?;
         let former = self.play.second_life.former.as_ref()?;
         let is_there = self.play.checker.member(node).is_recovered_after(cut);
@@ -173,7 +174,7 @@ impl CftWorld {
         }
         for _ in 0..self.play.second_life.rng.random_range(0..3) {
             let back_after_ms = self.play.second_life.rng.random_range(1..500);
-            self.crash(0, Outage { fuse: None, back_after_ms, harm: Harm::None });
+            self.crash(0, Outage { fuse: None, back_after_ms, harm: DiskDamage::None });
             if !self.leads_alone(end) {
                 return false;
             }

@@ -8,8 +8,8 @@ use quorate_ledger::ccf::files::ChunkName;
 use quorate_ledger::ccf::validate::Validator;
 use quorate_replica::cft::api::Role;
 
-use super::{CftWorld, Place, raft_of};
-use crate::world::{MS, Outcome};
+use super::{CftWorld, MemberId, raft_of};
+use crate::world::{MS, SeedResult};
 
 /// Timeout for the set-up, which has no faults, in virtual ms.
 const SETUP_MS: u64 = 120_000;
@@ -18,7 +18,7 @@ impl CftWorld {
     /// Runs set-up, the faulty phase and the healing phase; in some seeds once more, after the group
     /// was lost and recovered.
     #[must_use]
-    pub fn run(mut self) -> Outcome {
+    pub fn run(mut self) -> SeedResult {
         let recovery_ms = self.phases();
         if self.violation.is_none() && self.play.second_life.is_wanted() {
             self.examine();
@@ -101,7 +101,7 @@ impl CftWorld {
     /// The machine that leads the highest view.
     pub(super) fn leader(&self) -> Option<usize> {
         let raft =
-            |node: usize| self.seat(Place { node, group: 0 }).member.as_ref().and_then(raft_of);
+            |node: usize| self.seat(MemberId { node, group: 0 }).member.as_ref().and_then(raft_of);
         let leads = |node: &usize| raft(*node).is_some_and(|r| r.role() == Some(Role::Leader));
         (0..self.nodes.len()).filter(leads).max_by_key(|node| raft(*node).map(|r| r.view()))
     }
@@ -114,7 +114,7 @@ impl CftWorld {
         let mut well = machines.filter(|node| !self.nodes[*node].health.gone);
         committed > 0
             && well.all(|node| {
-                let member = &self.seat(Place { node, group: 0 }).member;
+                let member = &self.seat(MemberId { node, group: 0 }).member;
                 member.as_ref().and_then(raft_of).is_some_and(|raft| raft.commit_idx() == committed)
             })
     }

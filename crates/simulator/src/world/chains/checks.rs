@@ -5,7 +5,7 @@ use quorate_ledger::parallel::{FINAL_MAP, Final, MAX_OUTCOMES, Outcome, key};
 use quorate_ledger::state::{State, Value};
 use quorate_replica::executor::parallel::assets::{self, ASSETS, HELD};
 use quorate_replica::parallel::member::Reason;
-use quorate_replica::parallel::{Ends, MainGroup};
+use quorate_replica::parallel::{MainGroup, MainHeights};
 
 use super::clients::{GOLD, MAP};
 use super::model::{Model, Rows};
@@ -75,7 +75,7 @@ impl<P: MainProtocol> ChainWorld<P> {
     pub(super) fn has_read_all(&self, host: &Host) -> bool {
         let read = host.member.as_ref().map(|member| member.status().main);
         let ends = replica(&self.main, host.node).and_then(|it| P::ledger(it)?.ends().ok());
-        read.is_some_and(|read| ends == Some(Ends { last: read, settled: read }))
+        read.is_some_and(|read| ends == Some(MainHeights { last: read, settled: read }))
     }
 
     /// Checks a member and its node after the member's turn.

@@ -9,7 +9,9 @@ use quorate_ledger::parallel::{Outcome, Title};
 use quorate_ledger::proto::{ParallelAction, ParallelItem};
 use quorate_replica::parallel::block::trx_ids;
 use quorate_replica::parallel::member::Status;
-use quorate_replica::parallel::{ChainDriver, Config, Ends, MainGroup, Output, Standing, falsify};
+use quorate_replica::parallel::{
+    ChainDriver, ChainRecord, Config, MainGroup, MainHeights, Output, falsify,
+};
 use quorate_storage::store::GroupStore;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha20Rng;
@@ -49,7 +51,7 @@ pub struct Host {
     /// When its next turn is due, in microseconds of the world's clock.
     wake: u64,
     /// The main ledger when it last looked.
-    seen: Option<Ends>,
+    seen: Option<MainHeights>,
     /// The ticket of the commit whose answer it waits for.
     awaits: Option<u64>,
 }
@@ -108,7 +110,7 @@ impl Host {
         (self.enabled && self.awaits.is_none()).then_some(self.wake)
     }
 
-    fn ends<P: MainProtocol>(&self, main: &World<P>) -> Option<Ends> {
+    fn ends<P: MainProtocol>(&self, main: &World<P>) -> Option<MainHeights> {
         P::ledger(replica(main, self.node)?)?.ends().ok()
     }
 
@@ -265,7 +267,7 @@ impl<M: MainGroup> Link<M> {
 impl<M: MainGroup> MainGroup for Link<M> {
     type Error = String;
 
-    fn ends(&self) -> Result<Ends, String> {
+    fn ends(&self) -> Result<MainHeights, String> {
         self.ask(M::ends)
     }
 
@@ -286,7 +288,7 @@ impl<M: MainGroup> MainGroup for Link<M> {
         title: &Title,
         first: u64,
         count: usize,
-    ) -> Result<Option<Standing>, String> {
+    ) -> Result<Option<ChainRecord>, String> {
         self.ask(|ledger| ledger.standing(title, first, count))
     }
 }

@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::{ChainWorld, Host, MainProtocol};
 use crate::disk::{DiskFaults, FaultyDisk};
-use crate::world::{MS, Outcome, World};
+use crate::world::{MS, SeedResult, World};
 
 /// Interval at which faults strike members and the operator looks at them, in virtual ms.
 const STEP_MS: u64 = 250;
@@ -17,7 +17,7 @@ const IDLE_MS: u64 = 2_500;
 
 /// Runs a seed with a chain of one to four members over the group of `main`.
 #[must_use]
-pub fn run_seed<P: MainProtocol>(seed: u64, main: World<P>) -> Outcome {
+pub fn run_seed<P: MainProtocol>(seed: u64, main: World<P>) -> SeedResult {
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x7061_7261);
     let members = [1, 1, 2, 3, 4, 4][rng.random_range(0..6)];
     let mut world = ChainWorld::new(seed, main, &vec![rng.random_range(1..6); members]);

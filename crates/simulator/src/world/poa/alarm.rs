@@ -1,12 +1,12 @@
 //! No false alarm: a group in which every node works never reports that it stands still.
 
-use super::{Place, PoaWorld};
-use crate::traitor::Actor;
+use super::{MemberId, PoaWorld};
+use crate::traitor::ObservedCore;
 
-impl<C: Actor> PoaWorld<C> {
+impl<C: ObservedCore> PoaWorld<C> {
     /// Checks what a node reports after a turn, as long as no fault has happened: before the first post,
     /// while all founders run.
-    pub(super) fn names_nobody(&mut self, place: Place) {
+    pub(super) fn names_nobody(&mut self, place: MemberId) {
         let Some(driver) = &self.seat(place).member else { return };
         let Some(waiting) = driver.status().waiting_for else { return };
         let founders = &self.nodes[..self.plan.founders()];

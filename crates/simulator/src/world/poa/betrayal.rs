@@ -8,32 +8,32 @@ use quorate_ledger::ids::GroupId;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::{ChaCha8Rng, ChaCha20Rng};
 
-use super::members::Checked;
-use super::{BEGIN, Place, PoaHappening, PoaWorld};
-use crate::faults::{Harm, Outage};
+use super::members::VerifiedPacket;
+use super::{BEGIN, MemberId, PoaEvent, PoaWorld};
+use crate::faults::{DiskDamage, Outage};
 use crate::store;
 use crate::traitor::amnesia;
-use crate::traitor::packets::{self, BEAT_MS, Memory, Vantage};
-use crate::traitor::purse::Purse;
+use crate::traitor::packets::{self, AttackContext, BEAT_MS, PacketSample};
+use crate::traitor::purse::TraitorKeys;
 use crate::traitor::twins::Twins;
-use crate::traitor::{self, Actor, Treason};
+use crate::traitor::{self, Attack, ObservedCore};
 use crate::world::network::Packet;
-use crate::world::{Happening, MS, Machine};
+use crate::world::{MS, Machine, WorldEvent};
 
 /// A traitor's keys and recorded packets in one group.
-struct Lot {
-    purse: Purse,
-    memory: Memory,
+struct TraitorGroup {
+    purse: TraitorKeys,
+    memory: PacketSample,
 }
 
 /// A traitor's behaviour and state.
-pub(super) struct Plot {
-    treason: Treason,
+pub(super) struct TraitorState {
+    treason: Attack,
     rng: ChaCha8Rng,
-    lots: Vec<Lot>,
+    lots: Vec<TraitorGroup>,
 }
 
-impl<C: Actor> PoaWorld<C> {
+impl<C: ObservedCore> PoaWorld<C> {
     /// Makes random producers Byzantine, as the plan says. The owner stays correct, because it
     /// leads consensus changes.
     pub(super) fn betray(&mut self) {
@@ -50,19 +50,19 @@ impl<C: Actor> PoaWorld<C> {
             self.counts.add(treason.name());
             self.nodes[chosen].traitor = true;
             let groups = self.play.groups.iter().map(|group| group.descriptor.id);
-            let lots = groups.map(|group| Lot {
-                purse: Purse::new(group, member.clone()),
-                memory: Memory::default(),
+            let lots = groups.map(|group| TraitorGroup {
+                purse: TraitorKeys::new(group, member.clone()),
+                memory: PacketSample::default(),
             });
-            let plot = Plot {
+            let plot = TraitorState {
                 treason,
                 lots: lots.collect(),
                 rng: ChaCha8Rng::seed_from_u64(self.rng.next_u64()),
             };
             self.play.plots.insert(chosen, plot);
-            self.in_ms(BEAT_MS, Happening::Play(PoaHappening::Beat { node: chosen }));
+            self.in_ms(BEAT_MS, WorldEvent::Play(PoaEvent::Beat { node: chosen }));
             self.steal(chosen);
-            if treason == Treason::Twins {
+            if treason == Attack::Twins {
                 self.bear_twin(chosen);
             }
         }
@@ -109,25 +109,25 @@ impl<C: Actor> PoaWorld<C> {
     /// Calls `act` with a traitor's keys and knowledge in one group.
     fn at_vantage<T>(
         &mut self,
-        place: Place,
-        act: impl FnOnce(Treason, &Vantage<'_>, &mut ChaCha8Rng) -> T,
+        place: MemberId,
+        act: impl FnOnce(Attack, &AttackContext<'_>, &mut ChaCha8Rng) -> T,
     ) -> Option<T> {
         let now_ns = ((BEGIN + self.now / MS) * 1_000_000) as i64;
         let groups: Vec<GroupId> =
             self.play.groups.iter().map(|group| group.descriptor.id).collect();
         let status = self.seat(place).member.as_ref()?.status();
-        let Plot { treason, rng, lots } = self.play.plots.get_mut(&place.node)?;
-        let Lot { purse, memory } = &lots[place.group];
-        let vantage = Vantage { purse, memory, status: &status, groups: &groups, now_ns };
+        let TraitorState { treason, rng, lots } = self.play.plots.get_mut(&place.node)?;
+        let TraitorGroup { purse, memory } = &lots[place.group];
+        let vantage = AttackContext { purse, memory, status: &status, groups: &groups, now_ns };
         Some(act(*treason, &vantage, rng))
     }
 
     /// The packets that a traitor sends in place of one of its replica.
     pub(super) fn betrayed(
         &mut self,
-        from: Place,
-        packet: &Rc<Packet<Checked<C::Message>>>,
-    ) -> Vec<Rc<Packet<Checked<C::Message>>>> {
+        from: MemberId,
+        packet: &Rc<Packet<VerifiedPacket<C::Message>>>,
+    ) -> Vec<Rc<Packet<VerifiedPacket<C::Message>>>> {
         self.overhear(from, packet);
         let changed = self.at_vantage(from, |treason, vantage, rng| {
             packets::rewrite::<C::Message>(treason, vantage, rng, packet.content())
@@ -139,22 +139,26 @@ impl<C: Actor> PoaWorld<C> {
     }
 
     /// Records a packet that a traitor sends or receives, for later replay.
-    pub(super) fn overhear(&mut self, place: Place, packet: &Packet<Checked<C::Message>>) {
-        if let Some(Plot { rng, lots, .. }) = self.play.plots.get_mut(&place.node) {
+    pub(super) fn overhear(
+        &mut self,
+        place: MemberId,
+        packet: &Packet<VerifiedPacket<C::Message>>,
+    ) {
+        if let Some(TraitorState { rng, lots, .. }) = self.play.plots.get_mut(&place.node) {
             lots[place.group].memory.keep(rng, packet.content());
         }
     }
 
     /// Runs a tick of a traitor's timer.
     pub(super) fn beat(&mut self, node: usize) {
-        self.in_ms(BEAT_MS, Happening::Play(PoaHappening::Beat { node }));
+        self.in_ms(BEAT_MS, WorldEvent::Play(PoaEvent::Beat { node }));
         let Some(plot) = self.play.plots.get_mut(&node) else { return };
         if !self.nodes[node].seats.iter().all(|seat| seat.member.is_some()) {
             return;
         }
-        if plot.treason == Treason::Amnesiac {
+        if plot.treason == Attack::Amnesiac {
             if let Some(back_after_ms) = amnesia::restarts(&mut plot.rng) {
-                self.crash(node, Outage { fuse: None, back_after_ms, harm: Harm::None });
+                self.crash(node, Outage { fuse: None, back_after_ms, harm: DiskDamage::None });
             }
             return;
         }
@@ -167,7 +171,7 @@ impl<C: Actor> PoaWorld<C> {
             self.steal(node);
         }
         for group in 0..self.play.groups.len() {
-            let place = Place { node, group };
+            let place = MemberId { node, group };
             let sent = self.at_vantage(place, |treason, vantage, rng| {
                 packets::scheme::<C::Message>(treason, vantage, rng)
             });

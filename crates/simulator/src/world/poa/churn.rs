@@ -14,8 +14,8 @@ use rand::seq::{IndexedRandom as _, SliceRandom as _};
 
 use super::conflicts::GROUP;
 use super::story::FIRST_EPOCH;
-use super::{Place, PoaWorld};
-use crate::traitor::Actor;
+use super::{MemberId, PoaWorld};
+use crate::traitor::ObservedCore;
 
 #[derive(Clone, Copy)]
 enum Act {
@@ -26,7 +26,7 @@ enum Act {
     Claim,
 }
 
-impl<C: Actor> PoaWorld<C> {
+impl<C: ObservedCore> PoaWorld<C> {
     /// `correct` has the nodes that are no traitors and have lost nothing, in ascending order.
     pub(super) fn churn(&mut self, correct: &[usize]) {
         use Act::{Announce, Change, Claim, Join, Leave};
@@ -78,7 +78,7 @@ impl<C: Actor> PoaWorld<C> {
 
     pub(super) fn announce(&mut self, node: usize, action: ActionType) {
         let (kind, memo) = (AnnounceType::AsProducer, String::new());
-        self.command(Place { node, group: GROUP }, Command::Announce { action, kind, memo });
+        self.command(MemberId { node, group: GROUP }, Command::Announce { action, kind, memo });
     }
 
     /// Each voter asks to add or remove the member of `subject`, in the view that it knows.
@@ -94,7 +94,7 @@ impl<C: Actor> PoaWorld<C> {
                 ..CommitteeItem::default()
             };
             let (kind, payload) = (TrxType::Committee, item.encode_to_vec());
-            self.command(Place { node, group: GROUP }, Command::Submit { kind, payload });
+            self.command(MemberId { node, group: GROUP }, Command::Submit { kind, payload });
         }
     }
 
@@ -109,7 +109,7 @@ impl<C: Actor> PoaWorld<C> {
         };
         let payload = MapWriteBatch { entries: vec![write] }.encode_to_vec();
         let command = Command::Submit { kind: TrxType::MapWrite, payload };
-        self.command(Place { node, group: GROUP }, command);
+        self.command(MemberId { node, group: GROUP }, command);
     }
 
     fn check_claims(&mut self) {

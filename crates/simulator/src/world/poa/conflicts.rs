@@ -16,10 +16,10 @@ use quorate_replica::executor::parallel::assets;
 use rand::RngExt;
 
 use super::story::FIRST_EPOCH;
-use super::{Place, PoaWorld};
-use crate::faults::{Harm, Outage};
-use crate::traitor::Actor;
-use crate::world::{Happening, MS};
+use super::{MemberId, PoaWorld};
+use crate::faults::{DiskDamage, Outage};
+use crate::traitor::ObservedCore;
+use crate::world::{MS, WorldEvent};
 
 /// The group in which the clients pay.
 pub(super) const GROUP: usize = 0;
@@ -34,7 +34,7 @@ const IDLE_MS: u64 = 20_000;
 
 /// The votes, payments, announcements and conditional writes of a group.
 #[derive(Default)]
-pub(super) struct Ends {
+pub(super) struct RefusableTrxs {
     /// The node that has accepted each.
     pub(super) accepted: BTreeMap<TrxId, usize>,
     /// All trxs in final blocks.
@@ -43,7 +43,7 @@ pub(super) struct Ends {
     pub(super) claims: Vec<TrxResult>,
 }
 
-impl<C: Actor> PoaWorld<C> {
+impl<C: ObservedCore> PoaWorld<C> {
     pub(super) fn conflicts(&mut self) {
         let correct: Vec<usize> = (0..self.nodes.len())
             .filter(|node| !self.nodes[*node].traitor && self.nodes[*node].health.is_whole())
@@ -68,7 +68,7 @@ impl<C: Actor> PoaWorld<C> {
         }
         self.overpay(payer);
         if self.is_up(victim) {
-            self.crash(victim, Outage { fuse: None, back_after_ms: 1_000, harm: Harm::None });
+            self.crash(victim, Outage { fuse: None, back_after_ms: 1_000, harm: DiskDamage::None });
         }
         self.overpay(payer);
         self.pass(SETTLE_MS);
@@ -83,7 +83,7 @@ impl<C: Actor> PoaWorld<C> {
 
     pub(super) fn pass(&mut self, ms: u64) {
         // Nodes take their commands with the next event, and an idle group has none for seconds.
-        self.at(self.now, Happening::Wake { place: Place { node: OWNER, group: GROUP } });
+        self.at(self.now, WorldEvent::Wake { place: MemberId { node: OWNER, group: GROUP } });
         self.run_until(self.now + ms * MS, |_| false);
     }
 
@@ -107,7 +107,7 @@ impl<C: Actor> PoaWorld<C> {
             ..ParallelItem::default()
         };
         let command = Command::Submit { kind: TrxType::Parallel, payload: item.encode_to_vec() };
-        self.command(Place { node, group: GROUP }, command);
+        self.command(MemberId { node, group: GROUP }, command);
     }
 
     /// The owner issues gold to a member.
@@ -142,7 +142,7 @@ impl<C: Actor> PoaWorld<C> {
 
     /// The accepted trxs of correct nodes that no block has, each with whether its node says why.
     pub(super) fn unordered(&self) -> impl Iterator<Item = (TrxId, bool)> {
-        let Ends { accepted, ordered, .. } = &self.play.groups[GROUP].ends;
+        let RefusableTrxs { accepted, ordered, .. } = &self.play.groups[GROUP].ends;
         let open = accepted
             .iter()
             .filter(|(id, node)| !ordered.contains(id) && !self.nodes[**node].traitor);

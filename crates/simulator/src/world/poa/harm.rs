@@ -15,9 +15,9 @@ use rand::RngExt;
 use super::PoaWorld;
 use crate::conduct;
 use crate::disk::FaultyDisk;
-use crate::faults::{Harm, Outage};
-use crate::store::{Contents, Kind, kind_of};
-use crate::traitor::Actor;
+use crate::faults::{DiskDamage, Outage};
+use crate::store::{Contents, FileClass, kind_of};
+use crate::traitor::ObservedCore;
 
 /// Downtime of a node while its operator repairs it, in ms.
 const REPAIR_MS: u64 = 200;
@@ -51,7 +51,7 @@ impl Health {
     }
 }
 
-impl<C: Actor> PoaWorld<C> {
+impl<C: ObservedCore> PoaWorld<C> {
     /// Whether a node may lose its notes without exceeding `f` faulty producers. The owner never
     /// may, because consensus changes need it.
     pub(super) fn may_forget(&self, node: usize) -> bool {
@@ -100,16 +100,16 @@ impl<C: Actor> PoaWorld<C> {
     }
 
     /// Damages a disk, as far as the table above allows.
-    pub(super) fn harm(&mut self, node: usize, harm: Harm) {
+    pub(super) fn harm(&mut self, node: usize, harm: DiskDamage) {
         match harm {
-            Harm::None => {}
-            Harm::Wipe => {
+            DiskDamage::None => {}
+            DiskDamage::Wipe => {
                 if self.may_lose_all(node) {
                     self.lose_all(node);
                 }
             }
-            Harm::BitFlip => self.damage(node, |disk, may| disk.flip_bit(may)),
-            Harm::Truncate => self.damage(node, |disk, may| disk.cut_tail(may)),
+            DiskDamage::BitFlip => self.damage(node, |disk, may| disk.flip_bit(may)),
+            DiskDamage::Truncate => self.damage(node, |disk, may| disk.cut_tail(may)),
         }
     }
 
@@ -119,7 +119,7 @@ impl<C: Actor> PoaWorld<C> {
         for seat in &mut self.nodes[node].seats {
             seat.record.lacks_first = false;
         }
-        self.hit(node, Kind::Notes);
+        self.hit(node, FileClass::Notes);
     }
 
     fn damage(
@@ -133,11 +133,11 @@ impl<C: Actor> PoaWorld<C> {
         let forget = lose && self.may_forget(node);
         let lacks_first = self.nodes[node].seats.iter().any(|seat| seat.record.lacks_first);
         let may = |path: &str| match kind_of(path) {
-            Kind::Notes => forget,
+            FileClass::Notes => forget,
             // The operator may have to let the node join again, which loses its notes.
             _ if lacks_first => forget,
-            Kind::Blocks => lose,
-            Kind::Derived => true,
+            FileClass::Blocks => lose,
+            FileClass::Derived => true,
         };
         let Some(path) = strike(&self.nodes[node].disk, &may) else { return };
         self.tell(|| format!("n{node}: {path} is damaged"));
@@ -147,7 +147,7 @@ impl<C: Actor> PoaWorld<C> {
             Ok(after) => after != before && !after.amnesia(),
             Err(_) => false,
         });
-        if unnoticed && kind_of(&path) == Kind::Notes {
+        if unnoticed && kind_of(&path) == FileClass::Notes {
             self.counts.add("unnoticed_loss_of_notes");
             conduct::excuse(self.nodes[node].member.public());
         } else if unnoticed {
@@ -156,11 +156,11 @@ impl<C: Actor> PoaWorld<C> {
         self.hit(node, kind_of(&path));
     }
 
-    fn hit(&mut self, node: usize, kind: Kind) {
+    fn hit(&mut self, node: usize, kind: FileClass) {
         let health = &mut self.nodes[node].health;
         health.before = None;
-        health.blocks |= kind != Kind::Derived;
-        if kind == Kind::Notes {
+        health.blocks |= kind != FileClass::Derived;
+        if kind == FileClass::Notes {
             health.notes = true;
             health.forgetful = true;
         }
@@ -169,10 +169,10 @@ impl<C: Actor> PoaWorld<C> {
     /// The machine loses power and comes back with an earlier copy of its disk. The member counts as having
     /// lost its notes, but the checkers still hold it to its earlier messages: it must not contradict them.
     pub(super) fn go_back_to(&mut self, node: usize, copy: FaultyDisk) {
-        let outage = Outage { fuse: None, back_after_ms: REPAIR_MS, harm: Harm::None };
+        let outage = Outage { fuse: None, back_after_ms: REPAIR_MS, harm: DiskDamage::None };
         self.crash(node, outage);
         self.nodes[node].disk = copy;
-        self.hit(node, Kind::Notes);
+        self.hit(node, FileClass::Notes);
         self.settle_losses(node);
     }
 
@@ -182,7 +182,7 @@ impl<C: Actor> PoaWorld<C> {
         if may {
             conduct::excuse(self.nodes[node].member.public());
             let Health { forgetful, notes, blocks, .. } = self.nodes[node].health;
-            self.hit(node, Kind::Notes);
+            self.hit(node, FileClass::Notes);
             self.nodes[node].health.before = Some([forgetful, notes, blocks]);
         }
         may
@@ -205,7 +205,7 @@ impl<C: Actor> PoaWorld<C> {
     pub(super) fn settle_losses(&mut self, node: usize) {
         let strays = self.nodes[node].disk.strays().len();
         if strays > self.nodes[node].health.strays {
-            self.hit(node, Kind::Notes);
+            self.hit(node, FileClass::Notes);
         }
         let machine = &mut self.nodes[node];
         machine.health.strays = strays;
@@ -254,7 +254,7 @@ impl<C: Actor> PoaWorld<C> {
             return false;
         }
         self.counts.add("repair_of_a_running_node");
-        let outage = Outage { fuse: None, back_after_ms: REPAIR_MS, harm: Harm::None };
+        let outage = Outage { fuse: None, back_after_ms: REPAIR_MS, harm: DiskDamage::None };
         self.crash(node, outage);
         true
     }

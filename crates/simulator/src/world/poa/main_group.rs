@@ -9,8 +9,8 @@ use quorate_replica::api::Command;
 use quorate_replica::parallel::MainGroup;
 use rand_chacha::ChaCha20Rng;
 
-use super::{Place, Poa, PoaWorld};
-use crate::traitor::Actor;
+use super::{MemberId, Poa, PoaWorld};
+use crate::traitor::ObservedCore;
 use crate::world::Plan;
 use crate::world::chains::MainProtocol;
 
@@ -18,7 +18,7 @@ fn has_format_4(plan: &Plan) -> bool {
     plan.format.is_none_or(|format| format >= Format::WITH_REFUSALS)
 }
 
-impl<C: Actor> MainProtocol for Poa<C> {
+impl<C: ObservedCore> MainProtocol for Poa<C> {
     const MAP_PREFIX: &'static str = "";
 
     fn is_atomic(world: &PoaWorld<C>) -> bool {
@@ -62,7 +62,7 @@ impl<C: Actor> MainProtocol for Poa<C> {
     }
 
     fn submit(world: &mut PoaWorld<C>, node: usize, trx: Trx) -> u64 {
-        world.command(Place { node, group: 0 }, Command::SubmitSigned(Box::new(trx)));
+        world.command(MemberId { node, group: 0 }, Command::SubmitSigned(Box::new(trx)));
         world.tickets
     }
 

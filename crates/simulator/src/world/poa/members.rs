@@ -10,7 +10,7 @@ use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
 use quorate_replica::api::{Address, Command, GroupConfig, Input, Output, Reply, Ticket};
 use quorate_replica::blocks::BlockDriver;
-use quorate_replica::driver::Turn;
+use quorate_replica::driver::TurnOutput;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_replica::wire::{
     self, CommitteeFrame, CommitteeMessage, Inbound, PacketError, VerifyContext,
@@ -18,17 +18,17 @@ use quorate_replica::wire::{
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha20Rng;
 
-use super::{Place, PoaWorld};
+use super::{MemberId, PoaWorld};
 use crate::conduct;
 use crate::properties::limits;
-use crate::store::{self, Opened};
-use crate::traitor::{self, Actor, Treason};
+use crate::store::{self, OpenedStore};
+use crate::traitor::{self, Attack, ObservedCore};
 use crate::world::network::Packet;
 use crate::world::peer;
-use crate::world::play::Start;
+use crate::world::play::StartResult;
 
 /// Why a group could not be opened.
-enum Failed {
+enum OpenFailure {
     /// The disk has failed, and the world will retry.
     Disk,
     /// The stored data are corrupt.
@@ -37,7 +37,7 @@ enum Failed {
 
 /// The result of verifying a packet against these views. Verification is deterministic and
 /// expensive, so receivers with the same views share it.
-pub struct Checked<M> {
+pub struct VerifiedPacket<M> {
     views: Vec<Arc<View>>,
     found: Result<Inbound<M>, PacketError>,
 }
@@ -45,8 +45,8 @@ pub struct Checked<M> {
 /// Verifies a packet for a receiver that is in `group` and knows `views`. All receivers of a packet
 /// are in one group. If the thread remembers its own signatures, an unaltered packet is neither
 /// signed nor verified.
-fn verified<C: Actor>(
-    packet: &Rc<Packet<Checked<C::Message>>>,
+fn verified<C: ObservedCore>(
+    packet: &Rc<Packet<VerifiedPacket<C::Message>>>,
     group: GroupId,
     views: &[Arc<View>],
 ) -> Result<Inbound<C::Message>, PacketError> {
@@ -75,13 +75,17 @@ fn verified<C: Actor>(
         overhear::<C>(group, &context.views, frame.get());
     }
     if !last {
-        *checked = Some(Checked { views: context.views, found: found.clone() });
+        *checked = Some(VerifiedPacket { views: context.views, found: found.clone() });
     }
     found
 }
 
 /// Passes the protocol messages of a correct member to the check for equivocation.
-fn overhear<C: Actor>(group: GroupId, views: &[Arc<View>], frame: &CommitteeFrame<C::Message>) {
+fn overhear<C: ObservedCore>(
+    group: GroupId,
+    views: &[Arc<View>],
+    frame: &CommitteeFrame<C::Message>,
+) {
     let Some(view) = views.iter().find(|view| view.number == frame.view) else { return };
     let correct = |view: &View| {
         let speaker = view.producers.get(frame.sender.get());
@@ -100,16 +104,16 @@ fn overhear<C: Actor>(group: GroupId, views: &[Arc<View>], frame: &CommitteeFram
 /// Blocks between stored states if a node joins late; few, because a seed makes few blocks.
 const LATE_SNAPSHOT_BLOCKS: u64 = 4;
 
-impl<C: Actor> PoaWorld<C> {
+impl<C: ObservedCore> PoaWorld<C> {
     /// Opens all groups of a machine that is about to start.
-    pub(super) fn open_all(&mut self, node: usize) -> Start<Turn> {
+    pub(super) fn open_all(&mut self, node: usize) -> StartResult<TurnOutput> {
         let mut turns = Vec::new();
         let examined = self.is_examined(node);
         let mut repaired = true;
         for group in 0..self.play.groups.len() {
-            let place = Place { node, group };
+            let place = MemberId { node, group };
             let opened = match self.open(place, examined) {
-                Err(Failed::Damaged(_)) if !examined => self.open(place, true),
+                Err(OpenFailure::Damaged(_)) if !examined => self.open(place, true),
                 other => other,
             };
             match opened {
@@ -117,25 +121,27 @@ impl<C: Actor> PoaWorld<C> {
                     turns.push((place, turn));
                     repaired &= examined;
                 }
-                Err(Failed::Disk) => return Start::Later,
+                Err(OpenFailure::Disk) => return StartResult::Later,
                 // The operator does what the message says.
-                Err(Failed::Damaged(why)) if why.contains("join it again") => {
+                Err(OpenFailure::Damaged(why)) if why.contains("join it again") => {
                     self.counts.add("joined_again");
                     self.lose_all(node);
-                    return Start::Later;
+                    return StartResult::Later;
                 }
-                Err(Failed::Damaged(why)) => return Start::Broken(format!("{place}: {why}")),
+                Err(OpenFailure::Damaged(why)) => {
+                    return StartResult::Broken(format!("{place}: {why}"));
+                }
             }
         }
         if repaired {
             self.is_repaired(node);
         }
-        Start::Up(turns)
+        StartResult::Up(turns)
     }
 
     /// Opens a group on a machine, after a repair if the store is corrupt or `repair` is set.
     /// Returns its first turn and whether it was repaired.
-    fn open(&mut self, place: Place, repair: bool) -> Result<(Turn, bool), Failed> {
+    fn open(&mut self, place: MemberId, repair: bool) -> Result<(TurnOutput, bool), OpenFailure> {
         let seed = self.rng.next_u64();
         let now = self.clock(place.node);
         let machine = &mut self.nodes[place.node];
@@ -150,23 +156,24 @@ impl<C: Actor> PoaWorld<C> {
         };
         let seat = &mut machine.seats[place.group];
         seat.env = Env { now, rng: ChaCha20Rng::seed_from_u64(seed) };
-        let Opened { store, mut recovered, repaired } = match store::open(&disk, seed, repair) {
+        let OpenedStore { store, mut recovered, repaired } = match store::open(&disk, seed, repair)
+        {
             Ok(opened) => opened,
             // Misdirected writes may corrupt the repair itself, so the operator retries.
-            Err(_) if disk.fails() => return Err(Failed::Disk),
-            Err(error) => return Err(Failed::Damaged(error.to_string())),
+            Err(_) if disk.fails() => return Err(OpenFailure::Disk),
+            Err(error) => return Err(OpenFailure::Damaged(error.to_string())),
         };
-        if traitor::role_of(&config.member.public()) == Some(Treason::Amnesiac) {
+        if traitor::role_of(&config.member.public()) == Some(Attack::Amnesiac) {
             traitor::amnesia::forget(&mut recovered);
         }
         match BlockDriver::open(&mut seat.env, config, recovered, store) {
-            Ok((_, turn)) if disk.is_dead() || turn.stalled.is_some() => Err(Failed::Disk),
+            Ok((_, turn)) if disk.is_dead() || turn.stalled.is_some() => Err(OpenFailure::Disk),
             Ok((driver, turn)) => {
                 seat.member = Some(driver);
                 Ok((turn, repaired))
             }
-            Err(_) if disk.fails() => Err(Failed::Disk),
-            Err(error) => Err(Failed::Damaged(error.to_string())),
+            Err(_) if disk.fails() => Err(OpenFailure::Disk),
+            Err(error) => Err(OpenFailure::Damaged(error.to_string())),
         }
     }
 
@@ -185,18 +192,18 @@ impl<C: Actor> PoaWorld<C> {
         let node = live[self.rng.random_range(0..live.len())];
         let payload = format!("{{\"post\":{}}}", self.play.groups[group].posted).into_bytes();
         let command = Command::Submit { kind: TrxType::Post, payload };
-        self.command(Place { node, group }, command);
+        self.command(MemberId { node, group }, command);
     }
 
     /// Gives a replica a command.
-    pub(super) fn command(&mut self, place: Place, command: Command) {
+    pub(super) fn command(&mut self, place: MemberId, command: Command) {
         self.tickets += 1;
         self.note_command(place, &command);
         self.give(place, Input::Command(Ticket(self.tickets), command));
     }
 
     /// Sends what a turn released, and shows it to the checkers.
-    pub(super) fn release(&mut self, place: Place, turn: Turn) {
+    pub(super) fn release(&mut self, place: MemberId, turn: TurnOutput) {
         self.check(conduct::breach().map_or(Ok(()), Err));
         for line in &turn.trace {
             self.tell(|| format!("{place} {} {}", line.line, line.text));
@@ -248,7 +255,12 @@ impl<C: Actor> PoaWorld<C> {
     }
 
     /// Sends a replica's packet. A traitor may rewrite it first.
-    fn send(&mut self, from: Place, to: &Address, packet: &Rc<Packet<Checked<C::Message>>>) {
+    fn send(
+        &mut self,
+        from: MemberId,
+        to: &Address,
+        packet: &Rc<Packet<VerifiedPacket<C::Message>>>,
+    ) {
         if self.nodes[from.node].traitor {
             for packet in self.betrayed(from, packet) {
                 self.put(from, to, &packet);
@@ -262,8 +274,8 @@ impl<C: Actor> PoaWorld<C> {
     pub(super) fn take_in(
         &mut self,
         from: usize,
-        to: Place,
-        packet: &Rc<Packet<Checked<C::Message>>>,
+        to: MemberId,
+        packet: &Rc<Packet<VerifiedPacket<C::Message>>>,
     ) {
         if self.nodes[to.node].traitor {
             self.overhear(to, packet);

@@ -5,19 +5,19 @@
 use quorate_replica::api::{Command, Silence};
 use rand::RngExt;
 
-use super::{Place, PoaHappening, PoaWorld};
-use crate::traitor::Actor;
-use crate::world::{Happening, MS, Outcome};
+use super::{MemberId, PoaEvent, PoaWorld};
+use crate::traitor::ObservedCore;
+use crate::world::{MS, SeedResult, WorldEvent};
 
 /// Maximum age of the copy at the rollback, in ms.
 const AGE_MS: u64 = 6_000;
 /// Time that the operator takes to confirm that no newer blocks exist, in ms.
 const WORD_MS: u64 = 5_000;
 
-impl<C: Actor> PoaWorld<C> {
+impl<C: ObservedCore> PoaWorld<C> {
     /// Runs the scenario.
     #[must_use]
-    pub fn run_set_back(mut self) -> Outcome {
+    pub fn run_set_back(mut self) -> SeedResult {
         let recovery_ms = self.set_a_producer_back();
         self.outcome(recovery_ms)
     }
@@ -27,7 +27,7 @@ impl<C: Actor> PoaWorld<C> {
         let gap = 2 * AGE_MS / (self.plan.posts.max(1) as u64);
         for group in 0..self.play.groups.len() {
             for post in 0..self.plan.posts as u64 {
-                self.in_ms(post * gap, Happening::Play(PoaHappening::Post { group }));
+                self.in_ms(post * gap, WorldEvent::Play(PoaEvent::Post { group }));
             }
         }
         let node = self.rng.random_range(0..self.plan.producers);
@@ -41,7 +41,7 @@ impl<C: Actor> PoaWorld<C> {
         if self.plan.producers == 1 {
             self.run_until(began + WORD_MS * MS, |_| false);
             for group in 0..self.play.groups.len() {
-                let place = Place { node, group };
+                let place = MemberId { node, group };
                 let member = self.seat(place).member.as_ref();
                 if member.is_some_and(|m| m.status().silence == Some(Silence::Unsure)) {
                     self.counts.add("word_of_the_operator");

@@ -10,20 +10,20 @@ use quorate_ledger::view::Protocol;
 use quorate_replica::api::Command;
 use rand::RngExt;
 
-use super::{Place, PoaHappening, PoaWorld};
-use crate::faults::{Harm, Outage};
-use crate::traitor::Actor;
-use crate::world::{Happening, MS, Outcome};
+use super::{MemberId, PoaEvent, PoaWorld};
+use crate::faults::{DiskDamage, Outage};
+use crate::traitor::ObservedCore;
+use crate::world::{MS, SeedResult, WorldEvent};
 
 /// Timeout for the set-up (announcements and consensus change), which has no faults, in virtual ms.
 const SETUP_MS: u64 = 120_000;
 /// First epoch of a view of all producers.
 pub(super) const FIRST_EPOCH: u64 = 100;
 
-impl<C: Actor> PoaWorld<C> {
+impl<C: ObservedCore> PoaWorld<C> {
     /// Runs set-up, the faulty phase and the healing phase.
     #[must_use]
-    pub fn run(mut self) -> Outcome {
+    pub fn run(mut self) -> SeedResult {
         let recovery_ms = self.phases();
         if recovery_ms.is_some() && self.plan.conflicts {
             self.conflicts();
@@ -34,7 +34,7 @@ impl<C: Actor> PoaWorld<C> {
     /// Runs the scenario in which a producer goes down and the owner removes it from the committee.
     /// Posts must continue, and the node must follow when it returns.
     #[must_use]
-    pub fn run_removal(mut self) -> Outcome {
+    pub fn run_removal(mut self) -> SeedResult {
         let recovery_ms = self.remove_a_dead_producer();
         self.outcome(recovery_ms)
     }
@@ -42,7 +42,7 @@ impl<C: Actor> PoaWorld<C> {
     /// Runs the scenario in which the producers get new keys under load and network faults. The new
     /// view reuses the epoch numbers of the old one.
     #[must_use]
-    pub fn run_renewal(mut self) -> Outcome {
+    pub fn run_renewal(mut self) -> SeedResult {
         let recovery_ms = self.renew_the_keys();
         self.outcome(recovery_ms)
     }
@@ -55,7 +55,7 @@ impl<C: Actor> PoaWorld<C> {
         let gap = self.plan.faulty_ms / (self.plan.posts.max(1) as u64);
         for group in 0..self.play.groups.len() {
             for post in 0..self.plan.posts as u64 {
-                self.in_ms(post * gap, Happening::Play(PoaHappening::Post { group }));
+                self.in_ms(post * gap, WorldEvent::Play(PoaEvent::Post { group }));
             }
         }
         let (moment, end) = (self.now + 2_000 * MS, self.now + self.plan.faulty_ms * MS);
@@ -81,7 +81,7 @@ impl<C: Actor> PoaWorld<C> {
         let gap = self.plan.faulty_ms / (self.plan.posts.max(1) as u64);
         for group in 0..self.play.groups.len() {
             for post in 0..self.plan.posts as u64 {
-                self.in_ms(post * gap, Happening::Play(PoaHappening::Post { group }));
+                self.in_ms(post * gap, WorldEvent::Play(PoaEvent::Post { group }));
             }
         }
         self.schedule_changes();
@@ -117,13 +117,13 @@ impl<C: Actor> PoaWorld<C> {
     fn schedule_changes(&mut self) {
         for _ in 0..self.plan.changes {
             let happening = match self.rng.random_range(0..4) {
-                0 => PoaHappening::Change { protocol: Protocol::Poa },
-                1 => PoaHappening::Change { protocol: Protocol::Bft },
-                2 => PoaHappening::Vote { rotate_after: None },
-                _ => PoaHappening::Vote { rotate_after: Some(self.rng.random_range(1..10)) },
+                0 => PoaEvent::Change { protocol: Protocol::Poa },
+                1 => PoaEvent::Change { protocol: Protocol::Bft },
+                2 => PoaEvent::Vote { rotate_after: None },
+                _ => PoaEvent::Vote { rotate_after: Some(self.rng.random_range(1..10)) },
             };
             let at = self.rng.random_range(0..self.plan.faulty_ms);
-            self.in_ms(at, Happening::Play(happening));
+            self.in_ms(at, WorldEvent::Play(happening));
         }
     }
 
@@ -136,13 +136,13 @@ impl<C: Actor> PoaWorld<C> {
         }
         for _ in 0..4 {
             let at = self.rng.random_range(0..self.plan.faulty_ms);
-            self.in_ms(at, Happening::Play(PoaHappening::Prune { node }));
+            self.in_ms(at, WorldEvent::Play(PoaEvent::Prune { node }));
         }
     }
 
     pub(super) fn prune(&mut self, node: usize) {
         for group in 0..self.play.groups.len() {
-            self.command(Place { node, group }, Command::Prune { up_to: BlockId(u64::MAX) });
+            self.command(MemberId { node, group }, Command::Prune { up_to: BlockId(u64::MAX) });
         }
     }
 
@@ -227,7 +227,7 @@ impl<C: Actor> PoaWorld<C> {
                 agreement_tick_count: 10,
                 contract: Contract { protocol, format: self.plan.format },
             };
-            self.command(Place { node: 0, group }, command);
+            self.command(MemberId { node: 0, group }, command);
         }
     }
 
@@ -265,7 +265,7 @@ impl<C: Actor> PoaWorld<C> {
         let dead = self.plan.producers - 1;
         let moment = self.now + self.rng.random_range(0..2_000) * MS;
         self.run_until(moment, |_| false);
-        self.crash(dead, Outage { fuse: None, back_after_ms: NEVER_MS, harm: Harm::None });
+        self.crash(dead, Outage { fuse: None, back_after_ms: NEVER_MS, harm: DiskDamage::None });
         let began = self.now;
         self.change_to(dead, 5_000, None);
         let end = self.now + SETUP_MS * MS;
@@ -277,7 +277,7 @@ impl<C: Actor> PoaWorld<C> {
         let recovery = (self.now - began) / MS;
         for group in 0..self.play.groups.len() {
             for post in 0..self.plan.posts as u64 {
-                self.in_ms(post * 50, Happening::Play(PoaHappening::Post { group }));
+                self.in_ms(post * 50, WorldEvent::Play(PoaEvent::Post { group }));
             }
         }
         let moment = self.now + 2_000 * MS;

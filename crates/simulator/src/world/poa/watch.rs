@@ -9,19 +9,19 @@ use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
 use quorate_replica::api::{Command, GroupStatus, Notice, Output, QueryError, Ticket};
-use quorate_replica::driver::Turn;
+use quorate_replica::driver::TurnOutput;
 use quorate_replica::query::Certified;
-use quorate_replica::query::search::Wanted;
+use quorate_replica::query::search::SearchCriteria;
 use rand::{Rng, RngExt};
 
-use super::{Place, PoaHappening, PoaWorld};
+use super::{MemberId, PoaEvent, PoaWorld};
 use crate::properties::Violation;
-use crate::properties::chain::{Verifier, Witness};
+use crate::properties::chain::{ChainVerifier, NodeUnderTest};
 use crate::properties::history::{History, Read};
 use crate::properties::origin::Origins;
 use crate::properties::state::States;
-use crate::traitor::Actor;
-use crate::world::{Happening, MS};
+use crate::traitor::ObservedCore;
+use crate::world::{MS, WorldEvent};
 
 /// Number of reads after each post, at random times within [`READ_WITHIN_MS`].
 const READS: usize = 3;
@@ -38,7 +38,7 @@ pub(super) struct Checks {
     pub(super) origins: Origins,
     states: States,
     pub(super) history: History,
-    verifier: Verifier,
+    verifier: ChainVerifier,
 }
 
 impl Checks {
@@ -47,7 +47,7 @@ impl Checks {
             origins: Origins::new(descriptor.cipher_key.clone()),
             states: States::new(descriptor.clone()),
             history: History::new(descriptor.genesis.hash()),
-            verifier: Verifier::new(descriptor.genesis.clone()),
+            verifier: ChainVerifier::new(descriptor.genesis.clone()),
         }
     }
 
@@ -59,10 +59,10 @@ impl Checks {
     }
 }
 
-impl<C: Actor> PoaWorld<C> {
+impl<C: ObservedCore> PoaWorld<C> {
     /// Checks that a restarted node still has all blocks that it has reported as final. Also checks
     /// the blocks that it stored but could not report before the crash.
-    pub(super) fn compare_with_before(&mut self, place: Place, first: &Turn) {
+    pub(super) fn compare_with_before(&mut self, place: MemberId, first: &TurnOutput) {
         if self.nodes[place.node].traitor {
             return;
         }
@@ -107,7 +107,7 @@ impl<C: Actor> PoaWorld<C> {
         self.compare_state(place);
     }
 
-    pub(super) fn notice(&mut self, place: Place, notice: Notice) {
+    pub(super) fn notice(&mut self, place: MemberId, notice: Notice) {
         let traitor = self.nodes[place.node].traitor;
         match notice {
             Notice::Views(views) => {
@@ -161,7 +161,7 @@ impl<C: Actor> PoaWorld<C> {
     }
 
     /// Checks a block that a correct node reports as final, and the node's state after it.
-    fn committed(&mut self, place: Place, block: &Block, certificate: &Certificate) {
+    fn committed(&mut self, place: MemberId, block: &Block, certificate: &Certificate) {
         let id = block.header.id;
         if id != self.seat(place).record.head.next() {
             let text = format!("{place}: {id} after {}", self.seat(place).record.head);
@@ -177,7 +177,7 @@ impl<C: Actor> PoaWorld<C> {
     }
 
     /// Compares a correct node's final block with those of the others.
-    fn is_final(&mut self, place: Place, block: &Block, certificate: &Certificate) {
+    fn is_final(&mut self, place: MemberId, block: &Block, certificate: &Certificate) {
         let traitors: Vec<_> =
             self.nodes.iter().filter(|n| n.traitor).map(|n| n.member.public()).collect();
         let group = &mut self.play.groups[place.group];
@@ -199,7 +199,7 @@ impl<C: Actor> PoaWorld<C> {
         self.check(result);
     }
 
-    fn compare_documents(&mut self, place: Place) {
+    fn compare_documents(&mut self, place: MemberId) {
         let answer = self.seat(place).member.as_ref().map(|driver| driver.ledger().genesis());
         if let Some(Ok(documents)) = answer {
             let result = self.play.groups[place.group].checks.states.documents(&documents);
@@ -208,7 +208,7 @@ impl<C: Actor> PoaWorld<C> {
     }
 
     /// Compares a correct node's state with the reference state after the same block.
-    fn compare_state(&mut self, place: Place) {
+    fn compare_state(&mut self, place: MemberId) {
         let Some(driver) = &self.seat(place).member else { return };
         let head = driver.replica().status().head;
         let Some(state) = driver.replica().state() else { return };
@@ -218,7 +218,7 @@ impl<C: Actor> PoaWorld<C> {
     }
 
     /// Tells the checkers of a command before the node receives it.
-    pub(super) fn note_command(&mut self, place: Place, command: &Command) {
+    pub(super) fn note_command(&mut self, place: MemberId, command: &Command) {
         let (ticket, now) = (self.tickets, self.now);
         let member = self.nodes[place.node].member.public();
         let checks = &mut self.play.groups[place.group].checks;
@@ -239,7 +239,7 @@ impl<C: Actor> PoaWorld<C> {
     pub(super) fn read_soon(&mut self, group: usize) {
         for _ in 0..READS {
             let later = self.clients.random_range(0..READ_WITHIN_MS * MS);
-            self.at(self.now + later, Happening::Play(PoaHappening::Read { group }));
+            self.at(self.now + later, WorldEvent::Play(PoaEvent::Read { group }));
         }
     }
 
@@ -247,7 +247,7 @@ impl<C: Actor> PoaWorld<C> {
     pub(super) fn read(&mut self, group: usize) {
         let node = self.clients.random_range(0..self.nodes.len());
         let (kind, pick) = (self.clients.random_range(0..4), self.clients.next_u64());
-        let place = Place { node, group };
+        let place = MemberId { node, group };
         let (machine, seat) = (&self.nodes[node], self.seat(place));
         // A turn that ends at this instant may not have released its outputs yet.
         let busy = seat.busy_until >= self.now || machine.paused_until > self.now;
@@ -274,8 +274,11 @@ impl<C: Actor> PoaWorld<C> {
                 (found.map(|(_, block)| Read::Trx(id, Some(block))), Some(Read::Trx(id, None)))
             }
             _ => {
-                let search =
-                    ledger.search(Wanted { num: NEWEST, reverse: true, ..Wanted::default() });
+                let search = ledger.search(SearchCriteria {
+                    num: NEWEST,
+                    reverse: true,
+                    ..SearchCriteria::default()
+                });
                 let found = search.and_then(|search| search.posts_in(driver.journal()));
                 let ids = found.map(|found| found.iter().filter_map(|(trx, _)| trx.id()).collect());
                 (ids.map(|ids| Read::Newest(NEWEST, ids)), None)
@@ -295,14 +298,14 @@ impl<C: Actor> PoaWorld<C> {
 
     /// Runs the offline verifier on a correct node's views and proofs, and with `whole` also on its
     /// blocks.
-    fn verify(&mut self, place: Place, whole: bool) {
+    fn verify(&mut self, place: MemberId, whole: bool) {
         let machine = &self.nodes[place.node];
         let Some(driver) = &machine.seats[place.group].member else { return };
         let who = place.to_string();
         // These queries may be the first to hit the damage.
         let damages = machine.disk.counts();
         let damaged = machine.disk.fails() || DAMAGE.iter().any(|kind| damages.contains_key(kind));
-        let witness = Witness::new(&who, driver, damaged);
+        let witness = NodeUnderTest::new(&who, driver, damaged);
         let verifier = &mut self.play.groups[place.group].checks.verifier;
         let result = if whole {
             verifier.whole::<C::Generation>(witness)
@@ -327,7 +330,7 @@ impl<C: Actor> PoaWorld<C> {
     }
 
     /// Describes a replica's state in one line.
-    pub(super) fn stands(&self, place: Place) -> String {
+    pub(super) fn stands(&self, place: MemberId) -> String {
         let seat = self.seat(place);
         let stands = match &seat.member {
             None => "down".to_owned(),

@@ -29,7 +29,7 @@ fn ledger() -> Vec<LogRecord> {
         let flags = if seqno % 4 == 0 { Flags::ENDS_CHUNK } else { Flags::NONE };
         let bytes = Transaction::new(id, writes, &secret).encode(flags, &secret).expect("small");
         tree.append(leaf_of(&bytes).expect("an entry"));
-        let kind = if signs { Kind::Signature } else { Kind::Raw };
+        let kind = if signs { EntryKind::Signature } else { EntryKind::Raw };
         LogRecord::Append(Entry { view: 1, seqno, kind, bytes })
     });
     entries.collect()

@@ -3,21 +3,21 @@
 use super::*;
 
 /// Explores, and shows what was found.
-fn run(name: &str, table: Table, wanted: HasDiscoveries) -> Findings {
+fn run(name: &str, table: AgreementModel, wanted: HasDiscoveries) -> Findings {
     let findings = table.explore(wanted);
     let Findings { states, depth, violated, .. } = &findings;
     eprintln!("{name}: {states} states, depth {depth}, {} violated", violated.len());
     findings
 }
 
-fn holds(name: &str, table: Table) -> usize {
+fn holds(name: &str, table: AgreementModel) -> usize {
     let findings = run(name, table, HasDiscoveries::AnyFailures);
     assert!(findings.violated.is_empty(), "{}", findings.violated.join("\n"));
     assert_eq!(findings.seen, SIGHTS, "the model is no good if nothing happens in it");
     findings.states
 }
 
-fn breaks(name: &str, rule: &'static str, table: Table) {
+fn breaks(name: &str, rule: &'static str, table: AgreementModel) {
     let findings = run(name, table, HasDiscoveries::AllOf([rule].into()));
     let found = findings.violated.iter().any(|violated| violated.starts_with(rule));
     assert!(found, "{name}: {rule} is not seen to be broken: {:?}", findings.violated);
@@ -25,7 +25,7 @@ fn breaks(name: &str, rule: &'static str, table: Table) {
 
 #[test]
 fn no_state_of_one_round_breaks_a_rule() {
-    let findings = run("one round", Table::new(1, 1), HasDiscoveries::AnyFailures);
+    let findings = run("one round", AgreementModel::new(1, 1), HasDiscoveries::AnyFailures);
     assert!(findings.violated.is_empty(), "{}", findings.violated.join("\n"));
     assert!(findings.seen.contains(&SIGHTS[1]), "round 0 decides 1");
 }
@@ -33,7 +33,7 @@ fn no_state_of_one_round_breaks_a_rule() {
 #[test]
 fn no_state_of_two_rounds_with_one_input_breaks_a_rule() {
     for (value, sight) in [(false, SIGHTS[0]), (true, SIGHTS[1])] {
-        let table = Table { inputs: vec![[value; 3]], ..Table::new(2, 2) };
+        let table = AgreementModel { inputs: vec![[value; 3]], ..AgreementModel::new(2, 2) };
         let name = format!("two rounds, all with {value}");
         let findings = run(&name, table, HasDiscoveries::AnyFailures);
         assert!(findings.violated.is_empty(), "{}", findings.violated.join("\n"));
@@ -45,20 +45,20 @@ fn no_state_of_two_rounds_with_one_input_breaks_a_rule() {
 #[test]
 #[ignore = "minutes"]
 fn no_state_of_two_rounds_breaks_a_rule() {
-    holds("two rounds", Table { most: 10_000_000, ..Table::new(2, 1) });
+    holds("two rounds", AgreementModel { most: 10_000_000, ..AgreementModel::new(2, 1) });
 }
 
 #[test]
 fn thresholds_of_a_smaller_committee_are_seen_to_be_wrong() {
-    let of = |size| Table { committee: Committee::new(size), ..Table::new(2, 2) };
-    breaks("f = 0", "validity", Table { inputs: vec![[false; 3]], ..of(3) });
-    breaks("n - f = 2", "agreement", Table { inputs: vec![[false, true, true]], ..of(2) });
+    let of = |size| AgreementModel { committee: Committee::new(size), ..AgreementModel::new(2, 2) };
+    breaks("f = 0", "validity", AgreementModel { inputs: vec![[false; 3]], ..of(3) });
+    breaks("n - f = 2", "agreement", AgreementModel { inputs: vec![[false, true, true]], ..of(2) });
 }
 
 #[test]
 fn forgotten_votes_are_seen() {
-    for kind in [Kind::Aux, Kind::Conf, Kind::Term] {
-        let table = Table { forgets: Some(kind), ..Table::new(2, 2) };
+    for kind in [VoteKind::Aux, VoteKind::Conf, VoteKind::Term] {
+        let table = AgreementModel { forgets: Some(kind), ..AgreementModel::new(2, 2) };
         breaks(&format!("forgets {kind:?}"), "integrity", table);
     }
 }
@@ -75,5 +75,9 @@ fn local_coins_are_seen_to_be_wrong() {
     let heads = seeds.iter().find(|seed| coin(**seed, 2) && !coin(**seed, 3));
     let tails = seeds.iter().find(|seed| !coin(**seed, 2) && coin(**seed, 3));
     let seeds = vec![*heads.expect("one of many"), *tails.expect("one of many")];
-    breaks("local coins", "agreement", Table { seeds, heal: u64::MAX, ..Table::new(4, 1) });
+    breaks(
+        "local coins",
+        "agreement",
+        AgreementModel { seeds, heal: u64::MAX, ..AgreementModel::new(4, 1) },
+    );
 }

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::hash::sha256;
 
 use super::{Service, tx};
-use crate::api::tests::{DEADLINE, Host, config};
+use crate::api::tests::{DEADLINE, TestNode, config};
 use crate::node::NodeKind;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -19,7 +19,7 @@ async fn ledger_files_are_served_once_they_never_change() {
     let mut config = config(&dir, &[]);
     config.service.member.chunk_size = 1;
     config.service.member.snapshot_tx_count = 5;
-    let host = Host::with(dir, config, NodeKind::Full).await;
+    let host = TestNode::with(dir, config, NodeKind::Full).await;
     let (gid, _) = host.create_of("cft").await;
     let service = Service { host, gid };
     service.open().await;
@@ -90,7 +90,7 @@ async fn what_is_kept_elsewhere_is_removed_here_and_served_from_there() {
     config.service.member.election_timeout_ms = 1000;
     config.service.member.chunk_size = 1;
     config.service.member.snapshot_tx_count = 0;
-    let host = Host::with(dir, config.clone(), NodeKind::Full).await;
+    let host = TestNode::with(dir, config.clone(), NodeKind::Full).await;
     let (gid, _) = host.create_of("cft").await;
     let service = Service { host, gid };
     service.open().await;
@@ -115,7 +115,7 @@ async fn what_is_kept_elsewhere_is_removed_here_and_served_from_there() {
     config.service.read_only_directories = vec![copies.path().to_owned()];
     config.service.files_cleanup.max_committed_ledger_chunks = Some(1);
     config.service.files_cleanup.interval_ms = 20;
-    let host = Host::with(dir, config.clone(), NodeKind::Full).await;
+    let host = TestNode::with(dir, config.clone(), NodeKind::Full).await;
     let service = Service { host, gid };
     let gone = async {
         while committed(&own)
@@ -137,7 +137,7 @@ async fn what_is_kept_elsewhere_is_removed_here_and_served_from_there() {
 
     // The node starts although its own folder lacks the files. Without the read-only directory it
     // reports that as an error.
-    let host = Host::with(dir, config.clone(), NodeKind::Full).await;
+    let host = TestNode::with(dir, config.clone(), NodeKind::Full).await;
     let service = Service { host, gid };
     service.open().await;
     assert_eq!(service.get("/app/kv/m/first").await.body(), "v");
@@ -145,7 +145,7 @@ async fn what_is_kept_elsewhere_is_removed_here_and_served_from_there() {
     assert_eq!(committed(&there).len(), names.len(), "nothing is written there");
     let dir = service.host.stop().await;
     config.service.read_only_directories = vec![copies.path().join("missing")];
-    let host = Host::with(dir, config, NodeKind::Full).await;
+    let host = TestNode::with(dir, config, NodeKind::Full).await;
     let groups = host.good("/api/v1/groups").await;
     let reason = groups["unopened"][0]["reason"].as_str().expect("the group is not open");
     assert!(reason.contains("read_only_directories"), "{reason}");

@@ -7,7 +7,7 @@ use axum::http::{Method, StatusCode, header};
 use serde_json::{Value, json};
 
 use super::{Service, near, quick, tx, value};
-use crate::api::tests::{DEADLINE, Host};
+use crate::api::tests::{DEADLINE, TestNode};
 use crate::node::NodeKind;
 
 impl Service {
@@ -98,7 +98,7 @@ async fn three_nodes_form_a_service_lose_their_leader_and_retire_one() {
     let peers = second.host.node.listen_addrs();
     let mut again = quick(&dir, &peers);
     again.service.redirect = true;
-    let host = Host::with(dir, again, NodeKind::Full).await;
+    let host = TestNode::with(dir, again, NodeKind::Full).await;
     let first = Service { host, gid: second.gid.clone() };
     first.until("/node/metrics", |shown| shown["role"] == "Follower").await;
     assert_eq!(first.id().await, gone);

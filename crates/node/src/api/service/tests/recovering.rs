@@ -8,7 +8,7 @@ use quorate_ledger::ids::GroupId;
 use tempfile::TempDir;
 
 use super::{Service, quick, tx};
-use crate::api::tests::{Host, config};
+use crate::api::tests::{TestNode, config};
 use crate::groups::cft::{Recovered, Recovery, ServiceError, recover};
 use crate::keystore::Keystore;
 use crate::node::{Node, NodeKind};
@@ -47,7 +47,7 @@ async fn recovered(dir: &TempDir, group: GroupId) -> Result<Recovered, ServiceEr
 
 async fn started(dir: TempDir, gid: &str) -> Service {
     let config = quick(&dir, &[]);
-    let host = Host::with(dir, config, NodeKind::Full).await;
+    let host = TestNode::with(dir, config, NodeKind::Full).await;
     let service = Service { host, gid: gid.to_owned() };
     service.open().await;
     service

@@ -9,7 +9,7 @@ use crate::api::tests::same_keys;
 
 /// The type of a member of an answer.
 #[derive(Clone, Copy, Debug)]
-enum Is {
+enum FieldType {
     Text,
     /// 64 hexadecimal digits.
     Id,
@@ -26,12 +26,12 @@ enum Is {
     /// One of these texts.
     One(&'static [&'static str]),
     /// An object with exactly these members. Those with a `?` at the end may be missing.
-    Object(&'static [(&'static str, Is)]),
+    Object(&'static [(&'static str, FieldType)]),
     /// An object whose keys are ids.
-    Map(&'static Is),
-    List(&'static Is),
+    Map(&'static FieldType),
+    List(&'static FieldType),
     /// The type, or null.
-    Null(&'static Is),
+    Null(&'static FieldType),
 }
 
 fn is_hex(text: &str) -> bool {
@@ -39,44 +39,44 @@ fn is_hex(text: &str) -> bool {
         && text.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
 }
 
-fn check(at: &str, value: &Value, is: Is) {
+fn check(at: &str, value: &Value, is: FieldType) {
     let text = value.as_str().unwrap_or_default();
     let good = match is {
-        Is::Any => true,
-        Is::Text => value.is_string(),
-        Is::Id => text.len() == 64 && is_hex(text),
-        Is::Hex => value.is_string() && is_hex(text),
-        Is::Tx => text.split_once('.').is_some_and(|(view, seqno)| {
+        FieldType::Any => true,
+        FieldType::Text => value.is_string(),
+        FieldType::Id => text.len() == 64 && is_hex(text),
+        FieldType::Hex => value.is_string() && is_hex(text),
+        FieldType::Tx => text.split_once('.').is_some_and(|(view, seqno)| {
             [view, seqno].iter().all(|n| !n.is_empty() && n.bytes().all(|b| b.is_ascii_digit()))
         }),
-        Is::Number => value.is_u64(),
-        Is::Flag => value.is_boolean(),
-        Is::Pem => text.starts_with("-----BEGIN CERTIFICATE-----"),
-        Is::Base64 => {
+        FieldType::Number => value.is_u64(),
+        FieldType::Flag => value.is_boolean(),
+        FieldType::Pem => text.starts_with("-----BEGIN CERTIFICATE-----"),
+        FieldType::Base64 => {
             use base64::Engine as _;
             !text.is_empty() && base64::engine::general_purpose::STANDARD.decode(text).is_ok()
         }
-        Is::One(texts) => texts.contains(&text),
-        Is::Null(is) => {
+        FieldType::One(texts) => texts.contains(&text),
+        FieldType::Null(is) => {
             if !value.is_null() {
                 check(at, value, *is);
             }
             true
         }
-        Is::List(is) => {
+        FieldType::List(is) => {
             for (n, item) in value.as_array().into_iter().flatten().enumerate() {
                 check(&format!("{at}[{n}]"), item, *is);
             }
             value.is_array()
         }
-        Is::Map(is) => {
+        FieldType::Map(is) => {
             for (name, item) in value.as_object().into_iter().flatten() {
-                check(at, &json!(name), Is::Id);
+                check(at, &json!(name), FieldType::Id);
                 check(&format!("{at}.{name}"), item, *is);
             }
             value.is_object()
         }
-        Is::Object(members) => {
+        FieldType::Object(members) => {
             for (name, is) in members {
                 let name = name.strip_suffix('?').map_or((*name, true), |name| (name, false));
                 match value.get(name.0) {
@@ -93,77 +93,86 @@ fn check(at: &str, value: &Value, is: Is) {
     assert!(good, "{at} is no {is:?}: {value}");
 }
 
-const ADDRESS: Is = Is::Object(&[("address", Is::Text)]);
-const CONFIGURATION: Is =
-    Is::Object(&[("idx", Is::Number), ("nodes", Is::Map(&ADDRESS)), ("rid", Is::Number)]);
-const ACK: Is = Is::Object(&[("seqno", Is::Number), ("last_received_ms", Is::Number)]);
-const DETAILS: Is = Is::Object(&[
-    ("configs", Is::List(&CONFIGURATION)),
-    ("acks", Is::Map(&ACK)),
-    ("membership_state", Is::One(&["Active", "Retired"])),
-    ("leadership_state?", Is::One(&["Leader", "Follower", "PreVoteCandidate", "Candidate"])),
-    ("retirement_phase?", Is::One(&["Ordered", "Signed", "Completed", "RetiredCommitted"])),
-    ("primary_id", Is::Null(&Is::Id)),
-    ("current_view", Is::Number),
-    ("ticking", Is::Flag),
-    ("reconfiguration_type?", Is::One(&["OneTransaction"])),
-    ("learners?", Is::List(&Is::Id)),
+const ADDRESS: FieldType = FieldType::Object(&[("address", FieldType::Text)]);
+const CONFIGURATION: FieldType = FieldType::Object(&[
+    ("idx", FieldType::Number),
+    ("nodes", FieldType::Map(&ADDRESS)),
+    ("rid", FieldType::Number),
 ]);
-const CONSENSUS: Is = Is::Object(&[("details", DETAILS)]);
-const STATUS: Is = Is::One(&["Opening", "Open", "WaitingForRecoveryShares", "Recovering"]);
-const NETWORK: Is = Is::Object(&[
+const ACK: FieldType =
+    FieldType::Object(&[("seqno", FieldType::Number), ("last_received_ms", FieldType::Number)]);
+const DETAILS: FieldType = FieldType::Object(&[
+    ("configs", FieldType::List(&CONFIGURATION)),
+    ("acks", FieldType::Map(&ACK)),
+    ("membership_state", FieldType::One(&["Active", "Retired"])),
+    ("leadership_state?", FieldType::One(&["Leader", "Follower", "PreVoteCandidate", "Candidate"])),
+    ("retirement_phase?", FieldType::One(&["Ordered", "Signed", "Completed", "RetiredCommitted"])),
+    ("primary_id", FieldType::Null(&FieldType::Id)),
+    ("current_view", FieldType::Number),
+    ("ticking", FieldType::Flag),
+    ("reconfiguration_type?", FieldType::One(&["OneTransaction"])),
+    ("learners?", FieldType::List(&FieldType::Id)),
+]);
+const CONSENSUS: FieldType = FieldType::Object(&[("details", DETAILS)]);
+const STATUS: FieldType =
+    FieldType::One(&["Opening", "Open", "WaitingForRecoveryShares", "Recovering"]);
+const NETWORK: FieldType = FieldType::Object(&[
     ("service_status", STATUS),
-    ("service_certificate", Is::Pem),
-    ("current_view", Is::Number),
-    ("primary_id", Is::Null(&Is::Id)),
-    ("recovery_count", Is::Number),
-    ("service_data", Is::Any),
-    ("current_service_create_txid", Is::Tx),
-    ("service_endorsements?", Is::List(&Is::Pem)),
+    ("service_certificate", FieldType::Pem),
+    ("current_view", FieldType::Number),
+    ("primary_id", FieldType::Null(&FieldType::Id)),
+    ("recovery_count", FieldType::Number),
+    ("service_data", FieldType::Any),
+    ("current_service_create_txid", FieldType::Tx),
+    ("service_endorsements?", FieldType::List(&FieldType::Pem)),
 ]);
-const NODE: Is = Is::Object(&[
-    ("node_id", Is::Id),
-    ("status", Is::One(&["Pending", "Trusted", "Retired"])),
-    ("primary", Is::Flag),
-    ("rpc_interfaces", Is::Any),
-    ("node_data", Is::Any),
-    ("last_written", Is::Number),
+const NODE: FieldType = FieldType::Object(&[
+    ("node_id", FieldType::Id),
+    ("status", FieldType::One(&["Pending", "Trusted", "Retired"])),
+    ("primary", FieldType::Flag),
+    ("rpc_interfaces", FieldType::Any),
+    ("node_data", FieldType::Any),
+    ("last_written", FieldType::Number),
 ]);
-const NODES: Is = Is::Object(&[("nodes", Is::List(&NODE))]);
-const BLOCKED: Is = Is::Object(&[
-    ("node_id", Is::Id),
-    ("phase", Is::One(&["Ordered", "Signed", "Completed"])),
-    ("reason", Is::Text),
+const NODES: FieldType = FieldType::Object(&[("nodes", FieldType::List(&NODE))]);
+const BLOCKED: FieldType = FieldType::Object(&[
+    ("node_id", FieldType::Id),
+    ("phase", FieldType::One(&["Ordered", "Signed", "Completed"])),
+    ("reason", FieldType::Text),
 ]);
-const REMOVABLE: Is = Is::Object(&[("nodes", Is::List(&NODE)), ("blocked", Is::List(&BLOCKED))]);
-const COMMIT: Is = Is::Object(&[("transaction_id", Is::Tx)]);
-const HISTORY: Is = Is::Object(&[("transaction_id", Is::Tx), ("view_history", Is::List(&Is::Tx))]);
-const TX: Is = Is::Object(&[
-    ("transaction_id", Is::Tx),
-    ("status", Is::One(&["Unknown", "Pending", "Committed", "Invalid"])),
+const REMOVABLE: FieldType =
+    FieldType::Object(&[("nodes", FieldType::List(&NODE)), ("blocked", FieldType::List(&BLOCKED))]);
+const COMMIT: FieldType = FieldType::Object(&[("transaction_id", FieldType::Tx)]);
+const HISTORY: FieldType = FieldType::Object(&[
+    ("transaction_id", FieldType::Tx),
+    ("view_history", FieldType::List(&FieldType::Tx)),
 ]);
-const STEP: Is = Is::Object(&[("left?", Is::Hex), ("right?", Is::Hex)]);
-const RECEIPT: Is = Is::Object(&[
-    ("cert", Is::Pem),
-    ("node_id", Is::Id),
-    ("signature", Is::Base64),
-    ("proof", Is::List(&STEP)),
+const TX: FieldType = FieldType::Object(&[
+    ("transaction_id", FieldType::Tx),
+    ("status", FieldType::One(&["Unknown", "Pending", "Committed", "Invalid"])),
+]);
+const STEP: FieldType = FieldType::Object(&[("left?", FieldType::Hex), ("right?", FieldType::Hex)]);
+const RECEIPT: FieldType = FieldType::Object(&[
+    ("cert", FieldType::Pem),
+    ("node_id", FieldType::Id),
+    ("signature", FieldType::Base64),
+    ("proof", FieldType::List(&STEP)),
     (
         "leaf_components",
-        Is::Object(&[
-            ("write_set_digest", Is::Hex),
-            ("commit_evidence", Is::Text),
-            ("claims_digest?", Is::Hex),
+        FieldType::Object(&[
+            ("write_set_digest", FieldType::Hex),
+            ("commit_evidence", FieldType::Text),
+            ("claims_digest?", FieldType::Hex),
         ]),
     ),
-    ("is_signature_transaction", Is::Flag),
-    ("service_endorsements?", Is::List(&Is::Pem)),
+    ("is_signature_transaction", FieldType::Flag),
+    ("service_endorsements?", FieldType::List(&FieldType::Pem)),
 ]);
-const STATE: Is = Is::Object(&[
-    ("node_id", Is::Id),
+const STATE: FieldType = FieldType::Object(&[
+    ("node_id", FieldType::Id),
     (
         "state",
-        Is::One(&[
+        FieldType::One(&[
             "Uninitialized",
             "Initialized",
             "Pending",
@@ -173,32 +182,33 @@ const STATE: Is = Is::Object(&[
             "ReadingPrivateLedger",
         ]),
     ),
-    ("last_signed_seqno", Is::Number),
-    ("startup_seqno", Is::Number),
-    ("stop_notice", Is::Flag),
-    ("recovery_target_seqno?", Is::Number),
-    ("last_recovered_seqno?", Is::Number),
+    ("last_signed_seqno", FieldType::Number),
+    ("startup_seqno", FieldType::Number),
+    ("stop_notice", FieldType::Flag),
+    ("recovery_target_seqno?", FieldType::Number),
+    ("last_recovered_seqno?", FieldType::Number),
 ]);
-const MEMBER: Is = Is::Object(&[
-    ("node_id", Is::Id),
-    ("status", Is::Text),
-    ("leader", Is::Flag),
-    ("match", Is::Null(&Is::Number)),
-    ("behind", Is::Null(&Is::Number)),
-    ("address", Is::Text),
-    ("peer_id", Is::Text),
-    ("phase?", Is::Text),
+const MEMBER: FieldType = FieldType::Object(&[
+    ("node_id", FieldType::Id),
+    ("status", FieldType::Text),
+    ("leader", FieldType::Flag),
+    ("match", FieldType::Null(&FieldType::Number)),
+    ("behind", FieldType::Null(&FieldType::Number)),
+    ("address", FieldType::Text),
+    ("peer_id", FieldType::Text),
+    ("phase?", FieldType::Text),
 ]);
-const MEMBERS: Is = Is::Object(&[
-    ("nodes", Is::List(&MEMBER)),
-    ("quorum", Is::Number),
-    ("tolerates", Is::Number),
-    ("change", Is::Any),
+const MEMBERS: FieldType = FieldType::Object(&[
+    ("nodes", FieldType::List(&MEMBER)),
+    ("quorum", FieldType::Number),
+    ("tolerates", FieldType::Number),
+    ("change", FieldType::Any),
 ]);
-const VERSION: Is = Is::Object(&[("ccf_version", Is::Text), ("version", Is::Text)]);
+const VERSION: FieldType =
+    FieldType::Object(&[("ccf_version", FieldType::Text), ("version", FieldType::Text)]);
 
 /// Paths, and the types of their answers.
-const ANSWERS: [(&str, Is); 22] = [
+const ANSWERS: [(&str, FieldType); 22] = [
     ("/node/consensus", CONSENSUS),
     ("/node/network", NETWORK),
     ("/node/network/nodes", NODES),
@@ -219,8 +229,8 @@ const ANSWERS: [(&str, Is); 22] = [
     ("/node/state", STATE),
     ("/node/version", VERSION),
     ("/node/members", MEMBERS),
-    ("/node/api", Is::Any),
-    ("/app/api", Is::Any),
+    ("/node/api", FieldType::Any),
+    ("/app/api", FieldType::Any),
 ];
 
 /// Requests whose answers have no body, or one that is not JSON.

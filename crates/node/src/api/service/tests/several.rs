@@ -7,16 +7,16 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{Service, host, quick};
-use crate::api::tests::Host;
+use crate::api::tests::TestNode;
 use crate::node::NodeKind;
 
-async fn again(dir: TempDir) -> Host {
+async fn again(dir: TempDir) -> TestNode {
     let config = quick(&dir, &[]);
-    Host::with(dir, config, NodeKind::Full).await
+    TestNode::with(dir, config, NodeKind::Full).await
 }
 
 /// The group that answers at `/app` and `/node`.
-async fn main_group(host: &Host, groups: &[&str]) -> Option<usize> {
+async fn main_group(host: &TestNode, groups: &[&str]) -> Option<usize> {
     let (status, own) = host.get("/node/state").await;
     if status != StatusCode::OK {
         return None;
@@ -60,7 +60,7 @@ async fn the_first_service_stays_the_main_one() {
     let dir = host.stop().await;
     let mut config = quick(&dir, &[]);
     config.service.group = Some(second.parse().expect("an id"));
-    let host = Host::with(dir, config, NodeKind::Full).await;
+    let host = TestNode::with(dir, config, NodeKind::Full).await;
     assert_eq!(main_group(&host, &groups).await, Some(1), "the configured one");
     host.stop().await;
 }
@@ -141,7 +141,7 @@ async fn the_address_in_the_ledger_is_that_of_the_last_start() {
     let dir = service.host.stop().await;
     let mut config = quick(&dir, &[]);
     config.api.public_url = Some("https://node.example/".to_owned());
-    let service = Service { host: Host::with(dir, config, NodeKind::Full).await, gid };
+    let service = Service { host: TestNode::with(dir, config, NodeKind::Full).await, gid };
     let expected = Some("node.example:443".to_owned());
     service.until("/node/network/nodes", |nodes| shown(nodes) == expected).await;
     let members = service.good("/node/members").await;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_consensus::core::Time;
 use quorate_consensus::raft::durable::{Log, Recovered, SnapshotFile};
 use quorate_consensus::raft::{
-    Configuration, Entry, Kept, Kind, Seqno, Snapshot as RaftSnapshot, View,
+    Configuration, Entry, EntryKind, PersistedState, Seqno, Snapshot as RaftSnapshot, View,
 };
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::maps::{
@@ -51,13 +51,13 @@ pub(in crate::cft::member) struct Start {
 
 /// What the replay of a log has found.
 #[derive(Default)]
-struct Found {
+struct ReplayResult {
     last: Option<LastSignature>,
     /// The last entry with which a recovery began. 0 if there is none.
     recovery: Seqno,
 }
 
-impl Found {
+impl ReplayResult {
     /// The last recovery that a signature covers. Its first entry is committed.
     fn recovered_at(&self) -> Seqno {
         let signed = self.last.as_ref().map_or(0, |last| last.seqno);
@@ -74,7 +74,7 @@ impl LogState {
         keys: &impl Keys,
         recovered: &Recovered,
         log: &L,
-    ) -> Result<(Kept, Start), OpenError>
+    ) -> Result<(PersistedState, Start), OpenError>
     where
         L::Error: Display,
     {
@@ -84,8 +84,8 @@ impl LogState {
         };
         let root = self.chain.tree().root();
         let start = Start { root, is_member: self.nodes.trusted().contains(&me(keys)) };
-        let mut kinds: Vec<(View, Kind)> = Vec::new();
-        let mut found = Found::default();
+        let mut kinds: Vec<(View, EntryKind)> = Vec::new();
+        let mut found = ReplayResult::default();
         let mut next = self.chain.last_idx() + 1;
         while next <= recovered.last_idx {
             let read = log.entries(next, recovered.last_idx, REPLAY_BYTES);
@@ -102,7 +102,7 @@ impl LogState {
             self.check_last(keys, last).map_err(|what| OpenError::Entry(last.seqno, what))?;
         }
         let settled = settled_at(self.store.head(SETTLED, &SINGLE));
-        let kept = Kept {
+        let kept = PersistedState {
             view: recovered.view,
             voted_for: recovered.voted_for.filter(|_| !mutated(Mutant::CftVoteForgotten)),
             snapshot,
@@ -120,8 +120,8 @@ impl LogState {
         keys: &impl Keys,
         seqno: Seqno,
         bytes: Arc<[u8]>,
-        found: &mut Found,
-    ) -> Result<(View, Kind), OpenError> {
+        found: &mut ReplayResult,
+    ) -> Result<(View, EntryKind), OpenError> {
         let wrong = |what: String| OpenError::Entry(seqno, what);
         let head = Head::read(&bytes).map_err(|e| wrong(e.to_string()))?;
         let secret = self.chain.secret();

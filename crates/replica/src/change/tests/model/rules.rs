@@ -20,7 +20,7 @@ fn results(net: &Net) -> Vec<ChangeResult> {
     net.chain.iter().map(|outcome| result(outcome)).collect()
 }
 
-impl Model for Cast {
+impl Model for ModelSetup {
     type State = Net;
     type Action = Action;
 

@@ -4,7 +4,7 @@
 use super::*;
 
 /// Explores, and prints the findings.
-fn run(name: &str, cast: Cast) -> Findings {
+fn run(name: &str, cast: ModelSetup) -> Findings {
     let (bounds, heal) = (cast.bounds, cast.heal);
     let findings = cast.explore();
     let Findings { states, starts, violated, .. } = &findings;
@@ -16,14 +16,14 @@ fn run(name: &str, cast: Cast) -> Findings {
 }
 
 fn holds(name: &str, bounds: Bounds, sights: &[&str]) {
-    let findings = run(name, Cast::new(bounds));
+    let findings = run(name, ModelSetup::new(bounds));
     assert!(findings.violated.is_empty(), "{}", findings.violated.join("\n"));
     for sight in sights {
         assert!(findings.seen.contains(sight), "{name}: {sight} is never seen");
     }
 }
 
-fn breaks(name: &str, cast: Cast) {
+fn breaks(name: &str, cast: ModelSetup) {
     let findings = run(name, cast);
     assert!(!findings.violated.is_empty(), "{name} is not seen");
 }
@@ -50,7 +50,8 @@ fn faults_timers_and_a_newer_request_together_are_survived() {
 
 #[test]
 fn a_forgotten_result_and_a_forgotten_request_are_seen() {
-    let cast = |kind, bounds| Cast { forgets: Some(kind), heal: 8, ..Cast::new(bounds) };
+    let cast =
+        |kind, bounds| ModelSetup { forgets: Some(kind), heal: 8, ..ModelSetup::new(bounds) };
     let bounds = Bounds { moves: 2, faults: 1, jumps: 1, requests: 0 };
     breaks("the owner forgets its result", cast(6, bounds));
     let bounds = Bounds { moves: 1, faults: 1, ..Bounds::default() };

@@ -8,7 +8,7 @@ use quorate_testbed::keyed::KeyedGeneration;
 
 use super::*;
 use crate::traitor::PoaTraitor;
-use crate::world::Outcome;
+use crate::world::SeedResult;
 use crate::{Crypto, Options, Protocol};
 
 type TestWorld = PoaWorld<PoaTraitor<KeyedGeneration>>;
@@ -35,15 +35,15 @@ fn world() -> TestWorld {
     world
 }
 
-const PLACE: Place = Place { node: 1, group: 0 };
+const PLACE: MemberId = MemberId { node: 1, group: 0 };
 
 /// Verifies the node at [`PLACE`] while `change` falsifies its answers. Returns the violation, or
 /// an empty text.
-fn judge<'a>(world: &'a TestWorld, change: impl FnOnce(&mut Witness<'a>)) -> String {
+fn judge<'a>(world: &'a TestWorld, change: impl FnOnce(&mut NodeUnderTest<'a>)) -> String {
     let driver = world.seat(PLACE).member.as_ref().expect("it runs");
-    let mut witness = Witness::new("n1/g0", driver, false);
+    let mut witness = NodeUnderTest::new("n1/g0", driver, false);
     change(&mut witness);
-    let mut verifier = Verifier::new(world.play.groups[0].descriptor.genesis.clone());
+    let mut verifier = ChainVerifier::new(world.play.groups[0].descriptor.genesis.clone());
     match verifier.whole::<KeyedGeneration>(witness) {
         Ok(()) => String::new(),
         Err(violation) => {
@@ -59,7 +59,7 @@ fn an_honest_node_is_believed() {
     assert_eq!(judge(&world, |_| ()), "");
     let reads: u64 = world.play.groups.iter().map(|group| group.checks.history.reads()).sum();
     assert!(reads > 0, "nobody has read anything");
-    let Outcome { violation, decisions, .. } = world.outcome(None);
+    let SeedResult { violation, decisions, .. } = world.outcome(None);
     assert_eq!(violation, None);
     assert!(decisions > 2);
 }
