@@ -126,7 +126,7 @@ pub async fn find_snapshot(target: ServiceTarget, params: Params) -> Served {
     let committed =
         names.iter().filter_map(|name| name.parse::<SnapshotName>().ok()).filter(|n| n.committed);
     match committed.max().filter(|name| name.seqno > since) {
-        Some(name) => moved(format!("{}/node/snapshot/{}", target.root, name.to_string())),
+        Some(name) => moved(format!("{}/node/snapshot/{}", target.root, name)),
         None => match at_leader(&target, &format!("/node/snapshot?since={since}")) {
             Some(elsewhere) => moved(elsewhere),
             None => Err(Refusal::not_found(format!("there is no snapshot after entry {since}"))
