@@ -127,6 +127,12 @@ impl<P: MainProtocol> ChainWorld<P> {
         let nodes = this.serving().into_iter().cycle();
         let host = |(node, interval): (usize, &u32)| Host::new(node, *interval, &mut keys);
         this.hosts = nodes.zip(intervals).map(host).collect();
+        // The last member, which tests make the faulty one, is also the last in the group's records.
+        let mut sorted: Vec<_> = this.hosts.iter().map(|host| host.key.clone()).collect();
+        sorted.sort_by_key(MemberKey::public);
+        for (host, key) in this.hosts.iter_mut().zip(sorted) {
+            host.key = key;
+        }
         this.found(intervals[0]);
         this
     }
