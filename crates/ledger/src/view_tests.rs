@@ -123,7 +123,7 @@ fn a_change_to_another_protocol_needs_participants_that_know_it() {
     assert_eq!(link_error(&mut world, &owner, TrxType::Consensus, bundle), expected);
     world = GroupFixture::new();
     world.contract.protocol = Some(Protocol::Bft);
-    assert_eq!(changed(&mut world, false, &next), 3);
+    assert_eq!(changed(&mut world, false, &next), 4);
     assert_eq!(world.view().protocol, Protocol::Bft);
     world.contract.protocol = None;
     world.change(&members(20..24));

@@ -365,11 +365,19 @@ fn pruning_keeps_what_the_chains_of_a_node_need() {
 fn the_main_group_streams_its_part_only_of_a_write_that_the_chain_takes() {
     run(async {
         let mut store = Store::over("bft").await;
+        let api = &store.cluster.node("p1").info().api;
+        // A new group has format 3, and a consensus change raises it.
+        let chain: Value =
+            store.cluster.node("p1").api().get(&store.path("")).await.expect("a chain");
+        let owner = chain["members"][0].as_str().expect("a key");
+        let change =
+            ["consensus", "change", &store.id, "--producer", owner, "--wait", "--api", api];
+        let changed = quorate(&change);
+        assert!(changed.status.success(), "{changed:?}");
         store.send(json!({ "entries": [unmet()], "main": [put("lost")] })).await;
         let met = json!({ "map": "m", "key": "new", "value": "v", "expected": null });
         let trx = store.send(json!({ "entries": [met], "main": [put("kept")] })).await;
         store.is_final("p1", &trx).await;
-        let api = &store.cluster.node("p1").info().api;
         let only = ["--from", "genesis", "--once", "--map", "m"];
         let output = quorate(&[&["stream", &store.id, "--api", api][..], &only].concat());
         let printed = String::from_utf8_lossy(&output.stdout);

@@ -79,9 +79,9 @@ fn the_new_view_has_the_newest_format_that_all_participants_know() {
         let of = |node: &world::Node<Hashed>| node.views.get(&1).map(|(view, ..)| view.format.0);
         world.nodes.iter().map(of).collect::<Vec<_>>()
     };
-    assert_eq!(formats(None, &all(4)), [Some(3); 4]);
+    assert_eq!(formats(None, &all(4)), [Some(4); 4]);
     assert_eq!(formats(Some(2), &all(4)), [Some(1); 4], "one producer runs an older release");
-    assert_eq!(formats(Some(2), &[0, 1, 3]), [Some(3), Some(3), None, Some(3)], "it is not listed");
+    assert_eq!(formats(Some(2), &[0, 1, 3]), [Some(4), Some(4), None, Some(4)], "it is not listed");
     assert_eq!(formats(Some(0), &[1, 2]), [None, Some(1), Some(1), None], "the owner counts");
 }
 

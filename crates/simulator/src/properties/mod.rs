@@ -298,7 +298,9 @@ mod tests {
     fn a_violation_says_what_was_demanded_and_where() {
         let violation = Violation::new("agreement", "block 3 is a and b").with("n0 head 3");
         let text = violation.to_string();
-        for part in ["agreement: block 3", "n0 head 3", "HoneyBadgerBFT", "Ledger::committed"] {
+        for part in
+            ["agreement: block 3", "n0 head 3", "HoneyBadgerBFT", "LedgerChecker::committed"]
+        {
             assert!(text.contains(part), "{part} is missing in {text}");
         }
     }

@@ -199,13 +199,22 @@ fn committees_change_by_themselves_while_clients_post() {
 /// A committee was chosen, and before a member of it names its key the owner replaces the protocol.
 #[test]
 fn a_group_that_leaves_the_protocol_forgets_the_deadline_of_its_next_committee() {
-    let mut net = led(5, 4, 67);
-    let add = about(&net, CommitteeAction::Add, 4);
-    vote(&mut net, &[0, 1, 2], &add);
-    net.kill(3);
-    net.kill(4);
-    let rotate = item(&view(&net, 0), CommitteeAction::Rotate);
-    vote(&mut net, &[0, 1, 2], &rotate);
+    let election = |seed| {
+        let mut net = led(5, 4, seed);
+        let add = about(&net, CommitteeAction::Add, 4);
+        vote(&mut net, &[0, 1, 2], &add);
+        net.kill(3);
+        net.kill(4);
+        let rotate = item(&view(&net, 0), CommitteeAction::Rotate);
+        vote(&mut net, &[0, 1, 2], &rotate);
+        net
+    };
+    // A deadline runs only if the draw leaves out one of the two dead members, which could stand in.
+    let has_stand_in = |net: &Net| {
+        let elected = roster(net, 0).elected.expect("an election").committee;
+        (3..5).any(|node| !elected.contains(&net.nodes[node].key()))
+    };
+    let mut net = (67..100).map(election).find(has_stand_in).expect("such a draw");
     let waits =
         |net: &Net, node: usize| net.nodes[node].driver().replica().succession.wake().is_some();
     net.run_until("a deadline runs for the key that is missing", |net| waits(net, 0));
