@@ -419,7 +419,7 @@ mod tests {
     fn each_stage_of_a_change_has_its_state() {
         let (first, joined) = (node(1, 1), node(2, 2));
         let pending = NodeInfo { status: NodeStatus::Pending, ..joined.clone() };
-        let row = format!(r#"{{"joins":["{}"],"leaves":[]}}"#, joined.node_id);
+        let row = format!(r#"{{"joins":["{}"],"leaves":[]}}"#, hex::encode(joined.node_id.0));
         assert_eq!(seen(&[&pending], Some(&row), &[&first]).0, Some(ChangeProgress::CatchingUp));
         assert_eq!(seen(&[&pending], None, &[&first, &pending]).0, Some(ChangeProgress::Appended));
         assert_eq!(seen(&[&joined], None, &[&first, &joined]).0, Some(ChangeProgress::Committed));

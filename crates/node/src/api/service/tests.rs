@@ -308,8 +308,13 @@ async fn both_kinds_of_groups_live_on_one_node() {
         (none.0.as_u16(), none.1["error"]["code"].as_str()),
         (404, Some("ResourceNotFound"))
     );
+    assert_eq!(none.1["error"]["cause"], "no_main_service");
     let (gid, seed) = host.create_of("cft").await;
     let (other, _) = host.create_of("poa").await;
+    let (_, shown) = host.get("/node/tx?transaction_id=x").await;
+    assert_eq!(shown["error"]["cause"], "invalid_transaction_id");
+    let (_, shown) = host.post("/node/members", json!({})).await;
+    assert_eq!(shown["error"]["cause"], "empty_change");
     let groups = host.good("/api/v1/groups").await;
     let kinds: Vec<&Value> = groups["groups"]
         .as_array()
