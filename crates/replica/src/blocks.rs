@@ -109,7 +109,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockDriver<C, J> {
         Self::begin(env, config, recovered, journal, None)
     }
 
-    /// Opens a group in a view that nobody has decided. Only predictions use this; see [`Assumed`].
+    /// Opens a group in a view that no committee has decided. Only predictions use this; see [`Assumed`].
     ///
     /// # Errors
     /// As [`Self::open`].

@@ -204,7 +204,7 @@ impl<G: KeyGeneration<Keys: Threshold>> Net<G> {
         panic!("no end in sight: decisions {at:?} of {}", self.epochs);
     }
 
-    /// Agreement, validity, totality, and that nobody correct is accused.
+    /// Agreement, validity, totality, and that no correct member is accused.
     pub fn check(&self) {
         let correct = self.correct();
         let reference = &self.members[correct[0].get()].outputs;

@@ -72,7 +72,7 @@ impl<C: Core> Ordering<C> {
             (Awaited::Epoch, awaited.into_iter().collect(), committee.correct())
         };
         let there = committee.size() - missing.len();
-        // This member may not have done its part either, but nobody has to look for it.
+        // This member may not have done its part either, but its operator need not look for it.
         missing.retain(|member| *member != producing.me);
         let producers = &producing.view.producers;
         let members = missing.iter().map(|m| watch.missing(producers[m.get()].member));
