@@ -24,6 +24,7 @@
 //! | [`group`] | a group's descriptor and genesis documents |
 //! | [`seed`] | the seed URL |
 //! | [`state`] | named maps and write sets |
+//! | [`sealed`] | encrypted values of maps |
 //! | [`codec`] | canonical encoding with limits |
 //! | [`mutants`] | deliberate bugs, to check the simulator's checkers |
 //! | [`json`] | reading JSON with keys in any case |
@@ -51,6 +52,7 @@ pub mod proto;
 pub mod receipt;
 pub mod result;
 pub mod rings;
+pub mod sealed;
 pub mod seed;
 pub mod state;
 pub mod stored;

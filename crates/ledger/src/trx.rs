@@ -273,6 +273,9 @@ pub fn decrypt_payload(key: &SymmetricKey, data: &[u8]) -> Result<Vec<u8>, ciphe
     cipher::open(key, &[], data)
 }
 
+/// A map without entries. A trx that must be ordered and change nothing deletes a key of it.
+pub const MARKERS: &str = "public:quorate.markers";
+
 /// Why a MAP_WRITE payload is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MapWriteError {

@@ -1,0 +1,83 @@
+//! Encrypted values in the maps of `poa` and `bft` groups.
+//!
+//! The writing node encrypts a value before it signs the trx. Producers compare and store the
+//! encrypted bytes, so states, write sets and proofs never have the plaintext.
+//!
+//! | stored value | readers |
+//! |---|---|
+//! | `00 71 76 01`, nonce (12), ciphertext, tag (16): AES-256-GCM with the place as associated data | members with the group's cipher key |
+//! | `00 71 76 02`, an age file of the place and the value | the file's recipients |
+//! | any other bytes | all: the value is plain |
+//!
+//! The *place* is a hash of map and key, so a value that a member copies to another key does not open.
+
+use std::borrow::Cow;
+
+use quorate_crypto::cipher::{self, GcmKey, NONCE, SymmetricKey};
+use quorate_crypto::hash::Hasher;
+use quorate_crypto::mac::MacKey;
+use quorate_crypto::recipient::{self, EncryptKey, EncryptPublicKey, RecipientError};
+
+const FOR_GROUP: &[u8] = b"\0qv\x01";
+const FOR_READERS: &[u8] = b"\0qv\x02";
+
+/// Whether nodes encrypt the values that they write to this map.
+#[must_use]
+pub fn is_encrypted(map: &str) -> bool {
+    !map.starts_with("public:") && !map.starts_with("quorate.")
+}
+
+fn place(map: &str, key: &[u8]) -> [u8; 32] {
+    Hasher::new("quorate.map-value.v1").field(map.as_bytes()).field(key).finish().0
+}
+
+/// Encrypts a value with the group's key. The nonce is a MAC of place and value, so equal values of
+/// one key have equal bytes, and producers can decide conditions on them.
+#[must_use]
+pub fn seal(cipher: &SymmetricKey, map: &str, key: &[u8], value: &[u8]) -> Vec<u8> {
+    let place = place(map, key);
+    let mac = Hasher::new("quorate.map-nonce.v1").field(cipher.as_bytes()).field(&place).finish();
+    let mut nonce = [0; NONCE];
+    nonce.copy_from_slice(&MacKey::new(&mac.0).tag(value)[..NONCE]);
+    let mut stored = [FOR_GROUP, nonce.as_slice(), value].concat();
+    let text = &mut stored[FOR_GROUP.len() + NONCE..];
+    let tag = GcmKey::new(cipher).seal_in_place(nonce, &place, text);
+    stored.extend_from_slice(&tag);
+    stored
+}
+
+/// Encrypts a value to the readers of a private group. Each call gives other bytes.
+///
+/// # Errors
+/// [`RecipientError`] if there are no readers, or too many.
+pub fn seal_to(
+    readers: &[EncryptPublicKey],
+    map: &str,
+    key: &[u8],
+    value: &[u8],
+) -> Result<Vec<u8>, RecipientError> {
+    let file = recipient::encrypt_to(readers, &[place(map, key).as_slice(), value].concat())?;
+    Ok([FOR_READERS, file.as_slice()].concat())
+}
+
+/// The plaintext of a stored value; `None` if it opens neither with the group's key nor with the
+/// member's `own` key.
+#[must_use]
+pub fn open<'a>(
+    cipher: &SymmetricKey,
+    own: Option<&EncryptKey>,
+    map: &str,
+    key: &[u8],
+    stored: &'a [u8],
+) -> Option<Cow<'a, [u8]>> {
+    if is_encrypted(map) {
+        if let Some(text) = stored.strip_prefix(FOR_GROUP) {
+            return cipher::open(cipher, &place(map, key), text).ok().map(Cow::Owned);
+        }
+        if let Some(file) = stored.strip_prefix(FOR_READERS) {
+            let plain = recipient::decrypt_with(own?, file).ok()?;
+            return Some(Cow::Owned(plain.strip_prefix(place(map, key).as_slice())?.to_vec()));
+        }
+    }
+    Some(Cow::Borrowed(stored))
+}
