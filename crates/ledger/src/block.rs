@@ -61,7 +61,7 @@ pub struct BlockHeader {
 pub struct Roots {
     /// Merkle root over the results of the trxs, in the order of the trxs.
     pub result_root: Digest,
-    /// Root of the checkpoint taken of this block; zeros if none was.
+    /// Root of the [`StateTree`](crate::state::StateTree) after this block; zeros before format 4.
     pub checkpoint_root: Digest,
     /// What the block says of the view that it makes ([`View::announcement`]); zeros if the view in force goes on.
     /// Absent in format 2.
@@ -73,7 +73,7 @@ pub struct Roots {
 }
 
 impl Roots {
-    /// The roots of a block that no checkpoint is taken of, in this format; `next_view` is the view that the block
+    /// The roots of a block in this format, with zeros for that of the state; `next_view` is the view that the block
     /// makes. `None` in format 1.
     #[must_use]
     pub fn new(format: Format, results: &[TrxResult], next_view: Option<&View>) -> Option<Self> {
@@ -97,6 +97,12 @@ impl BlockHeader {
             Some(Roots { format: None, .. }) => Format::WITH_NEXT_VIEW,
             Some(Roots { format: Some(format), .. }) => format,
         }
+    }
+
+    /// The root of the state after the block; `None` before format 4.
+    #[must_use]
+    pub fn state_root(&self) -> Option<Digest> {
+        self.roots.filter(|_| self.format().has_state_root()).map(|roots| roots.checkpoint_root)
     }
 
     /// The block hash.

@@ -35,10 +35,17 @@ impl Format {
     /// which Mod-SMaRt orders, so that who knows it knows that protocol, too.
     pub const WITH_NEXT_VIEW: Self = Self(3);
     /// Blocks also hold the trxs that the state refuses, each with the reason
-    /// ([`TrxResult::Refused`](crate::result::TrxResult::Refused)). The header has the fields of format 3.
+    /// ([`TrxResult::Refused`](crate::result::TrxResult::Refused)). The header has the fields of format 3,
+    /// and the root of the state in one of them.
     pub const WITH_REFUSALS: Self = Self(4);
     /// The newest one that this release reads and writes.
     pub const NEWEST: Self = Self::WITH_REFUSALS;
+
+    /// Whether headers have the root of the state after their block.
+    #[must_use]
+    pub const fn has_state_root(self) -> bool {
+        self.0 >= Self::WITH_REFUSALS.0
+    }
 
     /// The id of a response by a participant that knows this format and all before it. `random` makes it unique.
     #[must_use]

@@ -23,8 +23,9 @@
 //! | [`parallel`] | chains that are derived from a group's ledger, and what their members say about them |
 //! | [`group`] | a group's descriptor and genesis documents |
 //! | [`seed`] | the seed URL |
-//! | [`state`] | named maps and write sets |
 //! | [`sealed`] | encrypted values of maps |
+//! | [`state`] | named maps, write sets, and the Merkle tree over a state |
+//! | [`value_proof`] | proof that a key has a value, or none, after a block |
 //! | [`codec`] | canonical encoding with limits |
 //! | [`mutants`] | deliberate bugs, to check the simulator's checkers |
 //! | [`json`] | reading JSON with keys in any case |
@@ -57,6 +58,7 @@ pub mod seed;
 pub mod state;
 pub mod stored;
 pub mod trx;
+pub mod value_proof;
 pub mod view;
 pub mod written;
 

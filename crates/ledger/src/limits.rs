@@ -102,6 +102,9 @@ pub const MAX_KEY: usize = 1024;
 /// Longest value, in bytes: a block's content fits.
 pub const MAX_VALUE: usize = 1024 * 1024;
 
+/// Most hashes in a path of the state tree: one for each bit of a key's hash.
+pub const MAX_STATE_PATH: usize = 256;
+
 /// Most writes in a set.
 pub const MAX_WRITES: usize = 65_536;
 

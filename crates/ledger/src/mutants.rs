@@ -58,6 +58,20 @@ pub enum Mutant {
     SenderKeepsRefused,
     /// A producer keeps a gossiped trx that the rules refuse.
     ProducerKeepsRefused,
+    /// State tree: a deleted key keeps its leaf.
+    StateKeepsDeleted,
+    /// State tree: an overwritten key keeps the hash of its first value.
+    StateKeepsOldValue,
+    /// State tree: a key's hash does not tell where the map's name ends and the key begins.
+    StateNamesJoined,
+    /// State tree: a header has the root of the state before its block.
+    StateRootBeforeBlock,
+    /// Proofs of values: a node shows an empty subtree in place of another key's leaf.
+    ProofOmitsOtherLeaf,
+    /// Proofs of values: the verifier accepts a key's own leaf as proof of its absence.
+    ProofOwnLeafIsOther,
+    /// Proofs of values: the verifier does not check the certificate.
+    ProofUncertified,
     /// Mod-SMaRt: a vote in regency 0 is reported and read as no vote.
     BftFirstRegencyIsNone,
     /// Mod-SMaRt: a report from after the epoch of a SYNC is taken for an empty one.
@@ -169,6 +183,17 @@ impl Mutant {
         Self::BftProofUnverified,
         Self::BftAwaitsRefused,
         Self::BftBackoffStays,
+    ];
+
+    /// Those of the state tree and of the proofs of values.
+    pub const STATE: [Self; 7] = [
+        Self::StateKeepsDeleted,
+        Self::StateKeepsOldValue,
+        Self::StateNamesJoined,
+        Self::StateRootBeforeBlock,
+        Self::ProofOmitsOtherLeaf,
+        Self::ProofOwnLeafIsOther,
+        Self::ProofUncertified,
     ];
 
     /// Those of signed Raft.

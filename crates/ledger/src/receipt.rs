@@ -74,6 +74,29 @@ pub enum ReceiptError {
     Chain(#[from] Box<ChainError>),
 }
 
+/// Checks that a group has certified a header. `views` are its verified views, in order from view 0.
+///
+/// # Errors
+/// [`ReceiptError`] if the certificate is wrong, or its view was not in force for this block.
+pub fn certified_among(
+    header: &BlockHeader,
+    certificate: &Certificate,
+    views: &[View],
+) -> Result<(), ReceiptError> {
+    let number = header.view;
+    let of = |number| views.iter().find(|view| view.number == number);
+    let view = of(number).ok_or(ReceiptError::UnknownView(number))?;
+    certificate.certifies(header, view)?;
+    // A certificate of an old view counts only up to the block that ended that view.
+    let (id, hash) = (header.id, header.hash());
+    let ended = of(number.next()).map(|next| next.parent);
+    let after = ended.is_some_and(|(last, end)| id > last || (id == last && hash != end));
+    if id <= view.parent.0 || after {
+        return Err(ReceiptError::OutsideView(number));
+    }
+    Ok(())
+}
+
 impl Receipt {
     /// The receipt of a trx in a block; `None` if it is not there.
     #[must_use]

@@ -3,9 +3,13 @@
 //! Executing a block reads through a [`StateView`] and collects a [`WriteSet`]; its digest goes
 //! into the block's header, so that every node can tell whether it executed alike; then the set is
 //! applied. Everything is in canonical order: by map name, then by key.
+//!
+//! From block format 4 on, the header also has the root of a [`StateTree`] over the whole state.
 
 mod key;
+mod path;
 mod small_map;
+mod tree;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -15,7 +19,9 @@ use compact_str::CompactString;
 use quorate_crypto::hash::{Digest, Hasher};
 
 pub use self::key::Key;
+pub use self::path::{Leaf, PathEnd, StatePath};
 use self::small_map::SmallMap;
+pub use self::tree::{StateTree, WrongState};
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 pub use crate::limits::{MAX_ENTRIES, MAX_KEY, MAX_MAP_NAME, MAX_VALUE, MAX_WRITES};
 

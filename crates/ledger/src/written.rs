@@ -6,7 +6,7 @@
 use crate::block::BlockHeader;
 use crate::certificate::Certificate;
 use crate::codec::{Canonical, CodecError, Reader, Writer};
-use crate::receipt::ReceiptError;
+use crate::receipt::{ReceiptError, certified_among};
 use crate::state::WriteSet;
 use crate::view::View;
 
@@ -30,18 +30,7 @@ impl Written {
         if self.writes.digest() != self.header.write_set {
             return Err(ReceiptError::Writes);
         }
-        let number = self.header.view;
-        let of = |number| views.iter().find(|view| view.number == number);
-        let view = of(number).ok_or(ReceiptError::UnknownView(number))?;
-        self.certificate.certifies(&self.header, view)?;
-        // A certificate of an old view counts only up to the block that ended that view.
-        let (id, hash) = (self.header.id, self.header.hash());
-        let ended = of(number.next()).map(|next| next.parent);
-        let after = ended.is_some_and(|(last, end)| id > last || (id == last && hash != end));
-        if id <= view.parent.0 || after {
-            return Err(ReceiptError::OutsideView(number));
-        }
-        Ok(())
+        certified_among(&self.header, &self.certificate, views)
     }
 }
 

@@ -22,7 +22,7 @@ use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, Epoch, GroupId, ViewNumber};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::WriteSet;
+use quorate_ledger::state::{StateTree, WriteSet};
 use quorate_ledger::view::View;
 
 use crate::executor::Parent;
@@ -77,17 +77,24 @@ pub struct Pending {
     pub writes: WriteSet,
     /// The view that follows the block, if it ends one.
     pub next_view: Option<View>,
+    /// The tree of the state after the block, if the header has its root.
+    pub tree: Option<StateTree>,
 }
 
 impl Pending {
     /// A block with the results of its execution.
     #[must_use]
-    pub fn new(block: impl Into<Arc<Block>>, writes: WriteSet, next_view: Option<View>) -> Self {
+    pub fn new(
+        block: impl Into<Arc<Block>>,
+        writes: WriteSet,
+        next_view: Option<View>,
+        tree: Option<StateTree>,
+    ) -> Self {
         let block = block.into();
         let hash = block.hash();
         let parent = (block.header.id, hash);
         let next_view = next_view.map(|view| View { parent, ..view });
-        Self { block, hash, writes, next_view }
+        Self { block, hash, writes, next_view, tree }
     }
 
     /// Its id.
@@ -105,7 +112,8 @@ impl Pending {
 
 /// BLK-1: the block of a decision of `view` on `head`, in the format of the view. It is the same
 /// whoever builds it. `results` are the results of the trxs. `next_view` is the view that the trxs
-/// make, if they end this one.
+/// make, if they end this one. `state_root` is the root of the state after the block, if the format
+/// has one.
 ///
 /// # Panics
 /// If the view has a format that this release does not know. That cannot happen: each node names
@@ -122,9 +130,11 @@ pub fn build(
     results: Vec<TrxResult>,
     writes: &WriteSet,
     next_view: Option<&View>,
+    state_root: Option<Digest>,
 ) -> Block {
     assert!(view.format <= Format::NEWEST, "a producer knows the format of its view");
     let results = if view.format == Format::FIRST { Vec::new() } else { results };
+    let checkpoint_root = state_root.unwrap_or_default();
     let header = BlockHeader {
         group: view.group,
         id: head.id.next(),
@@ -137,7 +147,8 @@ pub fn build(
         last_checkpoint: BlockId(0),
         last_view_change: head.last_view_change,
         timestamp,
-        roots: Roots::new(view.format, &results, next_view),
+        roots: Roots::new(view.format, &results, next_view)
+            .map(|roots| Roots { checkpoint_root, ..roots }),
     };
     Block { header, trxs, results }
 }
@@ -164,6 +175,7 @@ pub fn check_link(
     } else {
         view.start_epoch
     };
+    let has_no_root = header.roots.is_none_or(|roots| roots.checkpoint_root == Digest::default());
     let rules = [
         (header.group == group, "group"),
         (header.id == head.id.next(), "id"),
@@ -172,7 +184,7 @@ pub fn check_link(
         (header.format() == view.format, "format"),
         (header.epoch >= first_epoch, "epoch"),
         (header.last_checkpoint == BlockId(0), "last checkpoint"),
-        (header.roots.is_none_or(|r| r.checkpoint_root == Digest::default()), "checkpoint root"),
+        (view.format.has_state_root() || has_no_root, "checkpoint root"),
         (header.last_view_change == head.last_view_change, "last view change"),
         (header.timestamp >= head.timestamp, "timestamp"),
     ];

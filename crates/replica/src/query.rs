@@ -26,7 +26,8 @@ use quorate_ledger::proto::{
 };
 use quorate_ledger::receipt::Receipt;
 use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{State, WriteSet};
+use quorate_ledger::state::{State, WriteSet, check_write};
+use quorate_ledger::value_proof::ValueProof;
 use quorate_ledger::view::{Link, Producer, Succession, View, ViewChain, ViewLink};
 use quorate_ledger::written::Written;
 
@@ -60,10 +61,16 @@ fn certified<J: Journal<Error: Display>>(
     head: BlockId,
     id: BlockId,
 ) -> Result<(Block, Certificate), QueryError> {
-    let block = block(journal, head, id)?;
+    Ok((block(journal, head, id)?, certificate(journal, id)?))
+}
+
+fn certificate<J: Journal<Error: Display>>(
+    journal: &J,
+    id: BlockId,
+) -> Result<Certificate, QueryError> {
     let bytes = journal.certificate(id).map_err(storage)?;
     let bytes = bytes.ok_or(QueryError::NotFound("certificate"))?;
-    Ok((block, Certificate::from_bytes(&bytes).map_err(storage)?))
+    Certificate::from_bytes(&bytes).map_err(storage)
 }
 
 /// A block with what proves it.
@@ -187,6 +194,29 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     pub fn receipt(&self, id: TrxId) -> Result<Receipt, QueryError> {
         let Certified { block, certificate, .. } = self.block(self.trx(id)?.1)?;
         Receipt::new(&block, &certificate, id).ok_or(QueryError::NotFound("trx"))
+    }
+
+    /// Proves the value of a key after [`Self::head`], or that it has none. Fails with
+    /// [`QueryError::NoStateRoot`] if that block has a format before 4, and with
+    /// [`QueryError::NotFound`] if the map's name or the key is longer than a state allows.
+    pub fn prove(&self, map: &str, key: &[u8]) -> Result<ValueProof, QueryError> {
+        let (chain, head) = (self.stored_chain()?, self.head()?);
+        check_write(map, key, &[]).map_err(|error| QueryError::NotFound(error.what))?;
+        let Some((header, tree)) = chain.header.as_ref().zip(chain.tree.as_ref()) else {
+            return Err(QueryError::NoStateRoot { format: chain.view().format });
+        };
+        // The chain is ahead while the disk refuses blocks that have only posts.
+        let header = if header.id == head {
+            header.clone()
+        } else {
+            block(self.journal, head, head)?.header
+        };
+        if header.state_root() != Some(tree.root()) {
+            return Err(storage("the disk refuses the block that has the root of the state"));
+        }
+        let (certificate, path) =
+            (certificate(self.journal, head)?, tree.path(&chain.state, map, key));
+        Ok(ValueProof { header, certificate, map: map.to_owned(), key: key.to_vec(), path })
     }
 
     /// What a block has written, with proof.

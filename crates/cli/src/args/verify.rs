@@ -23,6 +23,15 @@ pub enum VerifyCommand {
         #[command(flatten)]
         written: WrittenArgs,
     },
+    /// Check that a key has a value, or has none: a file written by `kv get --prove`.
+    Value {
+        /// The file and the trust anchor.
+        #[command(flatten)]
+        args: VerifyArgs,
+        /// What the file must prove.
+        #[command(flatten)]
+        written: WrittenArgs,
+    },
     /// Check every entry of a signed-Raft ledger directory.
     Ledger {
         /// The directory with the files `ledger_...`, or its parent. Further directories supply
@@ -49,13 +58,13 @@ pub enum VerifyCommand {
     Chain(VerifyArgs),
 }
 
-/// A write that a receipt is to prove.
+/// The key and value that a file is to prove.
 #[derive(Args, Clone, Debug, Default)]
 pub struct WrittenArgs {
-    /// Map that was written to.
+    /// The expected map.
     #[arg(long, requires = "key")]
     pub map: Option<String>,
-    /// Key that was written.
+    /// The expected key.
     #[arg(long, requires = "map")]
     pub key: Option<String>,
     /// The expected value. Without it, the command prints the value. Write binary data as

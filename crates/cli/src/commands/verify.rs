@@ -1,6 +1,8 @@
 //! `quorate verify`: verifies files from a node offline, using only the ledger crate. The trust
 //! anchor is the seed, which names the group's owner.
 
+mod value;
+
 use std::path::Path;
 
 use base64::Engine as _;
@@ -63,6 +65,7 @@ pub fn run(command: VerifyCommand) -> Result<Report> {
             let writes = || writes_of(&file, seed.as_ref());
             return proves(report, &written, writes);
         }
+        VerifyCommand::Value { args, written } => return value::run(&args, &written),
         VerifyCommand::Chain(args) => (args, chain),
         VerifyCommand::Final { args, service_cert } => {
             let file = read(&args.file)?;
@@ -117,7 +120,7 @@ fn read(path: &Path) -> Result<Value> {
     let text = text::decode(&bytes_of(path)?).map_err(|e| CliError::file("read", path, &e))?;
     serde_json::from_str(&text).map_err(|e| {
         CliError::usage(format!("{} is not JSON: {e}", path.display())).hint(
-            "write it with `block get --bundle`, `trx get --receipt` or `consensus proof --out`",
+            "write it with `block get --bundle`, `trx get --receipt`, `kv get --prove` or `consensus proof --out`",
         )
     })
 }

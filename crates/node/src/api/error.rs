@@ -307,6 +307,14 @@ impl From<QueryError> for ApiError {
             QueryError::NotReady => Self::unavailable("not_ready", message)
                 .hint("the node is looking for members of the group; check its peers"),
             QueryError::Storage(_) => Self::internal(message),
+            QueryError::NoStateRoot { format } => {
+                let hint = if format.has_state_root() {
+                    "write or post anything to the group, and ask again"
+                } else {
+                    "the owner can raise the block format with `quorate group upgrade GROUP`"
+                };
+                Self::new(StatusCode::CONFLICT, "no_state_root", message).hint(hint)
+            }
         }
     }
 }

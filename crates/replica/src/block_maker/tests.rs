@@ -52,7 +52,17 @@ fn head() -> Head {
 fn block(committee: &Committee, timestamp: i64) -> Block {
     let trxs = vec![Trx { trx_id: "x".to_owned(), ..Trx::default() }];
     let results = vec![TrxResult::Done];
-    build(&committee.view, &head(), Epoch(100), timestamp, trxs, results, &WriteSet::new(), None)
+    build(
+        &committee.view,
+        &head(),
+        Epoch(100),
+        timestamp,
+        trxs,
+        results,
+        &WriteSet::new(),
+        None,
+        None,
+    )
 }
 
 fn vote(committee: &Committee, block: &Block, voter: u16) -> BlockVote {
@@ -78,8 +88,13 @@ fn a_built_block_follows_its_head_and_no_other() {
     assert_eq!(mutate(&|b| b.header.previous = zero), Err("previous hash"));
     assert_eq!(mutate(&|b| b.header.view = ViewNumber(2)), Err("view"));
     assert_eq!(mutate(&|b| b.header.roots = None), Err("format"));
-    let roots = Roots { checkpoint_root: Digest([1; 32]), ..good.header.roots.unwrap() };
-    assert_eq!(mutate(&|b| b.header.roots = Some(roots)), Err("checkpoint root"));
+    let (mut older, view) = (good.clone(), View { format: Format(3), ..committee.view.clone() });
+    older.header.roots = Some(Roots {
+        checkpoint_root: Digest([1; 32]),
+        format: None,
+        ..good.header.roots.unwrap()
+    });
+    assert_eq!(check_link(&older, view.group, &head(), &view), Err(LinkError("checkpoint root")));
     assert_eq!(mutate(&|b| b.header.epoch = Epoch(99)), Err("epoch"));
     assert_eq!(mutate(&|b| b.header.last_checkpoint = BlockId(1)), Err("last checkpoint"));
     assert_eq!(mutate(&|b| b.header.last_view_change = BlockId(1)), Err("last view change"));

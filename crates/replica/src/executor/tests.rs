@@ -149,7 +149,7 @@ impl Fixture {
         let (time, trxs) = (planned.timestamp, planned.trxs.clone());
         let results = planned.results.clone();
         let next = planned.next_view.as_ref();
-        build(&self.view, &head, EPOCH, time, trxs, results, &planned.writes, next)
+        build(&self.view, &head, EPOCH, time, trxs, results, &planned.writes, next, None)
     }
 
     /// Orders these trxs and no others, and applies them.

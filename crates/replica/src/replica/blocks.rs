@@ -12,6 +12,7 @@ use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::ids::ViewNumber;
 use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::state::StateTree;
 use quorate_ledger::view::View;
 
 use super::ordering::{JointKey, RecoveredProducer};
@@ -131,9 +132,20 @@ impl<C: Core> Replica<C> {
         let timestamp = if own { timestamp.max(nanoseconds(env.now)) } else { timestamp };
         let (view, epoch) = (chain.view(), decision.epoch);
         let next = next_view.as_ref();
-        let block =
-            block_maker::build(view, &chain.head, epoch, timestamp, trxs, results, &writes, next);
-        let pending = Pending::new(block, writes, next_view);
+        let tree = chain.tree_after(&writes);
+        let root = tree.as_ref().map(StateTree::root);
+        let block = block_maker::build(
+            view,
+            &chain.head,
+            epoch,
+            timestamp,
+            trxs,
+            results,
+            &writes,
+            next,
+            root,
+        );
+        let pending = Pending::new(block, writes, next_view, tree);
         let text = format!("block {} of epoch {}", pending.id(), decision.epoch);
         out.trace(Trace::said("BLK-1", text));
         self.ledger.record_block(&pending, out);

@@ -150,16 +150,22 @@ impl<C: Core> Replica<C> {
                 packaged: &|trx| self.ledger.packaged(journal, trx, id),
             },
         );
-        match replayed {
-            Err(error) => BlockVerdict::Unread(error.to_string()),
-            Ok(Err(error)) => {
+        let pending = match replayed {
+            Err(error) => return BlockVerdict::Unread(error.to_string()),
+            Ok(Err(error)) => Err(error.to_string()),
+            Ok(Ok(replayed)) => chain
+                .checked_tree_after(&block.header, &replayed.writes)
+                .map(|tree| Pending::new(block, replayed.writes, replayed.next_view, tree))
+                .map_err(|error| error.to_string()),
+        };
+        match pending {
+            Err(why) => {
                 // At least 2f + 1 producers have signed what the rules forbid, so more than f of
                 // them are faulty.
-                accuse_signers(&certificate, &error.to_string(), out);
-                BlockVerdict::Wrong(error.to_string())
+                accuse_signers(&certificate, &why, out);
+                BlockVerdict::Wrong(why)
             }
-            Ok(Ok(replayed)) => {
-                let pending = Pending::new(block, replayed.writes, replayed.next_view);
+            Ok(pending) => {
                 self.ledger.record_block(&pending, out);
                 self.certified(env, pending, certificate, out);
                 BlockVerdict::Applied

@@ -18,7 +18,7 @@ use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::state::{State, WriteSet};
+use quorate_ledger::state::{State, StateTree, WriteSet, WrongState};
 use quorate_ledger::view::{Link, View};
 
 use super::Out;
@@ -29,12 +29,17 @@ use before::LedgerPrefix;
 
 /// The certified ledger, as far as the replica keeps it in memory. [`Ledger`] lends it for
 /// reading only.
+#[derive(Clone)]
 pub(crate) struct Chain {
     pub(crate) documents: Arc<GenesisDocuments>,
     pub(crate) state: State,
     /// All views in order. The last one is in force.
     pub(crate) views: Vec<Arc<View>>,
     pub(crate) head: Head,
+    /// The header of the head; `None` before the first block.
+    pub(crate) header: Option<BlockHeader>,
+    /// The tree of the state, if that header has its root.
+    pub(crate) tree: Option<StateTree>,
 }
 
 impl Chain {
@@ -50,26 +55,58 @@ impl Chain {
         if in_view { head.epoch.next() } else { view.start_epoch }
     }
 
-    /// Applies the next block. State, head and views always move together.
+    /// The tree of the state after the next block, if the view's format has state roots. The first
+    /// such block builds the whole tree.
+    pub(super) fn tree_after(&self, writes: &WriteSet) -> Option<StateTree> {
+        self.view().format.has_state_root().then(|| match &self.tree {
+            _ if mutated(Mutant::StateRootBeforeBlock) => StateTree::of(&self.state),
+            Some(tree) => tree.after(writes),
+            None => StateTree::of(&self.state).after(writes),
+        })
+    }
+
+    /// [`Self::tree_after`] for a block that has its header already. Fails if that has another root.
+    pub(super) fn checked_tree_after(
+        &self,
+        header: &BlockHeader,
+        writes: &WriteSet,
+    ) -> Result<Option<StateTree>, WrongState> {
+        let tree = self.tree_after(writes);
+        let fits = tree.as_ref().map(StateTree::root) == header.state_root();
+        if fits { Ok(tree) } else { Err(WrongState(header.id)) }
+    }
+
+    /// Applies the next block. State, tree, head and views always move together.
     fn extend(
         &mut self,
         header: &BlockHeader,
         hash: Digest,
         writes: &WriteSet,
         next_view: Option<View>,
+        tree: Option<StateTree>,
     ) {
         self.state.apply(writes);
+        self.tree = tree;
+        self.header = Some(header.clone());
         self.head = Head::after(header, hash, next_view.is_some());
         self.views
             .extend(next_view.map(|view| Arc::new(View { parent: (header.id, hash), ..view })));
     }
 
     /// Continues after `block`, with the state and the views that it has led to.
-    fn jump_to(&mut self, block: &Block, state: State, views: Vec<Arc<View>>) {
+    fn jump_to(
+        &mut self,
+        block: &Block,
+        state: State,
+        tree: Option<StateTree>,
+        views: Vec<Arc<View>>,
+    ) {
         let ends_view = views.last().is_some_and(|view| view.parent.0 == block.header.id);
         self.head = Head::after(&block.header, block.hash(), ends_view);
         self.views = views;
         self.state = state;
+        self.tree = tree;
+        self.header = Some(block.header.clone());
     }
 
     /// The view that made a block.
@@ -82,6 +119,8 @@ impl Chain {
 /// A state that this node has downloaded and checked, with its last block (BST-4).
 pub(super) struct Downloaded {
     pub(super) state: State,
+    /// Its tree, if the block's header has a state root.
+    pub(super) tree: Option<StateTree>,
     /// The size of the encoded state, in bytes.
     pub(super) bytes: usize,
     pub(super) block: Arc<Block>,
@@ -201,7 +240,13 @@ impl Ledger {
             .next_view
             .clone()
             .map(|view| View { start_epoch: Epoch(view.start_epoch.0 + late), ..view });
-        chain.extend(&pending.block.header, pending.hash, &pending.writes, next_view);
+        chain.extend(
+            &pending.block.header,
+            pending.hash,
+            &pending.writes,
+            next_view,
+            pending.tree.clone(),
+        );
         if id.0.is_multiple_of(config.snapshot_blocks(&chain.state)) {
             out.record(Record::Snapshot { id, state: chain.state.clone() });
         }
@@ -210,7 +255,7 @@ impl Ledger {
 
     /// BST-4: continues after a downloaded state, and records block, state and links in one step.
     pub(super) fn take_over(&mut self, downloaded: Downloaded, out: &mut Out) {
-        let Downloaded { state, bytes, block, certificate, views, links } = downloaded;
+        let Downloaded { state, tree, bytes, block, certificate, views, links } = downloaded;
         let chain = self.chain.as_mut().expect("a download begins with the genesis view");
         let (group, id) = (block.header.group, block.header.id);
         let ids = block.trxs.iter().filter_map(|trx| trx.id());
@@ -222,7 +267,7 @@ impl Ledger {
         for record in self.before.records() {
             out.record(record);
         }
-        chain.jump_to(&block, state, views);
+        chain.jump_to(&block, state, tree, views);
         let text = format!("begins with the state after block {id}, {bytes} bytes");
         out.trace(Trace::said("BST-4", text));
         tracing::info!(%group, block = id.0, bytes, "begins with a stored state");

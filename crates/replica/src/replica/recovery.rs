@@ -1,8 +1,9 @@
 //! Opens a group: a new one, or from what the journal has recovered.
 //!
 //! The ledger files are the source of truth. The state is derived from them: the replica takes the
-//! last snapshot, executes every later certified block again, and checks its link and write set. If
-//! an uncertified block follows, the replica keeps it and votes for it again.
+//! last snapshot, executes every later certified block again, and checks its link and write set. It
+//! compares the resulting state with the root in the last header. If an uncertified block follows, the
+//! replica keeps it and votes for it again.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;

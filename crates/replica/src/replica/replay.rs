@@ -10,8 +10,8 @@ use quorate_ledger::state::WriteSet;
 use super::ledger::Chain;
 use super::recovery::OpenError;
 
-/// A ledger that is executed from its first block on. It checks links and write sets, but no
-/// signatures, so the blocks must come from a trusted source, such as a backup.
+/// A ledger that is executed from its first block on. It checks links, write sets and state roots,
+/// but no signatures, so the blocks must come from a trusted source, such as a backup.
 pub struct Replay<C> {
     descriptor: GroupDescriptor,
     chain: Chain,

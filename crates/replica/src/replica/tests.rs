@@ -10,6 +10,7 @@ mod overload;
 mod private;
 mod protocols;
 mod refusal;
+mod state_root;
 
 use std::sync::Arc;
 
@@ -592,6 +593,26 @@ fn a_block_further_ahead_is_no_answer_of_whoever_was_asked() {
     assert_eq!(net.nodes[4].driver().status().head, head.next());
 }
 
+/// The certificate that the first three of four producers could give any block.
+fn certified_by_three(
+    net: &Net,
+    view: &quorate_ledger::view::View,
+    block: &quorate_ledger::block::Block,
+) -> Certificate {
+    let votes: Vec<BlockVote> = (0..3_u16)
+        .map(|index| {
+            let node = &net.nodes[usize::from(index)];
+            let member = &node.config.member;
+            let place = view.index_of(&member.public()).expect("a producer");
+            let name = super::blocks::view_secret(view.number);
+            let secret = node.journal.secret(&name).expect("a producer has its keys");
+            let key = ViewKey::from_seed(secret.first_chunk().expect("the view key is first"));
+            BlockVote::sign(&block.header, place, &key, member)
+        })
+        .collect();
+    Certificate::assemble(&votes, 4).expect("enough have signed")
+}
+
 #[test]
 fn a_fetched_block_with_a_bad_trx_is_refused_and_its_signers_are_accused() {
     let mut net = Net::with_committee(5, 4, 31);
@@ -616,19 +637,9 @@ fn a_fetched_block_with_a_bad_trx_is_refused_and_its_signers_are_accused() {
         vec![TrxResult::Done],
         &writes,
         None,
+        None,
     );
-    let votes: Vec<BlockVote> = (0..3_u16)
-        .map(|index| {
-            let node = &net.nodes[usize::from(index)];
-            let member = &node.config.member;
-            let place = view.index_of(&member.public()).expect("a producer");
-            let name = super::blocks::view_secret(view.number);
-            let secret = node.journal.secret(&name).expect("a producer has its keys");
-            let key = ViewKey::from_seed(secret.first_chunk().expect("the view key is first"));
-            BlockVote::sign(&block.header, place, &key, member)
-        })
-        .collect();
-    let certificate = Certificate::assemble(&votes, 4).expect("enough have signed");
+    let certificate = certified_by_three(&net, &view, &block);
     let pair = (block.to_bytes().into(), certificate.to_bytes().into());
     let packet = Arc::clone(wire::encode_blocks(&group, &[pair]).bytes());
     let hint = wire::encode_head(&group, BlockId(head.id.0 + 9), &head.hash, epoch);

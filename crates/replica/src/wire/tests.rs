@@ -99,7 +99,7 @@ impl Fixture {
             last_view_change: BlockId(0),
         };
         let writes = WriteSet::new();
-        build(&self.context.views[0], &head, Epoch(1), 1, trxs, Vec::new(), &writes, None)
+        build(&self.context.views[0], &head, Epoch(1), 1, trxs, Vec::new(), &writes, None, None)
     }
 
     /// A block as a peer sends it, certified by these voters.

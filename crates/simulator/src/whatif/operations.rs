@@ -187,7 +187,17 @@ fn block(view: &View, trxs: Vec<Trx>) -> Block {
         last_view_change: quorate_ledger::ids::BlockId(0),
     };
     let writes = quorate_ledger::state::WriteSet::default();
-    quorate_replica::block_maker::build(view, &head, Epoch(1), 0, trxs, Vec::new(), &writes, None)
+    quorate_replica::block_maker::build(
+        view,
+        &head,
+        Epoch(1),
+        0,
+        trxs,
+        Vec::new(),
+        &writes,
+        None,
+        None,
+    )
 }
 
 /// Real threshold keys of a committee.

@@ -17,7 +17,7 @@ fn a_success_ends_the_view_and_is_last() {
     let block = world.block(&planned);
     let replayed = world.replay(&block).expect("replays alike");
     assert_eq!((&replayed.writes, &replayed.next_view), (&planned.writes, &planned.next_view));
-    let pending = Pending::new(block.clone(), replayed.writes.clone(), replayed.next_view);
+    let pending = Pending::new(block.clone(), replayed.writes.clone(), replayed.next_view, None);
     assert_eq!(pending.next_view.map(|v| v.parent), Some((BlockId(8), block.hash())));
     world.state.apply(&planned.writes);
     assert_eq!((last_nonce(&world.state), views(&world.state).count()), (1, 2));

@@ -9,7 +9,7 @@ use quorate_ledger::block::Block;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::{DocumentsError, GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::{BlockId, Epoch};
-use quorate_ledger::state::{State, WriteSet};
+use quorate_ledger::state::{State, StateTree, WriteSet, WrongState};
 use quorate_ledger::view::View;
 
 use super::{Chain, Ledger};
@@ -31,6 +31,8 @@ impl Chain {
             documents: Arc::new(documents),
             views: vec![Arc::new(view)],
             head,
+            header: None,
+            tree: None,
         })
     }
 
@@ -41,8 +43,28 @@ impl Chain {
         block: &Block,
     ) -> Result<WriteSet, OpenError> {
         let (writes, next_view) = self.redo::<G>(descriptor, block)?;
-        self.extend(&block.header, block.hash(), &writes, next_view);
+        let tree = self.checked_tree_after(&block.header, &writes)?;
+        self.extend(&block.header, block.hash(), &writes, next_view, tree);
         Ok(writes)
+    }
+
+    /// Extends the chain by this member's blocks up to `last`. It builds the tree once, at the end:
+    /// the last root covers the whole state, and each block's write set is checked by its digest.
+    fn replay_to<G: KeyGeneration, J: Journal<Error: Display>>(
+        mut self,
+        descriptor: &GroupDescriptor,
+        journal: &J,
+        last: BlockId,
+    ) -> Result<Self, OpenError> {
+        while self.head.id < last {
+            let block = read_block(journal, self.head.id.next())?;
+            let (writes, next_view) = self.redo::<G>(descriptor, &block)?;
+            self.extend(&block.header, block.hash(), &writes, next_view, None);
+        }
+        if let Some(header) = &self.header {
+            self.tree = StateTree::checked(&self.state, header)?;
+        }
+        Ok(self)
     }
 
     /// Executes a block of this member's ledger again.
@@ -83,28 +105,34 @@ impl Ledger {
         &mut self,
         descriptor: &GroupDescriptor,
         journal: &J,
-        mut chain: Chain,
+        chain: Chain,
         snapshot: Option<(BlockId, Arc<[u8]>)>,
         last: BlockId,
     ) -> Result<(), OpenError> {
         // A snapshot is derived data, so a damaged one, or one ahead of the ledger, is ignored.
-        if let Some((id, bytes)) = snapshot
+        let chain = if let Some((id, bytes)) = snapshot
             && id > BlockId(0)
             && id <= last
             && let Ok(state) = State::from_bytes(&bytes)
         {
-            self.jump::<G, J>(descriptor, journal, &mut chain, id, state)?;
+            let mut later = chain.clone();
+            let jumped = self.jump::<G, J>(descriptor, journal, &mut later, id, state);
+            match jumped.and_then(|()| later.replay_to::<G, J>(descriptor, journal, last)) {
+                Err(OpenError::Damaged(_)) if is_refuted(journal, id, &bytes) => {
+                    tracing::warn!(group = %descriptor.id, "ignores a stored state: {}", WrongState(id));
+                    return self.recover::<G, J>(descriptor, journal, chain, None, last);
+                }
+                replayed => replayed?,
+            }
         } else if self.before.first > BlockId(1) {
             return Err(damaged(format!(
                 "no good state is stored, and this node has no blocks before {}: leave the group, clear its \
                  data, and join it again",
                 self.before.first
             )));
-        }
-        while chain.head.id < last {
-            let block = read_block(journal, chain.head.id.next())?;
-            chain.replay::<G>(descriptor, &block)?;
-        }
+        } else {
+            chain.replay_to::<G, J>(descriptor, journal, last)?
+        };
         self.durable = chain.head.id;
         self.chain = Some(chain);
         Ok(())
@@ -131,7 +159,7 @@ impl Ledger {
             let parent = (entry.block, hash);
             views.push(Arc::new(View { parent, ..view }));
         }
-        chain.jump_to(&block, state, views);
+        chain.jump_to(&block, state, None, views);
         Ok(())
     }
 
@@ -162,8 +190,23 @@ impl Ledger {
         let block = read_block(journal, last_certificate.next())?;
         let chain = self.chain.as_ref().expect("blocks follow a chain");
         let (writes, next_view) = chain.redo::<G>(descriptor, &block)?;
-        Ok(Some(Pending::new(block, writes, next_view)))
+        let tree = chain.checked_tree_after(&block.header, &writes)?;
+        Ok(Some(Pending::new(block, writes, next_view, tree)))
     }
+}
+
+impl From<WrongState> for OpenError {
+    fn from(error: WrongState) -> Self {
+        damaged(error.to_string())
+    }
+}
+
+/// Whether the header of block `id` shows that a snapshot is not the state after that block.
+fn is_refuted<J: Journal<Error: Display>>(journal: &J, id: BlockId, snapshot: &[u8]) -> bool {
+    let (Ok(block), Ok(state)) = (read_block(journal, id), State::from_bytes(snapshot)) else {
+        return false;
+    };
+    StateTree::checked(&state, &block.header).is_err()
 }
 
 /// The head of a ledger without blocks.

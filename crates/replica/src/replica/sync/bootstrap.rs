@@ -23,7 +23,7 @@ use quorate_ledger::checkpoint::Checkpoint;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
-use quorate_ledger::state::State;
+use quorate_ledger::state::{State, StateTree};
 use quorate_ledger::view::{Link, View};
 
 use crate::api::{Address, Notice, Output, PeerRef};
@@ -259,10 +259,20 @@ impl Bootstrap {
         links.retain(|number, _| views.iter().any(|view| view.number == *number));
         let state = State::from_bytes(&bytes).ok();
         let state = state.filter(|state| executor::views(state).count() == views.len());
+        let state =
+            state.and_then(|state| Some((StateTree::checked(&state, &block.header).ok()?, state)));
         let (block, certificate, bytes) = (Arc::clone(block), certificate.clone(), bytes.len());
         Some(
             state
-                .map(|state| Downloaded { state, bytes, block, certificate, views, links })
+                .map(|(tree, state)| Downloaded {
+                    state,
+                    tree,
+                    bytes,
+                    block,
+                    certificate,
+                    views,
+                    links,
+                })
                 .ok_or(Unreadable),
         )
     }

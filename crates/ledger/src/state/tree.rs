@@ -1,0 +1,222 @@
+//! The Merkle tree over a state, in memory. `path.rs` defines its hashes.
+//!
+//! A tree never changes. [`StateTree::after`] makes a second one that shares all untouched subtrees
+//! with the first, so a block can wait for its certificate beside the certified state. It hashes
+//! each changed node once, however many writes lie below it.
+
+use std::fmt;
+use std::sync::Arc;
+
+use quorate_crypto::hash::{Digest, sha256};
+use smallvec::SmallVec;
+
+use super::path::{EMPTY, Leaf, PathEnd, StatePath, key_hash, node_hash, turns_right};
+use super::{State, WriteSet};
+use crate::block::BlockHeader;
+use crate::ids::BlockId;
+use crate::mutants::{Mutant, mutated};
+
+/// A subtree with at most this many leaves stores no inner nodes. Four saves three quarters of all
+/// nodes, and costs a write about two more hashes. The root does not depend on this number.
+const BUCKET: usize = 4;
+
+/// The hash of a key, and that of its new value or `None` for a delete.
+type Change = (Digest, Option<Digest>);
+
+/// The Merkle tree over all maps of a state. Its root depends on the entries alone, not on the
+/// writes that have led to them. Cloning takes constant time.
+#[derive(Clone)]
+pub struct StateTree(Subtree);
+
+/// A state is not the one that a block's header names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the state does not have the root that the header of block {0} names")]
+pub struct WrongState(pub BlockId);
+
+impl StateTree {
+    /// Builds the tree of a state, with about 4.5 hashes for each entry.
+    #[must_use]
+    pub fn of(state: &State) -> Self {
+        // One part for each first byte of a key's hash. A part fits the processor's cache, and the
+        // tree reuses its memory. The capacity is 7 % above the mean size.
+        let capacity = state.entries() / 240;
+        let mut parts: Vec<Vec<Change>> = (0..256).map(|_| Vec::with_capacity(capacity)).collect();
+        for map in state.maps() {
+            for (key, value) in state.iter(map) {
+                let leaf = Leaf::of(map, key, value);
+                parts[usize::from(leaf.key.0[0])].push((leaf.key, Some(leaf.value)));
+            }
+        }
+        parts.into_iter().fold(Self(Subtree::of(&[], 0)), |tree, part| tree.changed(part))
+    }
+
+    /// Builds the tree of the state after a block, and compares its root with the block's header.
+    /// Returns `None`, and checks nothing, if the header's format has no state root.
+    ///
+    /// # Errors
+    /// [`WrongState`] if the roots differ.
+    pub fn checked(state: &State, header: &BlockHeader) -> Result<Option<Self>, WrongState> {
+        let Some(root) = header.state_root() else { return Ok(None) };
+        let tree = Self::of(state);
+        if tree.root() == root { Ok(Some(tree)) } else { Err(WrongState(header.id)) }
+    }
+
+    /// The tree of the state after these writes.
+    #[must_use]
+    pub fn after(&self, writes: &WriteSet) -> Self {
+        let mut changes = Vec::with_capacity(writes.len());
+        for (map, key, value) in writes.iter() {
+            if value.is_some() || !mutated(Mutant::StateKeepsDeleted) {
+                changes.push((key_hash(map, key), value.map(|value| sha256(value))));
+            }
+        }
+        self.changed(changes)
+    }
+
+    fn changed(&self, mut changes: Vec<Change>) -> Self {
+        // Nearly all comparisons end at the first word, which is faster than comparing bytes.
+        let word = |key: &Digest| key.0.first_chunk().copied().map(u64::from_be_bytes);
+        changes.sort_unstable_by(|(a, _), (b, _)| word(a).cmp(&word(b)).then_with(|| a.cmp(b)));
+        Self(self.0.changed(&changes, 0))
+    }
+
+    /// The root.
+    #[must_use]
+    pub const fn root(&self) -> Digest {
+        self.0.hash
+    }
+
+    /// The path that proves the value of a key, or that it has none. `state` supplies the value, and
+    /// must be the state of this tree.
+    #[must_use]
+    pub fn path(&self, state: &State, map: &str, key: &[u8]) -> StatePath {
+        let (leaf, siblings) = self.0.walk(&key_hash(map, key));
+        let end = match (state.get(map, key), leaf) {
+            (Some(value), _) => PathEnd::Value(Arc::clone(value)),
+            (None, Some(leaf)) if !mutated(Mutant::ProofOmitsOtherLeaf) => PathEnd::Other(leaf),
+            (None, _) => PathEnd::Empty,
+        };
+        StatePath { end, siblings }
+    }
+}
+
+impl fmt::Debug for StateTree {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "StateTree({})", self.root())
+    }
+}
+
+/// The leaves whose keys share their first bits. Functions get the number of these bits as `depth`.
+/// Different keys part within 256 bits, which bounds all recursion here.
+#[derive(Clone)]
+struct Subtree {
+    hash: Digest,
+    content: Content,
+}
+
+#[derive(Clone)]
+enum Content {
+    /// At most [`BUCKET`] leaves, sorted by key.
+    Leaves(Arc<[Leaf]>),
+    /// The left and the right half of more leaves.
+    Halves(Arc<[Subtree; 2]>),
+}
+
+impl Subtree {
+    /// The subtree of sorted leaves.
+    fn of(leaves: &[Leaf], depth: usize) -> Self {
+        if leaves.len() <= BUCKET {
+            return Self { hash: hash_of(leaves, depth), content: Content::Leaves(leaves.into()) };
+        }
+        Self::join(split(leaves, depth).map(|half| Self::of(half, depth + 1)))
+    }
+
+    fn join(halves: [Self; 2]) -> Self {
+        let hash = node_hash(&halves[0].hash, &halves[1].hash);
+        Self { hash, content: Content::Halves(Arc::new(halves)) }
+    }
+
+    /// This subtree after sorted changes of different keys.
+    fn changed(&self, changes: &[Change], depth: usize) -> Self {
+        if changes.is_empty() {
+            return self.clone();
+        }
+        let [left, right] = match &self.content {
+            Content::Leaves(leaves) => return Self::of(&merge(leaves, changes), depth),
+            Content::Halves(halves) => &**halves,
+        };
+        let middle = changes.partition_point(|(key, _)| !turns_right(key, depth));
+        let left = left.changed(&changes[..middle], depth + 1);
+        let right = right.changed(&changes[middle..], depth + 1);
+        match (&left.content, &right.content) {
+            (Content::Leaves(left), Content::Leaves(right))
+                if left.len() + right.len() <= BUCKET =>
+            {
+                Self::of(&[&**left, &**right].concat(), depth)
+            }
+            _ => Self::join([left, right]),
+        }
+    }
+
+    /// Follows a key from the root to the first subtree with at most one leaf. Returns that leaf,
+    /// and the hashes beside the path from there upwards.
+    fn walk(&self, key: &Digest) -> (Option<Leaf>, Vec<Digest>) {
+        let side = |depth| usize::from(turns_right(key, depth));
+        let (mut subtree, mut siblings) = (self, Vec::new());
+        let mut leaves = loop {
+            match &subtree.content {
+                Content::Leaves(leaves) => break &**leaves,
+                Content::Halves(halves) => {
+                    let side = side(siblings.len());
+                    siblings.push(halves[1 - side].hash);
+                    subtree = &halves[side];
+                }
+            }
+        };
+        while leaves.len() > 1 {
+            let depth = siblings.len();
+            let halves = split(leaves, depth);
+            siblings.push(hash_of(halves[1 - side(depth)], depth + 1));
+            leaves = halves[side(depth)];
+        }
+        siblings.reverse();
+        (leaves.first().copied(), siblings)
+    }
+}
+
+fn split(leaves: &[Leaf], depth: usize) -> [&[Leaf]; 2] {
+    leaves.split_at(leaves.partition_point(|leaf| !turns_right(&leaf.key, depth))).into()
+}
+
+/// The hash of the subtree of sorted leaves.
+fn hash_of(leaves: &[Leaf], depth: usize) -> Digest {
+    match leaves {
+        [] => EMPTY,
+        [leaf] => leaf.hash(),
+        _ => {
+            let [left, right] = split(leaves, depth);
+            node_hash(&hash_of(left, depth + 1), &hash_of(right, depth + 1))
+        }
+    }
+}
+
+/// Applies sorted changes to sorted leaves.
+fn merge(leaves: &[Leaf], changes: &[Change]) -> SmallVec<[Leaf; 2 * BUCKET]> {
+    let mut merged = SmallVec::with_capacity(leaves.len() + changes.len());
+    let mut leaves = leaves.iter().copied().peekable();
+    for &(key, value) in changes {
+        while let Some(leaf) = leaves.next_if(|leaf| leaf.key < key) {
+            merged.push(leaf);
+        }
+        let before = leaves.next_if(|leaf| leaf.key == key);
+        if let Some(value) = value {
+            let stale = before.filter(|_| mutated(Mutant::StateKeepsOldValue));
+            merged.push(stale.unwrap_or(Leaf { key, value }));
+        }
+    }
+    merged.extend(leaves);
+    merged
+}
+
+#[cfg(test)]
+mod tests;
