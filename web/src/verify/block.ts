@@ -105,6 +105,8 @@ export function describeResult(result: TrxResult): string {
 export interface Block {
   header: Header;
   trxs: Trx[];
+  /** One for each trx; none in format 1. */
+  results: TrxResult[];
 }
 
 export function readBlock(bytes: Uint8Array): Block {
@@ -115,14 +117,15 @@ export function readBlock(bytes: Uint8Array): Block {
   if (encoded.length !== header.trxCount || !same(merkleRoot(encoded.map(leafHash)), header.trxRoot)) {
     refuse("the block's trxs are not those of its header: a trx was changed, added or removed");
   }
+  const results = header.resultRoot ? reader.list("results", MAX_TRXS, () => readResult(reader)) : [];
   if (header.resultRoot) {
-    const results = reader.list("results", MAX_TRXS, () => readResult(reader).leaf);
-    if (results.length !== encoded.length || !same(merkleRoot(results.map(leafHash)), header.resultRoot)) {
+    const root = merkleRoot(results.map(({ leaf }) => leafHash(leaf)));
+    if (results.length !== encoded.length || !same(root, header.resultRoot)) {
       refuse("the block's results are not those of its header");
     }
   }
   reader.finish(versionOf(header));
-  return { header, trxs: encoded.map(readTrx) };
+  return { header, trxs: encoded.map(readTrx), results };
 }
 
 export interface Certificate {

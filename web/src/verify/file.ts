@@ -7,6 +7,7 @@ import { certifies, describeResult, readBlock, readCertificate, withinView } fro
 import { fromBase64, toHex } from "./bytes";
 import { checkBundle, RESULTS } from "./change";
 import { Reader, VERSION } from "./codec";
+import { trxReport, type TrxReport } from "./content";
 import type { Bundle, Request, Response } from "./proto";
 import { checkReceipt, readWholeReceipt } from "./receipt";
 import { Refused, refuse } from "./refused";
@@ -39,6 +40,8 @@ export interface Report {
   /** One sentence. */
   says: string;
   facts: [name: string, value: string][];
+  /** Of a block or a receipt: the transactions that it proves. */
+  trxs?: TrxReport[];
   views: ViewReport[];
   group: string;
   owner: string;
@@ -84,6 +87,8 @@ function viewReports(chain: Chain, views: readonly View[]): ViewReport[] {
 interface Checked {
   chain: Chain;
   views: View[];
+  /** The group's key: that of the seed, or without a seed that of the file. */
+  cipher: Uint8Array;
   base: Pick<Report, "group" | "owner" | "anchored" | "views">;
 }
 
@@ -107,6 +112,7 @@ function checkViews(file: Json, seed: Seed | undefined, progress: Progress): Che
   return {
     chain,
     views,
+    cipher: (seed ?? chain).cipher,
     base: { group, owner, anchored: seed !== undefined, views: viewReports(chain, views) },
   };
 }
@@ -119,8 +125,8 @@ function viewOf(views: readonly View[], number: bigint): { view: View; next: Vie
 
 const time = (nanoseconds: bigint): string => new Date(Number(nanoseconds / 1_000_000n)).toISOString();
 
-function checkBlock(file: Json, { views, base, chain }: Checked): Report {
-  const { header, trxs } = readBlock(part(file, "block"));
+function checkBlock(file: Json, { views, base, chain, cipher }: Checked): Report {
+  const { header, trxs, results } = readBlock(part(file, "block"));
   const reader = Reader.versioned(part(file, "certificate"), "the certificate", VERSION.first);
   const certificate = readCertificate(reader);
   reader.finish();
@@ -135,6 +141,7 @@ function checkBlock(file: Json, { views, base, chain }: Checked): Report {
   return {
     ...base,
     kind: "block",
+    trxs: trxs.map((trx, place) => trxReport(trx, results[place], cipher)),
     says: `Block ${header.id} holds: ${certificate.signatures.length} of ${view.producers.length} producers signed it.`,
     facts: [
       ["Block hash", toHex(header.hash)],
@@ -146,7 +153,7 @@ function checkBlock(file: Json, { views, base, chain }: Checked): Report {
   };
 }
 
-function checkReceiptFile(file: Json, { views, base }: Checked): Report {
+function checkReceiptFile(file: Json, { views, base, cipher }: Checked): Report {
   const receipt = readWholeReceipt(part(file, "receipt"));
   const { header, trx, certificate, result } = receipt;
   const { view, next } = viewOf(views, header.view);
@@ -158,12 +165,14 @@ function checkReceiptFile(file: Json, { views, base }: Checked): Report {
   return {
     ...base,
     kind: "receipt",
+    trxs: [trxReport(trx, result, cipher)],
     says: `Transaction ${trx.trxId} is in block ${header.id}.`,
     facts: [
       ["Sender", trx.senderPubkey],
       ["Type", TRX_TYPES[trx.type] ?? String(trx.type)],
       ["Result", result ? describeResult(result) : "blocks of format 1 do not say what became of it"],
       ["Block hash", toHex(header.hash)],
+      ["Time of the sender", time(trx.timeStamp)],
       ["Time of the block", time(header.timestamp)],
       [
         "Signatures",
@@ -320,7 +329,7 @@ export function decodeText(bytes: Uint8Array): string {
 function checkService(file: Json, certificate: string): Report {
   if (!isCertificate(certificate)) {
     refuse(
-      "a receipt of a signed-Raft group is checked by the certificate of its service: `quorate tx receipt ID --out FILE --service-cert FILE` writes it",
+      "a receipt of a cft group is checked by the certificate of its service: `quorate tx receipt ID --out FILE --service-cert FILE` writes it",
     );
   }
   const { transaction, node, root, writeSet, claims } = checkServiceReceipt(file, certificate);
@@ -339,7 +348,7 @@ function checkService(file: Json, certificate: string): Report {
 }
 
 /**
- * Checks a file. `trusted` is the seed of its group, or for a signed-Raft group the certificate of its service; empty
+ * Checks a file. `trusted` is the seed of its group, or for a `cft` group the certificate of its service; empty
  * if the reader has neither.
  */
 export function checkFile(bytes: Uint8Array, trusted: string, progress: Progress = () => {}): Report {

@@ -9,7 +9,7 @@ import { same } from "./bytes";
 import { Refused, refuse } from "./refused";
 
 /** How a field is written. A list is repeated; a message is optional. */
-type Kind = "text" | "texts" | "bytes" | "i32" | "i64" | "u64" | Schema | [Schema];
+type Kind = "text" | "texts" | "bytes" | "optional bytes" | "i32" | "i64" | "u64" | Schema | [Schema];
 
 type Schema = { readonly [field: string]: readonly [number, Kind] };
 
@@ -27,7 +27,7 @@ type Value<K extends Kind> = K extends "text"
             ? Message<S>[]
             : K extends Schema
               ? Message<K> | undefined
-              : never;
+              : Uint8Array | undefined;
 
 export type Message<S extends Schema> = { [F in keyof S]: Value<S[F][1]> };
 
@@ -94,6 +94,17 @@ export const TRX = {
   storageType: [12, "i32"],
 } as const satisfies Schema;
 
+const MAP_WRITE = {
+  map: [1, "text"],
+  key: [2, "bytes"],
+  op: [3, "i32"],
+  value: [4, "bytes"],
+  expected: [5, "optional bytes"],
+} as const satisfies Schema;
+
+/** Payload of a MAP_WRITE trx. */
+export const MAP_WRITES = { entries: [1, [MAP_WRITE]] } as const satisfies Schema;
+
 /** The genesis block; the fields of other blocks are not among what is hashed here. */
 export const GENESIS = {
   groupId: [1, "text"],
@@ -117,7 +128,7 @@ function initial(kind: Kind): unknown {
 function read(reader: BinaryReader, kind: Kind, before: unknown): unknown {
   if (kind === "text") return reader.string(true);
   if (kind === "texts") return [...(before as string[]), reader.string(true)];
-  if (kind === "bytes") return reader.bytes();
+  if (kind === "bytes" || kind === "optional bytes") return reader.bytes();
   if (kind === "i32") return reader.int32();
   if (kind === "i64") return BigInt(reader.int64());
   if (kind === "u64") return BigInt(reader.uint64());
@@ -151,6 +162,8 @@ function write(writer: BinaryWriter, number: number, kind: Kind, value: unknown)
     if (value !== "") tag(WireType.LengthDelimited).string(value as string);
   } else if (kind === "bytes") {
     if ((value as Uint8Array).length > 0) tag(WireType.LengthDelimited).bytes(value as Uint8Array);
+  } else if (kind === "optional bytes") {
+    if (value !== undefined) tag(WireType.LengthDelimited).bytes(value as Uint8Array);
   } else if (kind === "i32") {
     if (value !== 0) tag(WireType.Varint).int32(value as number);
   } else if (kind === "i64") {

@@ -11,6 +11,8 @@ const MAX_SEED = 16 * 1024;
 export interface Seed {
   genesis: Genesis;
   groupName: string;
+  /** The key that encrypts the group's transactions. */
+  cipher: Uint8Array;
 }
 
 function fieldsOf(text: string): Map<string, string> {
@@ -57,7 +59,7 @@ export function readSeed(input: string): Seed {
     );
   }
   if (fields.has("x")) checkWhole(field, bytes, genesis);
-  return { genesis, groupName: field("a") };
+  return { genesis, groupName: field("a"), cipher: bytes("c", 32) };
 }
 
 /** The owner's signature over everything but the URLs. */
