@@ -464,7 +464,7 @@ impl Api {
         self.get(&format!("/api/v1/group/{group}")).await
     }
 
-    /// Creates a group: `{seed, group_id}`.
+    /// Creates a public group: `{seed, group_id}`.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -475,27 +475,12 @@ impl Api {
         consensus: &str,
         chain_url: bool,
     ) -> Result<Value, ApiError> {
-        self.create_with(name, app_key, consensus, "public", chain_url).await
-    }
-
-    /// As [`Self::create_group`]. `encryption` is `public` or `private`, and says who can read the posts.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn create_with(
-        &self,
-        name: &str,
-        app_key: &str,
-        consensus: &str,
-        encryption: &str,
-        chain_url: bool,
-    ) -> Result<Value, ApiError> {
         self.post(
             "/api/v1/group",
             &json!({
                 "group_name": name,
                 "consensus_type": consensus,
-                "encryption_type": encryption,
+                "encryption_type": "public",
                 "app_key": app_key,
                 "include_chain_url": chain_url,
             }),

@@ -360,12 +360,14 @@ pub fn build_bundle(
 }
 
 /// Makes the genesis request: nonce 0, the owner as the only producer, an interval of 1000 ms.
+/// Without `format`, view 0 has the first block format of the protocol.
 #[must_use]
 pub fn genesis_request(
     owner: &MemberKey,
     group: GroupId,
     req_id: Uuid,
     protocol: Protocol,
+    format: Option<Format>,
 ) -> ChangeConsensusReq {
     let protocol = protocol.unless_default();
     let params = ChangeParams {
@@ -377,7 +379,7 @@ pub fn genesis_request(
         agreement_tick_count: 0,
         start_from_epoch: 0,
         epoch_tick_ms: GENESIS_TICK_MS,
-        contract: Contract { protocol, format: None },
+        contract: Contract { protocol, format },
     };
     build_request(owner, &params)
 }
@@ -567,8 +569,9 @@ where
     let protocol = request.contract.protocol.or(previous.map(|view| view.protocol));
     let protocol = protocol.unwrap_or(Protocol::Poa);
     let format = match previous {
-        // The owner makes view 0 before it can know which releases the members run.
-        None => protocol.first_format(),
+        // The owner makes view 0 before it can know which releases the members run, so it has to
+        // ask for a newer format.
+        None => request.contract.format.unwrap_or(Format::FIRST).max(protocol.first_format()),
         Some(view) => change.format(view.format)?,
     };
     let context = request.keygen_context();

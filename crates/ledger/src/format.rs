@@ -1,6 +1,7 @@
 //! The format of a view's blocks, and what participants of a change say about the formats they know.
 //!
-//! Every view names the format of its blocks; the genesis view has the first one. A change of the consensus
+//! Every view names the format of its blocks; the genesis view has the first one of its protocol,
+//! unless the owner names another. A change of the consensus
 //! takes the newest format that all its participants know ([`VerifiedChange::format`]), so that none of them is
 //! given blocks that it cannot read.
 //!

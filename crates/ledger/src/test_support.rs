@@ -99,7 +99,7 @@ impl GroupFixture {
         let owner = member(1);
         let group = GroupId::from_random([0xcd; 16]);
         let genesis = GenesisBlock::build(&owner, group, NOW);
-        let req = change::genesis_request(&owner, group, id(1), Protocol::Poa);
+        let req = change::genesis_request(&owner, group, id(1), Protocol::Poa, None);
         let (view_key, material) = generate(&req, &owner, 1).remove(0);
         let bundle = change::genesis_bundle(&owner, &req, id(2), material);
         let announce = announce::build_owner(&owner, group, "age1owner");

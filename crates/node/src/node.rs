@@ -25,6 +25,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use arc_swap::ArcSwapOption;
 use parking_lot::{Mutex, RwLock};
 use quorate_crypto::member::MemberKey;
+use quorate_ledger::format::Format;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::seed::{ChainUrl, Seed, SeedError};
@@ -180,6 +181,8 @@ pub struct NewGroup {
     pub encryption: Encryption,
     /// The protocol that orders the group.
     pub consensus: Protocol,
+    /// The format of its blocks. `None`: the first one of the protocol, which earlier releases know.
+    pub format: Option<Format>,
 }
 
 /// Why a node ends: who has asked for it, or which mistake in the program was the reason.

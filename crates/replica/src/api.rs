@@ -57,6 +57,8 @@ pub struct GroupConfig {
     /// Whether the owner's node has just created the group. Then the replica makes the genesis
     /// view.
     pub create: bool,
+    /// The block format of that view. `None`: the first one of the protocol, which earlier releases know.
+    pub genesis_format: Option<Format>,
     /// Whether a node without blocks takes the state from the producers, instead of executing all
     /// blocks. It cannot become a producer then. The owner's node ignores this.
     pub from_checkpoint: bool,

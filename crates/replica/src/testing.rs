@@ -16,6 +16,7 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::change::Contract;
+use quorate_ledger::format::Format;
 use quorate_ledger::genesis::GenesisBlock;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::{GroupId, TrxId};
@@ -90,6 +91,7 @@ pub fn config(index: u64) -> GroupConfig {
         member: member(index),
         encrypt: EncryptKey::generate(&mut rng),
         create: index == 0,
+        genesis_format: None,
         from_checkpoint: false,
         snapshot_blocks: SNAPSHOT_BLOCKS,
     }
@@ -112,7 +114,7 @@ pub struct Net {
     /// Nodes whose gossip is lost.
     pub muted: BTreeSet<usize>,
     /// The newest block format that the owner allows in a consensus change.
-    pub format: Option<quorate_ledger::format::Format>,
+    pub format: Option<Format>,
     encryption: Encryption,
 }
 
@@ -161,6 +163,15 @@ impl Net {
         };
         for _ in 0..size {
             net.join();
+        }
+        net
+    }
+
+    /// As [`Self::new`], with the newest block format from the start.
+    pub fn with_newest_format(size: usize, seed: u64) -> Self {
+        let mut net = Self::new(0, seed);
+        for index in 0..size as u64 {
+            net.join_with(GroupConfig { genesis_format: Some(Format::NEWEST), ..config(index) });
         }
         net
     }

@@ -133,14 +133,18 @@ export function checkBundle(bundle: Bundle, owner: string, group: string, keys =
 const ELIGIBLE: readonly string[] = ["poa", "bft"];
 const firstFormat = (protocol: Protocol): number => (protocol === "bft" ? 3 : 1);
 
+/** The block format that the request names, if any. */
+function askedFormat(change: Change): number | undefined {
+  const text = change.request.contract?.version ?? "";
+  const asked = /^\+?\d+$/.test(text) ? Number(text) : 0;
+  return asked >= 1 && asked <= 255 ? asked : undefined;
+}
+
 function formatAfter(change: Change, protocol: Protocol | undefined, inForce: number): number {
   const oldest = Math.max(inForce, protocol ? firstFormat(protocol) : 1);
   const { format, member } = change.newest;
   if (format < oldest) wrong(`${member} runs a release that does not know block format ${oldest}`);
-  const text = change.request.contract?.version ?? "";
-  const asked = /^\+?\d+$/.test(text) ? Number(text) : 0;
-  const most = asked >= 1 && asked <= 255 ? asked : format;
-  return Math.max(Math.min(format, most), oldest);
+  return Math.max(Math.min(format, askedFormat(change) ?? format), oldest);
 }
 
 /** Derives the view that a successful change makes after `previous`, whose last block is `parent`. */
@@ -155,12 +159,13 @@ export function nextView(
   const named = request.contract?.contract ?? "";
   const asked = ELIGIBLE.includes(named) ? (named as Protocol) : undefined;
   const protocol = asked ?? previous?.protocol ?? "poa";
+  const genesisFormat = Math.max(askedFormat(change) ?? 1, firstFormat(protocol));
   const context = hashFields("quorate.keygen.v1", [fromUuid(request.groupId, "the group id"), change.hash]);
   return {
     group: request.groupId,
     number: previous ? previous.number + 1n : 0n,
     protocol,
-    format: previous ? formatAfter(change, asked, previous.format) : firstFormat(protocol),
+    format: previous ? formatAfter(change, asked, previous.format) : genesisFormat,
     producers: request.producerPubkeyList.map((member, place) => ({
       member,
       viewKey: change.viewKeys[place] ?? EMPTY,

@@ -25,6 +25,10 @@ pub enum GroupCommand {
         /// Leave this node's URL and token out of the seed.
         #[arg(long)]
         no_chain_url: bool,
+        /// Format of the blocks. 4 has all features, but nodes of earlier releases cannot follow the group.
+        /// Default: 1 for poa, 3 for bft; `quorate group upgrade` raises it later.
+        #[arg(long, value_name = "NUMBER")]
+        block_format: Option<u8>,
     },
     /// Join a group by its seed URL.
     Join {
@@ -54,6 +58,12 @@ pub enum GroupCommand {
     /// Show and change who can read the posts of a private group.
     #[command(subcommand)]
     User(UserCommand),
+    /// Raise a `poa` or `bft` group to the newest block format (only on the owner's node). All producers must
+    /// run. Members with an earlier release get no further blocks until they are updated.
+    Upgrade {
+        /// Group id.
+        group: String,
+    },
     /// Remove the old blocks of a `poa` or `bft` group that this node no longer needs. Other nodes
     /// keep theirs.
     Prune {

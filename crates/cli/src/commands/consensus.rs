@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_ledger::format::Format;
 use quorate_ledger::proto::Admission;
 use quorate_replica::change::limits::MAX_ATTEMPT_TICKS;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::standing;
 use super::trx::write_json;
@@ -116,6 +116,44 @@ fn voted_settings(roster: &Value) -> Vec<String> {
     let members = members
         .map(|member| format!("member {} of weight {}", text(member, "member"), member["weight"]));
     settings.chain(members).collect()
+}
+
+/// `quorate group upgrade`: a consensus change that keeps everything but the block format.
+pub async fn upgrade(api: &Api, group: &str) -> Result<Report> {
+    // The node refuses this for a `cft` group, and says why.
+    let epoch = api.consensus_value(group).await?["curr_epoch"].as_u64().unwrap_or_default();
+    let in_force = async || {
+        let status = api.own(group, "status").await;
+        status.map(|status| status["block_format"].as_u64().unwrap_or(1))
+    };
+    let (before, newest) = (in_force().await?, u64::from(Format::NEWEST.0));
+    if before < newest {
+        let args = ChangeArgs {
+            group: group.to_owned(),
+            producer: Vec::new(),
+            add: Vec::new(),
+            remove: Vec::new(),
+            start_from_epoch: epoch.max(1),
+            epoch_tick: None,
+            agreement_tick: 1000,
+            agreement_count: 10,
+            protocol: None,
+            block_format: Some(Format::NEWEST.0),
+            wait: true,
+        };
+        change(api, args).await?;
+    }
+    let now = in_force().await?;
+    let value = json!({ "group_id": group, "block_format": now, "changed": now != before });
+    if now < newest {
+        let message = format!(
+            "the blocks have format {now}: a producer runs a release that does not know format {newest}"
+        );
+        let hint = "update the nodes of all producers, and repeat the command";
+        return Err(CliError::failed(message).hint(hint).with(value));
+    }
+    let when = if now == before { "already" } else { "from now on" };
+    Ok(Report::new(value, format!("the blocks of group {group} have format {now} {when}")))
 }
 
 async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {

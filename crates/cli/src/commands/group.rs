@@ -1,19 +1,27 @@
 //! `quorate group`.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::api::Api;
 use crate::args::GroupCommand;
-use crate::commands::{join, leave, standing, users};
+use crate::commands::{consensus, join, leave, standing, users};
 use crate::error::Result;
 use crate::output::{Report, show, table, text};
 
 pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
     match command {
-        GroupCommand::Create { name, app_key, consensus, private, no_chain_url } => {
-            let encryption = if private { "private" } else { "public" };
-            let created =
-                api.create_with(&name, &app_key, &consensus, encryption, !no_chain_url).await?;
+        GroupCommand::Create { name, app_key, consensus, private, no_chain_url, block_format } => {
+            let mut body = json!({
+                "group_name": name,
+                "consensus_type": consensus,
+                "encryption_type": if private { "private" } else { "public" },
+                "app_key": app_key,
+                "include_chain_url": !no_chain_url,
+            });
+            if let Some(format) = block_format {
+                body["block_format"] = format.into();
+            }
+            let created: Value = api.post("/api/v1/group", &body).await?;
             let group = text(&created, "group_id");
             let mut human = format!(
                 "created group {group}\n\nothers join with\n  quorate group join '{}'",
@@ -42,6 +50,7 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
             Ok(Report::new(status, human))
         }
         GroupCommand::User(command) => users::run(api, command).await,
+        GroupCommand::Upgrade { group } => consensus::upgrade(api, &group).await,
         GroupCommand::Prune { group } => {
             let pruned = api.prune_group(&group).await?;
             let first = show(&pruned, "first");

@@ -2,6 +2,7 @@
 
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
+use quorate_ledger::format::Format;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
@@ -46,10 +47,28 @@ pub async fn create(
     })?;
     let encryption = Encryption::from_name(&encryption)
         .ok_or_else(|| ApiError::invalid("encryption_type must be one of [public private]"))?;
-    let new = NewGroup { name, app_key, encryption, consensus };
+    let format = genesis_format(&input, consensus)?;
+    let new = NewGroup { name, app_key, encryption, consensus, format };
     let group = ctx.node.create_group(new).await?;
     let seed = ctx.node.seed(&group, with_url, pass.grant())?;
     Ok(Json(json!({ "seed": seed, "group_id": group.id() })))
+}
+
+/// The block format that the caller asks for, unless a new group has it anyway.
+fn genesis_format(input: &JsonInput, protocol: Protocol) -> Result<Option<Format>, ApiError> {
+    let Some(number) = input.number("block_format")? else { return Ok(None) };
+    if protocol.is_service() {
+        return Err(ApiError::invalid("a cft group has no blocks").hint("leave block_format out"));
+    }
+    let (oldest, newest) = (protocol.first_format(), Format::NEWEST);
+    match u8::try_from(number).map(Format) {
+        Ok(format) if (oldest..=newest).contains(&format) => {
+            Ok((format > oldest).then_some(format))
+        }
+        _ => Err(ApiError::invalid(format!(
+            "block_format must be from {oldest} to {newest}, not {number}"
+        ))),
+    }
 }
 
 /// `POST /api/v2/group/join`

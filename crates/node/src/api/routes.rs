@@ -147,7 +147,7 @@ fn of_groups() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/group", Operate, groups::create, "Makes a group",
             [must("group_name", "string"), must("consensus_type", "string"), may("main_group_id", "string"),
              must("encryption_type", "string"), must("app_key", "string"),
-             may("include_chain_url", "boolean")], "seed, group_id"),
+             may("include_chain_url", "boolean"), may("block_format", "integer")], "seed, group_id"),
         endpoint!(POST "/api/v2/group/join", Operate, groups::join, "Joins a group by its seed URL",
             [must("seed", "string"), may("from_checkpoint", "boolean")],
             "group_id, group_name, owner_pubkey, user_pubkey, user_encryptpubkey, consensus_type, encryption_type, cipher_key, app_key, signature"),

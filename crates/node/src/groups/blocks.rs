@@ -24,6 +24,7 @@ use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
+use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, GroupId, TrxId, ViewNumber};
 use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType};
@@ -278,6 +279,8 @@ pub struct Opening {
     /// Whether this node has created the group. Then the genesis documents are made if there are
     /// none.
     pub create: bool,
+    /// The block format with which it does, if not the first one of the protocol.
+    pub genesis_format: Option<Format>,
     /// Whether the node takes the state from the producers instead of executing all blocks.
     pub from_checkpoint: bool,
     /// Size of blocks and certificates, in bytes, above which the node removes old ones. 0: never.
@@ -367,6 +370,7 @@ impl Group {
             member: opening.keys.member.clone(),
             encrypt: opening.keys.encrypt.clone(),
             create: opening.create,
+            genesis_format: opening.genesis_format,
             from_checkpoint: opening.from_checkpoint,
             snapshot_blocks: SNAPSHOT_BLOCKS,
         };

@@ -6,6 +6,7 @@ use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
+use quorate_ledger::format::Format;
 use quorate_ledger::ids::GroupId;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
@@ -33,6 +34,9 @@ pub struct GroupRecord {
     /// Whether the node has joined with a state of the producers instead of all blocks.
     #[serde(default)]
     pub from_checkpoint: bool,
+    /// The block format that the owner has chosen for the genesis documents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<Format>,
 }
 
 /// A record, or the error that prevents reading it.

@@ -84,6 +84,7 @@ impl Node {
         let record = GroupRecord {
             seed: seed.to_url()?,
             create: true,
+            format: new.format,
             joined: true,
             place,
             ..GroupRecord::default()
@@ -149,7 +150,9 @@ impl Node {
             Some(record) if self.unopened(id).is_some() => record.place,
             _ => NEVER_OPEN,
         };
-        let record = GroupRecord { seed: url, create, joined: true, place, from_checkpoint };
+        let format = before.and_then(|record| record.format);
+        let record =
+            GroupRecord { seed: url, create, joined: true, place, from_checkpoint, format };
         self.inner.files.write(id, &record)?;
         let opened = match self.open_group(descriptor.clone(), create).await {
             Ok(group) => {

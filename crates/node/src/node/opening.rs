@@ -117,6 +117,7 @@ impl Node {
                     descriptor,
                     keys,
                     create,
+                    genesis_format: inner.files.read(id)?.and_then(|record| record.format),
                     from_checkpoint: self.joins_late(id),
                     max_ledger: inner.config.max_ledger,
                     parallel: Arc::clone(&inner.parallel),

@@ -34,7 +34,8 @@ pub(crate) fn create<G: KeyGeneration>(
     let encrypt_pubkey = config.encrypt.public().to_string();
     let announce = announce::build_owner(owner, group, &encrypt_pubkey);
     let protocol = config.descriptor.consensus;
-    let request = change::genesis_request(owner, group, fresh_uuid(env), protocol);
+    let request =
+        change::genesis_request(owner, group, fresh_uuid(env), protocol, config.genesis_format);
     let verified = change::verify_request(&request, &owner.public(), group)
         .map_err(|error| OpenError::Documents(error.to_string()))?;
     let view_key = ViewKey::generate(&mut env.rng);

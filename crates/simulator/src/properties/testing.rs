@@ -96,7 +96,8 @@ impl TestGroup {
 
     pub(super) fn documents(&self) -> GenesisDocuments {
         let id = |byte| Builder::from_random_bytes([byte; 16]).into_uuid();
-        let request = change::genesis_request(&self.owner, self.view.group, id(1), Protocol::Poa);
+        let request =
+            change::genesis_request(&self.owner, self.view.group, id(1), Protocol::Poa, None);
         let material = KeyMaterial { view_key: vec![1; 32], dealer_log: Vec::new() };
         let bundle = change::genesis_bundle(&self.owner, &request, id(2), material);
         let announce = announce::build_owner(&self.owner, self.view.group, "age1owner");

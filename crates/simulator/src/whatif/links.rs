@@ -100,6 +100,7 @@ impl Engine {
             member: node.member.clone(),
             encrypt: node.encrypt.clone(),
             create: false,
+            genesis_format: None,
             from_checkpoint: false,
             snapshot_blocks: SNAPSHOT_BLOCKS,
         };

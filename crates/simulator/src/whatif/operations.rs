@@ -282,6 +282,7 @@ impl SingleReplica {
             member: member.clone(),
             encrypt: group.encrypt.clone(),
             create,
+            genesis_format: None,
             from_checkpoint: false,
             snapshot_blocks: SNAPSHOT_BLOCKS,
         };

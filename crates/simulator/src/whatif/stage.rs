@@ -120,6 +120,7 @@ pub(crate) fn set(
         member: members[0].clone(),
         encrypt: encrypt.clone(),
         create: true,
+        genesis_format: None,
         from_checkpoint: false,
         snapshot_blocks: SNAPSHOT_BLOCKS,
     };

@@ -21,6 +21,7 @@ async fn a_group_is_made_although_who_asked_for_it_has_gone() {
         app_key: "test_app".to_owned(),
         encryption: Encryption::Public,
         consensus: Protocol::Poa,
+        format: None,
     };
     assert!(host.node.create_group(new()).now_or_never().is_none(), "it takes time");
     let made = async {

@@ -370,6 +370,7 @@ async fn a_seed_alone_is_enough_to_join() {
         app_key: "test_app".to_owned(),
         encryption: Encryption::Public,
         consensus: Protocol::Poa,
+        format: None,
     };
     let group = nodes[0].create_group(new).await.expect("made");
     let seed = nodes[0].seed(&group, true, None).expect("a seed");

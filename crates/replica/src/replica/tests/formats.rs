@@ -50,3 +50,14 @@ fn a_change_raises_the_format_and_everything_still_verifies() {
         }
     }
 }
+
+#[test]
+fn a_group_can_have_the_newest_format_from_its_first_block_on() {
+    let mut net = Net::with_newest_format(2, 13);
+    let posts = post_all(&mut net, 0, 0..1);
+    ordered(&mut net, &posts);
+    let ledger = net.nodes[1].ledger();
+    let views = ledger.view_chain().expect("readable").verify::<BlsGeneration>().expect("holds");
+    assert_eq!(views.iter().map(|view| view.format).collect::<Vec<_>>(), [Format::NEWEST]);
+    assert_eq!(ledger.receipt(posts[0]).expect("readable").verify_among(&views), Ok(()));
+}

@@ -151,6 +151,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             member: machine.member.clone(),
             encrypt: machine.encrypt.clone(),
             create: place.node == 0 && machine.life == 1,
+            genesis_format: None,
             from_checkpoint: self.plan.late && place.node >= self.plan.founders(),
             snapshot_blocks: if self.plan.late { LATE_SNAPSHOT_BLOCKS } else { SNAPSHOT_BLOCKS },
         };
