@@ -162,7 +162,15 @@ pub struct LoadArgs {
     /// this limit the load falls below --rate.
     #[arg(long, default_value_t = 2400)]
     pub clients: usize,
-    /// Number of members that sign the posts.
+    /// Let the nodes sign the posts, with `ledger.batch_signatures`. Without it, light clients sign
+    /// each post before the load begins.
+    #[arg(long)]
+    pub nodes_sign: bool,
+    /// Number of groups that share the producers, the clients and the rate.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    #[arg(conflicts_with_all = ["kill", "kill_all"])]
+    pub groups: u16,
+    /// Number of light clients that sign the posts.
     #[arg(long, default_value_t = 64)]
     pub members: usize,
     /// Epoch interval in milliseconds.
@@ -175,6 +183,13 @@ pub struct LoadArgs {
     /// after 3 seconds. Measure the longest gap between blocks and the time to catch up.
     #[arg(long)]
     pub kill: bool,
+    /// Afterwards, offer twice the throughput that was reached, and measure what the group commits.
+    #[arg(long)]
+    pub overload: bool,
+    /// Afterwards, under the same load, kill all producers at once and restart them. Count the
+    /// acknowledged posts that the ledger lacks.
+    #[arg(long)]
+    pub kill_all: bool,
     /// Keep the nodes' data and logs in this directory.
     #[arg(long, value_name = "DIR")]
     pub keep: Option<PathBuf>,

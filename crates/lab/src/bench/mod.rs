@@ -9,6 +9,7 @@ pub(crate) mod process_usage;
 mod signature_limit;
 pub mod signed;
 mod traffic;
+mod wire;
 
 pub(crate) use per_post::per_post;
 use quorate_cli::args::BenchCommand;

@@ -13,7 +13,7 @@ use prost::Message;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::wait::{Polled, until};
 
-use super::wire::{Channel, Prepared, Transport, WireError, grpc_frame};
+use crate::bench::wire::{Channel, Prepared, Transport, WireError, grpc_frame};
 
 /// Timeout for a leader election; many times the usual election timeout.
 const LIMIT: Duration = Duration::from_secs(30);

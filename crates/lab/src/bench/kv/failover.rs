@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::System;
 use super::generator::{Ended, LoadTarget, open_loop};
-use super::wire::Prepared;
+use crate::bench::wire::Prepared;
 
 /// Interval between writes, and so the resolution of the gap.
 const PACE: Duration = Duration::from_millis(2);

@@ -9,7 +9,7 @@ use quorate_cli::error::{CliError, Result};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
-use super::wire::{Channel, Prepared, Transport, WireError};
+use crate::bench::wire::{Channel, Prepared, Transport, WireError};
 
 /// Duration of the load before the measurement begins.
 pub const WARM_UP: Duration = Duration::from_secs(1);

@@ -14,7 +14,6 @@ mod generator;
 mod quorate;
 mod report;
 mod snapshots;
-mod wire;
 
 use std::fs::File;
 use std::net::SocketAddr;
@@ -34,11 +33,11 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::document::write_section;
 use super::process_usage::cpu_seconds;
 
+use super::wire::{Channel, Prepared, Transport, WireError};
 use etcd::Etcd;
 use generator::{LoadTarget, closed_loop};
 use quorate::Quorate;
 use report::{Failover, Figures, Point};
-use wire::{Channel, Prepared, Transport, WireError};
 
 /// Maximum number of distinct keys that the readers request; the default of `--keys`.
 const READ_KEYS: usize = 4096;

@@ -11,7 +11,7 @@ use quorate_cli::error::{CliError, Result};
 use quorate_cli::service::{Consistency, escape};
 use serde_json::json;
 
-use super::wire::{Prepared, Transport};
+use crate::bench::wire::{Prepared, Transport};
 
 /// The map is public, so that quorate stores the values unencrypted, as etcd does.
 const MAP: &str = "public:bench";
