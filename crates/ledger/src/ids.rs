@@ -91,7 +91,7 @@ impl TrxId {
     #[must_use]
     pub fn from_canonical(text: &str) -> Option<Self> {
         let id: Uuid = text.parse().ok()?;
-        (id.as_hyphenated().to_string() == text).then_some(Self(id))
+        (id.as_hyphenated().encode_lower(&mut Uuid::encode_buffer()) == text).then_some(Self(id))
     }
 }
 

@@ -34,6 +34,7 @@
 extern crate self as quorate_ledger;
 
 pub mod announce;
+pub mod batch;
 pub mod block;
 pub mod ccf;
 pub mod certificate;

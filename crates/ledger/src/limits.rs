@@ -1,6 +1,13 @@
 //! The limits of the formats. A reader refuses data beyond a limit, so all nodes of a group must
 //! have the same values. The module of a format exports the limits that its users need.
 
+/// Most trxs under one signature. Their paths then take 192 bytes each; longer ones would cost more time
+/// than the signatures that they save. The value is part of block format 4.
+pub const MAX_SIGNED_BATCH: u8 = 64;
+
+/// How many batches a thread remembers as verified: those of several full blocks.
+pub const MAX_VERIFIED_BATCHES: usize = 1024;
+
 /// Longest memo of an announcement, in bytes.
 pub const MAX_MEMO: usize = 4096;
 

@@ -107,17 +107,21 @@ pub fn verify_hash(
     count: usize,
     path: &[Digest],
 ) -> bool {
+    root_from(leaf, index, count, path) == Some(*root)
+}
+
+/// The root to which a path leads from a hashed leaf; `None` if the path does not fit that place.
+#[must_use]
+pub fn root_from(leaf: Digest, index: usize, count: usize, path: &[Digest]) -> Option<Digest> {
     if index >= count {
-        return false;
+        return None;
     }
     let (mut position, mut last, mut hash) = (index, count - 1, leaf);
     let mut siblings = path.iter();
     while last > 0 {
         // The last node of an odd level has no sibling and goes up unchanged.
         if position != last || position & 1 == 1 {
-            let Some(sibling) = siblings.next() else {
-                return false;
-            };
+            let sibling = siblings.next()?;
             hash = if position & 1 == 1 {
                 node_hash(sibling, &hash)
             } else {
@@ -127,7 +131,7 @@ pub fn verify_hash(
         position >>= 1;
         last >>= 1;
     }
-    siblings.next().is_none() && hash == *root
+    siblings.next().is_none().then_some(hash)
 }
 
 #[cfg(test)]

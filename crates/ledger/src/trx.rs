@@ -158,9 +158,18 @@ impl Trx {
         sha256(&signed.encode_to_vec())
     }
 
+    /// Whether it has the signature of a [batch](crate::batch), which only blocks of format 4 and later take.
+    #[must_use]
+    pub const fn is_batched(&self) -> bool {
+        self.sender_sign.len() > SIGNATURE
+    }
+
     /// Whether the signature is the sender's.
     #[must_use]
     pub fn verify_signature(&self) -> bool {
+        if self.is_batched() {
+            return crate::batch::verify(self);
+        }
         self.sender_sign.len() == SIGNATURE
             && member::verify_sender(&self.sender_pubkey, &self.digest(), &self.sender_sign)
     }
@@ -198,7 +207,22 @@ pub fn build(
     now_ns: i64,
     expires: i64,
 ) -> Trx {
-    let mut trx = Trx {
+    let mut trx = unsigned(&key.public(), group, kind, data, id, (now_ns, expires));
+    trx.sender_sign = key.sign(&trx.digest()).0.to_vec();
+    trx
+}
+
+/// The trx of [`build`] without its signature.
+#[must_use]
+pub fn unsigned(
+    sender: &MemberPublicKey,
+    group: GroupId,
+    kind: TrxType,
+    data: Vec<u8>,
+    id: TrxId,
+    (now_ns, expires): (i64, i64),
+) -> Trx {
+    Trx {
         trx_id: id.to_string(),
         r#type: kind as i32,
         group_id: group.to_string(),
@@ -206,11 +230,16 @@ pub fn build(
         time_stamp: now_ns,
         version: VERSION.to_owned(),
         expired: expires,
-        sender_pubkey: key.public().to_string(),
+        sender_pubkey: sender.to_string(),
         ..Trx::default()
-    };
-    trx.sender_sign = key.sign(&trx.digest()).0.to_vec();
-    trx
+    }
+}
+
+/// The id of a trx in its canonical encoding, where the id is the first field. It reads nothing else.
+#[must_use]
+pub fn peek_id(encoded: &[u8]) -> Option<TrxId> {
+    let text = encoded.strip_prefix(&[0x0a, 36])?.get(..36)?;
+    uuid::Uuid::try_parse_ascii(text).ok().map(TrxId)
 }
 
 /// Signs a trx of the own member again with new times: the same trx to the ledger, which knows it by

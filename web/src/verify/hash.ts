@@ -42,18 +42,29 @@ export function inTree(
   count: number,
   path: readonly Uint8Array[],
 ): boolean {
-  if (index >= count) return false;
+  const reached = rootFrom(leaf, index, count, path);
+  return reached !== undefined && same(reached, root);
+}
+
+/** The root to which a path leads from a leaf; undefined if the path does not fit that place. */
+export function rootFrom(
+  leaf: Uint8Array,
+  index: number,
+  count: number,
+  path: readonly Uint8Array[],
+): Uint8Array | undefined {
+  if (index >= count) return undefined;
   let [position, last, hash, used] = [index, count - 1, leafHash(leaf), 0];
   while (last > 0) {
     const odd = position % 2 === 1;
     if (position !== last || odd) {
       const sibling = path[used];
-      if (!sibling) return false;
+      if (!sibling) return undefined;
       hash = odd ? nodeHash(sibling, hash) : nodeHash(hash, sibling);
       used += 1;
     }
     position = Math.floor(position / 2);
     last = Math.floor(last / 2);
   }
-  return used === path.length && same(hash, root);
+  return used === path.length ? hash : undefined;
 }

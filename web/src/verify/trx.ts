@@ -2,7 +2,7 @@
 import { gcm } from "@noble/ciphers/aes.js";
 
 import { fromUuid } from "./bytes";
-import { sha256 } from "./hash";
+import { hashFields, rootFrom, sha256 } from "./hash";
 import { memberKey, senderSigned } from "./keys";
 import { TRX, decode, encode, type Trx } from "./proto";
 import { refuse } from "./refused";
@@ -29,9 +29,23 @@ export const TRX_TYPES: Readonly<Record<number, string>> = {
 export const readTrx = (bytes: Uint8Array): Trx => decode(TRX, bytes, "a trx");
 export const encodeTrx = (trx: Trx): Uint8Array => encode(TRX, trx);
 
+/** Length of a signature in bytes, and the most trxs that share one. */
+const SIGNATURE = 65;
+const MAX_BATCH = 64;
+
+/** Whether the sender has signed the trx, alone or in a batch: signature, index, count, Merkle path. */
 export function isSigned(trx: Trx): boolean {
   const signed = { ...trx, resendCount: 0n, senderSign: new Uint8Array(), storageType: 0 };
-  return senderSigned(trx.senderPubkey, sha256(encodeTrx(signed)), trx.senderSign);
+  const [digest, sign] = [sha256(encodeTrx(signed)), trx.senderSign];
+  if (sign.length <= SIGNATURE) return senderSigned(trx.senderPubkey, digest, sign);
+  const [index = 0, count = 0] = sign.subarray(SIGNATURE, SIGNATURE + 2);
+  const rest = sign.subarray(SIGNATURE + 2);
+  if (count < 2 || count > MAX_BATCH || rest.length % 32 !== 0) return false;
+  const path = Array.from({ length: rest.length / 32 }, (_, at) => rest.subarray(32 * at, 32 * at + 32));
+  const root = rootFrom(digest, index, count, path);
+  if (!root) return false;
+  const batch = hashFields("quorate.trx-batch.v1", [root, count]);
+  return senderSigned(trx.senderPubkey, batch, sign.subarray(0, SIGNATURE));
 }
 
 /** Checks everything that can be told from a trx alone. */
