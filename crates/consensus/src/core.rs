@@ -656,6 +656,12 @@ pub trait Message: Clone + std::fmt::Debug + Send + 'static {
     fn fresh_batch(&self) -> Option<&[u8]> {
         None
     }
+
+    /// The same message with another [fresh batch](Self::fresh_batch). `None` if it has none, or if
+    /// `batch` is too large.
+    fn with_batch(&self, _batch: Vec<u8>) -> Option<Self> {
+        None
+    }
 }
 
 /// Digest of a message for traces and twins of a frame.

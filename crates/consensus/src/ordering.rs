@@ -192,6 +192,13 @@ impl Message for OrderingMessage {
         }
     }
 
+    fn with_batch(&self, batch: Vec<u8>) -> Option<Self> {
+        match self {
+            Self::HoneyBadger(message) => message.with_batch(batch).map(Self::HoneyBadger),
+            Self::ModSmart(message) => message.with_batch(batch).map(Self::ModSmart),
+        }
+    }
+
     fn fresh_batch(&self) -> Option<&[u8]> {
         match self {
             Self::HoneyBadger(message) => message.fresh_batch(),

@@ -251,6 +251,26 @@ impl Block {
         }
     }
 
+    /// The block's encoding, made from the encodings of its trxs, which the caller has already.
+    #[must_use]
+    pub fn to_bytes_with(&self, trxs: &[impl AsRef<[u8]>]) -> Vec<u8> {
+        let lengths = trxs.iter().map(|trx| 4 + trx.as_ref().len() + TrxResult::MAX_BYTES);
+        let mut writer =
+            Writer::versioned(self.version(), BlockHeader::MAX_BYTES + 8 + lengths.sum::<usize>());
+        self.write_with(&mut writer, |writer| {
+            writer.list(trxs, |writer, trx| writer.bytes(trx.as_ref()))
+        });
+        writer.finish()
+    }
+
+    fn write_with(&self, writer: &mut Writer, trxs: impl FnOnce(&mut Writer)) {
+        self.header.write(writer);
+        trxs(writer);
+        if self.header.roots.is_some() {
+            writer.list(&self.results, |writer, result| result.write(writer));
+        }
+    }
+
     /// Reads the header of an encoded block and nothing else: the rest may be anything.
     ///
     /// # Errors
@@ -294,11 +314,7 @@ impl Canonical for Block {
     }
 
     fn write(&self, writer: &mut Writer) {
-        self.header.write(writer);
-        writer.list(&self.trxs, |writer, trx| trx.write(writer));
-        if self.header.roots.is_some() {
-            writer.list(&self.results, |writer, result| result.write(writer));
-        }
+        self.write_with(writer, |writer| writer.list(&self.trxs, |writer, trx| trx.write(writer)));
     }
 
     /// Reads a block; one whose trxs or results do not fit its header is refused.

@@ -90,9 +90,7 @@ pub trait Canonical: Sized {
     /// The whole encoding.
     #[must_use]
     fn to_bytes(&self) -> Vec<u8> {
-        let mut writer = Writer::with_capacity(self.expected_bytes());
-        writer.version = self.version();
-        writer.u8(writer.version);
+        let mut writer = Writer::versioned(self.version(), self.expected_bytes());
         self.write(&mut writer);
         writer.finish()
     }
@@ -140,6 +138,13 @@ impl Writer {
     #[must_use]
     pub fn with_capacity(bytes: usize) -> Self {
         Self { bytes: Vec::with_capacity(bytes), version: VERSION }
+    }
+
+    /// One that has written its version byte, with room for so many bytes.
+    pub(crate) fn versioned(version: u8, bytes: usize) -> Self {
+        let mut writer = Self { version, ..Self::with_capacity(bytes) };
+        writer.u8(version);
+        writer
     }
 
     /// Version of the encoding that is written.

@@ -38,6 +38,8 @@ pub struct NodeConfig {
     /// Size of the blocks of a `poa` or `bft` group, in bytes, above which the node removes the old ones that it
     /// can do without. Default 0: it keeps all.
     pub max_ledger: u64,
+    /// Whether posts that wait at the same time share one signature. Clients of quorum cannot verify it.
+    pub batch_signatures: bool,
     /// Where the node sends copies of its ledgers.
     pub archive: ArchiveConfig,
     /// How the node takes part in `cft` groups.
@@ -233,7 +235,7 @@ pub enum ConfigError {
 }
 
 /// All keys but those of the sections that have modules of their own.
-const KEYS: [&str; 21] = [
+const KEYS: [&str; 22] = [
     "data_dir",
     "keystore.dir",
     "keystore.password",
@@ -253,6 +255,7 @@ const KEYS: [&str; 21] = [
     "network.relay",
     "network.relays",
     "ledger.max_size",
+    "ledger.batch_signatures",
     "log.level",
     "log.json",
 ];
@@ -295,6 +298,7 @@ impl Default for NodeConfig {
                 relays: Vec::new(),
             },
             max_ledger: 0,
+            batch_signatures: false,
             archive: ArchiveConfig::default(),
             service: ServiceConfig::default(),
             parallel: ParallelConfig::default(),
@@ -451,6 +455,7 @@ impl NodeConfig {
             "api.require_token" => self.api.require_token = at.flag(value)?,
             "api.allowed_origins" => self.api.allowed_origins = at.origins(value)?,
             "ledger.max_size" => self.max_ledger = at.size(value)?,
+            "ledger.batch_signatures" => self.batch_signatures = at.flag(value)?,
             "network.name" => self.network.name = at.text(value)?,
             "network.listen" => self.network.listen = at.addresses(value)?,
             "network.external" => self.network.external = at.addresses(value)?,

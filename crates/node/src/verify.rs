@@ -12,7 +12,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::JoinHandle;
 
 use parking_lot::{Condvar, Mutex};
-use quorate_crypto::hash::sha256;
 use quorate_ledger::ids::BlockId;
 use quorate_replica::api::{Input, PeerRef};
 use quorate_replica::wire::{self, Inbound, InboundBlock, PacketError};
@@ -64,6 +63,7 @@ impl Shared {
             let block = self.blocks.lock().get_mut(place).and_then(Option::take);
             let Some(mut block) = block else { return };
             block.check(&context, self.head);
+            block.trxs().values().for_each(|trx| self.port.prepare(trx));
             self.blocks.lock()[place] = Some(block);
             if self.left.fetch_sub(1, Ordering::AcqRel) == 1 {
                 let blocks = std::mem::take(&mut *self.blocks.lock());
@@ -182,7 +182,10 @@ impl Inner {
         let peer = source.peer();
         let Some(inbound) = self.check(&port, &bytes, source) else { return };
         if let Inbound::Trxs { trxs, .. } = &inbound {
-            port.recent().extend(trxs.iter().map(|trx| sha256(&trx.get().bytes)));
+            port.recent().extend(trxs.iter().map(|trx| trx.get().leaf));
+            if port.keeps_trxs() {
+                trxs.iter().for_each(|trx| port.prepare(trx.get()));
+            }
         }
         if port.keeps_trxs() {
             port.trxs(Input::Inbound(peer, inbound), bytes.len());

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_consensus::core::{Leadership, Time, Verified};
+use quorate_consensus::core::{Leadership, Time};
 use quorate_consensus::evidence::Evidence;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
@@ -40,6 +40,8 @@ pub enum Address {
     Peer(PeerRef),
     /// All nodes of the group, by gossip.
     Everybody,
+    /// The nodes of the group that are no producers. Producers may get the packet, too.
+    Followers,
     /// One or a few peers of the group, chosen by the network, others each time.
     Somebody,
 }
@@ -105,8 +107,8 @@ pub enum Command {
         /// Plain payload; the replica encrypts it with the group's cipher.
         payload: Vec<u8>,
     },
-    /// Order a trx that the group's [`Author`](crate::author::Author) has made.
-    SubmitOwn(Verified<Box<proto::Trx>>),
+    /// Order a trx that another thread has checked, or made with the group's [`Author`](crate::author::Author).
+    SubmitChecked(crate::wire::CheckedTrx),
     /// Order a trx that was signed elsewhere, by a light client.
     SubmitSigned(Box<proto::Trx>),
     /// Announce this node's member as user or producer.
@@ -299,6 +301,8 @@ pub enum Notice {
     EpochEnded(Epoch),
     /// The committee has decided an epoch.
     Decided(Decided),
+    /// The trxs with these leaf hashes have passed TRX-1. Copies that arrive later need no check.
+    Checked(Vec<Digest>),
     /// A consensus change ended.
     ChangeEnded {
         /// Request id.

@@ -2,14 +2,14 @@
 //!
 //! Encrypting and signing a trx takes longer than accepting it, and only the group's thread can
 //! order. So the node makes its clients' posts with the group's [`Author`] on other threads, and
-//! gives them to the group's thread with [`Command::SubmitOwn`](crate::api::Command::SubmitOwn).
+//! gives them to the group's thread with [`Command::SubmitChecked`](crate::api::Command::SubmitChecked).
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use quorate_consensus::core::Verified;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::{self, EncryptPublicKey, RecipientError};
+use quorate_ledger::batch;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::Trx;
@@ -18,6 +18,11 @@ use rand_core::CryptoRng;
 use uuid::Builder;
 
 use crate::api::{CommandError, GroupConfig};
+use crate::wire::CheckedTrx;
+
+/// An encrypted trx that lacks only its signature.
+#[derive(Debug)]
+pub struct Draft(Trx);
 
 /// Makes trxs of one member of one group.
 #[derive(Debug)]
@@ -81,20 +86,20 @@ impl Author {
         kind == TrxType::Post && self.descriptor.encryption == Encryption::Private
     }
 
-    /// Encrypts and signs a trx, so that it passes TRX-1. `readers` are the encryption keys of the
+    /// Encrypts a payload and makes a trx of it. `readers` are the encryption keys of the
     /// members who can read it besides its sender, needed only if [they alone
     /// can](Author::is_private).
     ///
     /// # Errors
     /// [`CommandError::Invalid`] if the payload is too long, or cannot be encrypted to the users.
-    pub fn trx(
+    pub fn draft(
         &self,
         rng: &mut impl CryptoRng,
         now_ns: i64,
         kind: TrxType,
         payload: &[u8],
         readers: &[String],
-    ) -> Result<Verified<Box<Trx>>, CommandError> {
+    ) -> Result<Draft, CommandError> {
         let data = if self.is_private(kind) {
             self.encrypt_to(readers, payload)?
         } else {
@@ -108,9 +113,23 @@ impl Author {
         let mut id = [0; 16];
         rng.fill_bytes(&mut id);
         let id = TrxId(Builder::from_random_bytes(id).into_uuid());
-        let expires = trx::expiry(now);
-        let trx = trx::build(&self.member, self.descriptor.id, kind, data, id, now, expires);
-        Ok(Verified::assume(Box::new(trx)))
+        let (sender, times) = (self.member.public(), (now, trx::expiry(now)));
+        Ok(Draft(trx::unsigned(&sender, self.descriptor.id, kind, data, id, times)))
+    }
+
+    /// Gives a draft a signature of its own.
+    #[must_use]
+    pub fn sign(&self, draft: Draft) -> CheckedTrx {
+        self.sign_together(vec![draft]).remove(0)
+    }
+
+    /// Signs drafts as a [batch], and keeps their order. The group must have block format 4 or later.
+    #[must_use]
+    pub fn sign_together(&self, drafts: Vec<Draft>) -> Vec<CheckedTrx> {
+        let mut trxs: Vec<Trx> = drafts.into_iter().map(|draft| draft.0).collect();
+        batch::sign(&self.member, &mut trxs);
+        let trxs = trxs.into_iter().map(CheckedTrx::assume);
+        trxs.inspect(|trx| trx.prepare(&self.descriptor)).collect()
     }
 }
 

@@ -15,17 +15,16 @@ use quorate_consensus::evidence::{Evidence, Fault};
 use quorate_consensus::footprint::Footprint;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::{Block, BlockHeader, Roots, trx_tree};
+use quorate_ledger::block::{Block, BlockHeader, Roots};
 use quorate_ledger::certificate::{BlockVote, Certificate};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, Epoch, GroupId, ViewNumber};
-use quorate_ledger::proto::Trx;
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::merkle::MerkleTree;
 use quorate_ledger::state::{StateTree, WriteSet};
 use quorate_ledger::view::View;
 
-use crate::executor::Parent;
+use crate::executor::{Parent, Planned};
 use crate::limits::VOTE_WINDOW;
 
 /// What the next block needs to know of the last certified one.
@@ -77,6 +76,8 @@ pub struct Pending {
     pub writes: WriteSet,
     /// The view that follows the block, if it ends one.
     pub next_view: Option<View>,
+    /// The block's encoding, if this member has built it.
+    encoded: Option<Arc<[u8]>>,
     /// The tree of the state after the block, if the header has its root.
     pub tree: Option<StateTree>,
 }
@@ -94,7 +95,7 @@ impl Pending {
         let hash = block.hash();
         let parent = (block.header.id, hash);
         let next_view = next_view.map(|view| View { parent, ..view });
-        Self { block, hash, writes, next_view, tree }
+        Self { encoded: None, block, hash, writes, next_view, tree }
     }
 
     /// Its id.
@@ -106,51 +107,47 @@ impl Pending {
     /// Its canonical encoding.
     #[must_use]
     pub fn bytes(&self) -> Arc<[u8]> {
-        self.block.to_bytes().into()
+        self.encoded.clone().unwrap_or_else(|| self.block.to_bytes().into())
     }
 }
 
 /// BLK-1: the block of a decision of `view` on `head`, in the format of the view. It is the same
-/// whoever builds it. `results` are the results of the trxs. `next_view` is the view that the trxs
-/// make, if they end this one. `state_root` is the root of the state after the block, if the format
-/// has one.
+/// whoever builds it. `tree` is that of the state after the block, if the format has its root.
 ///
 /// # Panics
 /// If the view has a format that this release does not know. That cannot happen: each node names
 /// the formats that it knows in its response to a consensus change, and becomes a producer only of
 /// views with such a format.
 #[must_use]
-#[expect(clippy::too_many_arguments, reason = "what a block is made of, each of another type")]
 pub fn build(
     view: &View,
     head: &Head,
     epoch: Epoch,
-    timestamp: i64,
-    trxs: Vec<Trx>,
-    results: Vec<TrxResult>,
-    writes: &WriteSet,
-    next_view: Option<&View>,
-    state_root: Option<Digest>,
-) -> Block {
+    planned: Planned,
+    tree: Option<StateTree>,
+) -> Pending {
+    let Planned { trxs, checked, results, writes, timestamp, next_view, .. } = planned;
     assert!(view.format <= Format::NEWEST, "a producer knows the format of its view");
     let results = if view.format == Format::FIRST { Vec::new() } else { results };
-    let checkpoint_root = state_root.unwrap_or_default();
+    let checkpoint_root = tree.as_ref().map(StateTree::root).unwrap_or_default();
     let header = BlockHeader {
         group: view.group,
         id: head.id.next(),
         epoch,
         view: view.number,
         previous: head.hash,
-        trx_root: trx_tree(&trxs).root(),
+        trx_root: MerkleTree::from_leaf_hashes(checked.iter().map(|trx| trx.leaf).collect()).root(),
         trx_count: u32::try_from(trxs.len()).expect("a block has few trxs"),
         write_set: writes.digest(),
         last_checkpoint: BlockId(0),
         last_view_change: head.last_view_change,
         timestamp,
-        roots: Roots::new(view.format, &results, next_view)
+        roots: Roots::new(view.format, &results, next_view.as_ref())
             .map(|roots| Roots { checkpoint_root, ..roots }),
     };
-    Block { header, trxs, results }
+    let block = Block { header, trxs, results };
+    let encoded = Some(block.to_bytes_with(&checked).into());
+    Pending { encoded, ..Pending::new(block, writes, next_view, tree) }
 }
 
 /// Why a block does not follow the head.

@@ -26,20 +26,19 @@ mod rules;
 pub mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use prost::Message as _;
 use quorate_consensus::evidence::{Evidence, Fault};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::block::{Block, BlockHeader, MAX_CONTENT, MAX_TRXS};
-use quorate_ledger::codec::decode_message;
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{MAX_WRITES, Maps, WriteSet};
-use quorate_ledger::trx::MAX_TRX;
+use quorate_ledger::trx::peek_id;
 use quorate_ledger::view::View;
 
 pub use change::{admit_result, next_view};
@@ -55,23 +54,27 @@ pub use rules::{
     Admitted, Payload, Refusal, RuleContext, admit, configurable, is_success, permit, read_payload,
     sign_app_config, sign_chain_config,
 };
+pub(crate) use rules::{admit_signature, open};
 
 use self::committee::Roster;
 use crate::proposal::{Proposal, block_time};
+use crate::wire::CheckedTrx;
 
 /// What the rules need to know of the ledger and the pool.
 pub struct LedgerLookup<'a, E> {
-    /// Whether exactly these bytes have passed TRX-1 before, because they wait in the pool.
-    pub checked: &'a dyn Fn(&TrxId, &[u8]) -> bool,
+    /// The trx of this id that this node has checked before, if any. The rules compare its bytes.
+    pub pooled: &'a dyn Fn(&TrxId) -> Option<CheckedTrx>,
     /// Whether a trx of this id is in the ledger up to the parent.
     pub packaged: &'a dyn Fn(&TrxId) -> Result<bool, E>,
 }
 
 /// The result of planning the block of a decision.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug, Default)]
 pub struct Planned {
     /// The trxs of the block in order. If there are none, the decision makes no block.
     pub trxs: Vec<Trx>,
+    /// The same trxs, with their encodings and hashes.
+    pub checked: Vec<CheckedTrx>,
     /// What the trxs write.
     pub writes: WriteSet,
     /// The result of each trx.
@@ -87,10 +90,22 @@ pub struct Planned {
     pub included: BTreeMap<NodeIndex, usize>,
 }
 
+impl Planned {
+    /// A block of these posts, without the rules: for measurements, and for tests of what refuses it.
+    ///
+    /// # Panics
+    /// If a trx has no valid id, type or sender.
+    #[must_use]
+    pub fn unchecked(timestamp: i64, trxs: Vec<Trx>) -> Self {
+        let checked = trxs.iter().cloned().map(CheckedTrx::assume).collect();
+        let results = vec![TrxResult::Done; trxs.len()];
+        Self { trxs, checked, results, timestamp, ..Self::default() }
+    }
+}
+
 struct Candidate {
-    trx: Trx,
-    size: usize,
-    admitted: Admitted,
+    trx: CheckedTrx,
+    admitted: Arc<Admitted>,
     next_view: Option<View>,
 }
 
@@ -98,7 +113,7 @@ impl Candidate {
     /// EXE-6: trxs with lower values enter the block first.
     fn urgency(&self) -> (bool, i64, TrxId) {
         let result = matches!(self.admitted.payload, Payload::Consensus(_));
-        (!result, self.trx.time_stamp, self.admitted.id)
+        (!result, self.trx.trx.time_stamp, self.admitted.id)
     }
 }
 
@@ -192,10 +207,10 @@ fn choose<'a>(
     bytes: &'a [u8],
     candidate: Candidate,
 ) {
-    let rank = (candidate.trx.time_stamp, bytes);
+    let rank = (candidate.trx.trx.time_stamp, bytes);
     let better = chosen
         .get(&candidate.admitted.id)
-        .is_none_or(|(bytes, known)| rank < (known.trx.time_stamp, *bytes));
+        .is_none_or(|(bytes, known)| rank < (known.trx.trx.time_stamp, *bytes));
     if better {
         chosen.insert(candidate.admitted.id, (bytes, candidate));
     }
@@ -234,23 +249,25 @@ fn candidate<G, E>(
 where
     G: KeyGeneration,
 {
-    let Ok(trx) = decode_message::<Trx>("trx", bytes, MAX_TRX) else {
-        return Ok(Err(Refusal::Malformed));
+    let pooled =
+        peek_id(bytes).and_then(|id| (ledger.pooled)(&id)).filter(|trx| *trx.bytes == *bytes);
+    let trx = match pooled.map_or_else(|| CheckedTrx::decode(bytes, ground.group(), |_| false), Ok)
+    {
+        Ok(trx) => trx,
+        Err(refusal) => return Ok(Err(refusal)),
     };
-    let checked = trx.id().is_some_and(|id| (ledger.checked)(&id, bytes));
-    Ok(judge::<G, E>(ground, view, timestamp, &trx, checked, ledger)?
-        .map(|(admitted, next_view)| Candidate { trx, size: bytes.len(), admitted, next_view }))
+    Ok(judge::<G, E>(ground, view, timestamp, &trx, ledger)?
+        .map(|(admitted, next_view)| Candidate { trx, admitted, next_view }))
 }
 
-type Judged = (Admitted, Option<View>);
+type Judged = (Arc<Admitted>, Option<View>);
 
 /// EXE-3: checks a trx, with TRX-3 and the rules for consensus results.
 fn judge<G, E>(
     ground: &RuleContext<'_>,
     view: &View,
     timestamp: i64,
-    trx: &Trx,
-    checked: bool,
+    trx: &CheckedTrx,
     ledger: &LedgerLookup<'_, E>,
 ) -> Result<Result<Judged, Refusal>, E>
 where
@@ -258,14 +275,13 @@ where
 {
     // The most frequent reason is also cheap to check, so it comes first: the trx was already
     // ordered.
-    if let Some(id) = trx.id()
-        && (ledger.packaged)(&id)?
-    {
+    if (ledger.packaged)(&trx.id)? {
         return Ok(Err(Refusal::Duplicate));
     }
-    Ok(admit(ground, trx, timestamp, checked).and_then(|admitted| {
+    Ok(admit(ground, trx, timestamp).and_then(|admitted| {
+        admit_signature(&trx.trx, view.format)?;
         let next_view = match &admitted.payload {
-            Payload::Consensus(bundle) => admit_result::<G>(ground, view, bundle, &trx.trx_id)?,
+            Payload::Consensus(bundle) => admit_result::<G>(ground, view, bundle, &trx.trx.trx_id)?,
             _ => admit_payload(ground, view, timestamp, &admitted)
                 .or_else(|refusal| refusal.unless_recorded_in(view.format))
                 .map(|()| None)?,
@@ -323,24 +339,34 @@ fn assemble(
     candidates.retain(|c| requests.is_first(&c.admitted.payload));
     candidates.sort_by_key(Candidate::urgency);
     let mut load = BlockUsage::new(position.view);
-    candidates.retain(|c| load.fits(c.size, &c.admitted.payload));
-    candidates.sort_by_cached_key(|c| place(ground, &c.trx, &c.admitted));
+    candidates.retain(|c| load.fits(c.trx.bytes.len(), &c.admitted.payload));
+    candidates.sort_by_cached_key(|c| place(ground, &c.trx.trx, &c.admitted));
+    let checked = candidates.iter().map(|candidate| candidate.trx.clone()).collect();
     let mut trxs = Vec::with_capacity(candidates.len());
     let mut admitted = Vec::with_capacity(candidates.len());
     let mut next_view = None;
     for candidate in candidates {
         next_view = next_view.or(candidate.next_view);
-        trxs.push(candidate.trx);
+        trxs.push(candidate.trx.trx.clone());
         admitted.push(candidate.admitted);
     }
     if trxs.is_empty() {
         let (writes, results) = (WriteSet::new(), Vec::new());
-        return Planned { trxs, writes, results, timestamp, next_view: None, evidence, included };
+        return Planned {
+            trxs,
+            checked,
+            writes,
+            results,
+            timestamp,
+            next_view: None,
+            evidence,
+            included,
+        };
     }
-    let executed = execute(ground, position, trxs.iter().zip(&admitted));
+    let executed = execute(ground, position, trxs.iter().zip(admitted.iter().map(Arc::as_ref)));
     let Executed { writes, results, next_view: chosen } = executed;
     let next_view = next_view.or(chosen);
-    Planned { trxs, writes, results, timestamp, next_view, evidence, included }
+    Planned { trxs, checked, writes, results, timestamp, next_view, evidence, included }
 }
 
 /// Allows only one result of each request and each nonce, in case an owner contradicts itself.
@@ -453,13 +479,17 @@ where
         return Ok(Err(ReplayError::Size));
     }
     let (mut load, mut requests) = (BlockUsage::new(view), Requests::default());
-    let mut admitted: Vec<Admitted> = Vec::with_capacity(block.trxs.len());
+    let mut admitted: Vec<Arc<Admitted>> = Vec::with_capacity(block.trxs.len());
     let mut next_view = None;
     let mut last = None;
     for (index, trx) in block.trxs.iter().enumerate() {
-        let bytes = trx.encode_to_vec();
-        let checked = trx.id().is_some_and(|id| (ledger.checked)(&id, &bytes));
-        let judged = judge::<G, E>(ground, view, block.header.timestamp, trx, checked, ledger)?;
+        let pooled = trx.id().and_then(|id| (ledger.pooled)(&id)).filter(|known| known.trx == *trx);
+        let checked = match pooled.map_or_else(|| CheckedTrx::new(trx.clone(), ground.group()), Ok)
+        {
+            Ok(checked) => checked,
+            Err(error) => return Ok(Err(ReplayError::Trx { place: index, refusal: error.into() })),
+        };
+        let judged = judge::<G, E>(ground, view, block.header.timestamp, &checked, ledger)?;
         let (good, follows) = match judged {
             Ok(judged) => judged,
             Err(refusal) => return Ok(Err(ReplayError::Trx { place: index, refusal })),
@@ -469,7 +499,7 @@ where
             return Ok(Err(ReplayError::Order));
         }
         last = place;
-        if !load.fits(bytes.len(), &good.payload) {
+        if !load.fits(checked.bytes.len(), &good.payload) {
             return Ok(Err(ReplayError::Size));
         }
         if !requests.is_first(&good.payload) || (follows.is_some() && next_view.is_some()) {
@@ -482,7 +512,11 @@ where
     if ids.len() != admitted.len() {
         return Ok(Err(ReplayError::Order));
     }
-    let executed = execute(ground, &position_of(view, block), block.trxs.iter().zip(&admitted));
+    let executed = execute(
+        ground,
+        &position_of(view, block),
+        block.trxs.iter().zip(admitted.iter().map(Arc::as_ref)),
+    );
     let next_view = next_view.or_else(|| executed.next_view.clone());
     let announced = block.header.roots.and_then(|roots| roots.next_view);
     let made = || next_view.as_ref().map(View::announcement).unwrap_or_default();

@@ -28,6 +28,7 @@ pub mod blocks;
 pub mod catchup;
 pub mod cft;
 pub mod change;
+pub mod compact;
 mod download;
 pub mod driver;
 pub mod dropped;

@@ -118,6 +118,18 @@ pub const WINDOW_SMALL: usize = 64 * 1024;
 /// Largest number of trxs in one proposal. A proposal with more is malformed.
 pub const MAX_PROPOSAL_TRXS: usize = WINDOW_TRXS;
 
+/// A leader sends a proposal with fewer bytes whole: it fits the first window of a TCP connection, and no
+/// member has to wait for gossip.
+pub const COMPACT_BYTES: usize = 12 * 1024;
+
+/// How long a member waits for gossip to bring the trxs of a proposal before it asks the leader, in
+/// milliseconds. The gossip has usually arrived and waits for its check.
+pub const COMPACT_WAIT_MS: u64 = 20;
+
+/// For how many of its proposals a leader supplies trxs, and how many of one sender a member fills in at
+/// a time. A core takes no proposals of more epochs ahead.
+pub const MAX_COMPACT_PROPOSALS: usize = 4;
+
 /// Largest number of decisions that wait until the block before them is certified. Further ones are
 /// dropped, and the node fetches the certified blocks instead.
 pub const MAX_QUEUED_DECISIONS: usize = 8;

@@ -18,10 +18,9 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
-use quorate_ledger::codec::decode_message;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::trx::{self, TrxType};
+use quorate_ledger::trx::TrxType;
 use rand::RngExt;
 use rand_chacha::ChaCha20Rng;
 
@@ -193,6 +192,12 @@ impl Pool {
     #[must_use]
     pub const fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Whether more trxs wait than the proposals of one epoch take.
+    #[must_use]
+    pub fn fills_block(&self) -> bool {
+        self.entries.len() > WINDOW_TRXS || self.bytes > WINDOW_BYTES
     }
 
     /// Reports how full the pool is.
@@ -506,10 +511,10 @@ impl Pool {
     /// not, the senders take turns, so that one that has sent many trxs does not hold up the others; within a turn
     /// the first to come is first. Trxs that had expired at `time_ns`, the time of the last block, are left out.
     #[must_use]
-    pub fn select_in_turn(&self, time_ns: i64) -> Vec<Arc<[u8]>> {
+    pub fn select_in_turn(&self, time_ns: i64) -> Vec<CheckedTrx> {
         let mut waiting: Vec<(u32, &CheckedTrx)> =
             self.oldest().filter(|trx| !trx.trx.is_expired(time_ns)).map(|trx| (0, trx)).collect();
-        if self.entries.len() > WINDOW_TRXS || self.bytes > WINDOW_BYTES {
+        if self.fills_block() {
             let mut chosen: BTreeMap<&str, u32> = BTreeMap::new();
             for (turn, trx) in &mut waiting {
                 let next = chosen.entry(&trx.trx.sender_pubkey).or_default();
@@ -526,7 +531,7 @@ impl Pool {
         let waiting = waiting.into_iter().enumerate();
         waiting
             .take_while(|(place, (_, trx))| fits(*place, trx))
-            .map(|(_, (_, trx))| Arc::clone(&trx.bytes))
+            .map(|(_, (_, trx))| trx.clone())
             .collect()
     }
 
@@ -536,7 +541,12 @@ impl Pool {
     /// to others, at random, so that a faulty producer cannot suppress those assigned to it. Trxs that had
     /// expired at `time_ns`, the time of the last block, are left out: no later block takes them.
     #[must_use]
-    pub fn select(&self, rng: &mut ChaCha20Rng, lot: ProposerSlot, time_ns: i64) -> Vec<Arc<[u8]>> {
+    pub fn select(
+        &self,
+        rng: &mut ChaCha20Rng,
+        lot: ProposerSlot,
+        time_ns: i64,
+    ) -> Vec<CheckedTrx> {
         let mut window = Vec::new();
         let mut bytes = 0;
         for id in self.order.values() {
@@ -549,29 +559,30 @@ impl Pool {
                 break;
             }
             bytes += trx.bytes.len();
-            window.push((id, &trx.bytes));
+            window.push((id, trx));
         }
         let whole = bytes <= WINDOW_SMALL;
         let mut mine = |id| whole || lot.falls_to(id) || rng.random_ratio(1, EXTRA);
-        let drawn: Vec<Arc<[u8]>> =
-            window.iter().filter(|(id, _)| mine(id)).map(|(_, bytes)| Arc::clone(bytes)).collect();
+        let drawn: Vec<CheckedTrx> = window
+            .iter()
+            .filter(|(id, _)| mine(id))
+            .map(|(_, trx)| CheckedTrx::clone(trx))
+            .collect();
         match window.first() {
-            Some((_, oldest)) if drawn.is_empty() => vec![Arc::clone(oldest)],
+            Some((_, oldest)) if drawn.is_empty() => vec![CheckedTrx::clone(oldest)],
             _ => drawn,
         }
     }
 }
 
 fn is_change(trx: &CheckedTrx) -> bool {
-    trx.trx.trx_type() == Some(TrxType::Consensus)
+    trx.kind == TrxType::Consensus
 }
 
 /// Reads an own trx from its note, which is the canonical encoding of the trx.
 #[must_use]
 pub fn read_note(key: &[u8], bytes: &Arc<[u8]>) -> Option<(TrxId, CheckedTrx)> {
-    let message: quorate_ledger::proto::Trx = decode_message("trx", bytes, trx::MAX_TRX).ok()?;
-    let id = message.id()?;
-    (id.0.as_bytes() == key).then(|| (id, CheckedTrx { trx: message, bytes: bytes.clone() }))
+    CheckedTrx::stored(bytes).filter(|trx| trx.id.0.as_bytes() == key).map(|trx| (trx.id, trx))
 }
 
 #[cfg(test)]

@@ -48,11 +48,18 @@ fn block<J: Journal<Error: Display>>(
     head: BlockId,
     id: BlockId,
 ) -> Result<Block, QueryError> {
+    Block::from_bytes(&block_bytes(journal, head, id)?).map_err(storage)
+}
+
+fn block_bytes<J: Journal<Error: Display>>(
+    journal: &J,
+    head: BlockId,
+    id: BlockId,
+) -> Result<Arc<[u8]>, QueryError> {
     if id > head {
         return Err(QueryError::NotFound("block"));
     }
-    let bytes = journal.block(id).map_err(storage)?.ok_or(QueryError::NotFound("block"))?;
-    Block::from_bytes(&bytes).map_err(storage)
+    journal.block(id).map_err(storage)?.ok_or(QueryError::NotFound("block"))
 }
 
 /// Like [`block`], with its certificate.
@@ -180,6 +187,20 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     pub fn block(&self, id: BlockId) -> Result<Certified, QueryError> {
         let (block, certificate) = certified(self.journal, self.head()?, id)?;
         Ok(Certified { block, certificate, view: Arc::clone(self.chain()?.view_of(id)) })
+    }
+
+    /// Reads a block like [`Self::block`], and returns the function that decodes it. That takes
+    /// milliseconds for a full block, which the group's thread need not spend.
+    pub fn block_later(
+        &self,
+        id: BlockId,
+    ) -> Result<impl FnOnce() -> Result<Certified, QueryError> + use<C, J>, QueryError> {
+        let bytes = block_bytes(self.journal, self.head()?, id)?;
+        let certificate = certificate(self.journal, id)?;
+        let view = Arc::clone(self.chain()?.view_of(id));
+        Ok(move || {
+            Ok(Certified { block: Block::from_bytes(&bytes).map_err(storage)?, certificate, view })
+        })
     }
 
     /// A trx and its result, which blocks of format 1 do not record.

@@ -226,7 +226,7 @@ impl<C: Core> Replica<C> {
     }
 
     /// The [`Author`] that makes trxs of this node's member on any thread, for
-    /// [`Command::SubmitOwn`](crate::api::Command::SubmitOwn).
+    /// [`Command::SubmitChecked`](crate::api::Command::SubmitChecked).
     #[must_use]
     pub const fn author(&self) -> &Arc<Author> {
         &self.author
@@ -348,6 +348,8 @@ impl<C: Core> Replica<C> {
         }
         // The next line then tries the decision again for which the journal could not be read.
         self.ordering.release_postponed(env.now);
+        // The pool has all gossip of this turn now, and a whole proposal may bring a decision.
+        self.complete_proposals(env, out);
         // All lines below must see the head and the epoch that the inputs have led to.
         self.advance_chain(env, journal, out);
         // The end of a silence depends on the head, and the lines below need the core.

@@ -365,8 +365,12 @@ impl Net {
     fn route(&mut self, from: usize, to: &Address, packet: &Arc<[u8]>) {
         let others = (0..self.nodes.len()).filter(|index| *index != from);
         let targets: Vec<usize> = match to {
-            Address::Everybody if self.muted.contains(&from) => return,
+            Address::Everybody | Address::Followers if self.muted.contains(&from) => return,
             Address::Everybody => others.collect(),
+            Address::Followers => {
+                let view = self.nodes[from].views.last().expect("a producer has a view");
+                others.filter(|index| view.index_of(&self.nodes[*index].key()).is_none()).collect()
+            }
             Address::Somebody => {
                 let others: Vec<usize> = others.collect();
                 let draw = self.rng.next_u64() as usize;

@@ -22,9 +22,12 @@
 //! [`quorate_consensus::core::Verified`]. Packets are signed outside the replica, too: see
 //! [`Packet`].
 
+mod checked;
 mod joining;
 mod packet;
+mod status;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -37,20 +40,22 @@ use quorate_crypto::view::{ViewKey, ViewSignature};
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::{BlockVote, Certificate};
 use quorate_ledger::checkpoint::SEGMENT;
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer, decode_message};
+use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::{BlockId, Epoch, GroupId, ViewNumber};
-use quorate_ledger::proto::Trx;
-use quorate_ledger::trx;
+use quorate_ledger::ids::{BlockId, Epoch, GroupId, TrxId, ViewNumber};
 use quorate_ledger::view::{Producer, View};
 
+pub use self::checked::{CheckedTrx, DecodedTrx};
 pub use self::joining::{
     Offer, encode_fetch_links, encode_fetch_offer, encode_fetch_segment, encode_links,
     encode_offer, encode_segment,
 };
 pub use self::packet::Packet;
 use self::packet::Signer;
+pub use self::status::{HEARD_ASKED, HEARD_MASK, Spoken, Status};
+use self::status::{read_status, write_status};
 use crate::change::ChangeMessage;
+use crate::compact::CompactMessage;
 use crate::limits::{MAX_BUNDLE_TRXS, MAX_FETCH_BLOCKS, MAX_FRAME_PAYLOADS, MAX_PACKET};
 
 /// The first bytes of every packet.
@@ -81,55 +86,14 @@ const KIND_FETCH_OFFER: u8 = 11;
 const KIND_OFFER: u8 = 12;
 const KIND_FETCH_SEGMENT: u8 = 13;
 const KIND_SEGMENT: u8 = 14;
+/// Trxs that may have batch signatures. Earlier releases ignore this kind; they would blame the sender of
+/// such trxs in [`KIND_TRXS`].
+const KIND_BATCHED_TRXS: u8 = 32;
 
 const PAYLOAD_CORE: u8 = 1;
 const PAYLOAD_VOTE: u8 = 2;
 const PAYLOAD_STATUS: u8 = 3;
-
-/// These bits tell which of the last fields a status has. Each field has eight bytes, in this
-/// order.
-const STATUS_RESEND: u8 = 1;
-const STATUS_CHALLENGE: u8 = 2;
-const STATUS_ANSWER: u8 = 4;
-const STATUS_HEARD: u8 = 8;
-const STATUS_WORDS: u8 = 16;
-
-/// The bits of a challenge that tell which fields the sender's release can read.
-pub const HEARD_MASK: u64 = 0xffff_ff00_0000_0000;
-/// The value of these bits if the sender reads [`Status::heard`]. Earlier releases refuse a status with that
-/// field.
-pub const HEARD_ASKED: u64 = 0x6865_6100_0000_0000;
-
-/// What a producer tells the committee about its progress, in a signed frame.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Status {
-    /// First epoch of the view whose outcome the producer has not applied: the outcome of every
-    /// epoch before it is either no block or a block up to `head`.
-    pub epoch: Epoch,
-    /// Its last certified block.
-    pub head: BlockId,
-    /// That block's hash.
-    pub hash: Digest,
-    /// The producer has restarted or lost messages: it asks the others to send their messages of
-    /// this epoch and of later ones again.
-    pub resend_from: Option<Epoch>,
-    /// The producer may have sent more than its journal holds (AMN-1). It draws this number anew
-    /// each time it opens, so an answer that repeats the number was certainly sent after that.
-    pub challenge: Option<u64>,
-    /// The receiver's challenge that this status answers.
-    pub answer: Option<u64>,
-    /// In an answer: how far the sender has heard the receiver.
-    pub heard: Option<Spoken>,
-}
-
-/// How far a producer has gone in its view, measured by the binding statements that it has made.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct Spoken {
-    /// The last epoch in which it has made a binding statement.
-    pub epoch: Epoch,
-    /// How many different binding statements it has made in that epoch.
-    pub words: u64,
-}
+const PAYLOAD_COMPACT: u8 = 4;
 
 /// Messages between the producers of a view.
 #[derive(Clone, Debug)]
@@ -140,6 +104,8 @@ pub enum CommitteeMessage<M> {
     Vote(Box<BlockVote>),
     /// The sender's progress.
     Status(Status),
+    /// A proposal that names its trxs, or a question or answer about them.
+    Compact(CompactMessage<M>),
 }
 
 /// The messages of one producer in one frame, after their signatures have been checked.
@@ -166,15 +132,6 @@ pub struct MemberFrame {
     pub message: ChangeMessage,
 }
 
-/// A trx whose signature and form have been checked, with its canonical encoding.
-#[derive(Clone, PartialEq, Debug)]
-pub struct CheckedTrx {
-    /// The trx.
-    pub trx: Trx,
-    /// Its canonical encoding, which blocks and proposals contain.
-    pub bytes: Arc<[u8]>,
-}
-
 /// The encodings of a block and of its certificate.
 pub type CertifiedBytes = (Arc<[u8]>, Arc<[u8]>);
 
@@ -183,13 +140,14 @@ pub type CertifiedBytes = (Arc<[u8]>, Arc<[u8]>);
 pub struct InboundBlock {
     bytes: CertifiedBytes,
     checked: Option<Verified<Arc<Block>>>,
+    trxs: BTreeMap<TrxId, CheckedTrx>,
 }
 
 impl InboundBlock {
     /// A block that has not been checked.
     #[must_use]
     pub const fn new(bytes: CertifiedBytes) -> Self {
-        Self { bytes, checked: None }
+        Self { bytes, checked: None, trxs: BTreeMap::new() }
     }
 
     /// The bytes as they were received.
@@ -199,7 +157,7 @@ impl InboundBlock {
     }
 
     /// Checks what needs no ledger: the certificate, if it is of a view in the context, and TRX-1
-    /// of all trxs ([`trx::check`]), which is most of the work that a block causes. Pure, so that
+    /// of all trxs ([`CheckedTrx::new`]), which is most of the work that a block causes. Pure, so that
     /// it can run outside the replica, like [`verify`].
     ///
     /// It checks only blocks above `head`. This helps a node that is behind; any other node has
@@ -211,15 +169,24 @@ impl InboundBlock {
 
     /// Checks the cheap parts first, so that nobody without a valid certificate can make this node
     /// check trxs.
-    fn good(&self, context: &VerifyContext, head: BlockId) -> Option<Block> {
+    fn good(&mut self, context: &VerifyContext, head: BlockId) -> Option<Block> {
         let (block, certificate) = &self.bytes;
         let header = Block::peek(block).ok().filter(|header| header.id > head)?;
         let certificate = Certificate::from_bytes(certificate).ok()?;
         let view = context.views.iter().find(|view| view.number == header.view)?;
         certificate.certifies(&header, view).ok()?;
         let block = Block::from_bytes(block).ok()?;
-        let good = |trx| trx::check(trx, context.group, trx::Limits::REFERENCE).is_ok();
-        block.trxs.iter().all(good).then_some(block)
+        for trx in &block.trxs {
+            let trx = CheckedTrx::new(trx.clone(), context.group).ok()?;
+            self.trxs.insert(trx.id, trx);
+        }
+        Some(block)
+    }
+
+    /// The trxs that [`InboundBlock::check`] has checked.
+    #[must_use]
+    pub const fn trxs(&self) -> &BTreeMap<TrxId, CheckedTrx> {
+        &self.trxs
     }
 
     /// The block, if [`InboundBlock::check`] has found it good: producers of its view have
@@ -351,7 +318,7 @@ impl From<CodecError> for PacketError {
     }
 }
 
-/// Tells whether a trx whose encoding has this SHA-256 has been verified before.
+/// Tells whether a trx with this [leaf hash](DecodedTrx::leaf) has been verified before.
 pub type VerifiedLookup = Arc<dyn Fn(&Digest) -> bool + Send + Sync>;
 
 /// What [`verify`] needs to know.
@@ -383,7 +350,8 @@ pub fn group_of(packet: &[u8]) -> Option<GroupId> {
 /// Whether a packet has trxs, according to its first bytes.
 #[must_use]
 pub fn holds_trxs(packet: &[u8]) -> bool {
-    header(&mut Reader::new(packet)).is_ok_and(|(kind, _)| kind == KIND_TRXS)
+    header(&mut Reader::new(packet))
+        .is_ok_and(|(kind, _)| matches!(kind, KIND_TRXS | KIND_BATCHED_TRXS))
 }
 
 fn header(reader: &mut Reader<'_>) -> Result<(u8, GroupId), PacketError> {
@@ -444,7 +412,7 @@ fn check<M: Message>(
     let inbound = match kind {
         KIND_COMMITTEE => return committee(text, reader, signer, context),
         KIND_MEMBER => return member(text, reader, signer),
-        KIND_TRXS => trxs(&mut reader, context)?,
+        KIND_TRXS | KIND_BATCHED_TRXS => trxs(&mut reader, context)?,
         KIND_BLOCKS => Inbound::Blocks(reader.list("blocks", MAX_FETCH_BLOCKS, |reader| {
             let block = reader.bytes("block", MAX_PACKET)?.into();
             Ok(InboundBlock::new((block, reader.bytes("certificate", MAX_PACKET)?.into())))
@@ -573,54 +541,11 @@ fn payload<M: Message>(
         PAYLOAD_STATUS => read_status(bytes)
             .map(CommitteeMessage::Status)
             .map_err(|_| (Fault::Malformed, "a status does not decode")),
+        PAYLOAD_COMPACT => CompactMessage::decode(bytes)
+            .map(CommitteeMessage::Compact)
+            .map_err(|_| (Fault::Malformed, "a compact proposal does not decode")),
         _ => Err((Fault::Malformed, "a payload of unknown kind")),
     }
-}
-
-fn read_status(bytes: &[u8]) -> Result<Status, CodecError> {
-    let mut reader = Reader::new(bytes);
-    let status = Status {
-        epoch: Epoch::read(&mut reader)?,
-        head: BlockId::read(&mut reader)?,
-        hash: Digest::read(&mut reader)?,
-        resend_from: None,
-        challenge: None,
-        answer: None,
-        heard: None,
-    };
-    let fields = reader.u8()?;
-    if fields & !(STATUS_RESEND | STATUS_CHALLENGE | STATUS_ANSWER | STATUS_HEARD | STATUS_WORDS)
-        != 0
-    {
-        return Err(CodecError::Invalid("status"));
-    }
-    let mut field = |bit| (fields & bit != 0).then(|| reader.u64()).transpose();
-    let resend_from = field(STATUS_RESEND)?.map(Epoch);
-    let (challenge, answer) = (field(STATUS_CHALLENGE)?, field(STATUS_ANSWER)?);
-    let heard = field(STATUS_HEARD)?.map(Epoch).zip(field(STATUS_WORDS)?);
-    let heard = heard.map(|(epoch, words)| Spoken { epoch, words });
-    reader.finish()?;
-    Ok(Status { resend_from, challenge, answer, heard, ..status })
-}
-
-fn write_status(status: &Status) -> Vec<u8> {
-    let mut writer = Writer::new();
-    status.epoch.write(&mut writer);
-    status.head.write(&mut writer);
-    status.hash.write(&mut writer);
-    let fields = [
-        (STATUS_RESEND, status.resend_from.map(|epoch| epoch.0)),
-        (STATUS_CHALLENGE, status.challenge),
-        (STATUS_ANSWER, status.answer),
-        (STATUS_HEARD, status.heard.map(|heard| heard.epoch.0)),
-        (STATUS_WORDS, status.heard.map(|heard| heard.words)),
-    ];
-    let present = fields.into_iter().filter_map(|(bit, value)| Some((bit, value?)));
-    writer.u8(present.clone().fold(0, |bits, (bit, _)| bits | bit));
-    for (_, value) in present {
-        writer.u64(value);
-    }
-    writer.finish()
 }
 
 fn member<M>(
@@ -659,21 +584,13 @@ fn trxs<M>(reader: &mut Reader<'_>, context: &VerifyContext) -> Result<Inbound<M
     let mut refused = 0;
     for _ in 0..count {
         let bytes = reader.bytes("trx", MAX_PACKET)?;
-        match check_trx(bytes, context) {
-            Some(trx) => trxs.push(Verified::assume(trx)),
-            None => refused += 1,
+        let known = |leaf: &Digest| context.known.as_ref().is_some_and(|known| known(leaf));
+        match CheckedTrx::decode(bytes, context.group, known) {
+            Ok(trx) => trxs.push(Verified::assume(trx)),
+            Err(_) => refused += 1,
         }
     }
     Ok(Inbound::Trxs { trxs, refused })
-}
-
-fn check_trx(bytes: &[u8], context: &VerifyContext) -> Option<CheckedTrx> {
-    let message: Trx = decode_message("trx", bytes, trx::MAX_TRX).ok()?;
-    let known = context.known.as_ref().is_some_and(|known| known(&sha256(bytes)));
-    if !known {
-        trx::check(&message, context.group, trx::Limits::REFERENCE).ok()?;
-    }
-    Some(CheckedTrx { trx: message, bytes: bytes.into() })
 }
 
 /// Length of the beginning of a packet, in bytes: magic, version, kind, group.
@@ -700,6 +617,7 @@ pub fn encode_payload<M: Message>(message: &CommitteeMessage<M>) -> (u8, Vec<u8>
         CommitteeMessage::Core(message) => (PAYLOAD_CORE, message.encode()),
         CommitteeMessage::Vote(vote) => (PAYLOAD_VOTE, vote.to_bytes()),
         CommitteeMessage::Status(status) => (PAYLOAD_STATUS, write_status(status)),
+        CommitteeMessage::Compact(message) => (PAYLOAD_COMPACT, message.encode()),
     }
 }
 
@@ -741,9 +659,19 @@ pub fn encode_member(
 /// Encodes trxs as a gossip bundle.
 #[must_use]
 pub fn encode_trxs(group: &GroupId, trxs: &[Arc<[u8]>]) -> Packet {
-    let length = trxs.iter().map(|trx| LENGTH + trx.len()).sum::<usize>();
-    let mut writer = start(KIND_TRXS, group, LENGTH + length);
-    writer.list(trxs, |writer, trx| writer.bytes(trx));
+    bundle(KIND_TRXS, group, trxs)
+}
+
+/// Encodes checked trxs as a gossip bundle of the kind that their signatures need.
+pub(crate) fn encode_checked(group: &GroupId, trxs: &[CheckedTrx]) -> Packet {
+    let batched = trxs.iter().any(|trx| trx.trx.is_batched());
+    bundle(if batched { KIND_BATCHED_TRXS } else { KIND_TRXS }, group, trxs)
+}
+
+fn bundle(kind: u8, group: &GroupId, trxs: &[impl AsRef<[u8]>]) -> Packet {
+    let length = trxs.iter().map(|trx| LENGTH + trx.as_ref().len()).sum::<usize>();
+    let mut writer = start(kind, group, LENGTH + length);
+    writer.list(trxs, |writer, trx| writer.bytes(trx.as_ref()));
     writer.finish().into()
 }
 

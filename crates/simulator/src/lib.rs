@@ -197,6 +197,7 @@ fn plan_cft(options: &Options, seed: u64) -> Plan {
         late: false,
         changes: 0,
         conflicts: false,
+        bursts: false,
         trace: options.trace,
     }
 }
@@ -229,6 +230,7 @@ fn plan_poa(options: &Options, seed: u64) -> Plan {
         changes: 0,
         // The epochs of an idle `poa` group make this phase as expensive as the rest of a seed.
         conflicts: seed % 8 == 1 || seed >= ALL_CLIENTS_FROM,
+        bursts: seed >= ALL_CLIENTS_FROM,
         trace: options.trace,
     }
 }

@@ -26,6 +26,7 @@ fn plan() -> Plan {
         late: false,
         changes: 0,
         conflicts: false,
+        bursts: false,
         trace: false,
     }
 }

@@ -90,6 +90,8 @@ pub struct Plan {
     pub changes: usize,
     /// Whether clients send conflicting trxs after the recovery. `cft` ignores it.
     pub conflicts: bool,
+    /// Whether clients also send bursts of long posts under one signature.
+    pub bursts: bool,
     /// Whether the trace is printed as it happens.
     pub trace: bool,
 }

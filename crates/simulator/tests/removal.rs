@@ -26,6 +26,7 @@ fn removed(producers: usize, seeds: std::ops::Range<u64>) {
             late: false,
             changes: 0,
             conflicts: false,
+            bursts: false,
             trace: false,
         };
         let outcome = PoaWorld::<PoaTraitor<KeyedGeneration>>::new(seed, plan).run_removal();

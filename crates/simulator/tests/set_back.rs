@@ -25,6 +25,7 @@ fn set_back(producers: usize, users: usize, seeds: std::ops::Range<u64>) {
             late: false,
             changes: 0,
             conflicts: false,
+            bursts: false,
             trace: false,
         };
         let outcome = PoaWorld::<PoaTraitor<KeyedGeneration>>::new(seed, plan).run_set_back();

@@ -4,7 +4,7 @@
 //! `index_<first>-<last>`, little endian: magic, first and last block, number of trxs, length of
 //! the Bloom filter (u32), the filter, the first id of each page, CRC-32 of all that; then pages of
 //! up to 128 sorted `[16 id][u64 block][u32 position]` and their CRC-32. Filter and first ids stay
-//! in memory (under 2 bytes per trx), so that a look-up reads one page of one file, nearly always.
+//! in memory (about 2 bytes per trx), so that a look-up reads one page of one file, nearly always.
 //! Every [`CHUNKS`] chunks have one more filter for all of them ([`joint`]). A look-up of a new trx, which every
 //! trx needs before it is ordered, so searches few filters, however long the ledger is.
 //!

@@ -301,6 +301,13 @@ impl Message for ModSmartMessage {
         Some((self.epoch, (kind as u64) << 56 | regency.0 & 0xff_ffff_ffff_ffff))
     }
 
+    fn with_batch(&self, batch: Vec<u8>) -> Option<Self> {
+        let Body::Propose { regency, .. } = self.body else { return None };
+        self.fresh_batch().filter(|_| batch.len() <= MAX_PROPOSAL)?;
+        let value = Value::new(regency, batch.into());
+        Some(Self { epoch: self.epoch, body: Body::Propose { regency, value } })
+    }
+
     fn fresh_batch(&self) -> Option<&[u8]> {
         match &self.body {
             Body::Propose { regency, value } if value.origin() == *regency => Some(value.batch()),

@@ -8,6 +8,7 @@ use quorate_consensus::core::Leadership;
 use quorate_ledger::block::BlockInfo;
 use quorate_ledger::codec::Canonical;
 use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::proto::ProtoBlock;
 use quorate_ledger::view::View;
 use quorate_replica::api::{QueryError, REFUSED, Silence};
 use quorate_replica::query::Certified;
@@ -49,28 +50,35 @@ fn block_id_of(text: &str) -> Result<BlockId, ApiError> {
 }
 
 async fn find_block(group: &Group, id: BlockId) -> Result<Certified, ApiError> {
-    match group.read(move |ledger| ledger.block(id)).await {
+    match group.read(move |ledger| ledger.block_later(id)).await {
         Err(AskError::Query(QueryError::NotFound(_))) => Err(ApiError::missing("Block not found")),
-        other => Ok(other?),
+        decode => Ok(decode?().map_err(AskError::from)?),
     }
+}
+
+/// A block as quorum shows it, with one more field.
+#[derive(serde::Serialize)]
+pub struct ShownBlock {
+    #[serde(flatten)]
+    block: ProtoBlock,
+    /// The fields that are hashed, and the producers that have certified the block.
+    #[serde(rename = "Quorate", skip_serializing_if = "Option::is_none")]
+    info: Option<BlockInfo>,
 }
 
 /// `GET /api/v1/block/:gid/:block_id`
 pub async fn block(
     State(ctx): State<Context>,
     Path((gid, block_id)): Path<(String, String)>,
-) -> HandlerResult {
+) -> Result<Json<ShownBlock>, ApiError> {
     let group = ctx.group(&gid)?;
     let id = block_id_of(&block_id)?;
     if id == BlockId(0) {
-        return Ok(Json(to_json(&group.descriptor().genesis.to_proto())?));
+        return Ok(Json(ShownBlock { block: group.descriptor().genesis.to_proto(), info: None }));
     }
     let Certified { block, certificate, view } = find_block(&group, id).await?;
-    let mut shown = to_json(&block.to_proto(&certificate, &view))?;
-    // Quorum does not have this part: the fields that are hashed, and the producers that
-    // have certified the block.
-    shown["Quorate"] = to_json(&BlockInfo::new(&block.header, &certificate))?;
-    Ok(Json(shown))
+    let info = Some(BlockInfo::new(&block.header, &certificate));
+    Ok(Json(ShownBlock { block: block.to_proto(&certificate, &view), info }))
 }
 
 fn encoded(value: &impl Canonical) -> String {

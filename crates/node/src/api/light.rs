@@ -10,7 +10,6 @@ use prost::Message as _;
 use quorate_crypto::hash::Hasher;
 use quorate_ledger::proto::{AnnounceItem, AnnounceType, Trx};
 use quorate_ledger::trx::{TrxType, decrypt_payload};
-use quorate_replica::api::Command;
 use serde_json::{Value, json};
 
 use super::access::{Authorization, seeds};
@@ -32,7 +31,7 @@ pub async fn forward(
     trx: Trx,
 ) -> HandlerResult {
     seeds::check_sender(ctx, pass, group, &trx).await?;
-    Ok(accepted(group.order(Command::SubmitSigned(trx.into())).await?))
+    Ok(accepted(group.order_signed(trx).await?))
 }
 
 /// The trx that a light client has signed, from the fields of a request.

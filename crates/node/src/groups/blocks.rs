@@ -8,6 +8,7 @@
 mod limit;
 mod notices;
 mod permissions;
+mod signing;
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -27,7 +28,7 @@ use quorate_ledger::certificate::Certificate;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, GroupId, TrxId, ViewNumber};
-use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType};
+use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType, Trx};
 use quorate_ledger::stored;
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
@@ -36,12 +37,12 @@ use quorate_replica::api::{
     Command, CommandError, Decided, GroupConfig, GroupStatus, Input, Output, PeerRef, QueryError,
     REFUSED, Reply, Ticket,
 };
-use quorate_replica::author::Author;
+use quorate_replica::author::{Author, Draft};
 use quorate_replica::blocks::BlockDriver;
 use quorate_replica::driver::TurnOutput;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_replica::query::BlockLedger;
-use quorate_replica::wire::{VerifiedLookup, VerifyContext};
+use quorate_replica::wire::{CheckedTrx, VerifiedLookup, VerifyContext};
 use quorate_storage::disk::{DiskError, RealDisk};
 use quorate_storage::error::OpenError as StoreError;
 use quorate_storage::posts::Tail;
@@ -49,8 +50,8 @@ use quorate_storage::store::{GroupStore, Options};
 use tokio::sync::{broadcast, oneshot};
 
 use super::{
-    AskError, AtOnce, Callers, Class, Died, Host, NextTurn, QueueLimits, Timer, Worker, log_stall,
-    rng, send,
+    AskError, AtOnce, Busy, Callers, Class, Died, Host, NextTurn, QueueLimits, Timer, Worker,
+    log_stall, rng, send,
 };
 use crate::archive::Archive;
 use crate::backup::keeper::{self, ProducerKeyStore};
@@ -62,6 +63,7 @@ use crate::p2p::Network;
 use crate::verify::Recent;
 use crate::waiting::{self, now_ms};
 pub use permissions::Permissions;
+use signing::BatchSigner;
 
 pub(crate) type Ordering = ordering::Ordering<BlsGeneration>;
 /// The messages of the ordering protocols.
@@ -91,6 +93,7 @@ pub type Ledger<'a> = BlockLedger<'a, Ordering, GroupStore<RealDisk>>;
 /// Takes the work for a group's thread, and has what is needed to check packets before.
 pub struct Port {
     host: Arc<Host<BlockWorker>>,
+    descriptor: GroupDescriptor,
     context: ArcSwap<VerifyContext>,
     permissions: ArcSwapOption<Permissions>,
     /// See [`Port::behind`]. May be stale. A stale value costs time, never correctness.
@@ -124,13 +127,15 @@ pub struct LeaderTerm {
 const NOT_BEHIND: u64 = u64::MAX;
 
 impl Port {
-    fn new(group: GroupId) -> Self {
+    fn new(descriptor: GroupDescriptor) -> Self {
+        let group = descriptor.id;
         let recent = Arc::new(Recent::default());
         let checked = Arc::clone(&recent);
         let known: VerifiedLookup = Arc::new(move |digest| checked.contains(digest));
         let context = VerifyContext { group, views: Vec::new(), known: Some(known) };
         Self {
             host: Host::new(LIMITS),
+            descriptor,
             context: ArcSwap::from_pointee(context),
             permissions: ArcSwapOption::empty(),
             behind: AtomicU64::new(NOT_BEHIND),
@@ -191,6 +196,19 @@ impl Port {
     #[must_use]
     pub fn recent(&self) -> &Recent {
         &self.recent
+    }
+
+    /// Opens the payload of a trx on the calling thread.
+    pub fn prepare(&self, trx: &CheckedTrx) {
+        trx.prepare(&self.descriptor);
+    }
+
+    /// Fails while this node's clients send more than the group orders.
+    fn check_room(&self) -> Result<(), CommandError> {
+        match self.full_until.load(atomic::Ordering::Relaxed).saturating_sub(now_ms()) {
+            0 => Ok(()),
+            retry_ms => Err(CommandError::PoolFull { retry_ms }),
+        }
     }
 
     /// Queues a checked packet that had `size` bytes in the network. Drops it if there is no room.
@@ -285,6 +303,8 @@ pub struct Opening {
     pub from_checkpoint: bool,
     /// Size of blocks and certificates, in bytes, above which the node removes old ones. 0: never.
     pub max_ledger: u64,
+    /// Whether posts that wait at the same time share one signature.
+    pub batch_signatures: bool,
     /// The node's archive. Blocks that it must have and lacks are not removed.
     pub archive: Arc<Archive>,
     /// The parallel chains of the node, which may need old blocks.
@@ -314,6 +334,9 @@ pub struct Group {
     /// What searches for posts have read of the last blocks.
     pub posts: Arc<Tail>,
     author: Arc<Author>,
+    signer: Arc<BatchSigner>,
+    /// See [`Opening::batch_signatures`].
+    batches_posts: bool,
     port: Arc<Port>,
     live: Arc<ArcSwap<Live>>,
 }
@@ -377,7 +400,7 @@ impl Group {
         let mut timer = Timer::start();
         let (driver, first) = GroupDriver::open(&mut timer.env, config, recovered, store)
             .map_err(|source| GroupError::Replica { group, source })?;
-        let port = Arc::new(Port::new(group));
+        let port = Arc::new(Port::new(opening.descriptor.clone()));
         // The first turn tells who leads.
         let status = GroupStatus { leadership: None, ..driver.status() };
         let live = Live { status, stalled: None };
@@ -410,6 +433,8 @@ impl Group {
             keys: opening.keys,
             dir: opening.dir,
             posts: Arc::default(),
+            signer: BatchSigner::new(Arc::clone(&author), Arc::clone(&port)),
+            batches_posts: opening.batch_signatures,
             author,
             port,
             live,
@@ -473,11 +498,21 @@ impl Group {
         command: Command,
         pick: fn(Reply) -> Option<T>,
     ) -> Result<T, AskError> {
+        let queue = |answer| self.port.host.commands([((command, answer), false)]);
+        self.ask(|answer| queue(answer).map_err(|(_, busy)| busy), pick).await
+    }
+
+    /// Waits for the reply to the command that `queue` gives the group.
+    async fn ask<T>(
+        &self,
+        queue: impl FnOnce(CommandAnswer) -> Result<(), Busy>,
+        pick: fn(Reply) -> Option<T>,
+    ) -> Result<T, AskError> {
         if let Some(why) = self.clock_fault() {
             return Err(AskError::Clock(why));
         }
         let (answer, wait) = oneshot::channel();
-        self.port.host.commands([((command, answer), false)]).map_err(|(_, busy)| busy)?;
+        queue(answer)?;
         let reply = wait.await.map_err(|_| AskError::Stopped)??;
         Ok(pick(reply).expect("each command has one kind of reply"))
     }
@@ -518,23 +553,41 @@ impl Group {
     /// # Errors
     /// [`AskError`].
     pub async fn post(&self, payload: Vec<u8>) -> Result<TrxId, AskError> {
-        let now = now_ms();
-        let full_until = self.port.full_until.load(atomic::Ordering::Relaxed);
-        if full_until > now {
-            return Err(CommandError::PoolFull { retry_ms: full_until - now }.into());
-        }
-        let now = i64::try_from(now.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
+        self.port.check_room()?;
+        let now = i64::try_from(now_ms().saturating_mul(1_000_000)).unwrap_or(i64::MAX);
         let kind = TrxType::Post;
-        let trx = if self.author.is_private(kind) {
+        let draft = if self.author.is_private(kind) {
             let readers = self.read(|ledger| ledger.readers()).await?;
             let author = Arc::clone(&self.author);
             // The payload's key is encrypted for each reader, which takes long if there are many.
-            let make = move || author.trx(&mut rng(), now, kind, &payload, &readers);
+            let make = move || author.draft(&mut rng(), now, kind, &payload, &readers);
             tokio::task::spawn_blocking(make).await.map_err(|_| AskError::Stopped)??
         } else {
-            self.author.trx(&mut rng(), now, kind, &payload, &[])?
+            self.author.draft(&mut rand::rng(), now, kind, &payload, &[])?
         };
-        self.order(Command::SubmitOwn(trx)).await
+        self.order_draft(draft, self.batches_posts).await
+    }
+
+    /// Signs and orders a trx of this node's member. With `may_batch` it shares its signature with the
+    /// others that wait, if the format of the blocks allows that.
+    async fn order_draft(&self, draft: Draft, may_batch: bool) -> Result<TrxId, AskError> {
+        let format = self.port.context.load().views.last().map(|view| view.format);
+        if !may_batch || format < Some(Format::WITH_REFUSALS) {
+            return self.order(Command::SubmitChecked(self.author.sign(draft))).await;
+        }
+        self.ask(|answer| self.signer.submit(draft, answer), |reply| reply.trx_id()).await
+    }
+
+    /// Checks and orders a trx that a light client has signed.
+    pub(crate) async fn order_signed(&self, trx: Trx) -> Result<TrxId, AskError> {
+        if self.port.check_room().is_err() {
+            // The replica refuses new content before it checks the signature.
+            return self.order(Command::SubmitSigned(trx.into())).await;
+        }
+        let trx = CheckedTrx::new(trx, self.id());
+        let trx = trx.map_err(|error| CommandError::Invalid(error.to_string()))?;
+        self.port.prepare(&trx);
+        self.order(Command::SubmitChecked(trx)).await
     }
 
     /// Runs `read` on the group's thread between two turns. The group orders nothing meanwhile, so

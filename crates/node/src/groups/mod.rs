@@ -95,6 +95,7 @@ fn send(network: &Network, group: GroupId, to: &Address, packet: Arc<[u8]>) {
         Address::Member(member) => network.send_to_member(group, member, packet),
         Address::Peer(peer) => network.send_to_peer(group, peer, packet),
         Address::Everybody => network.gossip(group, packet),
+        Address::Followers => network.send_to_followers(group, packet),
         Address::Somebody => network.send_to_somebody(group, packet),
     }
 }

@@ -120,6 +120,7 @@ impl Node {
                     genesis_format: inner.files.read(id)?.and_then(|record| record.format),
                     from_checkpoint: self.joins_late(id),
                     max_ledger: inner.config.max_ledger,
+                    batch_signatures: inner.config.batch_signatures,
                     parallel: Arc::clone(&inner.parallel),
                     archive: Arc::clone(&inner.archive),
                     dir,

@@ -14,8 +14,8 @@ use super::{Network, Shared};
 /// The members that should run, according to the group's ledger.
 #[derive(Debug)]
 pub(super) enum Expected {
-    /// All but these former producers.
-    AllBut(BTreeSet<MemberPublicKey>),
+    /// All but these former producers, while this view is in force.
+    AllBut(BTreeSet<MemberPublicKey>, Arc<View>),
     /// Those at the nodes of a `cft` group.
     At(BTreeSet<PeerId>),
 }
@@ -30,7 +30,7 @@ impl Shared {
     ) -> bool {
         match self.expected.lock().get(&group) {
             None => true,
-            Some(Expected::AllBut(former)) => !former.contains(member),
+            Some(Expected::AllBut(former, _)) => !former.contains(member),
             Some(Expected::At(nodes)) => peer.is_some_and(|peer| nodes.contains(&peer)),
         }
     }
@@ -48,7 +48,7 @@ impl Network {
         if let Some(entry) = self.shared.groups.write().get_mut(&group) {
             entry.table.release(&former);
         }
-        self.shared.expected.lock().insert(group, Expected::AllBut(former));
+        self.shared.expected.lock().insert(group, Expected::AllBut(former, Arc::clone(present)));
     }
 
     /// Ends the warnings about nodes that a `cft` group has retired. `nodes` are those in its ledger.

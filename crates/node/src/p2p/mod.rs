@@ -20,6 +20,7 @@ mod behaviour;
 mod book;
 mod circuits;
 mod expected;
+mod followers;
 mod frame;
 mod inbound;
 mod known;

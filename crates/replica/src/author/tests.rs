@@ -17,9 +17,10 @@ fn posts_made_outside_the_group_keep_their_order_among_those_made_inside() {
             last = Some(net.post(0, &text));
         } else {
             // The clock of another thread may be behind.
-            let trx = author.trx(&mut rng, 0, TrxType::Post, text.as_bytes(), &[]);
-            last = trx.as_ref().ok().and_then(|trx| trx.get().id());
-            net.command(0, Command::SubmitOwn(trx.expect("a short post")));
+            let draft = author.draft(&mut rng, 0, TrxType::Post, text.as_bytes(), &[]);
+            let trx = author.sign(draft.expect("a short post"));
+            last = Some(trx.id);
+            net.command(0, Command::SubmitChecked(trx));
         }
     }
     let last = last.expect("a post");

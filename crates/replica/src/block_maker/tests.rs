@@ -2,6 +2,7 @@
 
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::view::ViewKey;
+use quorate_ledger::proto::Trx;
 use quorate_ledger::view::{Producer, Protocol};
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
@@ -50,19 +51,12 @@ fn head() -> Head {
 }
 
 fn block(committee: &Committee, timestamp: i64) -> Block {
-    let trxs = vec![Trx { trx_id: "x".to_owned(), ..Trx::default() }];
-    let results = vec![TrxResult::Done];
-    build(
-        &committee.view,
-        &head(),
-        Epoch(100),
-        timestamp,
-        trxs,
-        results,
-        &WriteSet::new(),
-        None,
-        None,
-    )
+    let (trx_id, sender_pubkey) = (uuid::Uuid::nil().to_string(), member(0).public().to_string());
+    let planned =
+        Planned::unchecked(timestamp, vec![Trx { trx_id, sender_pubkey, ..Trx::default() }]);
+    let pending = build(&committee.view, &head(), Epoch(100), planned, None);
+    assert_eq!(*pending.bytes(), pending.block.to_bytes());
+    Arc::unwrap_or_clone(pending.block)
 }
 
 fn vote(committee: &Committee, block: &Block, voter: u16) -> BlockVote {

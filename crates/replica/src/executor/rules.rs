@@ -2,7 +2,7 @@
 //!
 //! | rule | text |
 //! |---|---|
-//! | TRX-1 | version, group, id, type, sizes, sender and signature are right ([`trx::check`]) |
+//! | TRX-1 | version, group, id, type, sizes, sender and signature are right ([`trx::check`]); a batch signature needs block format 4 |
 //! | TRX-2 | it has not expired at the block's timestamp (0: never expires) |
 //! | TRX-3 | no trx of this id is on the ledger |
 //! | TRX-4 | the permission rule allows its sender this type |
@@ -12,6 +12,8 @@
 //!
 //! All rules are applied to the state at the parent of the block. So no trx of a block influences
 //! whether another one is allowed, and every node decides alike.
+
+use std::sync::Arc;
 
 use quorate_crypto::hash::{Digest, sha256_concat};
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
@@ -29,9 +31,10 @@ use quorate_ledger::proto::{
 };
 use quorate_ledger::result::Reason;
 use quorate_ledger::state::{MAX_KEY, State};
-use quorate_ledger::trx::{self, Limits, Sender, TrxError};
+use quorate_ledger::trx::{self, Sender, TrxError};
 
 use super::{layout, users};
+use crate::wire::CheckedTrx;
 
 /// Why a trx may not be in a block.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -202,30 +205,37 @@ pub struct Admitted {
     pub payload: Payload,
 }
 
-/// Applies TRX-1, TRX-2 and TRX-4 to TRX-7. TRX-3 needs the index of the ledger, so the caller
-/// applies it. `checked` tells that exactly these bytes have passed TRX-1 before.
+/// Applies TRX-2 and TRX-4 to TRX-7. TRX-3 needs the index of the ledger, so the caller applies it.
 ///
 /// # Errors
 /// [`Refusal`].
 pub fn admit(
     ground: &RuleContext<'_>,
-    trx: &Trx,
+    trx: &CheckedTrx,
     timestamp: i64,
-    checked: bool,
-) -> Result<Admitted, Refusal> {
-    if !checked {
-        trx::check(trx, ground.group(), Limits::REFERENCE)?;
-    }
-    let id = trx.id().ok_or(TrxError::Id)?;
-    let kind = trx.trx_type().ok_or(TrxError::Type(trx.r#type))?;
-    let sender = trx.sender().ok_or(TrxError::Sender)?;
-    if trx.is_expired(timestamp) {
+) -> Result<Arc<Admitted>, Refusal> {
+    if trx.trx.is_expired(timestamp) {
         return Err(Refusal::Expired);
     }
-    permit(ground, &sender, kind)?;
-    let payload = read_payload(ground, trx, kind)?;
-    verify_payload(ground, &sender, &payload)?;
-    Ok(Admitted { id, sender, payload })
+    permit(ground, &trx.sender, trx.kind)?;
+    trx.open(ground.descriptor)
+}
+
+/// TRX-6 and TRX-7, which read no state.
+pub(crate) fn open(descriptor: &GroupDescriptor, trx: &CheckedTrx) -> Result<Admitted, Refusal> {
+    let ground = &RuleContext { descriptor, state: &State::new() };
+    let payload = read_payload(ground, &trx.trx, trx.kind)?;
+    verify_payload(ground, &trx.sender, &payload)?;
+    Ok(Admitted { id: trx.id, sender: trx.sender.clone(), payload })
+}
+
+/// The part of TRX-1 that depends on the format of the block.
+pub(crate) fn admit_signature(trx: &Trx, format: Format) -> Result<(), TrxError> {
+    if trx.is_batched() && format < Format::WITH_REFUSALS {
+        Err(TrxError::Signature)
+    } else {
+        Ok(())
+    }
 }
 
 /// TRX-4 and TRX-5.

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use prost::Message as _;
 use quorate_consensus::core::Env;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::member::MemberKey;
@@ -103,7 +104,8 @@ impl Fixture {
     }
 
     fn admit(&self, trx: &Trx) -> Result<Admitted, Refusal> {
-        admit(&self.ground(), trx, NOW, false)
+        let trx = CheckedTrx::new(trx.clone(), self.ground().group())?;
+        admit(&self.ground(), &trx, NOW).map(Arc::unwrap_or_clone)
     }
 
     fn plan(&self, batches: &[&[Trx]]) -> Planned {
@@ -121,7 +123,7 @@ impl Fixture {
 
     fn plan_raw(&self, batches: &BTreeMap<NodeIndex, Vec<u8>>) -> Planned {
         let packaged = |id: &TrxId| Ok::<_, Infallible>(self.packaged.contains(id));
-        let ledger = LedgerLookup { checked: &|_, _| false, packaged: &packaged };
+        let ledger = LedgerLookup { pooled: &|_| None, packaged: &packaged };
         let planned =
             plan::<BlsGeneration, _>(&self.ground(), &self.view, PARENT, EPOCH, batches, &ledger);
         let Ok(planned) = planned;
@@ -130,7 +132,7 @@ impl Fixture {
 
     fn replay(&self, block: &Block) -> Result<Replayed, ReplayError> {
         let packaged = |id: &TrxId| Ok::<_, Infallible>(self.packaged.contains(id));
-        let ledger = LedgerLookup { checked: &|_, _| false, packaged: &packaged };
+        let ledger = LedgerLookup { pooled: &|_| None, packaged: &packaged };
         let Ok(replayed) =
             replay::<BlsGeneration, _>(&self.ground(), &self.view, PARENT, block, &ledger);
         replayed
@@ -146,10 +148,7 @@ impl Fixture {
             epoch: quorate_ledger::ids::Epoch(3),
             last_view_change: BlockId(0),
         };
-        let (time, trxs) = (planned.timestamp, planned.trxs.clone());
-        let results = planned.results.clone();
-        let next = planned.next_view.as_ref();
-        build(&self.view, &head, EPOCH, time, trxs, results, &planned.writes, next, None)
+        Arc::unwrap_or_clone(build(&self.view, &head, EPOCH, planned.clone(), None).block)
     }
 
     /// Orders these trxs and no others, and applies them.

@@ -2,12 +2,11 @@
 
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::Trx;
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::trx::{self, TrxType};
 use rand_core::{Rng as _, SeedableRng as _};
 
 use super::*;
 use crate::testing::{START, member};
-use prost::Message as _;
 
 fn rng() -> ChaCha20Rng {
     ChaCha20Rng::seed_from_u64(1)
@@ -22,8 +21,7 @@ fn make(number: u64, size: usize, expires: i64) -> (TrxId, CheckedTrx) {
     let group = GroupId(uuid::Uuid::nil());
     let data = vec![7; size];
     let trx: Trx = trx::build(&member(1), group, TrxType::Post, data, id, 1, expires);
-    let bytes = trx.encode_to_vec().into();
-    (id, CheckedTrx { trx, bytes })
+    (id, CheckedTrx::assume(trx))
 }
 
 fn small(trxs: usize, bytes: usize) -> Pool {
@@ -90,7 +88,7 @@ fn a_gossiped_trx_can_become_own_and_keeps_its_place() {
     let (id, trx) = make(1, 10, 0);
     assert_eq!(pool.add_own(START, id, trx.clone()), Ok(Added::New));
     assert!(pool.is_own(&id));
-    assert_eq!(pool.select(&mut rng(), lot(0, 4), 0)[1], trx.bytes, "second still");
+    assert_eq!(pool.select(&mut rng(), lot(0, 4), 0)[1], trx, "second still");
     pool.clear_gossiped();
     assert_eq!(pool.len(), 1);
 }
@@ -103,8 +101,7 @@ fn a_newer_signing_of_the_sender_replaces_the_older() {
     let sign = |key, stamp| {
         let data = trx.trx.data.clone();
         let trx = trx::build(&member(key), group, TrxType::Post, data, id, stamp, 0);
-        let bytes: Arc<[u8]> = trx.encode_to_vec().into();
-        CheckedTrx { trx, bytes }
+        CheckedTrx::assume(trx)
     };
     let (newer, stranger) = (sign(1, 9), sign(2, 10));
     pool.add_gossiped(START, id, trx.clone()).expect("room");
@@ -222,8 +219,8 @@ fn little_is_proposed_whole_much_is_drawn() {
     for me in 0..10 {
         let drawn = pool.select(&mut rng(), lot(me, 10), 0);
         assert!(drawn.len() > 100 && drawn.len() < 250, "{} of 1,000", drawn.len());
-        for bytes in drawn {
-            *proposed.entry(bytes).or_insert(0) += 1;
+        for trx in drawn {
+            *proposed.entry(trx.id).or_insert(0) += 1;
         }
     }
     assert_eq!(proposed.len(), 1_000, "together they propose all of it");
@@ -251,9 +248,9 @@ fn the_window_is_bounded_and_skips_what_has_expired() {
         pool.add_own(START, id, trx).expect("room");
     }
     let all = pool.select(&mut rng(), lot(0, 1), 20);
-    let bytes: usize = all.iter().map(|trx| trx.len()).sum();
+    let bytes: usize = all.iter().map(|trx| trx.bytes.len()).sum();
     assert!(all.len() <= WINDOW_TRXS && bytes <= WINDOW_BYTES);
-    assert!(!all.contains(&make(0, 20, 10).1.bytes), "the first has expired");
+    assert!(!all.contains(&make(0, 20, 10).1), "the first has expired");
     let mut big = Pool::new(PoolLimits::default());
     let mut data = vec![0; 700 * 1024];
     rng().fill_bytes(&mut data);
@@ -280,8 +277,7 @@ fn senders_take_turns_when_not_all_trxs_fit() {
     let mut add = |number: u64, sender: u64, size: usize| {
         let (id, _) = make(number, 1, 0);
         let trx = trx::build(&member(sender), group, TrxType::Post, vec![7; size], id, 1, 0);
-        let bytes = trx.encode_to_vec().into();
-        pool.add_own(START, id, CheckedTrx { trx, bytes }).expect("room");
+        pool.add_own(START, id, CheckedTrx::assume(trx)).expect("room");
         id
     };
     for number in 0..300 {
@@ -289,8 +285,8 @@ fn senders_take_turns_when_not_all_trxs_fit() {
     }
     let others: Vec<TrxId> = (2..6).map(|sender| add(1_000 + sender, sender, 10)).collect();
     let proposed = pool.select_in_turn(0);
-    let bytes = |id: &TrxId| Arc::clone(&pool.get(id).expect("waits").bytes);
+    let trx = |id: &TrxId| pool.get(id).expect("waits").clone();
     assert!(proposed.len() < 100, "a block does not hold them all");
-    assert_eq!(proposed[0], bytes(&make(0, 1, 0).0), "the first to come is the first of its turn");
-    assert_eq!(proposed[1..5], others.iter().map(bytes).collect::<Vec<_>>());
+    assert_eq!(proposed[0], trx(&make(0, 1, 0).0), "the first to come is the first of its turn");
+    assert_eq!(proposed[1..5], others.iter().map(trx).collect::<Vec<_>>());
 }

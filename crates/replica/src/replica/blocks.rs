@@ -12,7 +12,6 @@ use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::ids::ViewNumber;
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::state::StateTree;
 use quorate_ledger::view::View;
 
 use super::ordering::{JointKey, RecoveredProducer};
@@ -93,7 +92,7 @@ impl<C: Core> Replica<C> {
             decision.epoch,
             &decision.batches,
             &executor::LedgerLookup {
-                checked: &|id, bytes| self.pool.has_bytes(id, bytes),
+                pooled: &|id| self.pool.get(id).cloned(),
                 packaged: &|id| self.ledger.packaged(journal, id, block),
             },
         )
@@ -105,10 +104,10 @@ impl<C: Core> Replica<C> {
         &mut self,
         env: &Env,
         decision: &Decision,
-        planned: Planned,
+        mut planned: Planned,
         out: &mut Out,
     ) {
-        for evidence in planned.evidence {
+        for evidence in planned.evidence.drain(..) {
             out.accuse(evidence);
         }
         let barren = planned.trxs.is_empty();
@@ -127,25 +126,13 @@ impl<C: Core> Replica<C> {
             return;
         }
         let chain = self.ledger.chain().expect("a producer has a chain");
-        let Planned { trxs, results, writes, timestamp, next_view, .. } = planned;
-        let own = mutated(Mutant::OwnTimestamp);
-        let timestamp = if own { timestamp.max(nanoseconds(env.now)) } else { timestamp };
-        let (view, epoch) = (chain.view(), decision.epoch);
-        let next = next_view.as_ref();
-        let tree = chain.tree_after(&writes);
-        let root = tree.as_ref().map(StateTree::root);
-        let block = block_maker::build(
-            view,
-            &chain.head,
-            epoch,
-            timestamp,
-            trxs,
-            results,
-            &writes,
-            next,
-            root,
-        );
-        let pending = Pending::new(block, writes, next_view, tree);
+        if mutated(Mutant::OwnTimestamp) {
+            planned.timestamp = planned.timestamp.max(nanoseconds(env.now));
+        }
+        let foreign = planned.checked.iter().filter(|trx| self.pool.get(&trx.id).is_none());
+        out.output(Output::Notice(Notice::Checked(foreign.map(|trx| trx.leaf).collect())));
+        let tree = chain.tree_after(&planned.writes);
+        let pending = block_maker::build(chain.view(), &chain.head, decision.epoch, planned, tree);
         let text = format!("block {} of epoch {}", pending.id(), decision.epoch);
         out.trace(Trace::said("BLK-1", text));
         self.ledger.record_block(&pending, out);

@@ -1,7 +1,6 @@
 //! Handles commands of callers, and trxs that other nodes have gossiped.
 
 use std::fmt::Display;
-use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_consensus::core::{Core, Env, Journal};
@@ -38,11 +37,6 @@ impl From<Refusal> for CommandError {
     }
 }
 
-fn checked(trx: Trx) -> CheckedTrx {
-    let bytes: Arc<[u8]> = trx.encode_to_vec().into();
-    CheckedTrx { trx, bytes }
-}
-
 impl<C: Core> Replica<C> {
     pub(super) fn command<J: Journal<Error: Display>>(
         &mut self,
@@ -67,21 +61,22 @@ impl<C: Core> Replica<C> {
             Command::Submit { kind, payload } => {
                 self.refuse_in_backlog(kind)?;
                 let trx = self.sign(env, kind, &payload)?;
-                let trx_id = self.accept(journal, trx, true, out)?;
+                let trx_id = self.accept(journal, trx, out)?;
                 Ok(Reply::Accepted { trx_id })
             }
-            Command::SubmitOwn(trx) => {
-                self.refuse_in_backlog(trx.get().trx_type().unwrap_or(TrxType::Post))?;
-                let trx_id = self.accept(journal, *trx.into_inner(), true, out)?;
-                Ok(Reply::Accepted { trx_id })
+            Command::SubmitChecked(trx) => {
+                // A trx that this node has already accepted is accepted again.
+                if !self.pool.is_own(&trx.id) {
+                    self.refuse_in_backlog(trx.kind)?;
+                }
+                Ok(Reply::Accepted { trx_id: self.accept(journal, trx, out)? })
             }
             Command::SubmitSigned(trx) => {
-                // A trx that this node has already accepted is accepted again.
                 if trx.id().is_none_or(|id| !self.pool.is_own(&id)) {
                     self.refuse_in_backlog(trx.trx_type().unwrap_or(TrxType::Post))?;
                 }
-                let trx_id = self.accept(journal, *trx, false, out)?;
-                Ok(Reply::Accepted { trx_id })
+                let trx = CheckedTrx::new(*trx, self.group()).map_err(Refusal::from)?;
+                Ok(Reply::Accepted { trx_id: self.accept(journal, trx, out)? })
             }
             Command::Announce { action, kind, memo } => {
                 if (kind, action) == (AnnounceType::AsProducer, ActionType::Add)
@@ -97,7 +92,7 @@ impl<C: Core> Replica<C> {
                 let announcement = Announcement { action, kind, encrypt_pubkey, memo };
                 let item = announce::build(&self.config.member, self.group(), &announcement);
                 let trx = self.sign(env, TrxType::Announce, &item.encode_to_vec())?;
-                let trx_id = self.accept(journal, trx, true, out)?;
+                let trx_id = self.accept(journal, trx, out)?;
                 Ok(Reply::Announced { item: Box::new(item), trx_id })
             }
             Command::ChangeConsensus {
@@ -143,7 +138,7 @@ impl<C: Core> Replica<C> {
         env: &mut Env,
         kind: TrxType,
         payload: &[u8],
-    ) -> Result<Trx, CommandError> {
+    ) -> Result<CheckedTrx, CommandError> {
         let readers = match self.ledger.chain() {
             Some(chain) if self.author.is_private(kind) => {
                 executor::users::readers(&chain.documents, &chain.state)
@@ -151,8 +146,7 @@ impl<C: Core> Replica<C> {
             _ => Vec::new(),
         };
         let now = self.time(env.now);
-        let trx = self.author.trx(&mut env.rng, now, kind, payload, &readers)?;
-        Ok(*trx.into_inner())
+        Ok(self.author.sign(self.author.draft(&mut env.rng, now, kind, payload, &readers)?))
     }
 
     /// Whether this node has the key of a trx's sender.
@@ -165,29 +159,28 @@ impl<C: Core> Replica<C> {
     /// trx in its place among those of its sender.
     pub(super) fn sign_again(&self, old: &Trx, now_ns: i64) -> CheckedTrx {
         let (stamp, expires) = (old.time_stamp.saturating_add(1), trx::expiry(now_ns));
-        checked(trx::renew(&self.config.member, old, stamp, expires))
+        CheckedTrx::assume(trx::renew(&self.config.member, old, stamp, expires))
     }
 
     /// Accepts a trx of a client of this node: checks it by the rules against the present state,
     /// notes it in the journal, and gossips it. If this node has already accepted the trx, it
-    /// accepts it again. `signed` tells that this node has made the trx, so that it passes TRX-1.
+    /// accepts it again.
     pub(super) fn accept<J: Journal<Error: Display>>(
         &mut self,
         journal: &J,
-        trx: Trx,
-        signed: bool,
+        trx: CheckedTrx,
         out: &mut Out,
     ) -> Result<TrxId, CommandError> {
         let now = self.now;
         let chain = self.ledger.chain().ok_or(CommandError::NotReady)?;
         let ground = Self::ground(&self.config, chain);
-        let admitted = executor::admit(&ground, &trx, self.time(now), signed)?;
+        let admitted = executor::admit(&ground, &trx, self.time(now))?;
         let id = admitted.id;
         if let executor::Payload::Consensus(_) = admitted.payload {
             let text = "CONSENSUS trxs are made by a change of the consensus";
             return Err(CommandError::Invalid(text.to_owned()));
         }
-        self.admit_payload(chain, &trx, &admitted)?;
+        self.admit_payload(chain, &trx.trx, &admitted)?;
         if let executor::Payload::Committee(_) = admitted.payload {
             self.succession.sent(id);
         }
@@ -205,12 +198,12 @@ impl<C: Core> Replica<C> {
             return Err(Refusal::Duplicate.into());
         }
         if let Some(known) = self.pool.get(&id)
-            && known.trx.digest() != trx.digest()
+            && known.trx.digest() != trx.trx.digest()
         {
             return Err(CommandError::Invalid("another trx has this id".to_owned()));
         }
         let retry_ms = chain.view().interval_ms;
-        let accepted = self.pool.accept(now, id, checked(trx), out);
+        let accepted = self.pool.accept(now, id, trx, out);
         accepted.map(|()| id).map_err(|_| CommandError::PoolFull { retry_ms })
     }
 
@@ -257,15 +250,15 @@ impl<C: Core> Replica<C> {
         let expires = trx::expiry(now);
         let kind = TrxType::Consensus;
         let trx = trx::build(&self.config.member, descriptor.id, kind, data, id, now, expires);
-        let trx = checked(trx);
+        let trx = CheckedTrx::assume(trx);
         self.pool.judge_later(env.now, chain.head.id, Scope::System);
         self.pool.accept_promised(env.now, id, trx, out);
     }
 
     /// Handles a gossiped trx whose signature was checked. Only producers keep it.
     pub(super) fn gossiped<J: Journal>(&mut self, journal: &J, trx: CheckedTrx) {
-        if let Some(id) = trx.trx.id()
-            && self.ordering.is_producer()
+        let id = trx.id;
+        if self.ordering.is_producer()
             && !self.pool.has_bytes(&id, &trx.bytes)
             && !self.ledger.packaged(journal, &id, BlockId(u64::MAX)).unwrap_or(true)
         {

@@ -49,6 +49,7 @@ impl<C: Core> Replica<C> {
         trx: &Trx,
         admitted: &Admitted,
     ) -> Result<(), Refusal> {
+        executor::admit_signature(trx, chain.view().format)?;
         // With the trx's own time all nodes judge alike, and a vote that came too late does not
         // become a call for a new election by waiting.
         let time = trx.time_stamp.clamp(chain.head.timestamp, self.time(self.now));
@@ -56,11 +57,11 @@ impl<C: Core> Replica<C> {
     }
 
     /// Whether the next block could take a trx that has passed TRX-1 and is not in the ledger.
-    pub(super) fn judge(&self, chain: &Chain, trx: &Trx) -> Result<(), Refusal> {
+    pub(super) fn judge(&self, chain: &Chain, trx: &CheckedTrx) -> Result<(), Refusal> {
         let ground = Self::ground(&self.config, chain);
         let admitted =
-            executor::admit(&ground, trx, self.pool.expiry_time(self.now, &self.ledger), true)?;
-        self.admit_payload(chain, trx, &admitted)
+            executor::admit(&ground, trx, self.pool.expiry_time(self.now, &self.ledger))?;
+        self.admit_payload(chain, &trx.trx, &admitted)
             .or_else(|refusal| refusal.unless_recorded_in(chain.view().format))
     }
 
@@ -69,28 +70,29 @@ impl<C: Core> Replica<C> {
         let Some(chain) = self.ledger.chain() else { return Vec::new() };
         let (ground, time) =
             (Self::ground(&self.config, chain), self.pool.expiry_time(self.now, &self.ledger));
-        let refusal = |trx: &Trx| {
+        let refusal = |checked: &CheckedTrx| {
+            let trx = &checked.trx;
             // This node signs expired trxs of its own member again.
             if trx.is_expired(time) && !(own && self.can_sign(trx)) {
                 return Some(Refusal::Expired);
             }
-            match trx.trx_type()? {
+            match checked.kind {
                 TrxType::Committee | TrxType::Parallel | TrxType::Consensus
                     if scope > Scope::Time =>
                 {
-                    let admitted = executor::admit(&ground, trx, i64::MIN, true);
+                    let admitted = executor::admit(&ground, checked, i64::MIN);
                     admitted
                         .and_then(|admitted| self.admit_payload(chain, trx, &admitted))
                         .or_else(|refusal| refusal.unless_recorded_in(chain.view().format))
                         .err()
                 }
                 kind if scope == Scope::All => {
-                    executor::permit(&ground, &trx.sender()?, kind).err()
+                    executor::permit(&ground, &checked.sender, kind).err()
                 }
                 _ => None,
             }
         };
-        self.pool.of_kind(own).filter_map(|(id, trx)| Some((*id, refusal(&trx.trx)?))).collect()
+        self.pool.of_kind(own).filter_map(|(id, trx)| Some((*id, refusal(trx)?))).collect()
     }
 
     /// DRP-2: drops gossiped trxs, and notes that own ones are due.
@@ -132,7 +134,7 @@ impl<C: Core> Replica<C> {
         let (true, Some(chain)) = (self.ordering.is_producer(), self.ledger.chain()) else {
             return;
         };
-        match self.judge(chain, &trx.trx) {
+        match self.judge(chain, &trx) {
             Ok(()) => self.pool.keep_gossiped(self.now, id, trx),
             Err(Refusal::Forbidden(_) | Refusal::Committee(_) | Refusal::Parallel(..)) => {
                 self.pool.keep_early(self.now, (came, id, trx));

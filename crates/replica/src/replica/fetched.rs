@@ -102,7 +102,9 @@ impl<C: Core> Replica<C> {
     ) -> BlockVerdict {
         let Some(chain) = self.ledger.chain() else { return BlockVerdict::Known };
         let (block, certificate) = inbound.bytes();
-        let trxs_checked = inbound.checked().is_some();
+        if Block::peek(block).is_ok_and(|header| header.id <= chain.head.id) {
+            return BlockVerdict::Known;
+        }
         let block = match inbound.checked() {
             Some(checked) => Arc::clone(checked.get()),
             None => match Block::from_bytes(block) {
@@ -111,9 +113,6 @@ impl<C: Core> Replica<C> {
             },
         };
         let id = block.header.id;
-        if id <= chain.head.id {
-            return BlockVerdict::Known;
-        }
         if id > chain.head.id.next() {
             return BlockVerdict::Ahead(id);
         }
@@ -146,7 +145,7 @@ impl<C: Core> Replica<C> {
             chain.head.parent(),
             &block,
             &executor::LedgerLookup {
-                checked: &|id, bytes| trxs_checked || self.pool.has_bytes(id, bytes),
+                pooled: &|id| inbound.trxs().get(id).or_else(|| self.pool.get(id)).cloned(),
                 packaged: &|trx| self.ledger.packaged(journal, trx, id),
             },
         );

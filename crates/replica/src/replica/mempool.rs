@@ -43,9 +43,9 @@ pub(crate) struct Mempool {
     pool: Pool,
     dropped: DropLog,
     /// Own trxs to be gossiped at the end of the turn.
-    gossip: Vec<Arc<[u8]>>,
+    gossip: Vec<CheckedTrx>,
     /// Own trxs to send to some of the producers at the end of the turn.
-    resent: Vec<Arc<[u8]>>,
+    resent: Vec<CheckedTrx>,
     /// Which own trxs have yet to be judged, and since when.
     unjudged: Option<(Scope, Time)>,
     /// No block after this one has written to maps of the system.
@@ -123,10 +123,9 @@ impl Mempool {
         trx: CheckedTrx,
         out: &mut Out,
     ) -> Result<(), PoolFull> {
-        let bytes = trx.bytes.clone();
-        if self.pool.add_own(now, id, trx)? == Added::New {
-            self.note_accepted(&id, bytes.clone(), out);
-            self.gossip.push(bytes);
+        if self.pool.add_own(now, id, trx.clone())? == Added::New {
+            self.note_accepted(&id, trx.bytes.clone(), out);
+            self.gossip.push(trx);
         }
         Ok(())
     }
@@ -173,7 +172,7 @@ impl Mempool {
         refusal: &Refusal,
         out: &mut Out,
     ) {
-        let Some(CheckedTrx { trx, .. }) = self.pool.discard(&id) else { return };
+        let Some(trx) = self.pool.discard(&id).map(|checked| checked.trx.clone()) else { return };
         let dropped = Arc::new(Dropped {
             number: self.dropped.next_number(),
             at: now,
@@ -278,7 +277,7 @@ impl Mempool {
 
     /// Queues an own trx to be sent at the end of the turn.
     pub(super) fn resend(&mut self, trx: &CheckedTrx, way: SendRoute) {
-        self.sending(way).push(trx.bytes.clone());
+        self.sending(way).push(trx.clone());
     }
 
     /// Replaces an own trx and its note by a copy with a new signature, and sends that.
@@ -296,12 +295,12 @@ impl Mempool {
     }
 
     /// Takes the trxs that this turn has queued to be sent in this way.
-    pub(super) fn take_unsent(&mut self, way: SendRoute) -> Vec<Arc<[u8]>> {
+    pub(super) fn take_unsent(&mut self, way: SendRoute) -> Vec<CheckedTrx> {
         std::mem::take(self.sending(way))
     }
 
     /// The queue of the trxs that this turn will send in this way.
-    const fn sending(&mut self, way: SendRoute) -> &mut Vec<Arc<[u8]>> {
+    const fn sending(&mut self, way: SendRoute) -> &mut Vec<CheckedTrx> {
         match way {
             SendRoute::Gossip => &mut self.gossip,
             SendRoute::Producers => &mut self.resent,

@@ -33,7 +33,9 @@ use super::Out;
 use super::ledger::Chain;
 use crate::api::{Address, GroupConfig, Notice, Output};
 use crate::block_maker::{Head, Pending, Votes};
-use crate::limits::{HANDOVER_LATEST_MS, HANDOVER_MS, MAX_QUEUED_DECISIONS, READ_RETRY_MS};
+use crate::limits::{
+    HANDOVER_LATEST_MS, HANDOVER_MS, MAX_QUEUED_DECISIONS, READ_RETRY_MS, VOTE_WINDOW, WINDOW_SMALL,
+};
 use crate::wire;
 use begun::EpochHeads;
 use producer::Producing;
@@ -325,7 +327,10 @@ impl<C: Core> Ordering<C> {
         if me == id % n || me == (id + 1) % n {
             let pair = (pending.bytes(), certificate.to_bytes().into());
             let packet = wire::encode_blocks(&self.group, &[pair]);
-            out.output(Output::Send { to: Address::Everybody, packet });
+            // Producers make the block themselves. One that is behind learns so from a block now and then.
+            let all = packet.len() < WINDOW_SMALL || id.is_multiple_of(VOTE_WINDOW);
+            let to = if all { Address::Everybody } else { Address::Followers };
+            out.output(Output::Send { to, packet });
         }
     }
 

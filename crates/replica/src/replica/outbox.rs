@@ -1,7 +1,5 @@
 //! Sends this member's own trxs to the producers until they are in a block.
 
-use std::sync::Arc;
-
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{Core, Env, Time};
 use quorate_crypto::member::MemberPublicKey;
@@ -75,10 +73,10 @@ impl<C: Core> Replica<C> {
     }
 
     /// Sends trxs to each of these addresses, in bundles.
-    fn send_trxs(&self, trxs: Vec<Arc<[u8]>>, to: &[Address], out: &mut Out) {
+    fn send_trxs(&self, trxs: Vec<CheckedTrx>, to: &[Address], out: &mut Out) {
         let capacity = Capacity { items: MAX_BUNDLE_TRXS, bytes: BUNDLE_BYTES };
-        for bundle in capacity.split(trxs, |trx| trx.len()) {
-            let packet = wire::encode_trxs(&self.group(), &bundle);
+        for bundle in capacity.split(trxs, |trx| trx.bytes.len()) {
+            let packet = wire::encode_checked(&self.group(), &bundle);
             for to in to {
                 send(to.clone(), packet.clone(), out);
             }

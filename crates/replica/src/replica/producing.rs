@@ -4,6 +4,7 @@
 //! |---|---|
 //! | RHY-1 | A producer proposes when its core is ready and an interval has passed since its last proposal. If others have begun the epoch, it proposes at once. BLK-5 must permit it in both cases. |
 //! | RHY-2 | While the result of a consensus change waits, the interval is at most [`crate::change::limits::MIN_EPOCH_TICK`], the shortest that a group can have. The change may correct an interval that is far too long, and must not wait for the end of it. |
+//! | RHY-3 | While a full block waits, a producer does not wait for the interval, unless the last epoch has made no block. |
 //! | LED-1 | Where only a leader proposes, a member votes for no batch that does not decode, has no trxs, or has a time more than [`MAX_AHEAD_MS`] ahead of the member's clock. The block would get that time, and trxs would expire by it. If the clocks of more than `f` members are slow, they replace the leader until one leads whose clock is slow enough. |
 //! | LED-2 | After two epochs in a row that made no block a leader waits an interval. A leader whose epochs make no blocks although trxs wait is replaced like one that leaves a trx out. |
 //!
@@ -42,7 +43,7 @@ impl<C: Core> Replica<C> {
             return false;
         };
         let mut oldest = self.pool.oldest().take(JUDGED_TRXS);
-        oldest.any(|trx| self.judge(chain, &trx.trx).is_ok())
+        oldest.any(|trx| self.judge(chain, trx).is_ok())
     }
 }
 
@@ -75,6 +76,23 @@ impl<C: Core> Replica<C> {
         self.ordering.propose(env, &Proposal { time_ns, trxs }, out);
     }
 
+    /// LED-1: gives the core a message, unless it has a batch for which this member does not vote.
+    fn core_message(&mut self, env: &mut Env, from: NodeIndex, message: C::Message, out: &mut Out) {
+        match unacceptable(env.now, &message) {
+            Some(why) => {
+                out.accuse(Evidence::new(from, Fault::BadProposal, why));
+            }
+            None => self.ordering.receive(env, from, message, out),
+        }
+    }
+
+    /// CMP-2: gives the core the compact proposals whose trxs have all arrived.
+    pub(super) fn complete_proposals(&mut self, env: &mut Env, out: &mut Out) {
+        for (from, message) in self.ordering.complete_proposals(env.now, &self.pool, out) {
+            self.core_message(env, from, message, out);
+        }
+    }
+
     /// Handles a frame of a producer. Its signature was checked.
     pub(super) fn committee<J: Journal<Error: Display>>(
         &mut self,
@@ -96,11 +114,10 @@ impl<C: Core> Replica<C> {
             let other = place.is_some_and(|me| me != frame.sender);
             match payload {
                 CommitteeMessage::Core(message) if other => {
-                    if let Some(why) = unacceptable(env.now, &message) {
-                        out.accuse(Evidence::new(frame.sender, Fault::BadProposal, why));
-                        continue;
-                    }
-                    self.ordering.receive(env, frame.sender, message, out);
+                    self.core_message(env, frame.sender, message, out);
+                }
+                CommitteeMessage::Compact(message) if other => {
+                    self.ordering.receive_compact(env.now, frame.sender, message);
                 }
                 CommitteeMessage::Vote(vote) if other => {
                     self.ordering.vote(self.ledger.head_id(), *vote, out);

@@ -177,7 +177,7 @@ impl<C: Core> Replica<C> {
             return;
         }
         let trx = self.sign(env, TrxType::Committee, &item.encode_to_vec());
-        let text = match trx.and_then(|trx| self.accept(journal, trx, true, out)) {
+        let text = match trx.and_then(|trx| self.accept(journal, trx, out)) {
             Ok(id) => format!("trx {id} says {:?}", item.action()),
             Err(error) => format!("cannot say {:?}: {error}", item.action()),
         };

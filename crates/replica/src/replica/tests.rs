@@ -1,5 +1,6 @@
 //! Whole replicas in a small network.
 
+mod batches;
 mod clocks;
 mod committee;
 mod dropping;
@@ -627,22 +628,12 @@ fn a_fetched_block_with_a_bad_trx_is_refused_and_its_signers_are_accused() {
     let key = &net.nodes[4].config.member;
     let mut bad = trx::build(key, group, TrxType::Post, data, id, head.timestamp, 0);
     bad.sender_sign[7] ^= 1;
-    let (epoch, writes) = (head.epoch.next(), quorate_ledger::state::WriteSet::new());
-    let block = block_maker::build(
-        &view,
-        &head,
-        epoch,
-        head.timestamp,
-        vec![bad],
-        vec![TrxResult::Done],
-        &writes,
-        None,
-        None,
-    );
+    let planned = crate::executor::Planned::unchecked(head.timestamp, vec![bad]);
+    let block = block_maker::build(&view, &head, head.epoch.next(), planned, None).block;
     let certificate = certified_by_three(&net, &view, &block);
     let pair = (block.to_bytes().into(), certificate.to_bytes().into());
     let packet = Arc::clone(wire::encode_blocks(&group, &[pair]).bytes());
-    let hint = wire::encode_head(&group, BlockId(head.id.0 + 9), &head.hash, epoch);
+    let hint = wire::encode_head(&group, BlockId(head.id.0 + 9), &head.hash, block.header.epoch);
     // The member checks the block itself. If it knows that it is behind, other threads check the
     // block before.
     for behind in [false, true] {

@@ -5,8 +5,8 @@ use quorate_crypto::member::MemberKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::TrxId;
-use quorate_ledger::state::WriteSet;
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::proto::Trx;
+use quorate_ledger::trx::{self, TrxType};
 use quorate_ledger::view::{Producer, Protocol};
 use rand_chacha::ChaCha20Rng;
 use rand_core::{Rng as _, SeedableRng as _};
@@ -98,8 +98,8 @@ impl Fixture {
             epoch: Epoch(0),
             last_view_change: BlockId(0),
         };
-        let writes = WriteSet::new();
-        build(&self.context.views[0], &head, Epoch(1), 1, trxs, Vec::new(), &writes, None, None)
+        let planned = crate::executor::Planned::unchecked(1, trxs);
+        Arc::unwrap_or_clone(build(&self.context.views[0], &head, Epoch(1), planned, None).block)
     }
 
     /// A block as a peer sends it, certified by these voters.
@@ -342,7 +342,7 @@ fn trxs_known_before_are_not_verified_again() {
     let mut unsigned = world.trx(1);
     unsigned.sender_sign = vec![0; 65];
     let bytes = unsigned.encode_to_vec();
-    let digest = sha256(&bytes);
+    let digest = quorate_ledger::merkle::leaf_hash(&bytes);
     let bundle = encode_trxs(&world.group(), &[bytes.into()]);
     assert!(matches!(world.check(bundle.bytes()), Ok(Inbound::Trxs { refused: 1, .. })));
     world.context.known = Some(Arc::new(move |known| *known == digest));

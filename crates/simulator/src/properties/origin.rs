@@ -56,8 +56,9 @@ impl Origins {
                     self.others.insert((sender, trx.r#type));
                 }
             }
-            Command::SubmitOwn(trx) => {
-                self.others.insert((member, trx.get().r#type));
+            Command::SubmitChecked(trx) => {
+                let payload = trx::decrypt_payload(&self.cipher, &trx.trx.data).unwrap_or_default();
+                self.commanded(ticket, member, &Command::Submit { kind: trx.kind, payload });
             }
             Command::Announce { .. } => {
                 self.others.insert((member, TrxType::Announce as i32));

@@ -186,17 +186,9 @@ fn block(view: &View, trxs: Vec<Trx>) -> Block {
         epoch: Epoch(0),
         last_view_change: quorate_ledger::ids::BlockId(0),
     };
-    let writes = quorate_ledger::state::WriteSet::default();
-    quorate_replica::block_maker::build(
-        view,
-        &head,
-        Epoch(1),
-        0,
-        trxs,
-        Vec::new(),
-        &writes,
-        None,
-        None,
+    let planned = quorate_replica::executor::Planned::unchecked(0, trxs);
+    Arc::unwrap_or_clone(
+        quorate_replica::block_maker::build(view, &head, Epoch(1), planned, None).block,
     )
 }
 

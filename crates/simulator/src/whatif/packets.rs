@@ -99,6 +99,8 @@ impl Engine {
                     self.send_to(from, to, Rc::clone(&packet));
                 }
             }
+            // All nodes of a plan are producers.
+            Address::Followers => {}
             Address::Somebody => {
                 let up = |to: &usize| *to != from && self.nodes[from].links[*to].up;
                 let there: Vec<usize> = (0..self.nodes.len()).filter(up).collect();

@@ -102,7 +102,7 @@ impl<P: SimulatedProtocol> World<P> {
             Address::Peer(peer) => {
                 self.route(from.node, MemberId { node: node_of(peer), group }, packet);
             }
-            Address::Everybody => {
+            Address::Everybody | Address::Followers => {
                 for node in 0..self.nodes.len() {
                     self.route(from.node, MemberId { node, group }, packet);
                 }

@@ -16,6 +16,7 @@
 
 mod alarm;
 mod betrayal;
+mod bursts;
 mod churn;
 mod conflicts;
 mod harm;

@@ -2,7 +2,8 @@
 
 use super::Key;
 
-const BITS_PER_TRX: usize = 10;
+/// A new trx is looked up in dozens of filters, and each false hit reads a page. Files may have other sizes.
+const BITS_PER_TRX: usize = 16;
 const PROBES: u64 = 7;
 
 /// What the bits of a trx depend on in filters of all sizes.
@@ -43,7 +44,7 @@ impl Filter {
         }
     }
 
-    /// Whether the trx may have been added. Of those that were not, nearly one in a hundred seems to be there.
+    /// Whether the trx may have been added. Of those that were not, less than one in a thousand seems to be there.
     pub fn may_have(&self, probe: Probe) -> bool {
         let mut bits = probe.bits(self.0.len() as u64 * 8);
         bits.all(|bit| self.0[(bit / 8) as usize] & (1 << (bit % 8)) != 0)

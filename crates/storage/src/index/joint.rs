@@ -25,7 +25,7 @@ pub(super) fn filter(disk: &mut impl Disk, chunks: &[ClosedIndex]) -> Option<Fil
     }
     let trxs = chunks.iter().map(|chunk| chunk.count).sum();
     let mut filter = Filter::new(trxs);
-    if let Some(bits) = read(disk, &file, &begin).filter(|bits| bits.len() == filter.0.len()) {
+    if let Some(bits) = read(disk, &file, &begin).filter(|bits| !bits.is_empty()) {
         return Some(Filter(bits));
     }
     if let Err(error) = chunks.iter().try_for_each(|chunk| add(&mut filter, disk, chunk)) {

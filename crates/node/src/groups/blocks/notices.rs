@@ -1,7 +1,5 @@
 //! Passes the notices of a replica on to watchers, metrics and the log.
 
-use prost::Message as _;
-use quorate_crypto::hash::sha256;
 use quorate_ledger::proto::ChangeConsensusResultBundle;
 use quorate_replica::api::Notice;
 use quorate_replica::change::answers::answers;
@@ -29,14 +27,11 @@ impl BlockWorker {
                 let behind = self.timer.env.now.0 as f64 - block.header.timestamp as f64 / 1e6;
                 metrics::histogram!("quorate_commit_delay_seconds", "group" => label())
                     .record(behind.max(0.0) / 1e3);
-                // Copies of these trxs may still arrive by gossip. Their signatures need no second
-                // check.
-                let trxs = block.trxs.iter().map(|trx| sha256(&trx.encode_to_vec()));
-                self.port.recent().extend(trxs);
                 let group = self.group;
                 // There may be no watcher.
                 let _ = self.events.send(Committed { group, block, certificate });
             }
+            Notice::Checked(leaves) => self.port.recent().extend(leaves),
             Notice::Views(views) => {
                 self.network.expect_producers(self.group, self.driver.replica().views());
                 self.port.set_views(views);

@@ -38,7 +38,7 @@ fn refused_everywhere(world: &Fixture, trx: &Trx) -> Refusal {
     let refusal = world.admit(trx).expect_err("the rules refuse it");
     let planned = world.plan(&[std::slice::from_ref(trx)]);
     assert_eq!(planned.trxs, [], "no block has it");
-    let forced = Planned { trxs: vec![trx.clone()], results: vec![TrxResult::Done], ..planned };
+    let forced = Planned::unchecked(planned.timestamp, vec![trx.clone()]);
     let replayed = world.replay(&world.block(&forced));
     assert_eq!(replayed, Err(ReplayError::Trx { place: 0, refusal: refusal.clone() }));
     refusal

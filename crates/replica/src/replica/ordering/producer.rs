@@ -8,10 +8,12 @@ use quorate_consensus::core::{
     Backlog, Core, Env, Event, Message as _, ProposalDemand, Setup, Step, Target, Time, Verified,
 };
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::certificate::BlockVote;
 use quorate_ledger::checkpoint::Checkpoint;
+use quorate_ledger::format::Format;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::view::View;
 
@@ -19,13 +21,14 @@ use super::recall::{Heard, Hold, Past};
 use super::{JointKey, Ordering, RecoveredProducer};
 use crate::api::{Address, Output};
 use crate::change::limits::MIN_EPOCH_TICK;
+use crate::compact::{CompactMessage, CompactProposals};
 use crate::limits::{FRAME_BYTES, MAX_FRAME_PAYLOADS, STATUS_LATEST_MS, STATUS_MS};
 use crate::packing::Capacity;
 use crate::pool::{Pool, ProposerSlot};
 use crate::proposal::Proposal;
 use crate::replica::ledger::Chain;
 use crate::replica::{Out, adopt, earliest};
-use crate::wire::{self, CommitteeMessage, Offer, Packet, Status};
+use crate::wire::{self, CheckedTrx, CommitteeMessage, Offer, Packet, Status};
 
 /// The state of a member while it is a producer of the view in force.
 pub(super) struct Producing<C: Core> {
@@ -56,6 +59,7 @@ pub(super) struct Producing<C: Core> {
     pub(super) answered: BTreeMap<NodeIndex, Time>,
     /// The binding statements that this node has heard from each other producer.
     pub(super) heard: BTreeMap<NodeIndex, Heard>,
+    compact: CompactProposals<C::Message>,
     frames: Vec<(Target, (u8, Vec<u8>))>,
 }
 
@@ -83,6 +87,7 @@ impl<C: Core> Producing<C> {
         into.add("heard_members", self.heard.len(), members);
         let answers = self.hold.as_ref().map_or(0, Hold::answers);
         into.add("answered_challenges", answers, members);
+        self.compact.footprint(members, into);
         // All payloads of a turn must be sent by its end.
         into.add("payloads_unsent", self.frames.len(), 0);
         if let Some(core) = &self.core {
@@ -136,7 +141,7 @@ impl<C: Core> Producing<C> {
         self.status_at.max(self.last_busy().after(self.patience()))
     }
 
-    /// RHY-1: when the next batch is due, if the core wants one.
+    /// RHY-1, RHY-3: when the next batch is due, if the core wants one.
     fn proposal_due(&self, now: Time, pool: &Pool, backlog: Backlog) -> Option<Time> {
         match self.core.as_ref()?.appetite() {
             ProposalDemand::Full => None,
@@ -145,6 +150,7 @@ impl<C: Core> Producing<C> {
             // One epoch without a block removes expired trxs. After two, the next may be in vain, too.
             ProposalDemand::Eager if self.barren > 1 => Some(self.interval_over(now, pool)),
             ProposalDemand::Eager => Some(now),
+            ProposalDemand::Ready if self.barren == 0 && pool.fills_block() => Some(now),
             ProposalDemand::Ready => Some(self.interval_over(now, pool)),
         }
     }
@@ -196,6 +202,7 @@ impl<C: Core> Ordering<C> {
             statuses: BTreeMap::new(),
             answered: BTreeMap::new(),
             heard: BTreeMap::new(),
+            compact: CompactProposals::new(),
             frames: Vec::new(),
             view,
         };
@@ -224,15 +231,26 @@ impl<C: Core> Ordering<C> {
         let (core, step) = C::open(env, setup);
         producing.core = Some(core);
         producing.told = Backlog::Empty;
-        self.absorb(step, out);
+        self.absorb(step, None, out);
     }
 
-    /// Takes over the messages and the wake-up of a core's step, and queues its decisions.
-    fn absorb(&mut self, step: Step<C::Message>, out: &mut Out) {
+    /// Takes over the messages and the wake-up of a core's step, and queues its decisions. `proposed` is
+    /// the proposal that has led to the step, if it may travel in compact form.
+    fn absorb(
+        &mut self,
+        step: Step<C::Message>,
+        proposed: Option<&Proposal<CheckedTrx>>,
+        out: &mut Out,
+    ) {
         let Some(producing) = &mut self.producing else { return };
         producing.wake = earliest([producing.wake, step.wake()]);
         let step = step.redirect(|target, message| {
-            producing.say(target, &CommitteeMessage::Core(message));
+            let compact =
+                proposed.and_then(|proposal| producing.compact.compact(&message, proposal));
+            producing.say(
+                target,
+                &compact.map_or(CommitteeMessage::Core(message), CommitteeMessage::Compact),
+            );
             Vec::new()
         });
         for decision in adopt(step, out) {
@@ -244,7 +262,7 @@ impl<C: Core> Ordering<C> {
     pub(super) fn step_core(&mut self, env: &mut Env, event: Event<C::Message>, out: &mut Out) {
         let Some(core) = self.producing.as_mut().and_then(|p| p.core.as_mut()) else { return };
         let step = core.step(env, event);
-        self.absorb(step, out);
+        self.absorb(step, None, out);
     }
 
     /// Wakes the core if one of its timers is due.
@@ -315,14 +333,48 @@ impl<C: Core> Ordering<C> {
     pub(in crate::replica) fn propose(
         &mut self,
         env: &mut Env,
-        proposal: &Proposal,
+        proposal: &Proposal<CheckedTrx>,
         out: &mut Out,
     ) {
         assert!(self.gate_open(), "BLK-5: a producer proposes on a certified head");
-        if let Some(producing) = &mut self.producing {
-            producing.proposed_at = Some(env.now);
+        let Some(Producing { core: Some(core), proposed_at, view, .. }) = &mut self.producing
+        else {
+            return;
+        };
+        *proposed_at = Some(env.now);
+        let compact = (view.format >= Format::WITH_REFUSALS).then_some(proposal);
+        let step = core.step(env, Event::Propose(proposal.encode()));
+        self.absorb(step, compact, out);
+    }
+
+    /// Takes a message about a compact proposal, and answers it if it is a question (CMP-3).
+    pub(in crate::replica) fn receive_compact(
+        &mut self,
+        now: Time,
+        from: NodeIndex,
+        message: CompactMessage<C::Message>,
+    ) {
+        if let Some(producing) = &mut self.producing
+            && let Some(answer) = producing.compact.receive(now, from, message)
+        {
+            producing.say(Target::One(from), &CommitteeMessage::Compact(answer));
         }
-        self.step_core(env, Event::Propose(proposal.encode()), out);
+    }
+
+    /// CMP-2, CMP-3: returns the proposals that have become whole, and asks for trxs that are overdue.
+    pub(in crate::replica) fn complete_proposals(
+        &mut self,
+        now: Time,
+        pool: &Pool,
+        out: &mut Out,
+    ) -> Vec<(NodeIndex, C::Message)> {
+        let Some(producing) = &mut self.producing else { return Vec::new() };
+        let whole = producing.compact.complete(pool);
+        for (leader, question) in producing.compact.questions(now) {
+            out.trace(Trace::said("CMP-3", format!("asks member {leader} for proposed trxs")));
+            producing.say(Target::One(leader), &CommitteeMessage::Compact(question));
+        }
+        whole
     }
 
     /// When the next timer of the ordering expires.
@@ -335,7 +387,14 @@ impl<C: Core> Ordering<C> {
         let Some(producing) = &self.producing else { return self.reread_at };
         let proposal = producing.proposal_due(now, pool, backlog).filter(|_| self.gate_open());
         let status = (producing.committee.size() > 1).then(|| producing.status_due());
-        earliest([self.reread_at, producing.wake, proposal, status, self.recall_wake(now)])
+        earliest([
+            self.reread_at,
+            producing.wake,
+            producing.compact.wake(),
+            proposal,
+            status,
+            self.recall_wake(now),
+        ])
     }
 
     /// BST-2: the packet in which this member, if it is a producer, names its stored states.

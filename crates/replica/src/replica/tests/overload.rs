@@ -10,9 +10,10 @@ use crate::testing::Net;
 
 /// The size of a post in bytes. A producer proposes 14 such posts at a time.
 const POST: usize = 60_000;
-/// How many such posts a new group orders per second. It has one producer, and an interval of a
-/// second.
+/// How many such posts a `bft` group of two orders per second if a packet takes [`DELAY_MS`].
 const CAPACITY: u64 = 14;
+/// A block takes four such delays.
+const DELAY_MS: u64 = 250;
 
 /// Offers posts to the first node. Returns those that were accepted, and counts the refused ones.
 fn offer(net: &mut Net, per_second: u64, seconds: u64) -> (Vec<TrxId>, usize) {
@@ -52,7 +53,8 @@ fn drain(net: &mut Net) -> u64 {
 
 #[test]
 fn an_overloaded_group_orders_at_its_capacity_and_soon_all_it_accepted() {
-    let mut net = Net::new(1, 60);
+    let mut net = super::committee::led(2, 2, 60);
+    net.delay = DELAY_MS..=DELAY_MS;
     let seconds = 20;
     let (accepted, refused) = offer(&mut net, 3 * CAPACITY, seconds);
     let done = ledger(&net).len() as u64;

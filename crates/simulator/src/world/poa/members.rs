@@ -194,6 +194,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         let payload = format!("{{\"post\":{}}}", self.play.groups[group].posted).into_bytes();
         let command = Command::Submit { kind: TrxType::Post, payload };
         self.command(MemberId { node, group }, command);
+        self.post_burst(MemberId { node, group });
     }
 
     /// Gives a replica a command.
@@ -222,7 +223,11 @@ impl<C: ObservedCore> PoaWorld<C> {
                         self.check(limits::packet(|| place.to_string(), packet.len()));
                     }
                     let packet = Packet::among(&mut sent, packet);
-                    self.send(place, &to, &packet);
+                    if to == Address::Followers {
+                        self.followers(place).iter().for_each(|to| self.send(place, to, &packet));
+                    } else {
+                        self.send(place, &to, &packet);
+                    }
                 }
                 Output::Reply(ticket, Ok(Reply::Accepted { trx_id })) => {
                     let group = &mut self.play.groups[place.group];

@@ -156,7 +156,10 @@ impl<C: ObservedCore> PoaWorld<C> {
                 }
             }
             Notice::Dropped(_) => self.counts.add("trx_dropped"),
-            Notice::EpochEnded(_) | Notice::Decided(_) | Notice::ChangeEnded { .. } => {}
+            Notice::Checked(_)
+            | Notice::EpochEnded(_)
+            | Notice::Decided(_)
+            | Notice::ChangeEnded { .. } => {}
         }
     }
 
@@ -230,7 +233,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         | Command::SubmitSigned(_) = command
         {
             self.play.groups[place.group].refusable.insert(Ticket(ticket));
-        } else if let Command::Submit { .. } = command {
+        } else if let Command::Submit { .. } | Command::SubmitChecked(_) = command {
             checks.history.submit(ticket, place.node, now);
         }
     }

@@ -1,0 +1,75 @@
+//! Signs the trxs of this node's member that wait at the same time with one signature.
+//!
+//! One batch at a time is on its way through the group's turn, and the next one collects meanwhile. So a
+//! lone trx does not wait, and batches grow with the load.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use quorate_replica::api::{Command, CommandError};
+use quorate_replica::author::{Author, Draft};
+use tokio::time::{Instant, sleep_until};
+
+use super::{CommandAnswer, LIMITS, Port};
+use crate::groups::Busy;
+
+/// Shortest time from one batch to the next while many trxs wait for blocks. Each batch costs a signature, a
+/// sync and a packet to every producer, together as much as ten trxs.
+const SPACING: Duration = Duration::from_millis(5);
+/// With so many trxs in the pool, a new one waits much longer than [`SPACING`] for its block anyway.
+const BUSY_POOL: usize = 64;
+
+/// The drafts that wait for their signature.
+pub(super) struct BatchSigner {
+    author: Arc<Author>,
+    port: Arc<Port>,
+    /// `None` while no task signs.
+    waiting: Mutex<Option<Vec<(Draft, CommandAnswer)>>>,
+}
+
+impl BatchSigner {
+    pub fn new(author: Arc<Author>, port: Arc<Port>) -> Arc<Self> {
+        Arc::new(Self { author, port, waiting: Mutex::default() })
+    }
+
+    /// Queues a draft. The caller must be in a runtime.
+    pub fn submit(self: &Arc<Self>, draft: Draft, answer: CommandAnswer) -> Result<(), Busy> {
+        let mut waiting = self.waiting.lock();
+        if waiting.is_none() {
+            tokio::spawn(Arc::clone(self).run());
+        }
+        let waiting = waiting.get_or_insert_default();
+        if waiting.len() >= LIMITS.turn_inputs / 2 {
+            return Err(Busy::Full);
+        }
+        waiting.push((draft, answer));
+        Ok(())
+    }
+
+    /// Takes all drafts. If there are none, the task must end.
+    fn take(&self) -> Option<(Vec<Draft>, Vec<CommandAnswer>)> {
+        let mut waiting = self.waiting.lock();
+        let batch = waiting.take().filter(|batch| !batch.is_empty())?;
+        *waiting = Some(Vec::new());
+        Some(batch.into_iter().unzip())
+    }
+
+    async fn run(self: Arc<Self>) {
+        while let Some((drafts, answers)) = self.take() {
+            let (began, several) = (Instant::now(), drafts.len() > 1);
+            let trxs = self.author.sign_together(drafts).into_iter().map(Command::SubmitChecked);
+            let mut commands = trxs.zip(answers).map(|command| (command, false));
+            if let Err((_, Busy::Full)) = self.port.host.commands(&mut commands) {
+                for ((_, answer), _) in commands {
+                    let _ = answer.send(Err(CommandError::PoolFull { retry_ms: 1 }));
+                }
+            }
+            // The host runs a read after the turn that has taken the commands.
+            let pool = self.port.host.read(|worker| worker.live.load().status.pool).await;
+            if several && pool.is_ok_and(|pool| pool >= BUSY_POOL) {
+                sleep_until(began + SPACING).await;
+            }
+        }
+    }
+}
