@@ -15,6 +15,7 @@ mod access;
 mod acts;
 mod announce;
 mod backup;
+mod boxed;
 mod committee;
 mod config;
 mod connections;

@@ -89,7 +89,7 @@ macro_rules! endpoint {
             summary: $summary,
             fields: $fields,
             answer: $answer,
-            handler: ::axum::routing::$route($handler),
+            handler: ::axum::routing::$route($crate::api::boxed::BoxedHandler::new($handler)),
         }
     };
 }
