@@ -6,6 +6,7 @@
 //! | `chunk`, `entry` | blocks and certificates: append-only chunk files in the container of CCF |
 //! | `index` | where each trx stands |
 //! | [`posts`] | who posted in which blocks, for searches beside the store |
+//! | [`keys`] | which entries have written each key, for its history |
 //! | `journal` | notes, and the commit point of every append |
 //! | `frame` | the frames of this journal and of that of a `cft` node |
 //! | `witness` | how far the journal was durable |
@@ -26,6 +27,7 @@ pub mod error;
 mod frame;
 mod index;
 mod journal;
+pub mod keys;
 mod limits;
 pub mod posts;
 mod slots;

@@ -37,6 +37,13 @@ pub const MAX_INDEX_FILE: u64 = 1 << 30;
 /// Longest file of the index of senders, in bytes.
 pub const MAX_POSTS_FILE: u64 = 64 << 20;
 
+/// The index of keys stores its newest part when that has so many writes or entries. After a restart
+/// the node reads at most so many again.
+pub const MAX_UNFLUSHED_KEYS: u64 = 32_768;
+
+/// Most writes in one file of the index of keys. A merge then writes 200 MB at most.
+pub const MAX_RUN_RECORDS: usize = 8 << 20;
+
 /// Longest snapshot file, in bytes.
 pub const MAX_SNAPSHOT_FILE: u64 = 4 << 30;
 
