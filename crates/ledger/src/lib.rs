@@ -19,6 +19,7 @@
 //! | [`view`] | views, links and the view chain |
 //! | [`receipt`] | trx to genesis, offline |
 //! | [`written`] | proof of what a block has written |
+//! | [`changes`] | the trx of each write of a block, and the value before it |
 //! | [`rings`] | which members form the committee of a view |
 //! | [`parallel`] | chains that are derived from a group's ledger, and what their members say about them |
 //! | [`group`] | a group's descriptor and genesis documents |
@@ -39,6 +40,7 @@ pub mod block;
 pub mod ccf;
 pub mod certificate;
 pub mod change;
+pub mod changes;
 pub mod checkpoint;
 pub mod codec;
 pub mod format;

@@ -115,6 +115,9 @@ pub const MAX_STATE_PATH: usize = 256;
 /// Most writes in a set.
 pub const MAX_WRITES: usize = 65_536;
 
+/// Most bytes of replaced values that a node stores with one block. A small block can delete gigabytes.
+pub const MAX_REPLACED_BYTES: usize = 4 * 1024 * 1024;
+
 /// Most entries of a snapshot.
 pub const MAX_ENTRIES: usize = 64 * 1024 * 1024;
 

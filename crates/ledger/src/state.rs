@@ -22,6 +22,7 @@ pub use self::key::Key;
 pub use self::path::{Leaf, PathEnd, StatePath};
 use self::small_map::SmallMap;
 pub use self::tree::{StateTree, WrongState};
+use crate::changes::{Author, WriteLog};
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 pub use crate::limits::{MAX_ENTRIES, MAX_KEY, MAX_MAP_NAME, MAX_VALUE, MAX_WRITES};
 
@@ -141,6 +142,11 @@ impl State {
 
     /// Applies the writes.
     pub fn apply(&mut self, writes: &WriteSet) {
+        self.replace(writes, drop);
+    }
+
+    /// Applies the writes, and gives `replaced` what each key had before, in the order of the set.
+    pub fn replace(&mut self, writes: &WriteSet, mut replaced: impl FnMut(Option<Value>)) {
         for (map, rows) in writes.maps.iter() {
             let entries = match self.maps.get_mut(map) {
                 Some(entries) => entries,
@@ -152,7 +158,8 @@ impl State {
                     Some(value) => entries.insert(key.clone(), value.clone()),
                     None => entries.remove(key),
                 };
-                self.size -= before.map_or(0, |value| size_of(key, &value));
+                self.size -= before.as_ref().map_or(0, |value| size_of(key, value));
+                replaced(before);
             }
             if entries.is_empty() {
                 self.maps.remove(map);
@@ -425,6 +432,7 @@ impl Canonical for WriteSet {
 pub struct StateView<'a> {
     base: &'a dyn Maps,
     writes: WriteSet,
+    log: Option<WriteLog>,
 }
 
 impl Maps for StateView<'_> {
@@ -445,13 +453,19 @@ impl<'a> StateView<'a> {
     /// A view of `base` without writes.
     #[must_use]
     pub const fn new(base: &'a dyn Maps) -> Self {
-        Self { base, writes: WriteSet::new() }
+        Self { base, writes: WriteSet::new(), log: None }
+    }
+
+    /// A view of `base` that also logs every write.
+    #[must_use]
+    pub fn logged(base: &'a dyn Maps) -> Self {
+        Self { log: Some(WriteLog::default()), ..Self::new(base) }
     }
 
     /// A view of `base` with writes collected before.
     #[must_use]
     pub const fn with_writes(base: &'a dyn Maps, writes: WriteSet) -> Self {
-        Self { base, writes }
+        Self { base, writes, log: None }
     }
 
     /// The value of a key.
@@ -503,7 +517,7 @@ impl<'a> StateView<'a> {
         key: impl AsRef<[u8]>,
         value: impl Into<Value>,
     ) -> Result<(), WriteError> {
-        self.writes.put(map, key, value)
+        self.insert(map, key.as_ref(), Some(value.into()))
     }
 
     /// Deletes a key.
@@ -511,7 +525,34 @@ impl<'a> StateView<'a> {
     /// # Errors
     /// [`WriteError`]; nothing has changed.
     pub fn delete(&mut self, map: &str, key: impl AsRef<[u8]>) -> Result<(), WriteError> {
-        self.writes.delete(map, key)
+        self.insert(map, key.as_ref(), None)
+    }
+
+    fn insert(&mut self, map: &str, key: &[u8], value: Option<Value>) -> Result<(), WriteError> {
+        self.writes.insert(map, key, value.clone())?;
+        if let Some(log) = &mut self.log {
+            log.push(map, key, value);
+        }
+        Ok(())
+    }
+
+    /// See [`WriteLog::mark`].
+    #[must_use]
+    pub fn mark(&self) -> usize {
+        self.log.as_ref().map_or(0, WriteLog::mark)
+    }
+
+    /// See [`WriteLog::attribute`].
+    pub fn attribute(&mut self, mark: usize, author: impl FnOnce() -> Author) {
+        if let Some(log) = &mut self.log {
+            log.attribute(mark, author);
+        }
+    }
+
+    /// Ends the view with its writes and their log, which is empty unless the view is [`Self::logged`].
+    #[must_use]
+    pub fn into_logged(self) -> (WriteSet, WriteLog) {
+        (self.writes, self.log.unwrap_or_default())
     }
 
     /// The writes collected.

@@ -29,6 +29,13 @@ pub const MAX_DROPPED_EVENTS: usize = 1_024;
 /// How many committed blocks a slow watcher may be behind before it loses some.
 pub const MAX_EVENTS: usize = 256;
 
+/// A page of a key's history, or a lookup of earlier values, ends when its values have so many bytes.
+pub const MAX_HISTORY_BYTES: usize = 2 * 1024 * 1024;
+
+/// For how many writes a stream looks up the value before at once. Each lookup waits for a turn of
+/// the group, so single ones would never catch up with a busy group.
+pub const MAX_LOOKUPS: usize = 512;
+
 /// Largest number of leaders that a node remembers.
 pub const MAX_LEADERS: usize = 100;
 

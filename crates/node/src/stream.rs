@@ -1,11 +1,13 @@
 //! Follows the ledger of a group or parallel chain from any entry on, without gaps.
 //!
 //! A [`LedgerCursor`] reads what is final, and then waits for new entries. It reads only as fast as its
-//! owner takes the entries, so a slow owner misses nothing. [`events`] describes what has happened.
-//! Its bytes are the same on every node, but for posts of private groups, which not every node can
-//! read.
+//! owner takes the entries, so a slow owner misses nothing. [`events`] and [`changes`] describe what has
+//! happened. Their offsets are the same on every node. [`history`] finds earlier writes to a key.
 
+pub mod changes;
 pub mod events;
+pub mod history;
+pub mod index;
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -15,17 +17,22 @@ use std::time::Duration;
 use quorate_crypto::hash::{Digest, sha256};
 use quorate_ledger::block::Block;
 use quorate_ledger::ccf::Transaction;
+use quorate_ledger::changes::{Before, BlockWrites};
 use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::state::{State, WriteSet};
 use quorate_replica::api::{CommandError, QueryError};
 use quorate_replica::cft::api as cft;
+use quorate_replica::executor::infer_log;
+use quorate_replica::limits::MAX_STREAMED_BLOCKS;
 use quorate_replica::parallel::block::Block as ChainBlock;
 use quorate_replica::query::ledger::Stored;
 use tokio::sync::{broadcast, watch};
 
 use crate::groups::AskError;
 use crate::groups::blocks::Committed;
+use crate::groups::cft::{Ledger, Service};
 use crate::groups::parallel::{Finality, Follower};
 use crate::node::Hosted;
 
@@ -78,7 +85,7 @@ pub enum FinalEntry {
         block: Box<Block>,
         /// What the block has written. `None` if this node does not know it: it has executed the block with
         /// an earlier release, or has begun with the state after it.
-        writes: Option<WriteSet>,
+        writes: Option<BlockWrites>,
         /// The block in the form in which it is stored.
         stored: Stored,
     },
@@ -87,7 +94,7 @@ pub enum FinalEntry {
         /// The block.
         block: Box<ChainBlock>,
         /// What the block has written.
-        writes: WriteSet,
+        writes: BlockWrites,
     },
     /// A transaction of a `cft` group.
     Transaction {
@@ -95,6 +102,8 @@ pub enum FinalEntry {
         transaction: Box<Transaction>,
         /// Its bytes in the ledger.
         bytes: Arc<[u8]>,
+        /// What the keys of its writes had before. Empty if the member no longer has that in memory.
+        before: Vec<Before>,
     },
 }
 
@@ -187,6 +196,12 @@ impl LedgerCursor {
         }
     }
 
+    /// The entries that the cursor has read already and will return next.
+    #[must_use]
+    pub const fn ahead(&self) -> &VecDeque<FinalEntry> {
+        &self.found
+    }
+
     /// Goes on with the first entry that this node has, after [`Self::next`] has found that it lacks one.
     /// Returns the entries that it leaves out.
     ///
@@ -202,10 +217,9 @@ impl LedgerCursor {
                 let (mut lacks, mut has) = (missing, ledger.head() + 1);
                 while has - lacks > 1 {
                     let middle = lacks + (has - lacks) / 2;
-                    match read(&self.ledger, middle).await {
-                        Ok(_) => has = middle,
-                        Err(error) if is_missing(&error) => lacks = middle,
-                        Err(error) => return Err(error),
+                    match entry(ledger, middle).await? {
+                        Some(_) => has = middle,
+                        None => lacks = middle,
                     }
                 }
                 has
@@ -233,10 +247,24 @@ pub async fn entry(ledger: &StreamedLedger, number: u64) -> Result<Option<FinalE
     if number == 0 {
         return Ok(None);
     }
-    match read(ledger, number).await {
-        Ok(mut entries) => Ok(entries.pop_front().filter(|entry| entry.number() == number)),
+    match read_one(ledger, number).await {
         Err(error) if is_missing(&error) => Ok(None),
-        Err(error) => Err(error),
+        found => found,
+    }
+}
+
+async fn read_one(ledger: &StreamedLedger, number: u64) -> Result<Option<FinalEntry>, AskError> {
+    match ledger {
+        StreamedLedger::Chain(_) => Ok(read(ledger, number).await?.pop_front()),
+        StreamedLedger::Group(Hosted::Group(group)) => {
+            let stored = group.read(move |ledger| ledger.stored_block(BlockId(number))).await?;
+            stored.map(|stored| decode_block(group.descriptor(), stored)).transpose()
+        }
+        StreamedLedger::Group(Hosted::Service(service)) => {
+            let read = examined(service, move |ledger| ledger.entries_at(&[number])).await?;
+            let bytes = read.entries.iter().flatten().next();
+            bytes.map(|bytes| decode_transaction(&read, number, bytes)).transpose()
+        }
     }
 }
 
@@ -251,36 +279,100 @@ async fn read(ledger: &StreamedLedger, next: u64) -> Result<VecDeque<FinalEntry>
     }
 }
 
+fn damaged(number: u64, error: impl std::fmt::Display) -> AskError {
+    QueryError::Storage(format!("entry {number} of the ledger: {error}")).into()
+}
+
+fn decode_block(group: &GroupDescriptor, stored: Stored) -> Result<FinalEntry, AskError> {
+    let block = Block::from_bytes(&stored.block).map_err(|error| damaged(stored.id.0, error))?;
+    let writes = stored.writes.as_deref().map(BlockWrites::from_bytes).transpose();
+    let writes = writes.map_err(|error| damaged(stored.id.0, error))?.map(|all| {
+        if all.keys.len() == all.writes.len() {
+            return all;
+        }
+        BlockWrites::new(all.writes, infer_log(group, &block), |_, _| Before::Unknown)
+    });
+    Ok(FinalEntry::Block { block: Box::new(block), writes, stored })
+}
+
+fn decode_transaction<E>(
+    read: &cft::Entries<E>,
+    seqno: u64,
+    bytes: &Arc<[u8]>,
+) -> Result<FinalEntry, AskError> {
+    let transaction = Transaction::decode(bytes, &read.secret);
+    let transaction = Box::new(transaction.map_err(|error| damaged(seqno, error))?);
+    let place = |seqno| read.replaced.partition_point(|(at, _)| *at < seqno);
+    let rows = &read.replaced[place(seqno)..place(seqno + 1)];
+    let rows = if rows.len() == transaction.writes.len() { rows } else { &[] };
+    let before = rows.iter().map(|(_, value)| value.as_ref().into()).collect();
+    Ok(FinalEntry::Transaction { transaction, bytes: Arc::clone(bytes), before })
+}
+
+/// Repeats a read until the member has examined the entries that it needs.
+async fn examined<T: Send + 'static>(
+    service: &Service,
+    read: impl FnOnce(&Ledger<'_>) -> Result<Option<T>, cft::Error> + Clone + Send + 'static,
+) -> Result<T, AskError> {
+    loop {
+        match service.read(read.clone()).await? {
+            Some(found) => return Ok(found),
+            None => tokio::time::sleep(EXAMINING).await,
+        }
+    }
+}
+
 async fn read_group(group: &Hosted, next: u64) -> Result<VecDeque<FinalEntry>, AskError> {
-    let wrong = |error: &dyn std::fmt::Display| {
-        AskError::Query(QueryError::Storage(format!("entry {next} of the ledger: {error}")))
-    };
     match group {
         Hosted::Group(group) => {
             let stored = group.read(move |ledger| ledger.stored(BlockId(next))).await?;
-            let entry = |stored: Stored| {
-                let block = Block::from_bytes(&stored.block).map_err(|error| wrong(&error))?;
-                let writes = stored.writes.as_deref().map(WriteSet::from_bytes).transpose();
-                let writes = writes.map_err(|error| wrong(&error))?;
-                Ok(FinalEntry::Block { block: Box::new(block), writes, stored })
-            };
-            stored.into_iter().map(entry).collect()
+            stored.into_iter().map(|stored| decode_block(group.descriptor(), stored)).collect()
         }
         Hosted::Service(service) => {
-            let cft::Entries { entries, secret } = loop {
-                match service.read(move |ledger| ledger.entries(next)).await? {
-                    Some(read) => break read,
-                    None => tokio::time::sleep(EXAMINING).await,
-                }
-            };
-            let entry = |bytes: Arc<[u8]>| {
-                let transaction = Transaction::decode(&bytes, &secret);
-                let transaction = Box::new(transaction.map_err(|error| wrong(&error))?);
-                Ok(FinalEntry::Transaction { transaction, bytes })
-            };
-            entries.into_iter().map(entry).collect()
+            let read = examined(service, move |ledger| ledger.entries(next)).await?;
+            let entries = (next..).zip(&read.entries);
+            entries.map(|(seqno, bytes)| decode_transaction(&read, seqno, bytes)).collect()
         }
     }
+}
+
+/// What the first of these entries have written, at least one; `None` for those that this node lacks.
+async fn write_sets(group: &Hosted, numbers: Vec<u64>) -> Result<Vec<Option<WriteSet>>, AskError> {
+    let wanted = numbers.clone();
+    let (records, secret) = match group {
+        Hosted::Group(group) => {
+            (group.read(move |ledger| ledger.stored_writes(&wanted)).await?, None)
+        }
+        Hosted::Service(service) => {
+            let read = examined(service, move |ledger| ledger.entries_at(&wanted)).await?;
+            (read.entries, Some(read.secret))
+        }
+    };
+    let decode = |number, bytes: &[u8]| match &secret {
+        Some(secret) => {
+            Ok(Transaction::decode(bytes, secret).map_err(|e| damaged(number, e))?.writes)
+        }
+        None => Ok(BlockWrites::from_bytes(bytes).map_err(|e| damaged(number, e))?.writes),
+    };
+    let records = numbers.into_iter().zip(records);
+    records.map(|(number, bytes)| bytes.map(|bytes| decode(number, &bytes)).transpose()).collect()
+}
+
+/// What some consecutive entries from `first` on have written. Empty if this node lacks `first`.
+async fn write_sets_from(group: &Hosted, first: u64) -> Result<Vec<WriteSet>, AskError> {
+    let Hosted::Service(service) = group else {
+        let sets = write_sets(group, (first..).take(MAX_STREAMED_BLOCKS).collect()).await?;
+        return Ok(sets.into_iter().map_while(|set| set).collect());
+    };
+    let read = match examined(service, move |ledger| ledger.entries(first)).await {
+        Err(error) if is_missing(&error) => return Ok(Vec::new()),
+        read => read?,
+    };
+    let decoded = read.entries.iter().map(|bytes| Transaction::decode(bytes, &read.secret));
+    (first..)
+        .zip(decoded)
+        .map(|(at, found)| Ok(found.map_err(|e| damaged(at, e))?.writes))
+        .collect()
 }
 
 /// The final state, and the number of the last entry in it.

@@ -20,6 +20,7 @@
 mod change;
 pub mod committee;
 mod execute;
+mod infer;
 mod layout;
 pub mod parallel;
 mod rules;
@@ -33,6 +34,7 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::block::{Block, BlockHeader, MAX_CONTENT, MAX_TRXS};
+use quorate_ledger::changes::WriteLog;
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId};
 use quorate_ledger::proto::Trx;
@@ -45,6 +47,8 @@ pub use change::{admit_result, next_view};
 pub use committee::Position;
 pub(crate) use execute::maps;
 pub use execute::{Executed, execute, genesis_state};
+pub use infer::infer_log;
+pub(crate) use infer::log_writes;
 pub use layout::{
     ChainConfig, ListEntry, Proof, SYSTEM, USERS, VIEWS, ViewEntry, announced, announced_producer,
     announced_user, app_config, chain_config, excludes_some, holds_permissions, known_nonce,
@@ -77,6 +81,8 @@ pub struct Planned {
     pub checked: Vec<CheckedTrx>,
     /// What the trxs write.
     pub writes: WriteSet,
+    /// Which trx has made which write.
+    pub log: WriteLog,
     /// The result of each trx.
     pub results: Vec<TrxResult>,
     /// The block's timestamp.
@@ -356,6 +362,7 @@ fn assemble(
             trxs,
             checked,
             writes,
+            log: WriteLog::default(),
             results,
             timestamp,
             next_view: None,
@@ -364,9 +371,9 @@ fn assemble(
         };
     }
     let executed = execute(ground, position, trxs.iter().zip(admitted.iter().map(Arc::as_ref)));
-    let Executed { writes, results, next_view: chosen } = executed;
+    let Executed { writes, log, results, next_view: chosen } = executed;
     let next_view = next_view.or(chosen);
-    Planned { trxs, checked, writes, results, timestamp, next_view, evidence, included }
+    Planned { trxs, checked, writes, log, results, timestamp, next_view, evidence, included }
 }
 
 /// Allows only one result of each request and each nonce, in case an owner contradicts itself.
@@ -419,6 +426,8 @@ impl BlockUsage {
 pub struct Replayed {
     /// What its trxs write.
     pub writes: WriteSet,
+    /// Which trx has made which write.
+    pub log: WriteLog,
     /// The view that follows the block, if the block ends the present one.
     pub next_view: Option<View>,
 }
@@ -523,18 +532,18 @@ where
     if announced.is_some_and(|announced| announced != made()) {
         return Ok(Err(ReplayError::NextView));
     }
-    Ok(compare(block, executed).map(|writes| Replayed { writes, next_view }))
+    Ok(compare(block, executed).map(|(writes, log)| Replayed { writes, log, next_view }))
 }
 
 /// Compares the result of executing a block with what the block says.
-fn compare(block: &Block, executed: Executed) -> Result<WriteSet, ReplayError> {
+fn compare(block: &Block, executed: Executed) -> Result<(WriteSet, WriteLog), ReplayError> {
     if executed.writes.digest() != block.header.write_set {
         return Err(ReplayError::Writes);
     }
     if block.header.roots.is_some() && executed.results != block.results {
         return Err(ReplayError::TrxResults);
     }
-    Ok(executed.writes)
+    Ok((executed.writes, executed.log))
 }
 
 fn position_of<'a>(view: &'a View, block: &Block) -> Position<'a> {
@@ -547,7 +556,11 @@ fn position_of<'a>(view: &'a View, block: &Block) -> Position<'a> {
 ///
 /// # Errors
 /// [`ReplayError`] if the result differs from what the header says.
-pub fn redo(ground: &RuleContext<'_>, view: &View, block: &Block) -> Result<WriteSet, ReplayError> {
+pub fn redo(
+    ground: &RuleContext<'_>,
+    view: &View,
+    block: &Block,
+) -> Result<(WriteSet, WriteLog), ReplayError> {
     let mut admitted = Vec::with_capacity(block.trxs.len());
     for (place, trx) in block.trxs.iter().enumerate() {
         let read = || {

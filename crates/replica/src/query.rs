@@ -15,6 +15,7 @@ use quorate_ledger::announce::OWNER_PRODUCER_MEMO;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::change::GENESIS_TICK_MS;
+use quorate_ledger::changes::BlockWrites;
 use quorate_ledger::checkpoint::Checkpoint;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
@@ -26,7 +27,7 @@ use quorate_ledger::proto::{
 };
 use quorate_ledger::receipt::Receipt;
 use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{State, WriteSet, check_write};
+use quorate_ledger::state::{State, check_write};
 use quorate_ledger::value_proof::ValueProof;
 use quorate_ledger::view::{Link, Producer, Succession, View, ViewChain, ViewLink};
 use quorate_ledger::written::Written;
@@ -245,13 +246,27 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
         let Certified { block, certificate, .. } = self.block(id)?;
         let writes = self.journal.writes(id).map_err(storage)?;
         let writes = writes.ok_or(QueryError::NotFound("write set"))?;
-        let writes = WriteSet::from_bytes(&writes).map_err(storage)?;
+        let writes = BlockWrites::from_bytes(&writes).map_err(storage)?.writes;
         Ok(Written { header: block.header, certificate, writes })
     }
 
     /// Blocks as they are stored, from `first` on: some of them, or none at the end of the ledger.
     pub fn stored(&self, first: BlockId) -> Result<Vec<ledger::Stored>, QueryError> {
         ledger::read(self.journal, first, self.head()?)
+    }
+
+    /// One block as it is stored; `None` after the end of the ledger.
+    pub fn stored_block(&self, id: BlockId) -> Result<Option<ledger::Stored>, QueryError> {
+        Ok(ledger::read(self.journal, id, self.head()?.min(id))?.pop())
+    }
+
+    /// The encoded [`BlockWrites`] of the first of these blocks, as many as fit in one answer. `None`
+    /// for a block whose writes this node lacks.
+    pub fn stored_writes(&self, ids: &[u64]) -> Result<Vec<Option<Arc<[u8]>>>, QueryError> {
+        let head = self.head()?.0;
+        ledger::read_each(ids, |id| {
+            if id > head { Ok(None) } else { self.journal.writes(BlockId(id)).map_err(storage) }
+        })
     }
 
     /// Announced producers or users.

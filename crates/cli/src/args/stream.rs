@@ -51,6 +51,8 @@ impl Selection {
             kinds: self.kinds.iter().filter_map(kind).collect(),
             map: self.map.clone().filter(|map| !map.is_empty()),
             prefix: self.prefix.clone().unwrap_or_default().into_bytes(),
+            key: None,
+            overwritten: true,
         }
     }
 }
@@ -62,6 +64,12 @@ pub struct WatchArgs {
     pub map: String,
     /// Only keys with this prefix.
     pub prefix: Option<String>,
+    /// Only this key.
+    #[arg(long, conflicts_with = "prefix")]
+    pub key: Option<String>,
+    /// Exit after the last change that exists now.
+    #[arg(long)]
+    pub once: bool,
     /// Where to begin: `genesis`, `latest`, or the offset of a change, which is not repeated.
     #[arg(long, default_value = "latest")]
     pub from: String,
@@ -77,6 +85,15 @@ pub struct HistoryArgs {
     pub map: String,
     /// Key.
     pub key: String,
+    /// Print the newest change first.
+    #[arg(long)]
+    pub reverse: bool,
+    /// Print at most so many changes.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    pub limit: Option<u64>,
+    /// Go on after the change with this offset.
+    #[arg(long, value_name = "OFFSET")]
+    pub from: Option<String>,
     /// Which group.
     #[command(flatten)]
     pub service: ServiceArgs,

@@ -43,11 +43,11 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             report(written, &flags)?
         }
         KvCommand::Watch(args) => {
-            super::stream::watch(api, &args, format).await?;
+            super::changes::watch(api, &args, format).await?;
             return Ok(None);
         }
         KvCommand::History(args) => {
-            super::stream::history(api, &args, format).await?;
+            super::changes::history(api, &args, format).await?;
             return Ok(None);
         }
         KvCommand::List { map, from, to, limit, consistency, service: args } => {

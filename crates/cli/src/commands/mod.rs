@@ -5,6 +5,7 @@ mod announce;
 mod archive;
 mod backup;
 mod block;
+mod changes;
 mod committee;
 mod consensus;
 mod doctor;

@@ -14,6 +14,7 @@ use quorate_ledger::ccf::maps::{
 use quorate_ledger::ccf::notary::hands_over;
 use quorate_ledger::ccf::receipt::{Proven, Receipt, verify_cose};
 use quorate_ledger::ccf::snapshot::{self, Snapshot};
+use quorate_ledger::ccf::stamp::Stamp;
 use quorate_ledger::ccf::validate::{EcVerifier, Validator};
 use quorate_ledger::ccf::{Transaction, TxId, files};
 use quorate_ledger::codec::Canonical as _;
@@ -22,6 +23,7 @@ use quorate_ledger::seed::Seed;
 use quorate_ledger::state::WriteSet;
 use serde_json::{Value, json};
 
+use super::stream::date;
 use super::verify::{certificate_of, proves};
 use crate::args::WrittenArgs;
 use crate::error::{CliError, Result};
@@ -63,7 +65,7 @@ pub fn receipt(bytes: &[u8], certificate: Option<&Path>, written: &WrittenArgs) 
     let failed = |e: quorate_ledger::ccf::receipt::ReceiptError| CliError::failed(e.to_string());
     if bytes.first() == Some(&0xd2) {
         let (proven, _) = verify_cose(bytes, &pem).map_err(failed)?;
-        return proves(receipt_report(&proven, "COSE", None), written, || {
+        return proves(receipt_report(&proven, "COSE", None, None), written, || {
             Err(CliError::usage("a COSE receipt does not say what was written")
                 .hint("write one as JSON: `quorate tx receipt ID --out FILE --with-writes`"))
         });
@@ -75,20 +77,21 @@ pub fn receipt(bytes: &[u8], certificate: Option<&Path>, written: &WrittenArgs) 
     let receipt = Receipt::from_json(plain.as_deref().unwrap_or(bytes)).map_err(failed)?;
     let proven = receipt.verify(&pem).map_err(failed)?;
     let node = receipt.node().to_string();
-    proves(receipt_report(&proven, "JSON", Some(&node)), written, || {
+    let writes = writes_of(entry.as_ref(), &proven);
+    proves(receipt_report(&proven, "JSON", Some(&node), writes.as_ref().ok()), written, || {
         if let Some(map) = written.map.as_ref().filter(|map| !map.starts_with(PUBLIC)) {
             return Err(CliError::usage(format!(
                 "the receipt cannot show what was written to {map}: the ledger has it encrypted"
             ))
             .hint("a receipt proves writes to maps whose names begin with `public:`"));
         }
-        writes_of(entry.as_ref(), &proven)
+        writes
     })
 }
 
 /// Decodes the public writes of the entry in a receipt file, after checking the entry against the
 /// receipt's digest.
-fn writes_of(entry: Option<&Value>, proven: &Proven) -> Result<WriteSet> {
+pub(super) fn writes_of(entry: Option<&Value>, proven: &Proven) -> Result<WriteSet> {
     let entry = entry.and_then(Value::as_str).ok_or_else(|| {
         CliError::usage("the file does not say what was written")
             .hint("write it again with `quorate tx receipt ID --out FILE --with-writes`")
@@ -121,11 +124,18 @@ pub fn written(
     Ok((id, writes_of(Some(entry), &proven)?))
 }
 
-fn receipt_report(proven: &Proven, form: &str, node: Option<&str>) -> Report {
+/// The report of a valid receipt. `writes` are those of its entry, which has a long name of a token.
+pub(super) fn receipt_report(
+    proven: &Proven,
+    form: &str,
+    node: Option<&str>,
+    writes: Option<&WriteSet>,
+) -> Report {
     let what = proven
         .id
         .map_or_else(|| "a signature transaction".to_owned(), |id| format!("transaction {id}"));
     let root = hex::encode(proven.root);
+    let stamp = Stamp::read(&proven.claims, writes);
     let value = json!({
         "ok": true,
         "kind": "signed-receipt",
@@ -135,10 +145,19 @@ fn receipt_report(proven: &Proven, form: &str, node: Option<&str>) -> Report {
         "claims_digest": hex::encode(proven.claims),
         "root": root,
         "node_id": node,
+        "time": stamp.as_ref().map(|stamp| date(stamp.time_ns())),
+        "sender": stamp.as_ref().map(|stamp| hex::encode(stamp.node)),
+        "caller": stamp.as_ref().and_then(|stamp| stamp.caller.text()),
+    });
+    let stamp = stamp.map_or_else(String::new, |stamp| {
+        let caller =
+            stamp.caller.text().map(|caller| format!(" for {caller:?}")).unwrap_or_default();
+        let (time, node) = (date(stamp.time_ns()), hex::encode(stamp.node));
+        format!("\n  the leader states: written at {time} through node {node}{caller}")
     });
     let signer = node.map_or_else(|| "the service".to_owned(), |node| format!("node {node}"));
     let human = format!(
-        "{what} is in the ledger of that service ({form})\n  Merkle root {root}\n  signed by \
+        "{what} is in the ledger of that service ({form}){stamp}\n  Merkle root {root}\n  signed by \
          {signer}\n  trust: crash faults only; the nodes are believed, no quorum of signatures"
     );
     Report::new(value, human)

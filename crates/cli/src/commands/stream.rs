@@ -1,5 +1,4 @@
-//! Commands that print events: `quorate stream`, `para stream`, `kv watch`, `kv history` and
-//! `ledger show`.
+//! Commands that print events: `quorate stream`, `para stream` and `ledger show`.
 
 pub mod checks;
 pub mod follower;
@@ -13,7 +12,7 @@ use self::follower::Follower;
 use super::trx::{UNREADABLE, describe};
 use crate::api::Api;
 use crate::api::stream::StreamEvent;
-use crate::args::{Format, HistoryArgs, ParaStream, Selection, ShowArgs, StreamArgs, WatchArgs};
+use crate::args::{Format, ParaStream, Selection, ShowArgs, StreamArgs};
 use crate::error::{CliError, Result};
 use crate::output::{one_line, print_line, text};
 use crate::service::Service;
@@ -39,52 +38,16 @@ pub async fn chain(api: &Api, args: ParaStream, format: Format) -> Result<()> {
 }
 
 /// Calls `tell` with every event except heartbeats.
-async fn each(mut follower: Follower<'_>, mut tell: impl FnMut(&StreamEvent)) -> Result<()> {
+pub(super) async fn each(
+    mut follower: Follower<'_>,
+    mut tell: impl FnMut(&StreamEvent),
+) -> Result<()> {
     while let Some(event) = follower.next_reconnecting().await? {
         if event.kind != "heartbeat" {
             tell(&event);
         }
     }
     Ok(())
-}
-
-/// Selects the writes to a map.
-fn writes_to(map: &str, prefix: Option<&str>) -> Selection {
-    Selection {
-        map: Some(map.to_owned()),
-        prefix: prefix.map(str::to_owned),
-        kinds: vec!["write".to_owned()],
-        ..Selection::default()
-    }
-}
-
-/// `quorate kv watch`.
-///
-/// # Errors
-/// If the node refuses.
-pub async fn watch(api: &Api, args: &WatchArgs, format: Format) -> Result<()> {
-    let group = service_group(api, args.service.group.as_deref()).await?;
-    let selection = writes_to(&args.map, args.prefix.as_deref());
-    let follower = Follower::new(api, &group, args.from.clone(), &selection).await?;
-    each(follower, |event| print(event, format, Some(&args.map))).await
-}
-
-/// `quorate kv history`.
-///
-/// # Errors
-/// If the node refuses.
-pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()> {
-    let group = service_group(api, args.service.group.as_deref()).await?;
-    let selection =
-        Selection { once: true, without_state: true, ..writes_to(&args.map, Some(&args.key)) };
-    let follower = Follower::new(api, &group, "genesis".to_owned(), &selection).await?;
-    let of_key = |event: &StreamEvent| {
-        let data: Value = serde_json::from_str(&event.data).unwrap_or_default();
-        if event.kind != "write" || data["key"] == args.key.as_str() {
-            print(event, format, Some(&args.map));
-        }
-    };
-    each(follower, of_key).await
 }
 
 /// `quorate ledger show`.
@@ -94,7 +57,7 @@ pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()
 pub async fn ledger(api: &Api, args: &ShowArgs, format: Format) -> Result<()> {
     let (before, end) = (args.first.saturating_sub(1), args.first.saturating_add(args.count));
     let path = format!(
-        "/api/v1/group/{}/stream?from={before}&type=post,write,block&follow=false&state=false",
+        "/api/v1/group/{}/stream?from={before}&type=post,write,block&follow=false&state=false&overwritten=true",
         args.group
     );
     let mut events = api.events(&path).await?;
@@ -137,19 +100,23 @@ pub async fn ledger(api: &Api, args: &ShowArgs, format: Format) -> Result<()> {
         .hint("`quorate group status GROUP` shows where it ends"))
 }
 
+/// A time in nanoseconds since the Unix epoch, as RFC 3339.
+pub(super) fn date(nanoseconds: i128) -> String {
+    let time = OffsetDateTime::from_unix_timestamp_nanos(nanoseconds).ok();
+    time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default()
+}
+
 /// The heading above the contents of a block.
 fn heading(block: &Value) -> String {
     if let Some(id) = block["transaction_id"].as_str() {
         return format!("transaction {id}");
     }
-    let time: Option<i128> = text(block, "time").parse().ok();
-    let time = time.and_then(|ns| OffsetDateTime::from_unix_timestamp_nanos(ns).ok());
-    let time = time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default();
+    let time = text(block, "time").parse().map(date).unwrap_or_default();
     format!("block {}  {time}  {}", block["block_id"], text(block, "hash"))
 }
 
 /// The id of the named `cft` group, or else of the node's main service.
-async fn service_group(api: &Api, named: Option<&str>) -> Result<String> {
+pub(super) async fn service_group(api: &Api, named: Option<&str>) -> Result<String> {
     let groups: Value = api.get("/api/v1/groups").await?;
     let mut groups = groups["groups"].as_array().into_iter().flatten();
     let is_service = |group: &&Value| text(group, "consensus_type") == "CFT";
@@ -210,8 +177,9 @@ pub async fn entry(api: &Api, group: Option<&str>, id: &str) -> Result<Value> {
     Err(CliError::failed(format!("the node does not have the entry of transaction {id}")))
 }
 
-/// Prints an event on one line. If the selection has a single `map`, the line omits its name.
-fn print(event: &StreamEvent, format: Format, map: Option<&str>) {
+/// Prints an event on one line. If the selection has a single `map`, the line omits its name, and
+/// tells who has written and what was there before.
+pub(super) fn print(event: &StreamEvent, format: Format, map: Option<&str>) {
     if format == Format::Json {
         return print_line(&one_line(&event.to_json()));
     }
@@ -223,19 +191,21 @@ fn print(event: &StreamEvent, format: Format, map: Option<&str>) {
 /// Formats an event for the terminal; `None` if it is not shown.
 fn human(event: &StreamEvent, map: Option<&str>) -> Option<String> {
     let (data, content) = event.fields().unwrap_or_default();
-    let bytes = |name: &str| match &data[name] {
-        Value::String(text) => visible(text),
-        _ => format!("base64:{}", text(&data, &format!("{name}_base64"))),
-    };
+    let bytes = |name| field(&data, name);
     let place = event.offset.as_deref().unwrap_or("-");
     Some(match event.kind.as_str() {
         "write" | "state" => {
             let of =
                 map.map_or_else(|| format!("{}  ", visible(text(&data, "map"))), |_| String::new());
-            if data["deleted"] == true {
-                format!("{place}  {of}{} deleted", bytes("key"))
+            let more = if map.is_some() && data.get("trx_id").is_some() {
+                origin(&data)
             } else {
-                format!("{place}  {of}{} = {}", bytes("key"), bytes("value"))
+                String::new()
+            };
+            if data["deleted"] == true {
+                format!("{place}  {of}{} deleted{more}", bytes("key"))
+            } else {
+                format!("{place}  {of}{} = {}{more}", bytes("key"), bytes("value"))
             }
         }
         "post" => {
@@ -250,6 +220,33 @@ fn human(event: &StreamEvent, map: Option<&str>) -> Option<String> {
         "state_end" | "missing" => return None,
         kind => format!("{place}  {kind} {}", visible(&event.data)),
     })
+}
+
+/// The field `key`, `value` or `before` of a write, for the terminal.
+fn field(data: &Value, name: &str) -> String {
+    match (name, &data[name]) {
+        (_, Value::String(text)) => visible(text),
+        ("value", _) if data["unreadable"] == true => UNREADABLE.to_owned(),
+        ("before", _) if data["before_unreadable"] == true => UNREADABLE.to_owned(),
+        _ => format!("base64:{}", text(data, &format!("{name}_base64"))),
+    }
+}
+
+/// What a key had before a write, and as much as is known of its time, sender and transaction.
+fn origin(data: &Value) -> String {
+    let before = match data.get("before") {
+        Some(Value::Null) => "no value before".to_owned(),
+        None if data["before_unknown"] == true => "value before unknown".to_owned(),
+        _ => format!("was {}", field(data, "before")),
+    };
+    let time = text(data, "time").parse().ok().map(date);
+    let sender = data["sender"].as_str().map(|sender| match data["caller"].as_str() {
+        Some(caller) => format!("by {caller} at node {sender}"),
+        None => format!("by {sender}"),
+    });
+    let trx = data["trx_id"].as_str().map(|id| format!("trx {id}"));
+    let parts: Vec<_> = [Some(before), time, sender, trx].into_iter().flatten().collect();
+    visible(&format!("  ({})", parts.join(", ")))
 }
 
 /// Escapes control characters, so that text from other members cannot control the terminal.

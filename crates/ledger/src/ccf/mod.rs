@@ -13,6 +13,7 @@
 //! | [`notary`] | the notary of a real node: EC keys and certificates |
 //! | [`receipt`] | builds and verifies receipts, as JSON and as COSE |
 //! | [`snapshot`] | the state after a signature, as a file that can be verified offline |
+//! | [`stamp`] | when a transaction was appended, and for whom |
 //! | [`files`] | names and layout of ledger and snapshot files |
 //! | [`validate`] | checks a whole ledger, entry by entry |
 //!
@@ -26,6 +27,7 @@ pub mod receipt;
 pub mod secret;
 pub mod signature;
 pub mod snapshot;
+pub mod stamp;
 pub mod tree;
 pub mod txid;
 pub mod validate;

@@ -55,7 +55,7 @@ pub enum Cause {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ApiError {
     status: StatusCode,
-    code: &'static str,
+    pub(super) code: &'static str,
     message: String,
     hint: &'static str,
     pub(super) cause: Option<Cause>,

@@ -4,6 +4,7 @@
 //! The id of each event is the place after it. So a reader can continue after the last event that
 //! it has received, on any node.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -16,6 +17,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
 use quorate_crypto::hash::Digest;
+use quorate_ledger::changes::Before;
+use quorate_ledger::codec::Canonical as _;
 use quorate_replica::api::QueryError;
 use quorate_replica::cft::api as cft;
 use quorate_replica::query::search::Opener;
@@ -30,14 +33,22 @@ use super::watch::stopped;
 use super::{ApiError, Context, HandlerResult};
 use crate::api::limits::MAX_STREAM_PARTS;
 use crate::groups::AskError;
+use crate::limits::MAX_LOOKUPS;
 use crate::node::Hosted;
+use crate::stream::changes::{self, Change, ValueOpener};
 use crate::stream::events::{self, Event, EventKind, Filter, Offset};
+use crate::stream::history::values_before;
 use crate::stream::{FinalEntry, LedgerCursor, StreamedLedger, entry, is_missing, state};
 
 /// A part is sent when it has so many bytes, or when no more events are there.
 const PART_BYTES: usize = 64 * 1024;
 /// How often a reader receives a heartbeat when nothing happens.
 const HEARTBEAT: Duration = Duration::from_secs(10);
+/// How many values a stream decrypts and formats at a time.
+const VALUES: usize = 8;
+/// How long a request waits for an offset that this node does not have yet. A follower can answer a
+/// read with the leader's position a moment before it gets there.
+const CATCH_UP: Duration = Duration::from_millis(500);
 /// The header with which browsers reopen a stream.
 const LAST_EVENT_ID: &str = "last-event-id";
 
@@ -48,7 +59,7 @@ pub fn endpoints() -> Vec<Endpoint> {
         "What happens in a group, as server-sent events, from any place on",
         [may("from", "string"), may("map", "string"), may("prefix", "string"), may("type", "string"),
          may("proof", "boolean"), may("follow", "boolean"), may("state", "boolean"), may("known", "integer"),
-         may("hashes", "boolean"), may("hash", "string")],
+         may("hashes", "boolean"), may("hash", "string"), may("overwritten", "boolean")],
         "events post, write, block, missing, state, state_end, heartbeat; the id of an event is the offset to go on \
          from"),
         endpoint!(GET "/api/v1/group/{gid}/epochs", Status, epochs,
@@ -80,6 +91,8 @@ fn filter(params: &Params) -> Result<Filter, ApiError> {
         kinds: names.map(kind).collect::<Result<_, _>>()?,
         map: params.get("map").filter(|map| !map.is_empty()).map(str::to_owned),
         prefix: params.get("prefix").unwrap_or_default().as_bytes().to_vec(),
+        key: None,
+        overwritten: flag(params, "overwritten", false)?,
     })
 }
 
@@ -103,6 +116,10 @@ async fn check_offset(
     expected: Option<Digest>,
     wants_hash: bool,
 ) -> Result<Option<Digest>, ApiError> {
+    let deadline = Instant::now() + CATCH_UP;
+    while offset.block > ledger.head() && Instant::now() < deadline {
+        tokio::time::sleep(CATCH_UP / 20).await;
+    }
     let head = ledger.head();
     if offset.block > head {
         return Err(ApiError::missing(format!(
@@ -168,6 +185,18 @@ pub async fn serve(
     params: Params,
 ) -> Result<Response, ApiError> {
     let filter = filter(&params)?;
+    serve_filtered(ctx, pass, group, ledger, (headers, params), filter).await
+}
+
+/// As [`serve`], for the events of this filter.
+pub async fn serve_filtered(
+    ctx: Context,
+    pass: Authorization,
+    group: &Hosted,
+    ledger: StreamedLedger,
+    (headers, params): (&HeaderMap, Params),
+    filter: Filter,
+) -> Result<Response, ApiError> {
     let (proof, follow) = (flag(&params, "proof", false)?, flag(&params, "follow", true)?);
     if proof && matches!(ledger, StreamedLedger::Chain(_)) {
         return Err(ApiError::invalid("the stream of a parallel chain has no proofs")
@@ -204,6 +233,8 @@ pub async fn serve(
     let mut telling = StreamState {
         ctx,
         pass,
+        values: ValueOpener::of(&ledger),
+        looked_up: BTreeMap::new(),
         ledger,
         opener,
         filter,
@@ -289,6 +320,9 @@ struct StreamState {
     ledger: StreamedLedger,
     /// Decrypts posts.
     opener: Opener,
+    values: ValueOpener,
+    /// The values before some of the next writes.
+    looked_up: BTreeMap<Offset, Before>,
     filter: Filter,
     proof: bool,
     /// Whether the stream sends the state in place of writes that this node does not know.
@@ -363,7 +397,7 @@ impl StreamState {
                 self.tell_state_for(number).await?;
             }
             self.hash = self.hashes.then(|| entry.hash());
-            self.tell_entry(entry, number <= self.state_until).await?;
+            self.tell_entry(entry, &reader).await?;
             self.from = Offset::after(number);
             if self.part.len() >= PART_BYTES || number >= self.ledger.head() {
                 self.flush().await?;
@@ -371,17 +405,26 @@ impl StreamState {
         }
     }
 
-    /// Sends the events of an entry. If `known`, it sends only the posts, because the state already
-    /// contained the writes.
-    async fn tell_entry(&mut self, entry: FinalEntry, known: bool) -> Result<(), ReaderGone> {
-        let (entry, events) = self.events_of(entry).await?;
-        for Event { offset, kind, data } in events {
-            if !(known && kind == EventKind::Write) {
-                self.add(kind.name(), Some(offset), &data);
-                if self.part.len() >= PART_BYTES {
-                    self.flush().await?;
+    /// Sends the events of an entry, but no writes that the reader's state has already.
+    async fn tell_entry(
+        &mut self,
+        entry: FinalEntry,
+        reader: &LedgerCursor,
+    ) -> Result<(), ReaderGone> {
+        let (filter, from, opener) = (self.filter.clone(), self.from, self.opener.clone());
+        let opened = self.decrypting(move || {
+            let posts = match &entry {
+                FinalEntry::Block { block, .. } => {
+                    events::posts(block, Some(&opener), &filter, from)
                 }
-            }
+                _ => Vec::new(),
+            };
+            (entry, posts)
+        });
+        let (entry, posts) = opened.await?;
+        self.tell_events(posts).await?;
+        if entry.number() > self.state_until {
+            self.tell_changes(&changes::of(&entry, &self.filter, from), reader).await?;
         }
         if self.filter.wants(EventKind::Block) || self.proof {
             let data = self.block_json(&entry).await.to_string();
@@ -390,25 +433,89 @@ impl StreamState {
         Ok(())
     }
 
-    /// The events of an entry, and the entry.
-    async fn events_of(&self, entry: FinalEntry) -> Result<(FinalEntry, Vec<Event>), ReaderGone> {
-        let (filter, from) = (self.filter.clone(), self.from);
-        let opener = self.opener.clone();
-        let events = move || {
-            let events = events::of(&entry, &opener, &filter, from);
-            (entry, events)
-        };
+    async fn tell_events(&mut self, events: Vec<Event>) -> Result<(), ReaderGone> {
+        for Event { offset, kind, data } in events {
+            self.add(kind.name(), Some(offset), &data);
+            self.from = offset;
+            if self.part.len() >= PART_BYTES {
+                self.flush().await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn tell_changes(
+        &mut self,
+        mut rest: &[Change],
+        reader: &LedgerCursor,
+    ) -> Result<(), ReaderGone> {
+        while !rest.is_empty() {
+            let mut some = rest[..rest.len().min(VALUES)].to_vec();
+            for change in &mut some {
+                if change.lacks_before() {
+                    change.before = self.look_up(rest, reader).await?;
+                }
+                rest = &rest[1..];
+            }
+            let (values, kind) = (self.values.clone(), EventKind::Write);
+            let event = move |c: Change| Event { offset: c.offset, kind, data: c.to_json(&values) };
+            let events = self.decrypting(|| some.into_iter().map(event).collect()).await?;
+            self.tell_events(events).await?;
+        }
+        Ok(())
+    }
+
+    /// The value before the first of these changes. It looks up those of the next changes with it.
+    async fn look_up(
+        &mut self,
+        next: &[Change],
+        reader: &LedgerCursor,
+    ) -> Result<Before, ReaderGone> {
+        let StreamedLedger::Group(group) = self.ledger.clone() else { return Ok(Before::Unknown) };
+        loop {
+            if let Some(before) = self.looked_up.remove(&next[0].offset) {
+                return Ok(before);
+            }
+            let wanted: Vec<_> = {
+                let later =
+                    reader.ahead().iter().flat_map(|e| changes::of(e, &self.filter, self.from));
+                next.iter()
+                    .cloned()
+                    .chain(later)
+                    .filter(Change::lacks_before)
+                    .take(MAX_LOOKUPS)
+                    .collect()
+            };
+            match values_before(&group, &wanted).await {
+                Ok(Some(found)) => self.looked_up = found,
+                Ok(None) => {
+                    self.part += ": indexing\n\n";
+                    self.flush().await?;
+                }
+                Err(error) => {
+                    // The offset may still be in the entry before that of the hash.
+                    self.hash = None;
+                    return self.fail(&error).await.and(Err(ReaderGone));
+                }
+            }
+        }
+    }
+
+    /// Runs `work`, for a private group on another thread: decrypting takes long if the group has
+    /// many users, and this thread has other requests.
+    async fn decrypting<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ReaderGone> {
         match self.opener {
-            Opener::Group(_) => Ok(events()),
-            // Opening the posts of a private group takes long if it has many users, and this thread
-            // has other requests.
-            Opener::Member(_) => tokio::task::spawn_blocking(events).await.map_err(|_| ReaderGone),
+            Opener::Group(_) => Ok(work()),
+            Opener::Member(_) => tokio::task::spawn_blocking(work).await.map_err(|_| ReaderGone),
         }
     }
 
     async fn block_json(&self, entry: &FinalEntry) -> Value {
         match entry {
-            FinalEntry::Block { block, stored, .. } => {
+            FinalEntry::Block { block, stored, writes } => {
                 let mut value = json!({
                     "block_id": block.header.id,
                     "hash": block.hash(),
@@ -422,7 +529,7 @@ impl StreamState {
                     value["block"] = STANDARD.encode(&stored.block).into();
                     value["certificate"] = STANDARD.encode(&stored.certificate).into();
                     value["writes"] =
-                        stored.writes.as_ref().map(|bytes| STANDARD.encode(bytes)).into();
+                        writes.as_ref().map(|all| STANDARD.encode(all.writes.to_bytes())).into();
                 }
                 value
             }
@@ -433,7 +540,7 @@ impl StreamState {
                 "main_block": block.main.block,
                 "trxs": super::parallel::trxs_json(block),
             }),
-            FinalEntry::Transaction { transaction, bytes } => {
+            FinalEntry::Transaction { transaction, bytes, .. } => {
                 let mut value = json!({ "transaction_id": transaction.id.to_string() });
                 if self.proof
                     && let StreamedLedger::Group(Hosted::Service(service)) = &self.ledger
@@ -470,9 +577,14 @@ impl StreamState {
         for map in maps {
             for (key, value) in contents.iter(&map) {
                 if self.filter.wants_key(&map, key) {
+                    let (map, key, value) = (map.clone(), key.to_vec(), value.clone());
+                    let values = self.values.clone();
+                    let data = self
+                        .decrypting(move || changes::state_json(&map, &key, &value, &values))
+                        .await?;
                     // Only the last of these events has an id. If the connection is lost before, the client
                     // begins again.
-                    self.add("state", None, &events::write_json(&map, key, Some(value)));
+                    self.add("state", None, &data);
                     if self.part.len() >= PART_BYTES {
                         self.flush().await?;
                     }

@@ -276,9 +276,7 @@ impl LedgerWriter {
             self.next += 1;
             records.push(Record::Block { id, bytes: bytes.into(), trx_ids: trx_ids(bytes) });
             match self.replay.as_mut().and_then(|replay| replay.execute(&block).ok()) {
-                Some(writes) => {
-                    records.push(Record::Writes { id, bytes: writes.to_bytes().into() })
-                }
+                Some(writes) => records.push(Record::Writes { id, bytes: writes.to_record() }),
                 None => self.replay = None,
             }
             records.push(Record::Certificate { id, bytes: certificate.into() });

@@ -60,6 +60,7 @@ use crate::groups::parallel::Followers;
 use crate::keystore::{GroupKeys, Keystore, KeystoreError};
 use crate::limits::{MAX_EPOCHS, MAX_EVENTS, MAX_LEADERS};
 use crate::p2p::Network;
+use crate::stream::index::SharedIndex;
 use crate::verify::Recent;
 use crate::waiting::{self, now_ms};
 pub use permissions::Permissions;
@@ -333,6 +334,8 @@ pub struct Group {
     dir: PathBuf,
     /// What searches for posts have read of the last blocks.
     pub posts: Arc<Tail>,
+    /// Which blocks have written each key.
+    pub key_index: SharedIndex,
     author: Arc<Author>,
     signer: Arc<BatchSigner>,
     /// See [`Opening::batch_signatures`].
@@ -435,6 +438,7 @@ impl Group {
             posts: Arc::default(),
             signer: BatchSigner::new(Arc::clone(&author), Arc::clone(&port)),
             batches_posts: opening.batch_signatures,
+            key_index: Arc::default(),
             author,
             port,
             live,

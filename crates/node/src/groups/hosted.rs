@@ -9,6 +9,7 @@ use quorate_ledger::ids::GroupId;
 use crate::groups::blocks::Group;
 use crate::groups::cft::Service;
 use crate::keystore::GroupKeys;
+use crate::stream::index::SharedIndex;
 
 /// A group of any kind.
 #[derive(Clone)]
@@ -50,6 +51,14 @@ impl Hosted {
         match self {
             Self::Group(group) => group.dir(),
             Self::Service(service) => service.dir(),
+        }
+    }
+
+    /// The index of the entries that have written each key.
+    pub(crate) fn key_index(&self) -> &SharedIndex {
+        match self {
+            Self::Group(group) => &group.key_index,
+            Self::Service(service) => &service.key_index,
         }
     }
 

@@ -1,4 +1,4 @@
-//! Describes what has happened in a ledger as text: posts, and changes of the state.
+//! Offsets and kinds of events, and the events of posts. [`super::changes`] has those of writes.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,7 +8,6 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_ledger::block::Block;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::WriteSet;
 use quorate_ledger::trx::TrxType;
 pub use quorate_replica::query::search::Opener;
 use serde::Serialize;
@@ -19,21 +18,36 @@ use super::FinalEntry;
 /// `cft` groups write to maps with this prefix at every signature, for their own use.
 const INTERNAL: &str = "public:ccf.internal.";
 
+/// Whether a map changes only for the protocol's sake. Streams leave it out unless a client names it.
+#[must_use]
+pub fn is_hidden(map: &str) -> bool {
+    map.starts_with(INTERNAL) || map == "public:quorate.markers"
+}
+
 /// A place between two events of a ledger. Its text is `BLOCK:EVENT`: the number of a block or
 /// transaction, and the number of its last event before the place.
+/// `BLOCK:EVENT-N` follows the write that is N writes before that event, to the same key in the same block.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Offset {
     /// The block.
     pub block: u64,
     /// The event. [`u32::MAX`] stands for the end of the block.
     pub event: u32,
+    /// Below 0 for a write that the event has overwritten.
+    pub step: i32,
 }
 
 impl Offset {
+    /// The place after an event.
+    #[must_use]
+    pub const fn new(block: u64, event: u32) -> Self {
+        Self { block, event, step: 0 }
+    }
+
     /// The place after all events of a block.
     #[must_use]
     pub const fn after(block: u64) -> Self {
-        Self { block, event: u32::MAX }
+        Self::new(block, u32::MAX)
     }
 }
 
@@ -41,6 +55,8 @@ impl fmt::Display for Offset {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.event == u32::MAX {
             write!(f, "{}", self.block)
+        } else if self.step < 0 {
+            write!(f, "{}:{}{}", self.block, self.event, self.step)
         } else {
             write!(f, "{}:{}", self.block, self.event)
         }
@@ -56,13 +72,21 @@ impl FromStr for Offset {
     type Err = OffsetError;
 
     fn from_str(text: &str) -> Result<Self, OffsetError> {
+        let (text, step) = match text.find('-').map(|at| text.split_at(at)) {
+            None => (text, 0),
+            Some((text, step)) => (text, step.parse().map_err(|_| OffsetError)?),
+        };
         let (block, event) = match text.split_once(':') {
             None => (text, u32::MAX),
             Some((block, event)) => (block, event.parse().map_err(|_| OffsetError)?),
         };
         let digits = !block.is_empty() && block.bytes().all(|byte| byte.is_ascii_digit());
         let block = block.parse().ok().filter(|_| digits).ok_or(OffsetError)?;
-        Ok(Self { block, event })
+        if step < 0 && event == u32::MAX {
+            Err(OffsetError)
+        } else {
+            Ok(Self { block, event, step })
+        }
     }
 }
 
@@ -112,6 +136,10 @@ pub struct Filter {
     pub map: Option<String>,
     /// Only writes to keys with this prefix.
     pub prefix: Vec<u8>,
+    /// Only writes to this key.
+    pub key: Option<Vec<u8>>,
+    /// Also the writes that a later trx of the same block has overwritten.
+    pub overwritten: bool,
 }
 
 impl Filter {
@@ -127,8 +155,10 @@ impl Filter {
     /// Whether changes of a key are wanted.
     #[must_use]
     pub fn wants_key(&self, map: &str, key: &[u8]) -> bool {
-        let named = self.map.as_deref().map_or(!map.starts_with(INTERNAL), |wanted| wanted == map);
-        named && key.starts_with(&self.prefix)
+        let named = self.map.as_deref().map_or(!is_hidden(map), |wanted| wanted == map);
+        named
+            && key.starts_with(&self.prefix)
+            && self.key.as_ref().is_none_or(|wanted| wanted == key)
     }
 }
 
@@ -147,42 +177,10 @@ struct Post<'a> {
     unreadable: bool,
 }
 
-#[derive(Serialize)]
-struct Write<'a> {
-    map: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_base64: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value_base64: Option<String>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    deleted: bool,
-}
-
-fn json(value: &impl Serialize) -> String {
+pub(super) fn json(value: &impl Serialize) -> String {
     // Between the parts of JSON a line end can be replaced by a space. Within texts it is escaped.
     let text = serde_json::to_string(value).expect("texts and numbers can be written");
     if text.contains(['\n', '\r']) { text.replace(['\n', '\r'], " ") } else { text }
-}
-
-/// Bytes as text, or as base64 if they are no text.
-fn shown(bytes: &[u8]) -> (Option<&str>, Option<String>) {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => (Some(text), None),
-        Err(_) => (None, Some(STANDARD.encode(bytes))),
-    }
-}
-
-/// The JSON of an event about a key and its value. `None` means that the key was deleted.
-#[must_use]
-pub fn write_json(map: &str, key: &[u8], value: Option<&[u8]>) -> String {
-    let (key, key_base64) = shown(key);
-    let deleted = value.is_none();
-    let (value, value_base64) = value.map(shown).unwrap_or_default();
-    json(&Write { map, key, key_base64, value, value_base64, deleted })
 }
 
 fn post_json(trx: &Trx, opener: Option<&Opener>) -> String {
@@ -211,42 +209,20 @@ pub fn add_failed(block: &Block, data: &mut serde_json::Value) {
     }
 }
 
-/// The events of a block after `from`. `opener` decrypts the posts. Without it the events have the
-/// posts as they are in the ledger.
-#[must_use]
-pub fn of_block(
-    block: &Block,
-    writes: Option<&WriteSet>,
-    opener: Option<&Opener>,
-    filter: &Filter,
-    from: Offset,
-) -> Vec<Event> {
-    let mut events = Events::new(block.header.id.0, from);
-    for trx in block.trxs.iter().filter(|trx| trx.trx_type() == Some(TrxType::Post)) {
-        events.add(filter.wants(EventKind::Post), EventKind::Post, || post_json(trx, opener));
-    }
-    events.add_writes(writes, filter);
-    events.found
+pub(super) fn posts_of(block: &Block) -> impl Iterator<Item = &Trx> {
+    block.trxs.iter().filter(|trx| trx.trx_type() == Some(TrxType::Post))
 }
 
-/// The events of an entry after `from`.
+/// The events of a block's posts after `from`. `opener` decrypts the posts. Without it the events
+/// have the posts as they are in the ledger.
 #[must_use]
-pub fn of(entry: &FinalEntry, opener: &Opener, filter: &Filter, from: Offset) -> Vec<Event> {
-    match entry {
-        FinalEntry::Block { block, writes, .. } => {
-            of_block(block, writes.as_ref(), Some(opener), filter, from)
-        }
-        FinalEntry::Derived { block, writes } => {
-            let mut events = Events::new(block.height, from);
-            events.add_writes(Some(writes), filter);
-            events.found
-        }
-        FinalEntry::Transaction { transaction, .. } => {
-            let mut events = Events::new(transaction.id.seqno, from);
-            events.add_writes(Some(&transaction.writes), filter);
-            events.found
-        }
-    }
+pub fn posts(block: &Block, opener: Option<&Opener>, filter: &Filter, from: Offset) -> Vec<Event> {
+    let offsets = (1..).map(|event| Offset::new(block.header.id.0, event));
+    let posts = offsets.zip(posts_of(block));
+    posts
+        .filter(|(offset, _)| *offset > from && filter.wants(EventKind::Post))
+        .map(|(offset, trx)| Event { offset, kind: EventKind::Post, data: post_json(trx, opener) })
+        .collect()
 }
 
 /// How many events a block or transaction has, with those that a filter would leave out.
@@ -254,40 +230,13 @@ pub fn of(entry: &FinalEntry, opener: &Opener, filter: &Filter, from: Offset) ->
 pub fn count(entry: &FinalEntry) -> u32 {
     let count = match entry {
         FinalEntry::Block { block, writes, .. } => {
-            let posts = block.trxs.iter().filter(|trx| trx.trx_type() == Some(TrxType::Post));
-            posts.count() + writes.as_ref().map_or(0, WriteSet::len)
+            let posts = posts_of(block);
+            posts.count() + writes.as_ref().map_or(0, |all| all.writes.len())
         }
-        FinalEntry::Derived { writes, .. } => writes.len(),
+        FinalEntry::Derived { writes, .. } => writes.writes.len(),
         FinalEntry::Transaction { transaction, .. } => transaction.writes.len(),
     };
     u32::try_from(count).unwrap_or(u32::MAX)
-}
-
-struct Events {
-    at: Offset,
-    from: Offset,
-    found: Vec<Event>,
-}
-
-impl Events {
-    const fn new(block: u64, from: Offset) -> Self {
-        Self { at: Offset { block, event: 0 }, from, found: Vec::new() }
-    }
-
-    fn add(&mut self, wanted: bool, kind: EventKind, data: impl FnOnce() -> String) {
-        self.at.event += 1;
-        if wanted && self.at > self.from {
-            self.found.push(Event { offset: self.at, kind, data: data() });
-        }
-    }
-
-    fn add_writes(&mut self, writes: Option<&WriteSet>, filter: &Filter) {
-        for (map, key, value) in writes.into_iter().flat_map(WriteSet::iter) {
-            let wanted = filter.wants(EventKind::Write) && filter.wants_key(map, key);
-            let value = value.map(|value| &**value);
-            self.add(wanted, EventKind::Write, || write_json(map, key, value));
-        }
-    }
 }
 
 #[cfg(test)]
@@ -296,50 +245,28 @@ mod tests {
 
     #[test]
     fn offsets_are_read_as_they_are_written() {
-        for (text, offset) in [("12:3", Offset { block: 12, event: 3 }), ("12", Offset::after(12))]
-        {
+        for (text, offset) in [
+            ("12:3", Offset::new(12, 3)),
+            ("12:3-2", Offset { block: 12, event: 3, step: -2 }),
+            ("12", Offset::after(12)),
+        ] {
             assert_eq!(text.parse(), Ok(offset));
             assert_eq!(offset.to_string(), text);
         }
-        for text in ["", ":", "1:", ":1", "-1", "+1", "1:2:3", "latest", "99999999999999999999"] {
+        for text in [
+            "",
+            ":",
+            "1:",
+            ":1",
+            "-1",
+            "+1",
+            "1:2:3",
+            "1-1",
+            "1:2-",
+            "latest",
+            "99999999999999999999",
+        ] {
             assert_eq!(text.parse::<Offset>(), Err(OffsetError), "{text}");
         }
-    }
-
-    #[test]
-    fn bytes_that_are_no_text_are_told_in_base64() {
-        assert_eq!(
-            write_json("m", b"k\n", Some(&[0xff])),
-            r#"{"map":"m","key":"k\n","value_base64":"/w=="}"#
-        );
-        assert_eq!(
-            write_json("m", &[0xff], None),
-            r#"{"map":"m","key_base64":"/w==","deleted":true}"#
-        );
-    }
-
-    #[test]
-    fn events_after_any_place_are_the_rest() {
-        let mut writes = WriteSet::new();
-        for key in ["a", "b", "c"] {
-            writes.put("m", key, key.as_bytes()).expect("short");
-        }
-        let all = |from, filter: &Filter| {
-            let mut events = Events::new(7, from);
-            events.add_writes(Some(&writes), filter);
-            events.found
-        };
-        let whole = all(Offset::default(), &Filter::default());
-        assert_eq!(whole.len(), 3);
-        for (place, event) in whole.iter().enumerate() {
-            assert_eq!(all(event.offset, &Filter::default()), whole[place + 1..]);
-        }
-        let filter = Filter { map: Some("m".into()), prefix: b"b".to_vec(), ..Filter::default() };
-        assert_eq!(
-            all(Offset::default(), &filter),
-            whole[1..2],
-            "numbers do not depend on filters"
-        );
-        assert!(all(Offset::after(7), &Filter::default()).is_empty());
     }
 }

@@ -14,6 +14,7 @@ use quorate_crypto::recipient::EncryptKey;
 pub use quorate_ledger::ccf::maps::{NodeStatus, ServiceStatus};
 pub use quorate_ledger::ccf::signature::ServiceSecrets;
 use quorate_ledger::ccf::snapshot::Snapshot;
+pub use quorate_ledger::ccf::stamp::Caller;
 pub use quorate_ledger::ccf::{LedgerSecret, TxId};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::state::Value;
@@ -226,6 +227,8 @@ pub enum Command {
         /// The last transaction that the caller's session has seen. If it was rolled back, the
         /// answer is [`Code::SessionConsistencyLost`].
         session: Option<TxId>,
+        /// Who has asked this node. The leader records it in the stamp of the transaction.
+        caller: Caller,
     },
     /// Reads without a transaction. Only reading operations.
     Read {

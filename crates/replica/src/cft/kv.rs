@@ -14,6 +14,8 @@ use quorate_consensus::raft::Seqno;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::{Key, MapName, State, Value, WriteSet};
 
+use super::replaced::RecentValues;
+
 type Row<'a> = (&'a [u8], &'a Value);
 
 /// The newest pending write of each key of a map, and its transaction.
@@ -35,6 +37,7 @@ pub struct Store {
     /// The values that commits after [`Store::settled`] have replaced. `None` if the key did not
     /// exist.
     replaced: BTreeMap<MapName, BTreeMap<Key, Option<Value>>>,
+    recent: RecentValues,
 }
 
 impl Store {
@@ -48,6 +51,7 @@ impl Store {
             durable: None,
             settled: seqno,
             replaced: BTreeMap::new(),
+            recent: RecentValues::new(),
         }
     }
 
@@ -91,6 +95,11 @@ impl Store {
     /// Whether no commit of the present turn has changed this map since [`Store::settled_idx`].
     pub fn is_settled(&self, map: &str) -> bool {
         !self.replaced.contains_key(map)
+    }
+
+    /// The values that the latest commits have replaced.
+    pub const fn recent(&self) -> &RecentValues {
+        &self.recent
     }
 
     /// The committed state.
@@ -156,7 +165,7 @@ impl Store {
         } else {
             self.settled = next;
         }
-        self.committed.apply(&writes);
+        self.committed.replace(&writes, |before| self.recent.push(next, before));
         self.commit_idx = next;
         for (map, key, _) in writes.iter() {
             let Some(keys) = self.over.get_mut(map) else { continue };

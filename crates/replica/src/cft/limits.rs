@@ -69,6 +69,12 @@ pub const RECENT_ENTRIES: usize = 65_536;
 /// [`RECENT_ENTRIES`].
 pub const RECENT_BYTES: usize = 32 * 1024 * 1024;
 
+/// Of how many committed writes a member keeps the value before. Streams look up older ones in the log.
+pub const RECENT_VALUES: usize = 32_768;
+
+/// Largest sum of the bytes of these values.
+pub const RECENT_VALUE_BYTES: usize = 4 * 1024 * 1024;
+
 /// How many bytes are read from the log for one peer in one turn. The rest is sent in later turns.
 pub const READ_BACK_BYTES: usize = 16 * 1024 * 1024;
 
@@ -136,8 +142,8 @@ pub const MAX_JOIN_FIELD: usize = 16 * 1024;
 /// always comes earlier.
 pub const RECEIPT_ENTRIES: u64 = 65_536;
 
-/// How many bytes of these entries are read at a time.
-pub const RECEIPT_BYTES: usize = 16 * 1024 * 1024;
+/// How many bytes of these entries are read at a time. The signature is usually among the first.
+pub const RECEIPT_BYTES: usize = 256 * 1024;
 
 /// How many bytes of the log are read at a time when a member is opened.
 pub const REPLAY_BYTES: usize = 16 * 1024 * 1024;

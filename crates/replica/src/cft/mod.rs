@@ -36,6 +36,7 @@ pub mod limits;
 pub mod member;
 mod nodes;
 mod parallel;
+mod replaced;
 mod settings;
 mod waits;
 pub mod wire;

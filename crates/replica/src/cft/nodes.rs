@@ -111,6 +111,14 @@ impl Nodes {
         named.or_else(introduced)
     }
 
+    /// The node that runs at a peer. A machine that has joined again also has rows that are not trusted.
+    pub fn of_peer(&self, peer: &PeerRef) -> Option<NodeId> {
+        let text = peer_text(peer);
+        let rows = self.head.iter().filter(|(_, row)| row.peer == text);
+        let rank = |status| (status != NodeStatus::Trusted, status);
+        rows.min_by_key(|(_, row)| rank(row.status)).map(|(node, _)| *node)
+    }
+
     /// Whether this peer is any node of the group.
     pub fn is_node(&self, peer: &PeerRef) -> bool {
         let text = peer_text(peer);

@@ -1,6 +1,7 @@
 //! Executes trxs: what each one writes to the state.
 
 use prost::Message as _;
+use quorate_ledger::changes::WriteLog;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, ViewNumber};
@@ -14,6 +15,7 @@ use quorate_ledger::trx::Sender;
 use quorate_ledger::view::View;
 
 use super::committee::{self, Position};
+use super::infer::author;
 use super::layout::{self, Proof, ViewEntry};
 use super::rules::{Admitted, Payload, RuleContext, is_success};
 use super::{admit_payload_in, parallel, users};
@@ -23,6 +25,8 @@ use super::{admit_payload_in, parallel, users};
 pub struct Executed {
     /// What the trxs write.
     pub writes: WriteSet,
+    /// Which trx has made which write.
+    pub log: WriteLog,
     /// The result of each trx.
     pub results: Vec<TrxResult>,
     /// The view that the committee has chosen to follow this block. The view's parent is not set.
@@ -40,7 +44,7 @@ pub fn execute<'a>(
     position: &Position<'_>,
     trxs: impl Iterator<Item = (&'a Trx, &'a Admitted)>,
 ) -> Executed {
-    let mut state = StateView::new(ground.state);
+    let mut state = StateView::logged(ground.state);
     let (mut results, mut change) = (Vec::new(), None);
     let mut block = parallel::OpenBlock::new(position.block, position.view.format);
     for (trx, admitted) in trxs {
@@ -48,6 +52,7 @@ pub fn execute<'a>(
             results.push(TrxResult::Refused { reason });
             continue;
         }
+        let mark = state.mark();
         let mut result = TrxResult::Done;
         let written = match &admitted.payload {
             Payload::Post => Ok(()),
@@ -94,11 +99,13 @@ pub fn execute<'a>(
             }
         };
         written.expect("the rules keep writes within the limits of the state");
+        state.attribute(mark, || author(trx));
         results.push(result);
     }
     let next_view = committee::close(ground, &mut state, position, change);
     let next_view = next_view.expect("the rules keep writes within the limits of the state");
-    Executed { writes: state.into_writes(), results, next_view }
+    let (writes, log) = state.into_logged();
+    Executed { writes, log, results, next_view }
 }
 
 /// EXE-9: why a trx has no effect in its block. `state` has the writes of the block's earlier trxs.

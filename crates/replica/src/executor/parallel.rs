@@ -36,8 +36,8 @@ use quorate_ledger::trx::Sender;
 
 use self::assets::{MAX_TRANSFERS, Transfers};
 pub use self::pending::OpenBlock;
-pub(super) use self::pending::write_now;
 use self::pending::{Pending, Size};
+pub(super) use self::pending::{immediate, write_now};
 pub use self::records::{
     Commits, Founded, Proposal, chains, commits, final_height, founded, proposals,
 };
@@ -286,7 +286,7 @@ pub fn execute(
     let became = |done| if done { TrxResult::Done } else { FAILED };
     let Ok(member) = member_of(sender) else { return Ok(FAILED) };
     match item {
-        Item::Write(parts) => return pending::write(state, open, trx, parts),
+        Item::Write(parts) => return pending::write(state, open, (trx, &member), parts),
         Item::Create { title, members, interval } => {
             if Founded::read(state, title).is_some() {
                 return Ok(FAILED);

@@ -3,6 +3,7 @@
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::block::{MAX_CONTENT, MAX_TRXS};
+use quorate_ledger::changes::{Author, BlockWrites, WriteLog};
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::parallel::derive::{ChainTrx, Draft, Moved};
@@ -10,8 +11,8 @@ use quorate_ledger::parallel::{MAX_TITLE, Outcome, Point, Results, Title};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{MAX_WRITES, State, StateView, WriteError, WriteSet};
 
-use crate::executor::maps;
 use crate::executor::parallel::assets;
+use crate::executor::{log_writes, maps};
 
 /// A block of a parallel chain.
 #[derive(Clone, PartialEq, Debug)]
@@ -60,6 +61,19 @@ impl Block {
         let Draft { height, main, timestamp, trxs } = draft;
         let (results, digest) = (Results(results), writes.digest());
         (Self { height, previous, main, timestamp, trxs, results, writes: digest }, writes)
+    }
+
+    /// What the block has changed by its `writes`, which `undo` takes back.
+    #[must_use]
+    pub fn changes(&self, writes: WriteSet, undo: &WriteSet) -> BlockWrites {
+        let mut log = WriteLog::default();
+        for (trx, _) in self.trxs.iter().zip(&self.results.0).filter(|(_, done)| **done) {
+            let author = || Author { trx: trx.id.to_string(), sender: String::new() };
+            log_writes(&mut log, trx.writes.entries.iter(), author);
+        }
+        BlockWrites::new(writes, log, |map, key| {
+            undo.get(map, key).map(Into::into).unwrap_or_default()
+        })
     }
 
     /// Its hash.

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use quorate_crypto::hash::Digest;
+use quorate_ledger::changes::BlockWrites;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::Point;
@@ -129,15 +130,16 @@ impl Chain {
 
     /// Notes that the main group will not take back this block or an earlier one. Returns the
     /// blocks of the chain that are settled with it, and what each has written.
-    pub fn settle(&mut self, main: u64) -> Vec<(Block, WriteSet)> {
+    pub fn settle(&mut self, main: u64) -> Vec<(Block, BlockWrites)> {
         while self.read.get(1).is_some_and(|next| next.block <= main) {
             self.read.pop_front();
         }
         let mut settled = Vec::new();
         while self.open.front().is_some_and(|open| open.block.main.block <= main) {
-            let UnsettledBlock { block, writes, .. } = self.open.pop_front().expect("just seen");
+            let UnsettledBlock { block, writes, undo } = self.open.pop_front().expect("just seen");
             self.settled = Tip { height: block.height, main: block.main };
             self.settled_hash = block.hash();
+            let writes = block.changes(writes, &undo);
             settled.push((block, writes));
         }
         settled

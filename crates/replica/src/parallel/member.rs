@@ -12,15 +12,16 @@ use quorate_consensus::evidence::Evidence;
 use quorate_consensus::footprint::Footprint;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::changes::BlockWrites;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::derive::{Draft, Rules, Tip};
 use quorate_ledger::parallel::{Outcome, Point, agreement};
-use quorate_ledger::state::{State, WriteSet};
+use quorate_ledger::state::State;
 
 pub use self::ledger::{ChainLedger, Located};
-use super::block::{Block, root};
+use super::block::{Block, root, undoes};
 use super::chain::Chain;
 use super::commits::{CommitQueue, Settings};
 use super::failed::FailedTrxs;
@@ -238,8 +239,8 @@ fn note_key(main: Point) -> Vec<u8> {
     [&main.block.to_be_bytes()[..], &main.hash.0].concat()
 }
 
-fn writes_record(height: u64, writes: &WriteSet) -> Record {
-    Record::Writes { id: BlockId(height), bytes: writes.to_bytes().into() }
+fn writes_record(height: u64, writes: &BlockWrites) -> Record {
+    Record::Writes { id: BlockId(height), bytes: writes.to_record() }
 }
 
 fn read_note((topic, key, bytes): &(Topic, Vec<u8>, Arc<[u8]>)) -> Option<(Point, Digest)> {
@@ -413,7 +414,8 @@ impl Member {
                 return Err(damaged(format!("block {height} comes to something else")));
             }
             if refills {
-                step.record(writes_record(height, &writes));
+                let changes = block.changes(writes.clone(), &undoes(&state, &writes));
+                step.record(writes_record(height, &changes));
                 if step.records().len() == REFILL_BLOCKS || height == self.stored {
                     let stored = journal.persist(std::mem::replace(&mut step, Step::new()));
                     stored.map(drop).map_err(|(error, _)| OpenError::Journal(error.to_string()))?;

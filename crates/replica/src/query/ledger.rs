@@ -19,7 +19,7 @@ pub struct Stored {
     pub block: Arc<[u8]>,
     /// Its certificate.
     pub certificate: Arc<[u8]>,
-    /// What the block has written. `None` if a node of an earlier release stored the block, because
+    /// Its encoded `BlockWrites`. `None` if a node of an earlier release stored the block, because
     /// those did not keep it.
     pub writes: Option<Arc<[u8]>>,
 }
@@ -41,4 +41,21 @@ pub(super) fn read<J: Journal<Error: Display>>(
         id = id.next();
     }
     Ok(blocks)
+}
+
+/// Reads the records with the first of these numbers, as many as fit in one answer.
+pub(crate) fn read_each<E>(
+    numbers: &[u64],
+    read: impl Fn(u64) -> Result<Option<Arc<[u8]>>, E>,
+) -> Result<Vec<Option<Arc<[u8]>>>, E> {
+    let (mut records, mut size) = (Vec::new(), 0);
+    for number in numbers.iter().take(MAX_STREAMED_BLOCKS) {
+        let record = read(*number)?;
+        size += record.as_ref().map_or(0, |bytes| bytes.len());
+        records.push(record);
+        if size >= STREAMED_BYTES {
+            break;
+        }
+    }
+    Ok(records)
 }

@@ -132,10 +132,11 @@ impl<C: Core> Replica<C> {
         let foreign = planned.checked.iter().filter(|trx| self.pool.get(&trx.id).is_none());
         out.output(Output::Notice(Notice::Checked(foreign.map(|trx| trx.leaf).collect())));
         let tree = chain.tree_after(&planned.writes);
+        let log = std::mem::take(&mut planned.log);
         let pending = block_maker::build(chain.view(), &chain.head, decision.epoch, planned, tree);
         let text = format!("block {} of epoch {}", pending.id(), decision.epoch);
         out.trace(Trace::said("BLK-1", text));
-        self.ledger.record_block(&pending, out);
+        self.ledger.record_block(&pending, log, out);
         self.ordering.made_block(self.ledger.head_id(), pending, out);
     }
 

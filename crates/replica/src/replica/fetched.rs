@@ -154,7 +154,9 @@ impl<C: Core> Replica<C> {
             Ok(Err(error)) => Err(error.to_string()),
             Ok(Ok(replayed)) => chain
                 .checked_tree_after(&block.header, &replayed.writes)
-                .map(|tree| Pending::new(block, replayed.writes, replayed.next_view, tree))
+                .map(|tree| {
+                    (Pending::new(block, replayed.writes, replayed.next_view, tree), replayed.log)
+                })
                 .map_err(|error| error.to_string()),
         };
         match pending {
@@ -164,8 +166,8 @@ impl<C: Core> Replica<C> {
                 accuse_signers(&certificate, &why, out);
                 BlockVerdict::Wrong(why)
             }
-            Ok(pending) => {
-                self.ledger.record_block(&pending, out);
+            Ok((pending, log)) => {
+                self.ledger.record_block(&pending, log, out);
                 self.certified(env, pending, certificate, out);
                 BlockVerdict::Applied
             }

@@ -14,6 +14,7 @@ use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::{Block, BlockHeader};
 use quorate_ledger::certificate::Certificate;
+use quorate_ledger::changes::{BlockWrites, WriteLog};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
@@ -107,6 +108,11 @@ impl Chain {
         self.state = state;
         self.tree = tree;
         self.header = Some(block.header.clone());
+    }
+
+    /// What the next block changes by these writes.
+    fn changes(&self, writes: WriteSet, log: WriteLog) -> BlockWrites {
+        BlockWrites::new(writes, log, |map, key| self.state.get(map, key).into())
     }
 
     /// The view that made a block.
@@ -209,8 +215,8 @@ impl Ledger {
         self.chain = Some(chain);
     }
 
-    /// Records a block in the ledger files.
-    pub(super) fn record_block(&mut self, pending: &Pending, out: &mut Out) {
+    /// Records the block after the head in the ledger files.
+    pub(super) fn record_block(&mut self, pending: &Pending, log: WriteLog, out: &mut Out) {
         let ids: Vec<TrxId> = pending.block.trxs.iter().filter_map(|trx| trx.id()).collect();
         assert_eq!(ids.len(), pending.block.trxs.len(), "the rules checked the ids");
         out.record(Record::Block {
@@ -218,7 +224,9 @@ impl Ledger {
             bytes: pending.bytes(),
             trx_ids: ids.iter().map(|id| *id.0.as_bytes()).collect(),
         });
-        out.record(Record::Writes { id: pending.id(), bytes: pending.writes.to_bytes().into() });
+        let chain = self.chain.as_ref().expect("a block follows a chain");
+        let bytes = chain.changes(pending.writes.clone(), log).to_record();
+        out.record(Record::Writes { id: pending.id(), bytes });
         self.fresh.extend(ids);
     }
 

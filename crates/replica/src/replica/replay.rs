@@ -4,8 +4,8 @@ use std::marker::PhantomData;
 
 use quorate_consensus::core::Core;
 use quorate_ledger::block::Block;
+use quorate_ledger::changes::BlockWrites;
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
-use quorate_ledger::state::WriteSet;
 
 use super::ledger::Chain;
 use super::recovery::OpenError;
@@ -36,7 +36,7 @@ impl<C: Core> Replay<C> {
     ///
     /// # Errors
     /// [`OpenError::Damaged`] if it is not the next one, or writes something else than its header says.
-    pub fn execute(&mut self, block: &Block) -> Result<WriteSet, OpenError> {
+    pub fn execute(&mut self, block: &Block) -> Result<BlockWrites, OpenError> {
         self.chain.replay::<C::Generation>(&self.descriptor, block)
     }
 }

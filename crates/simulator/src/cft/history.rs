@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_consensus::raft::Seqno;
+use quorate_ledger::ccf::stamp::Caller;
 use quorate_ledger::state::Value;
 use quorate_replica::cft::api::{
     Code, Command, Consistency, Error, Op, OpResult, Reply, TxId, TxStatus, Wait,
@@ -186,6 +187,7 @@ impl History {
                 let value: Value = Arc::from(value.to_be_bytes().as_slice());
                 ops.push(Op::Put { map: MARKS.into(), key: mark(number), value });
                 Command::Write {
+                    caller: Caller::Local,
                     ops,
                     idempotency: again.then(|| format!("op-{number}").into_bytes()),
                     wait: *wait,

@@ -52,7 +52,7 @@ impl States {
     pub fn ordered(&mut self, view: &View, block: &Block) -> Result<(), Violation> {
         let id = block.header.id;
         let ground = RuleContext { descriptor: &self.descriptor, state: &self.state };
-        let writes = executor::redo(&ground, view, block)
+        let (writes, _) = executor::redo(&ground, view, block)
             .map_err(|error| Violation::new("state_digest", format!("block {id}: {error}")))?;
         self.state.apply(&writes);
         self.digests.insert(id, self.state.digest());

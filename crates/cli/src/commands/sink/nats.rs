@@ -33,6 +33,25 @@ const KEPT_BYTES: i64 = 1024 * 1024;
 const HASH: &str = "Quorate-Hash";
 /// Header with the selection of the copy.
 const SELECTION: &str = "Quorate-Selection";
+/// Room for the headers of a message, in bytes. The selection can have a long, escaped prefix.
+const HEADER_BYTES: usize = 8 * 1024;
+
+/// The message of an event. A write that is longer than `room` bytes loses its value before, which
+/// must not stop a copy whose values fit.
+fn payload(event: &StreamEvent, room: usize) -> String {
+    let whole = event.to_json();
+    if whole.len() > room
+        && event.kind == "write"
+        && let Some((serde_json::Value::Object(mut data), _)) = event.fields()
+        && !data.get("before").is_some_and(serde_json::Value::is_null)
+    {
+        data.retain(|name, _| !name.starts_with("before"));
+        data.insert("before_unknown".to_owned(), true.into());
+        return StreamEvent { data: serde_json::Value::from(data).to_string(), ..event.clone() }
+            .to_json();
+    }
+    whole
+}
 
 /// An open stream.
 pub struct Stream {
@@ -180,7 +199,7 @@ impl Stream {
         for event in events {
             cursor.position.take(event);
             cursor.rewinds += u64::from(event.kind == "rewind");
-            let payload = event.to_json();
+            let payload = payload(event, self.session.max_payload.saturating_sub(HEADER_BYTES));
             bytes += payload.len();
             let mut message =
                 PublishMessage::build().payload(payload.into()).message_id(cursor.id());

@@ -109,7 +109,7 @@ mod tests {
         let mut position = Position::default();
         position.move_to(Offset::default(), None);
         for block in 1..=LAST {
-            position.move_to(Offset { block, event: 1 }, Some(&block.to_string()));
+            position.move_to(Offset::new(block, 1), Some(&block.to_string()));
         }
         assert!(position.marks.len() < 50, "{}", position.marks.len());
         for common in 0..=LAST {

@@ -49,12 +49,19 @@ create table if not exists SCHEMA.blocks (
 const ADD_HASHES: &str =
     "alter table SCHEMA.copies add column selection text, add column hashes json";
 
+/// The migration that follows [`ADD_HASHES`]. Releases that do not know these columns can still add rows.
+const ADD_CHANGES: &str = "alter table SCHEMA.writes add column step int not null default 0, \
+    add column trx_id text, add column sender text, add column caller text, add column time timestamptz, \
+    add column before bytea, add column before_known boolean not null default false, \
+    drop constraint writes_pkey, add primary key (group_id, block, event, step)";
+
 /// The keys that group `$1` has written after block `$2`, and the last earlier write to each of them.
+/// `ORDER` sorts the writes of a block.
 const WITHDRAWN: &str = "
 with withdrawn as (select distinct map, key from SCHEMA.writes where group_id = $1::uuid and block > $2),
 earlier as (
     select distinct on (map, key) map, key, value from SCHEMA.writes join withdrawn using (map, key)
-    where group_id = $1::uuid and block <= $2 order by map, key, block desc, event desc)";
+    where group_id = $1::uuid and block <= $2 order by map, key, block desc, ORDER)";
 
 /// The PostgreSQL target of a copy.
 pub struct Tables {
@@ -63,6 +70,8 @@ pub struct Tables {
     group: String,
     /// Whether `copies` has the columns of [`ADD_HASHES`].
     has_hashes: bool,
+    /// Whether `writes` has the columns of [`ADD_CHANGES`].
+    has_changes: bool,
     /// The offset in `copies`, as this process has last read or written it.
     stored: Option<Offset>,
     /// Whether a transaction is open, because the last event had no offset.
@@ -72,10 +81,11 @@ pub struct Tables {
 }
 
 /// Creates the schema and tables if they are missing. It checks first, because `if not exists`
-/// needs the CREATE privilege even if the object exists. Returns whether `copies` has the columns
-/// of [`ADD_HASHES`].
-async fn migrate(session: &Session) -> Result<bool, SinkError> {
-    let schema: &[Parameter<'_>] = &[(&session.schema, Type::TEXT)];
+/// needs the CREATE privilege even if the object exists. Returns whether the tables have the columns
+/// of [`ADD_HASHES`], and those of [`ADD_CHANGES`].
+async fn migrate(session: &mut Session) -> Result<(bool, bool), SinkError> {
+    let name = session.schema.clone();
+    let schema: &[Parameter<'_>] = &[(&name, Type::TEXT)];
     session.begin().await?;
     // The lock serialises concurrent migrations. Its key is arbitrary.
     session.run("select pg_advisory_xact_lock(7318349394477056)").await?;
@@ -89,6 +99,14 @@ async fn migrate(session: &Session) -> Result<bool, SinkError> {
     }
     let has_hashes = session.finds(&format!("{columns} and attname = 'hashes'"), schema).await?
         || session.accepts(ADD_HASHES, &SqlState::INSUFFICIENT_PRIVILEGE).await?;
+    let column = columns.replace(".copies", ".writes") + " and attname = 'before_known'";
+    let mut has_changes = session.finds(&column, schema).await?;
+    if !has_changes {
+        // The server builds the new primary key over all rows.
+        session.extra_time = SCAN_TIME;
+        has_changes = session.accepts(ADD_CHANGES, &SqlState::INSUFFICIENT_PRIVILEGE).await?;
+        session.extra_time = Duration::ZERO;
+    }
     session.run("commit").await?;
     if !has_hashes {
         print_note(&format!(
@@ -96,7 +114,13 @@ async fn migrate(session: &Session) -> Result<bool, SinkError> {
             ADD_HASHES.replace("SCHEMA", &session.schema)
         ));
     }
-    Ok(has_hashes)
+    if !has_changes {
+        print_note(&format!(
+            "this copy lacks the transaction, sender, time and earlier value of writes until the owner of its tables runs `{}`",
+            ADD_CHANGES.replace("SCHEMA", &name)
+        ));
+    }
+    Ok((has_hashes, has_changes))
 }
 
 fn position_in(row: &Row) -> Option<Position> {
@@ -112,8 +136,8 @@ fn position_in(row: &Row) -> Option<Position> {
 impl Tables {
     /// Connects, and makes the tables if there are none.
     pub async fn open(args: &PostgresArgs) -> Result<Self, SinkError> {
-        let session = Session::open(args).await?;
-        let has_hashes = migrate(&session).await?;
+        let mut session = Session::open(args).await?;
+        let (has_hashes, has_changes) = migrate(&mut session).await?;
         let is_utf8 = session.finds("select 1 where getdatabaseencoding() = 'UTF8'", &[]).await?;
         let (charset, group) = (Charset::new(is_utf8), args.sink.group.clone());
         Ok(Self {
@@ -121,6 +145,7 @@ impl Tables {
             charset,
             group,
             has_hashes,
+            has_changes,
             stored: None,
             is_open: false,
             has_cleared: false,
@@ -186,7 +211,7 @@ impl Tables {
             }
             rows = BatchRows::of(events, &mut self.charset)?;
         }
-        rows.write(&self.session, &self.group).await
+        rows.write(&self.session, &self.group, self.has_changes).await
     }
 
     /// Deletes the rows of all blocks after a position, and gives their keys the values that they had there.
@@ -194,8 +219,10 @@ impl Tables {
         self.session.extra_time = SCAN_TIME;
         let (session, block) = (&self.session, i64::try_from(to.offset.block).unwrap_or(i64::MAX));
         let after: &[Parameter<'_>] = &[(&self.group, Type::TEXT), (&block, Type::INT8)];
+        let order = if self.has_changes { "event desc, step desc" } else { "event desc" };
+        let withdrawn = WITHDRAWN.replace("ORDER", order);
         let first_writes =
-            format!("{WITHDRAWN} table withdrawn except select map, key from earlier limit 1");
+            format!("{withdrawn} table withdrawn except select map, key from earlier limit 1");
         if to.known > to.offset.block
             || (to.known > 0 && session.finds(&first_writes, after).await?)
         {
@@ -208,7 +235,7 @@ impl Tables {
             "delete from SCHEMA.state where group_id = $1::uuid and (map, key) in (table withdrawn)",
             "insert into SCHEMA.state select $1::uuid, * from earlier where value is not null",
         ] {
-            session.query(&format!("{WITHDRAWN} {sql}"), after).await?;
+            session.query(&format!("{withdrawn} {sql}"), after).await?;
         }
         for table in ["posts", "writes", "blocks"] {
             let sql =

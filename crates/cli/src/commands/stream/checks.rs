@@ -1,19 +1,24 @@
 //! Verifies the blocks of a stream, so that the command need not trust the node.
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
+use quorate_ledger::changes::{Before, BlockWrites};
 use quorate_ledger::codec::Canonical;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::receipt::Receipt;
 use quorate_ledger::seed::Seed;
-use quorate_ledger::state::WriteSet;
+use quorate_ledger::state::{Key, MapName, WriteSet};
 use quorate_ledger::view::{View, ViewChain};
 use quorate_ledger::written::Written;
-use quorate_node::stream::events::{self, EventKind, Filter, Offset, Opener};
+use quorate_node::stream::changes::{self, ValueOpener};
+use quorate_node::stream::events::{self, Event, EventKind, Filter, Offset, Opener};
+use quorate_replica::executor::{SYSTEM, infer_log};
 use serde_json::{Value, json};
 
 use crate::api::Api;
@@ -22,6 +27,41 @@ use crate::args::Selection;
 use crate::error::{CliError, Result};
 use crate::output::text;
 
+/// The verifier forgets its values when they take so many bytes.
+const KEPT_BYTES: usize = 64 * 1024 * 1024;
+
+/// What the verified blocks since the last gap have written. No signature covers the values before a
+/// block, so the verifier does not take them from the node.
+#[derive(Default)]
+struct VerifiedValues {
+    values: BTreeMap<(MapName, Key), Before>,
+    bytes: usize,
+    /// Whether these are all blocks from the first on.
+    is_complete: bool,
+}
+
+impl VerifiedValues {
+    fn get(&self, map: &str, key: &[u8]) -> Before {
+        match self.values.get(&(map.into(), key.into())) {
+            Some(value) => value.clone(),
+            None if self.is_complete && !map.starts_with(SYSTEM) => Before::Absent,
+            None => Before::Unknown,
+        }
+    }
+
+    fn apply(&mut self, writes: &WriteSet, filter: &Filter) {
+        for (map, key, value) in writes.iter().filter(|(map, key, _)| filter.wants_key(map, key)) {
+            let row = size_of::<(MapName, Key, Before)>() + map.len() + key.len();
+            self.bytes += row + value.map_or(0, |value| value.len());
+            let old = self.values.insert((map.into(), key.into()), value.into());
+            self.bytes -= old.map_or(0, |old| row + old.size());
+        }
+        if self.bytes > KEPT_BYTES {
+            *self = Self::default();
+        }
+    }
+}
+
 /// Verifies blocks and derives their events locally.
 pub(super) struct BlockVerifier {
     seed: Seed,
@@ -29,6 +69,7 @@ pub(super) struct BlockVerifier {
     opener: Option<Opener>,
     views: Vec<View>,
     filter: Filter,
+    values: VerifiedValues,
     /// The last block that was checked, with its hash.
     last: Option<(u64, quorate_crypto::hash::Digest)>,
 }
@@ -38,7 +79,14 @@ impl BlockVerifier {
         let public = seed.group.encryption == Encryption::Public;
         let filter = args.filter();
         let opener = public.then(|| Opener::Group(seed.group.cipher_key.clone()));
-        let mut this = Self { seed, opener, views: Vec::new(), filter, last: None };
+        let mut this = Self {
+            seed,
+            opener,
+            views: Vec::new(),
+            filter,
+            last: None,
+            values: VerifiedValues::default(),
+        };
         this.learn(api).await?;
         Ok(this)
     }
@@ -92,9 +140,26 @@ impl BlockVerifier {
         let written = Written { header: block.header.clone(), certificate, writes };
         written.verify_among(&self.views).map_err(|error| wrong(error.to_string()))?;
         let hash = block.hash();
+        // After a lost connection the node sends the last block again.
+        let is_repeated = self.last == Some((id.0, hash));
+        if !is_repeated && self.last.is_none_or(|(last, _)| id.0 != last + 1) {
+            self.values = VerifiedValues { is_complete: id.0 == 1, ..VerifiedValues::default() };
+        }
         self.last = Some((id.0, hash));
-        let opener = self.opener.as_ref();
-        let found = events::of_block(&block, Some(&written.writes), opener, &self.filter, after);
+        let writes =
+            BlockWrites::new(written.writes, infer_log(&self.seed.group, &block), |map, key| {
+                if is_repeated { Before::Unknown } else { self.values.get(map, key) }
+            });
+        self.values.apply(&writes.writes, &self.filter);
+        let mut found = events::posts(&block, self.opener.as_ref(), &self.filter, after);
+        let values = ValueOpener::with_key(self.seed.group.cipher_key.clone());
+        for change in changes::of_block(&block, &writes, &self.filter, after) {
+            found.push(Event {
+                offset: change.offset,
+                kind: EventKind::Write,
+                data: change.to_json(&values),
+            });
+        }
         let mut events: Vec<StreamEvent> = found
             .into_iter()
             .map(|event| StreamEvent {

@@ -60,7 +60,7 @@ impl<'a> Follower<'a> {
         };
         let kinds = if checks.is_some() { "block".to_owned() } else { selection.kinds.join(",") };
         let mut query = vec![("type", kinds), ("follow", (!selection.once).to_string())];
-        query.push(("hashes", "true".to_owned()));
+        query.extend(["hashes", "overwritten"].map(|flag| (flag, "true".to_owned())));
         if selection.without_state {
             query.push(("state", "false".to_owned()));
         }
@@ -203,12 +203,7 @@ impl<'a> Follower<'a> {
                 self.head = event.number("last");
             }
             "state_end" => self.told = event.number("last"),
-            "missing" => {
-                let (first, last) = (event.number("first"), event.number("last"));
-                print_note(&format!(
-                    "this node does not have the ledger from {first} to {last}; another node may have it (--api URL)"
-                ));
-            }
+            "missing" => note_missing(event.number("first"), event.number("last")),
             _ => {}
         }
         let after = self.offset();
@@ -224,6 +219,13 @@ impl<'a> Follower<'a> {
         self.arrived = None;
         Ok(())
     }
+}
+
+/// Tells the user which entries the node lacks.
+pub fn note_missing(first: u64, last: u64) {
+    print_note(&format!(
+        "this node does not have the ledger from {first} to {last}; another node may have it (--api URL)"
+    ));
 }
 
 fn interrupted(message: String) -> CliError {

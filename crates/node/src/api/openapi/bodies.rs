@@ -185,7 +185,7 @@ pub fn answer(endpoint: &Endpoint) -> Vec<Body> {
         (_, "/api/v1/backup" | "/node/ledger_chunk/{name}" | "/node/snapshot/{name}") => {
             vec![(BYTES, bytes())]
         }
-        (_, "/stream" | "/parallel/{title}/stream") => vec![(EVENTS, event())],
+        (_, "/stream" | "/app/watch" | "/parallel/{title}/stream") => vec![(EVENTS, event())],
         (_, path) if path.ends_with("/receipt/cose") => vec![(COSE, bytes())],
         (_, "/api/v1/trx/ack") => vec![(JSON, list(text()))],
         // Each kind of request has the answer of another path.

@@ -19,6 +19,7 @@ use super::{
     REPLAYED, Refusal, Served, ServiceTarget, TRANSACTION, idempotency, session, status_name,
     tx_header,
 };
+use crate::api::access::Authorization;
 use crate::api::input::Params;
 use crate::api::limits::MAX_RANGE_ENTRIES;
 use crate::api::{ApiError, Context};
@@ -142,6 +143,7 @@ pub async fn batch(State(ctx): State<Context>, target: ServiceTarget, request: R
         ops,
         idempotency: idempotency(&parts.headers)?,
         wait,
+        caller: parts.extensions.get().map(Authorization::caller).unwrap_or_default(),
         session: session(&parts.headers)?,
     };
     let Written { tx, status, results, repeated } = target.service.write(command).await?;

@@ -20,7 +20,7 @@ use percent_encoding::percent_decode_str;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::state;
 use quorate_replica::cft::api::{
-    Code, Command, Consistency, Error, Op, OpResult, TxId, TxStatus, Wait,
+    Caller, Code, Command, Consistency, Error, Op, OpResult, TxId, TxStatus, Wait,
 };
 
 use super::names::{bytes_of, map_of};
@@ -115,7 +115,8 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
                 }
                 _ => None,
             };
-            write(&service, &parts.headers, query, Arc::from(&*map), key, value).await
+            write((&service, pass.caller()), &parts.headers, query, Arc::from(&*map), key, value)
+                .await
         }
         _ => Err(Refusal::method(
             "a key takes PUT, GET and DELETE",
@@ -204,7 +205,7 @@ fn options(query: &str) -> Result<WriteOptions, Refusal> {
 }
 
 async fn write(
-    service: &Service,
+    (service, caller): (&Service, Caller),
     headers: &HeaderMap,
     query: &str,
     map: Arc<str>,
@@ -223,6 +224,7 @@ async fn write(
         ops: vec![op],
         idempotency: idempotency(headers)?,
         wait: options.wait,
+        caller,
         session: session(headers)?,
     };
     match service.write(command).await {
@@ -291,18 +293,21 @@ pub fn consistency(query: &str) -> Result<Consistency, Refusal> {
 }
 
 async fn read(
-    service: &Service,
+    service: &Arc<Service>,
     headers: &HeaderMap,
     query: &str,
     map: &str,
     key: Vec<u8>,
 ) -> Served {
     let command = Command::Read {
-        ops: vec![Op::Get { map: Arc::from(map), key }],
+        ops: vec![Op::Get { map: Arc::from(map), key: key.clone() }],
         consistency: consistency(query)?,
         session: session(headers)?,
     };
     let (tx, results) = service.look_up(command).await?;
+    if pairs(query).any(|pair| pair == ("prove", "true")) {
+        return Box::pin(super::history::prove_write(service, tx, map, key)).await;
+    }
     match results.into_iter().next() {
         Some(OpResult::Value(Some(value))) => {
             let mut response = Response::new(Body::from(Bytes::from_owner(value)));

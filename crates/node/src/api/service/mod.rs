@@ -12,6 +12,7 @@
 //! | [`stream`] | many requests on one connection |
 //! | [`ops`] | operations in JSON, for both |
 //! | [`names`] | maps and keys in a query |
+//! | [`history`] | changes of keys: history, watch, and the proof of a write |
 //! | [`tx`] | transactions: commit, status, receipts |
 //! | [`state`] | consensus, network, nodes, state, readiness |
 //! | [`members`] | what operators change |
@@ -19,6 +20,7 @@
 
 mod app;
 mod files;
+mod history;
 mod kv;
 mod members;
 mod names;

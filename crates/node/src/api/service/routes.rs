@@ -172,6 +172,7 @@ pub fn endpoints() -> Vec<Endpoint> {
     };
     let mut all = of_applications();
     all.extend(of_transactions().iter().map(|endpoint| under("/app", endpoint)));
+    all.extend(super::history::endpoints());
     all.extend(of_nodes());
     all.extend(of_transactions().iter().map(|endpoint| under("/node", endpoint)));
     all.extend(of_operators());

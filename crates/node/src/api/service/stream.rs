@@ -17,7 +17,7 @@ use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::http::request::Parts;
-use quorate_replica::cft::api::{Code, Command, Consistency, Error, Op, Reply, TxId, Wait};
+use quorate_replica::cft::api::{Caller, Code, Command, Consistency, Error, Op, Reply, TxId, Wait};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -71,8 +71,14 @@ async fn serve(
 ) {
     let mut stop = context.node.inner().stop.subscribe();
     let (line, mut outcomes) = mpsc::unbounded_channel();
-    let mut desk =
-        Dispatcher { service, line, under_way: HashMap::new(), next: 0, unsaid: Vec::new() };
+    let mut desk = Dispatcher {
+        service,
+        caller: pass.caller(),
+        line,
+        under_way: HashMap::new(),
+        next: 0,
+        unsaid: Vec::new(),
+    };
     let mut pulse = KeepAlive::new(context.connections.limits());
     let mut look = interval(LOOK);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -170,7 +176,7 @@ struct Request<'a> {
 
 impl Request<'_> {
     /// The command that the request stands for.
-    fn command(self) -> Result<Command, Refusal> {
+    fn command(self, caller: Caller) -> Result<Command, Refusal> {
         let ops = operations(self.ops, self.encoding)?;
         let session = self.session.map(|text| text.0.parse()).transpose();
         let session = session.map_err(|_| Refusal::input("session must be a transaction id"))?;
@@ -192,7 +198,7 @@ impl Request<'_> {
             WaitMode::Committed => Wait::Committed { timeout_ms },
         };
         let key = self.idempotency_key.map(|text| good_idempotency_key(text.0.as_bytes()));
-        Ok(Command::Write { ops, idempotency: key.transpose()?, wait, session })
+        Ok(Command::Write { ops, idempotency: key.transpose()?, wait, session, caller })
     }
 }
 
@@ -231,6 +237,7 @@ struct PendingRequest {
 /// Takes the requests of a stream and collects the answers.
 struct Dispatcher {
     service: Arc<Service>,
+    caller: Caller,
     line: ReplyChannel,
     /// Requests in progress, by the number under which the service knows them.
     under_way: HashMap<u64, PendingRequest>,
@@ -276,7 +283,7 @@ impl Dispatcher {
                 let what = format!("more than {MAX_UNDER_WAY} requests are under way here");
                 return Err(Error::new(Code::TooManyPendingTransactions, what).into());
             }
-            Ok((request.id, request.encoding, request.command()?))
+            Ok((request.id, request.encoding, request.command(self.caller.clone())?))
         });
         let (id, encoding, command) = match read {
             Ok(read) => read,

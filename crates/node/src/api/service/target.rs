@@ -29,8 +29,24 @@ pub struct ServiceTarget {
 /// # Errors
 /// If there is no such service, or the group is of another kind.
 pub fn find(context: &Context, gid: Option<&str>) -> Result<Arc<Service>, Refusal> {
+    match hosted(context, gid)? {
+        Hosted::Service(service) => Ok(service),
+        Hosted::Group(_) => Err(Refusal::new(
+            StatusCode::BAD_REQUEST,
+            "wrong_protocol",
+            "this group is not of the kind cft",
+            "a poa or bft group is used through /api/v1/group/{group_id}/app/kv, /content, /receipt and /consensus",
+        )),
+    }
+}
+
+/// A group of any kind. If none is named, the main service of the node.
+///
+/// # Errors
+/// If this node has no such group open.
+pub fn hosted(context: &Context, gid: Option<&str>) -> Result<Hosted, Refusal> {
     let Some(gid) = gid else {
-        return context.node.main_service().ok_or_else(|| {
+        return context.node.main_service().map(Hosted::Service).ok_or_else(|| {
             Refusal::not_found(context.node.why_no_main_service()).cause(Cause::NoMainService).hint(
                 "create or join a cft group, name one with service.group, or use \
                  /api/v1/group/{group_id}/...",
@@ -39,13 +55,7 @@ pub fn find(context: &Context, gid: Option<&str>) -> Result<Arc<Service>, Refusa
     };
     let id: Option<GroupId> = gid.parse().ok();
     match id.and_then(|id| context.node.group(id)) {
-        Some(Hosted::Service(service)) => Ok(service),
-        Some(Hosted::Group(_)) => Err(Refusal::new(
-            StatusCode::BAD_REQUEST,
-            "wrong_protocol",
-            "this group is not of the kind cft",
-            "a poa group is used through /api/v1/group/{group_id}/content and /consensus",
-        )),
+        Some(group) => Ok(group),
         None => match id.and_then(|id| context.node.unopened(id)) {
             Some(group) => Err(Refusal::new(
                 StatusCode::SERVICE_UNAVAILABLE,

@@ -45,6 +45,7 @@ pub use self::worker::{CommandResult, Ledger, ReplyChannel};
 use crate::groups::{Busy, Class, Host};
 use crate::keystore::GroupKeys;
 use crate::p2p::{Incoming, Network, Verdict};
+use crate::stream::index::SharedIndex;
 pub use open::{Opening, ServiceError};
 pub use recover::{Recovered, Recovery, recover};
 
@@ -134,6 +135,8 @@ pub struct Service {
     network: Network,
     read_only: Vec<PathBuf>,
     cleanup: AbortHandle,
+    /// Which transactions have written each key.
+    pub key_index: SharedIndex,
 }
 
 impl Service {
@@ -165,6 +168,7 @@ impl Service {
             parallel: started.parallel,
             commits: started.commits,
             change: Mutex::default(),
+            key_index: Arc::default(),
             network,
             read_only,
             cleanup,

@@ -2,6 +2,7 @@
 
 use prost::Message as _;
 use quorate_crypto::hash::Digest;
+use quorate_ledger::ccf::stamp::Caller;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::MainBlock;
@@ -59,6 +60,7 @@ pub async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, AskErro
     let key = &group.keys().member;
     let trx = trx::build(key, group.id(), TrxType::Parallel, payload, id, now, expires);
     let command = cft::Command::Write {
+        caller: Caller::Unknown,
         ops: vec![cft::Op::Parallel(trx.encode_to_vec().into())],
         idempotency: Some(id.0.as_bytes().to_vec()),
         wait: cft::Wait::Committed { timeout_ms: COMMIT_MS },

@@ -32,11 +32,13 @@ pub struct Removable {
     pub blocked: Vec<Blocked>,
 }
 
-/// Consecutive committed entries.
+/// Committed entries.
 #[derive(Clone, Debug)]
-pub struct Entries {
+pub struct Entries<E = Arc<[u8]>> {
     /// Their bytes in the ledger.
-    pub entries: Vec<Arc<[u8]>>,
+    pub entries: Vec<E>,
+    /// What the keys of their writes had before, in order, as far as the member still knows it.
+    pub replaced: Vec<(Seqno, Option<Value>)>,
     /// The secret that decrypts them.
     pub secret: LedgerSecret,
 }

@@ -15,6 +15,8 @@ use crate::cft::keys::Keys;
 use crate::cft::limits::READ_BACK_BYTES;
 use crate::cft::member::Member;
 use crate::cft::parallel::Main;
+use crate::limits::STREAMED_BYTES;
+use crate::query::ledger::read_each;
 use crate::query::parallel::MainLedger;
 
 impl<K: Keys, L: Log> CftDriver<K, L>
@@ -213,13 +215,30 @@ impl<'a, K: Keys, L: Log<Error: Display>> CftLedger<'a, K, L> {
         }
         let (secret, last) = (member.chain().secret().clone(), member.raft_state().commit_idx());
         if first > last {
-            return Ok(Some(Entries { entries: Vec::new(), secret }));
+            return Ok(Some(Entries { entries: Vec::new(), replaced: Vec::new(), secret }));
         }
-        let read = self.0.log.entries(first.max(1), last, READ_BACK_BYTES);
+        let read = self.0.log.entries(first.max(1), last, STREAMED_BYTES);
         let entries = read.map_err(|error| Error::new(Code::InternalError, error.to_string()))?;
         if entries.is_empty() {
             return Err(Error::new(Code::ResourceNotFound, format!("entry {first} is not here")));
         }
-        Ok(Some(Entries { entries, secret }))
+        let replaced = member.store().recent().between(first, first.max(1) + entries.len() as u64);
+        Ok(Some(Entries { entries, replaced, secret }))
+    }
+
+    /// The first of these committed entries, as many as fit in one answer, with `None` for those that
+    /// this node lacks. Only the very first comes with its replaced values. Otherwise as [`Self::entries`].
+    pub fn entries_at(&self, seqnos: &[Seqno]) -> Result<Option<Entries<Option<Value>>>, Error> {
+        let member = self.member(|_| false)?;
+        if seqnos.iter().any(|seqno| member.show(*seqno).is_err()) {
+            return Ok(None);
+        }
+        let entries = read_each(seqnos, |seqno| match self.0.entry(member, seqno) {
+            Err(error) if error.code == Code::ResourceNotFound => Ok(None),
+            found => found.map(Some),
+        })?;
+        let first = seqnos.first().copied().unwrap_or_default();
+        let replaced = member.store().recent().between(first, first.saturating_add(1));
+        Ok(Some(Entries { entries, replaced, secret: member.chain().secret().clone() }))
     }
 }

@@ -92,7 +92,7 @@ impl<K: Keys> Member<K> {
         });
         let Some(row) = row else { return Ok(false) };
         let writes = moved_to(&node, row, &request.rpc_address)?;
-        self.append(env, writes, false)?;
+        self.append(env, writes)?;
         Ok(true)
     }
 }

@@ -5,6 +5,7 @@ use quorate_consensus::raft::{Event, Refusal};
 use quorate_crypto::hash::sha256;
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::maps::IDEMPOTENCY;
+use quorate_ledger::ccf::stamp::{Caller, Stamp};
 use quorate_ledger::codec::Writer;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::WriteSet;
@@ -50,7 +51,11 @@ pub(super) fn command_weight(command: &Command) -> usize {
             map.len() + key.len() + values.sum::<usize>()
         }
     };
-    128 + ops.iter().map(|each| 32 + op(each)).sum::<usize>()
+    let caller = match command {
+        Command::Write { caller: Caller::Token(name), .. } => name.len(),
+        _ => 0,
+    };
+    160 + caller + ops.iter().map(|each| 32 + op(each)).sum::<usize>()
 }
 
 impl<K: Keys> Member<K> {
@@ -157,7 +162,7 @@ impl<K: Keys> Member<K> {
 
     /// Executes a write and appends it. Answers at once, or when the write is decided.
     fn write(&mut self, env: &mut Env, origin: Origin, command: Command) {
-        let Command::Write { ops, idempotency, wait, session } = &command else { return };
+        let Command::Write { ops, idempotency, wait, session, caller } = &command else { return };
         if let Err(error) = check(ops, false, idempotency.as_deref()) {
             return self.reply(&origin, Err(error));
         }
@@ -200,7 +205,14 @@ impl<K: Keys> Member<K> {
         {
             return self.reply(&origin, Err(error));
         }
-        match self.append(env, writes, true) {
+        let node = match &origin {
+            Origin::Local(_) => self.raft.me().0,
+            Origin::Remote(peer, _) => {
+                self.log.nodes().of_peer(peer).map_or([0; 32], |node| node.0)
+            }
+        };
+        let stamp = Stamp::new(env.now.0, &node, caller.clone());
+        match self.append_stamped(env, writes, &stamp, true) {
             Ok(tx) => {
                 let answer = PendingAnswer::Written { results: outcome.results, repeated: false };
                 self.respond(origin, tx, deadline, answer);

@@ -5,6 +5,7 @@ use quorate_consensus::raft::{EntryKind, Event, NewEntry};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::maps::ENDORSED_CERTIFICATES;
+use quorate_ledger::ccf::stamp::{Caller, Stamp};
 use quorate_ledger::state::WriteSet;
 
 use super::{Member, refused, row_key};
@@ -12,14 +13,22 @@ use crate::cft::api::{Code, Error};
 use crate::cft::keys::Keys;
 
 impl<K: Keys> Member<K> {
-    /// Appends a transaction as the leader.
-    pub(super) fn append(
+    /// Appends a transaction of the leader itself.
+    pub(super) fn append(&mut self, env: &mut Env, writes: WriteSet) -> Result<TxId, Error> {
+        let stamp = Stamp::new(env.now.0, &self.raft.me().0, Caller::Unknown);
+        self.append_stamped(env, writes, &stamp, false)
+    }
+
+    pub(super) fn append_stamped(
         &mut self,
         env: &mut Env,
-        writes: WriteSet,
+        mut writes: WriteSet,
+        stamp: &Stamp,
         user: bool,
     ) -> Result<TxId, Error> {
-        self.append_claiming(env, writes, Digest::default(), user)
+        let claims = stamp.to_claims(&mut writes);
+        let claims = claims.map_err(|e| Error::new(Code::RequestBodyTooLarge, e.to_string()))?;
+        self.append_claiming(env, writes, claims, user)
     }
 
     pub(super) fn append_claiming(

@@ -96,7 +96,7 @@ impl<K: Keys> Member<K> {
             }
         }
         maps::put_node(&mut writes, &digest(&node), &row).map_err(too_large)?;
-        self.append(env, writes, false)?;
+        self.append(env, writes)?;
         Ok(JoinAnswer::Pending)
     }
 

@@ -279,7 +279,7 @@ impl<K: Keys> Member<K> {
         service.status = ServiceStatus::Open;
         let mut writes = WriteSet::new();
         maps::put_service(&mut writes, &service).map_err(too_large)?;
-        self.append(env, writes, false).map_err(|error| wrong(error.to_string()))?;
+        self.append(env, writes).map_err(|error| wrong(error.to_string()))?;
         match &self.stopped {
             Some(reason) => Err(wrong(reason.clone())),
             None => Ok(()),

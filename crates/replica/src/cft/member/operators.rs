@@ -56,7 +56,7 @@ impl<K: Keys> Member<K> {
         }
         if joins.is_empty() {
             let writes = self.reconfiguration(&joins, &leaves, false).map_err(too_large)?;
-            return self.append(env, writes, false);
+            return self.append(env, writes);
         }
         let change = Change {
             joins: joins.iter().map(digest).collect(),
@@ -74,7 +74,7 @@ impl<K: Keys> Member<K> {
             let key = row_key(node);
             writes.put(ENDORSED_CERTIFICATES, key, certificate.as_bytes()).map_err(too_large)?;
         }
-        let tx = self.append(env, writes, false)?;
+        let tx = self.append(env, writes)?;
         self.applicants.begin_change(env.now);
         self.set_learners(env);
         Ok(tx)
@@ -107,7 +107,7 @@ impl<K: Keys> Member<K> {
         let mut writes = WriteSet::new();
         writes.delete(MEMBER_CHANGE, SINGLE).map_err(too_large)?;
         leave_out(&change.learners(), &mut writes).map_err(too_large)?;
-        let tx = self.append(env, writes, false)?;
+        let tx = self.append(env, writes)?;
         self.set_learners(env);
         Ok(tx)
     }
@@ -124,7 +124,7 @@ impl<K: Keys> Member<K> {
         if self.silence(&node).is_some_and(|ms| ms < ANSWER_MS) {
             writes.put(REMOVED, row_key(&node), [1]).map_err(too_large)?;
         }
-        self.append(env, writes, false)
+        self.append(env, writes)
     }
 
     fn why_not_refuse(&self, node: &NodeId) -> Option<Error> {
@@ -151,7 +151,7 @@ impl<K: Keys> Member<K> {
         }
         writes.delete(NODES_INFO, row_key(&node)).map_err(too_large)?;
         writes.delete(ENDORSED_CERTIFICATES, row_key(&node)).map_err(too_large)?;
-        self.append(env, writes, false)
+        self.append(env, writes)
     }
 
     /// Continues changes of the members as the leader: learners that have received the log become
@@ -231,12 +231,18 @@ impl<K: Keys> Member<K> {
 
     /// Appends a transaction of the leader itself.
     pub(super) fn internal(&mut self, env: &mut Env, writes: WriteSet) {
-        self.internal_with(env, writes, Digest::default());
+        let appended = self.append(env, writes);
+        self.require_appended(appended);
     }
 
     /// Does the same with a claims digest.
     pub(super) fn internal_with(&mut self, env: &mut Env, writes: WriteSet, claims: Digest) {
-        if let Err(error) = self.append_claiming(env, writes, claims, false)
+        let appended = self.append_claiming(env, writes, claims, false);
+        self.require_appended(appended);
+    }
+
+    fn require_appended(&mut self, appended: Result<TxId, Error>) {
+        if let Err(error) = appended
             && self.leads()
         {
             self.stop(format!("cannot append a transaction of the service: {error}"));

@@ -14,8 +14,9 @@ use crate::cft::waits::Origin;
 use crate::cft::wire::Packet;
 use crate::packing::Capacity;
 
-/// How many commands, or answers to them, one packet takes.
-pub(super) const FORWARDS: Capacity = Capacity { items: MAX_FORWARDS, bytes: PACKET_BYTES };
+/// How many commands, or answers to them, one packet takes. Each command may need another one that
+/// names its caller.
+pub(super) const FORWARDS: Capacity = Capacity { items: MAX_FORWARDS / 2, bytes: PACKET_BYTES };
 
 impl<K: Keys> Member<K> {
     pub(super) fn packet(&mut self, env: &mut Env, peer: PeerRef, packet: Packet) {

@@ -2,6 +2,7 @@
 
 use quorate_consensus::raft::Role;
 use quorate_ledger::ccf::TxId;
+use quorate_ledger::ccf::stamp::Caller;
 
 use super::world::{World, committed, put, write};
 use crate::cft::api::{Code, Command, Consistency, Op, OpResult, Reply, TxStatus, Wait};
@@ -166,6 +167,7 @@ fn writes_on_a_follower_are_forwarded_and_done_once() {
     assert_eq!(world.value(&leader, "k").as_deref(), Some("v"));
     // A request with the same key writes nothing, whichever node receives it.
     let keyed = |value: &str| Command::Write {
+        caller: Caller::Local,
         ops: vec![put("n", value)],
         idempotency: Some(b"once".to_vec()),
         wait: committed(1_000),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use rand_core::Rng as _;
 
 use super::world::{World, committed, peer, put, write};
+use crate::cft::api::Caller;
 use crate::cft::api::{
     Code, Command, Input, MemberChange, Op, OpResult, Reply, Ticket, TxStatus, Wait,
 };
@@ -134,6 +135,7 @@ fn a_retry_after_the_leader_died_is_not_done_twice() {
         let leader = world.leader().expect("one leads");
         let follower = ["a", "b", "c"].into_iter().find(|n| *n != leader).expect("two follow");
         let add = |key: u8| Command::Write {
+            caller: Caller::Local,
             ops: vec![Op::Put { map: "log".into(), key: vec![key], value: vec![key].into() }],
             idempotency: Some(vec![key]),
             wait: committed(20_000),
@@ -275,7 +277,13 @@ fn from_to(from: &str, to: &str) -> Command {
     let (map, key) = ("records".into(), b"k".to_vec());
     let (expected, value) = (Some(from.as_bytes().into()), Some(to.as_bytes().into()));
     let ops = vec![Op::CompareAndSet { map, key, expected, value }];
-    Command::Write { ops, idempotency: Some(vec![7]), wait: committed(5_000), session: None }
+    Command::Write {
+        caller: Caller::Local,
+        ops,
+        idempotency: Some(vec![7]),
+        wait: committed(5_000),
+        session: None,
+    }
 }
 
 #[test]

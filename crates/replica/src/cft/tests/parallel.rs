@@ -4,6 +4,7 @@
 use quorate_consensus::core::Time;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_ledger::ccf::stamp::Caller;
 use quorate_ledger::ids::{GroupId, TrxId};
 use quorate_ledger::parallel::derive::{MainBlock, Rules};
 use quorate_ledger::parallel::{Outcome, Title};
@@ -106,7 +107,10 @@ impl Fixture {
         let trx = trx::build(key, group, TrxType::Parallel, data, id, now, 0);
         let ops = vec![Op::Parallel(trx.encode_to_vec().into())];
         let idempotency = Some(id.0.as_bytes().to_vec());
-        self.world.command(node, Command::Write { ops, idempotency, wait, session: None })
+        self.world.command(
+            node,
+            Command::Write { caller: Caller::Local, ops, idempotency, wait, session: None },
+        )
     }
 
     /// Writes a value to the chain.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::world::{World, committed, put, write};
+use crate::cft::api::Caller;
 use crate::cft::api::{
     Code, Command, Error, MemberChange, Op, Reply, Ticket, TxId, TxStatus, Wait,
 };
@@ -16,7 +17,7 @@ fn compare(key: u8, from: &str, to: &str) -> Command {
     let (expected, value) = (Some(from.as_bytes().into()), Some(to.as_bytes().into()));
     let op = Op::CompareAndSet { map: "records".into(), key: b"k".to_vec(), expected, value };
     let (idempotency, wait) = (Some(vec![key]), committed(5_000));
-    Command::Write { ops: vec![op], idempotency, wait, session: None }
+    Command::Write { caller: Caller::Local, ops: vec![op], idempotency, wait, session: None }
 }
 
 fn other_than(leader: &str) -> &'static str {

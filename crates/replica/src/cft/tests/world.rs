@@ -12,6 +12,7 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::ccf::maps::GENESIS_BLOCK;
+use quorate_ledger::ccf::stamp::Caller;
 use quorate_ledger::ccf::{Head, LedgerSecret, Notary, TxId, snapshot};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::genesis::GenesisBlock;
@@ -244,7 +245,7 @@ pub fn committed(timeout_ms: u64) -> Wait {
 }
 
 pub fn write(ops: Vec<Op>, wait: Wait) -> Command {
-    Command::Write { ops, idempotency: None, wait, session: None }
+    Command::Write { caller: Caller::Local, ops, idempotency: None, wait, session: None }
 }
 
 impl World {

@@ -1,5 +1,6 @@
 //! Encodings of packets.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use quorate_consensus::limits::MAX_RAFT_MEMBERS;
@@ -9,8 +10,8 @@ use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, Value};
 
 use super::{Forwarded, Introduction, JoinAnswer, JoinRequest, Packet};
 use crate::cft::api::{
-    Code, Command, Consistency, Error, MemberChange, NodeId, Op, OpResult, PeerRef, Reply, TxId,
-    TxStatus, Wait,
+    Caller, Code, Command, Consistency, Error, MemberChange, NodeId, Op, OpResult, PeerRef, Reply,
+    TxId, TxStatus, Wait,
 };
 use crate::cft::limits::{
     MAX_ERROR_TEXT, MAX_FORWARDS, MAX_IDEMPOTENCY_KEY, MAX_JOIN_FIELD, MAX_OPS,
@@ -232,7 +233,7 @@ fn write_command(writer: &mut Writer, command: &Command) {
         write_option(writer, session.as_ref(), |writer, tx| write_tx(writer, *tx));
     };
     match command {
-        Command::Write { ops, idempotency, wait, session } => {
+        Command::Write { ops, idempotency, wait, session, .. } => {
             writer.u8(0);
             write_ops(writer, ops);
             write_option(writer, idempotency.as_ref(), |writer, key| writer.bytes(key));
@@ -280,7 +281,13 @@ fn read_command(reader: &mut Reader<'_>) -> Result<Command, CodecError> {
                 1 => Wait::Committed { timeout_ms: reader.u64()? },
                 _ => return tag("wait"),
             };
-            Command::Write { ops, idempotency, wait, session: read_option(reader, read_tx)? }
+            Command::Write {
+                ops,
+                idempotency,
+                wait,
+                session: read_option(reader, read_tx)?,
+                caller: Caller::Unknown,
+            }
         }
         1 => {
             let ops = read_ops(reader)?;
@@ -297,6 +304,49 @@ fn read_command(reader: &mut Reader<'_>) -> Result<Command, CodecError> {
         4 => Command::Nominate,
         _ => return tag("command"),
     })
+}
+
+/// Writes forwarded commands. Where the caller changes, a read of the map without a name comes
+/// first, whose key names the caller of the following writes. Leaders of releases that record no
+/// callers refuse that read, and the sender ignores the refusal, because it has no command 0.
+fn write_forwards(writer: &mut Writer, commands: &[(u64, Command)]) {
+    let (mut all, mut named) = (Vec::with_capacity(commands.len() + 1), &Caller::Unknown);
+    for (id, command) in commands {
+        if let Command::Write { caller, .. } = command
+            && caller != named
+        {
+            named = caller;
+            let mut key = caller.text().unwrap_or_default().into_bytes();
+            key.truncate(MAX_KEY);
+            let ops = vec![Op::Get { map: "".into(), key }];
+            let read = Command::Read { ops, consistency: Consistency::Local, session: None };
+            all.push((0, Cow::Owned(read)));
+        }
+        all.push((*id, Cow::Borrowed(command)));
+    }
+    writer.list(&all, |writer, (id, command)| {
+        writer.u64(*id);
+        write_command(writer, command);
+    });
+}
+
+fn read_forwards(reader: &mut Reader<'_>) -> Result<Vec<(u64, Command)>, CodecError> {
+    let mut commands = reader
+        .list("commands", MAX_FORWARDS, |reader| Ok((reader.u64()?, read_command(reader)?)))?;
+    let mut named = Caller::Unknown;
+    commands.retain_mut(|(id, command)| {
+        if let Command::Write { caller, .. } = command {
+            caller.clone_from(&named);
+        } else if let (0, Command::Read { ops, .. }) = (*id, &*command)
+            && let [Op::Get { map, key }] = ops.as_slice()
+            && map.is_empty()
+        {
+            named = Caller::from_text(&String::from_utf8_lossy(key));
+            return false;
+        }
+        true
+    });
+    Ok(commands)
 }
 
 fn write_status(writer: &mut Writer, status: TxStatus) {
@@ -461,10 +511,7 @@ pub(super) fn write_packet(writer: &mut Writer, packet: &Packet) {
         }
         Packet::Forward(commands) => {
             writer.u8(1);
-            writer.list(commands, |writer, (id, command)| {
-                writer.u64(*id);
-                write_command(writer, command);
-            });
+            write_forwards(writer, commands);
         }
         Packet::Forwarded(answers) => {
             writer.u8(2);
@@ -525,11 +572,7 @@ pub(super) fn read_packet(reader: &mut Reader<'_>) -> Result<Packet, CodecError>
             to: read_node(reader)?,
             messages: reader.list("messages", MAX_PACKET_MESSAGES, RaftMessage::read)?,
         },
-        1 => {
-            Packet::Forward(reader.list("commands", MAX_FORWARDS, |reader| {
-                Ok((reader.u64()?, read_command(reader)?))
-            })?)
-        }
+        1 => Packet::Forward(read_forwards(reader)?),
         2 => Packet::Forwarded(reader.list("answers", MAX_FORWARDS, read_forwarded)?),
         3 => Packet::Decided(reader.list("decisions", MAX_FORWARDS, |reader| {
             Ok((reader.u64()?, read_tx(reader)?, read_status(reader)?))

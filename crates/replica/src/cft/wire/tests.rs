@@ -1,4 +1,5 @@
 use super::*;
+use crate::cft::api::Caller;
 use crate::cft::api::{Code, Consistency, MemberChange, Op, OpResult, Wait};
 
 fn group() -> GroupId {
@@ -25,6 +26,7 @@ fn samples() -> Vec<Packet> {
         Op::CompareAndSet { map, key, expected: None, value: Some(value("w")) },
     ];
     let write = Command::Write {
+        caller: Caller::Unknown,
         ops: ops.clone(),
         idempotency: Some(vec![1, 2]),
         wait: Wait::Committed { timeout_ms: 5 },
@@ -118,4 +120,19 @@ fn damaged_packets_are_refused_and_never_panic() {
             }
         }
     }
+}
+
+#[test]
+fn each_forwarded_write_keeps_its_caller() {
+    let write = |caller| Command::Write {
+        ops: Vec::new(),
+        idempotency: None,
+        wait: Wait::Response,
+        session: None,
+        caller: Caller::from_text(caller),
+    };
+    let callers = ["", "local", "local", "token:a", "token:b", "", "token:a"];
+    let packet = Packet::Forward((1..).zip(callers.map(write)).collect());
+    let group = GroupId(uuid::Uuid::nil());
+    assert_eq!(Packet::decode(&packet.encode(group)), Ok((group, packet)));
 }

@@ -6,18 +6,20 @@
 //!
 //! | map | key | value |
 //! |---|---|---|
-//! | `quorate.parallel.pending` | title, 0, block id (8), place after the block's transfers (4) | trx id (16), [`WriteSet`] |
+//! | `quorate.parallel.pending` | title, 0, block id (8), place after the block's transfers (4) | trx id (16), sender (33), [`WriteSet`] |
 //! | `quorate.parallel.pending.keys` | hash of map and key | ids of the trxs that may still write the key, oldest first |
 
 use std::collections::BTreeMap;
 use std::ops::Add;
 
 use quorate_crypto::hash::Hasher;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::changes::Author;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::parallel::{Title, key};
+use quorate_ledger::parallel::{Item, Title, key};
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, ParallelPart};
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::{StateView, Value, WriteError, WriteSet};
@@ -156,11 +158,18 @@ pub(in crate::executor) fn write_now(
     Ok(result)
 }
 
+/// The group's own part of a WRITE, unless it waits for a chain.
+pub(in crate::executor) fn immediate(item: &Item, format: Format) -> Option<&MapWriteBatch> {
+    let Item::Write(parts) = item else { return None };
+    let waits = format >= Format::WITH_REFUSALS && deciding_chain(parts).is_some();
+    parts.iter().find(|part| part.title.is_empty() && !waits)?.writes.as_ref()
+}
+
 /// Executes the group's own part of a WRITE, or leaves it pending.
 pub(super) fn write(
     state: &mut StateView<'_>,
     block: &mut OpenBlock,
-    trx: &TrxId,
+    trx: (&TrxId, &MemberPublicKey),
     parts: &[ParallelPart],
 ) -> Result<TrxResult, WriteError> {
     let own = parts.iter().find(|part| part.title.is_empty());
@@ -180,7 +189,7 @@ pub(super) fn write(
 fn defer(
     state: &mut StateView<'_>,
     block: &mut OpenBlock,
-    trx: &TrxId,
+    (trx, sender): (&TrxId, &MemberPublicKey),
     title: &Title,
     batch: &MapWriteBatch,
 ) -> Result<TrxResult, WriteError> {
@@ -190,7 +199,7 @@ fn defer(
         return Ok(result);
     }
     let id = *trx.0.as_bytes();
-    let row = [&id[..], &writes.to_bytes()].concat();
+    let row = [&id[..], sender.as_bytes(), &writes.to_bytes()].concat();
     let (place, pending) = block.chains.entry(title.to_string()).or_default();
     let size = *pending + Size { trxs: 1, entries: writes.len(), bytes: row.len() };
     let keys: Vec<_> = writes.iter().map(|(map, key, _)| Writers::of(state, map, key)).collect();
@@ -215,6 +224,7 @@ pub(super) struct Pending {
     row: Vec<u8>,
     place: usize,
     trx: [u8; 16],
+    sender: MemberPublicKey,
     writes: WriteSet,
     pub(super) size: Size,
 }
@@ -229,11 +239,13 @@ impl Pending {
     }
 
     fn read((row, value): (&[u8], &Value)) -> Option<Self> {
-        let (trx, writes) = value.split_first_chunk()?;
+        let (trx, rest) = value.split_first_chunk()?;
+        let (sender, writes) = rest.split_first_chunk::<33>()?;
+        let sender = MemberPublicKey::from_bytes(sender).ok()?;
         let writes = WriteSet::from_bytes(writes).ok()?;
         let size = Size { trxs: 1, entries: writes.len(), bytes: value.len() };
         let place = u32::from_be_bytes(*row.last_chunk()?) as usize;
-        Some(Self { row: row.to_vec(), place, trx: *trx, writes, size })
+        Some(Self { row: row.to_vec(), place, trx: *trx, sender, writes, size })
     }
 
     /// Applies or discards the writes. `results` are the final ones of the chain's block after its
@@ -249,7 +261,12 @@ impl Pending {
             // If the id is missing, a later write has superseded this one.
             let Some(at) = writers.ids.iter().position(|id| *id == self.trx) else { continue };
             if done {
+                let mark = state.mark();
                 set(state, map, key, value)?;
+                state.attribute(mark, || Author {
+                    trx: uuid::Uuid::from_bytes(self.trx).to_string(),
+                    sender: self.sender.to_string(),
+                });
                 writers.ids.drain(..=at);
             } else {
                 writers.ids.remove(at);

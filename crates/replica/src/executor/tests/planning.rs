@@ -280,7 +280,7 @@ fn blocks_of_others_are_judged_by_the_same_rules() {
     world.packaged.push(planned.trxs[2].id().expect("an id"));
     let twice = world.replay(&good);
     assert_eq!(twice, Err(ReplayError::Trx { place: 2, refusal: Refusal::Duplicate }));
-    assert_eq!(redo(&world.ground(), &world.view, &good), Ok(planned.writes));
+    assert_eq!(redo(&world.ground(), &world.view, &good), Ok((planned.writes, planned.log)));
 }
 
 #[test]

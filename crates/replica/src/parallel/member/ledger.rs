@@ -3,9 +3,10 @@
 use std::fmt::Display;
 
 use quorate_consensus::core::Journal;
+use quorate_ledger::changes::BlockWrites;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::state::{State, WriteSet};
+use quorate_ledger::state::State;
 
 use super::{Block, Chain, Member, OpenError, stored_block};
 
@@ -56,10 +57,10 @@ impl<'a, J: Journal<Error: Display>> ChainLedger<'a, J> {
     }
 
     /// A durable block and what it has written.
-    pub fn written(&self, height: u64) -> Result<(Block, WriteSet), OpenError> {
+    pub fn written(&self, height: u64) -> Result<(Block, BlockWrites), OpenError> {
         let bytes = self.journal.writes(BlockId(height));
         let bytes = bytes.map_err(|error| OpenError::Journal(error.to_string()))?;
-        let writes = bytes.and_then(|bytes| WriteSet::from_bytes(&bytes).ok());
+        let writes = bytes.and_then(|bytes| BlockWrites::from_bytes(&bytes).ok());
         let missing = || OpenError::Damaged(format!("the writes of block {height} are missing"));
         Ok((stored_block(self.journal, height)?, writes.ok_or_else(missing)?))
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quorate_consensus::core::Journal;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_ledger::block::Block;
+use quorate_ledger::changes::{BlockWrites, WriteLog};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::{DocumentsError, GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::{BlockId, Epoch};
@@ -41,11 +42,12 @@ impl Chain {
         &mut self,
         descriptor: &GroupDescriptor,
         block: &Block,
-    ) -> Result<WriteSet, OpenError> {
-        let (writes, next_view) = self.redo::<G>(descriptor, block)?;
+    ) -> Result<BlockWrites, OpenError> {
+        let (writes, log, next_view) = self.redo::<G>(descriptor, block)?;
         let tree = self.checked_tree_after(&block.header, &writes)?;
-        self.extend(&block.header, block.hash(), &writes, next_view, tree);
-        Ok(writes)
+        let changes = self.changes(writes, log);
+        self.extend(&block.header, block.hash(), &changes.writes, next_view, tree);
+        Ok(changes)
     }
 
     /// Extends the chain by this member's blocks up to `last`. It builds the tree once, at the end:
@@ -58,7 +60,7 @@ impl Chain {
     ) -> Result<Self, OpenError> {
         while self.head.id < last {
             let block = read_block(journal, self.head.id.next())?;
-            let (writes, next_view) = self.redo::<G>(descriptor, &block)?;
+            let (writes, _, next_view) = self.redo::<G>(descriptor, &block)?;
             self.extend(&block.header, block.hash(), &writes, next_view, None);
         }
         if let Some(header) = &self.header {
@@ -72,24 +74,24 @@ impl Chain {
         &self,
         descriptor: &GroupDescriptor,
         block: &Block,
-    ) -> Result<(WriteSet, Option<View>), OpenError> {
+    ) -> Result<(WriteSet, WriteLog, Option<View>), OpenError> {
         let id = block.header.id;
         if block.header.previous != self.head.hash || id != self.head.id.next() {
             return Err(damaged(format!("block {id} does not follow the one before it")));
         }
         let ground = executor::RuleContext { descriptor, state: &self.state };
-        let writes = executor::redo(&ground, self.view(), block)
+        let (writes, log) = executor::redo(&ground, self.view(), block)
             .map_err(|error| damaged(format!("block {id}: {error}")))?;
         let made = writes.iter().any(|(map, _, _)| map == executor::VIEWS);
         if !made {
-            return Ok((writes, None));
+            return Ok((writes, log, None));
         }
         let mut state = self.state.clone();
         state.apply(&writes);
         let entry = executor::views(&state).next_back();
         let entry = entry.ok_or_else(|| damaged(format!("block {id} makes no view")))?;
         let view = derive::<G>(descriptor, &state, self.view(), &entry)?;
-        Ok((writes, Some(view)))
+        Ok((writes, log, Some(view)))
     }
 }
 
@@ -189,7 +191,7 @@ impl Ledger {
         // journal already has.
         let block = read_block(journal, last_certificate.next())?;
         let chain = self.chain.as_ref().expect("blocks follow a chain");
-        let (writes, next_view) = chain.redo::<G>(descriptor, &block)?;
+        let (writes, _, next_view) = chain.redo::<G>(descriptor, &block)?;
         let tree = chain.checked_tree_after(&block.header, &writes)?;
         Ok(Some(Pending::new(block, writes, next_view, tree)))
     }

@@ -1,6 +1,7 @@
 //! A `cft` group as the main group of a parallel chain.
 
 use prost::Message as _;
+use quorate_ledger::ccf::stamp::Caller;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::state::State;
@@ -72,6 +73,7 @@ impl MainProtocol for Cft {
 
     fn submit(world: &mut CftWorld, node: usize, trx: Trx) -> u64 {
         let command = Command::Write {
+            caller: Caller::Unknown,
             ops: vec![Op::Parallel(trx.encode_to_vec().into())],
             idempotency: trx.id().map(|id| id.0.as_bytes().to_vec()),
             wait: Wait::Committed { timeout_ms: COMMIT_MS },

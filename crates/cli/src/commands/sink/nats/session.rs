@@ -35,6 +35,8 @@ const NEVER: Duration = Duration::from_secs(7 * 86_400);
 pub struct Session {
     context: jetstream::Context,
     has_jetstream: bool,
+    /// The longest message that the server takes, in bytes, with its headers.
+    pub max_payload: usize,
     /// The last permission error. The server reports it separately and never answers the request.
     denied: watch::Receiver<String>,
     /// How long the server may take for a small request.
@@ -122,9 +124,10 @@ impl Session {
         };
         let client = first_of(&servers, connect).await?;
         let has_jetstream = client.server_info().jetstream;
+        let max_payload = client.server_info().max_payload;
         let mut context = jetstream::new(client);
         context.set_timeout(NEVER);
-        Ok(Self { context, has_jetstream, denied, limit })
+        Ok(Self { context, has_jetstream, max_payload, denied, limit })
     }
 
     /// Awaits a request, with a timeout that grows with the `bytes` that it transfers.

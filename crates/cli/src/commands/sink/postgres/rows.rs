@@ -42,6 +42,28 @@ struct Writes {
     map: Vec<String>,
     key: Vec<Vec<u8>>,
     value: Vec<Option<Vec<u8>>>,
+    step: Vec<i32>,
+    trx: Vec<Option<String>>,
+    sender: Vec<Option<String>>,
+    caller: Vec<Option<String>>,
+    time: Vec<Option<i64>>,
+    before: Vec<Option<Vec<u8>>>,
+    before_known: Vec<bool>,
+}
+
+impl Writes {
+    /// Adds what a `write` event tells beside its key and value.
+    fn add_origin(&mut self, data: &Value, charset: &mut Charset) {
+        let mut name = |field: &str| data[field].as_str().map(|text| charset.name(text));
+        self.trx.push(name("trx_id"));
+        self.sender.push(name("sender"));
+        self.caller.push(name("caller"));
+        self.time.push(text(data, "time").parse().ok());
+        let before = data.get("before").or_else(|| data.get("before_base64"));
+        self.before_known.push(before.is_some());
+        self.before
+            .push(before.filter(|value| !value.is_null()).and_then(|_| bytes(data, "before")));
+    }
 }
 
 impl BatchRows {
@@ -87,6 +109,8 @@ impl BatchRows {
                     self.writes.map.push(map.clone());
                     self.writes.key.push(key.clone());
                     self.writes.value.push(value.clone());
+                    self.writes.step.push(offset.step);
+                    self.writes.add_origin(&data, charset);
                 }
                 self.state.insert((map, key), value);
             }
@@ -100,8 +124,14 @@ impl BatchRows {
         Some(())
     }
 
-    /// Writes the rows of a group in the open transaction.
-    pub async fn write(self, session: &Session, group: &str) -> Result<(), SinkError> {
+    /// Writes the rows of a group in the open transaction. Without `has_changes` the table `writes` takes
+    /// only key and value, and only the last write of a block to each key.
+    pub async fn write(
+        self,
+        session: &Session,
+        group: &str,
+        has_changes: bool,
+    ) -> Result<(), SinkError> {
         let Self { posts, writes, blocks, state } = self;
         if !posts.block.is_empty() {
             let sql = "insert into SCHEMA.posts select $1::uuid, block, event, trx::uuid, sender, \
@@ -124,11 +154,24 @@ impl BatchRows {
                 .await?;
         }
         if !writes.block.is_empty() {
-            let sql =
-                "insert into SCHEMA.writes select $1::uuid, * from unnest($2, $3, $4, $5, $6)";
+            let (columns, values, filter) = if has_changes {
+                (
+                    ", step, trx_id, sender, caller, time, before, before_known",
+                    ", step, trx, sender, caller, timestamptz 'epoch' + ns / 1000 * interval '1 microsecond', before, known",
+                    "",
+                )
+            } else {
+                ("", "", "where step = 0")
+            };
+            let sql = format!(
+                "insert into SCHEMA.writes (group_id, block, event, map, key, value{columns}) \
+                 select $1::uuid, block, event, map, key, value{values} \
+                 from unnest($2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13) \
+                 as new(block, event, map, key, value, step, trx, sender, caller, ns, before, known) {filter}"
+            );
             session
                 .query(
-                    sql,
+                    &sql,
                     &[
                         (&group, Type::TEXT),
                         (&writes.block, Type::INT8_ARRAY),
@@ -136,6 +179,13 @@ impl BatchRows {
                         (&writes.map, Type::TEXT_ARRAY),
                         (&writes.key, Type::BYTEA_ARRAY),
                         (&writes.value, Type::BYTEA_ARRAY),
+                        (&writes.step, Type::INT4_ARRAY),
+                        (&writes.trx, Type::TEXT_ARRAY),
+                        (&writes.sender, Type::TEXT_ARRAY),
+                        (&writes.caller, Type::TEXT_ARRAY),
+                        (&writes.time, Type::INT8_ARRAY),
+                        (&writes.before, Type::BYTEA_ARRAY),
+                        (&writes.before_known, Type::BOOL_ARRAY),
                     ],
                 )
                 .await?;

@@ -1,0 +1,137 @@
+//! `quorate kv watch` and `quorate kv history`, for groups of every kind.
+
+use serde_json::Value;
+
+use super::stream::follower::{Follower, note_missing};
+use super::stream::{each, print, service_group};
+use crate::api::stream::StreamEvent;
+use crate::api::{Api, ApiError};
+use crate::args::{Format, HistoryArgs, Selection, ServiceArgs, WatchArgs};
+use crate::error::Result;
+use crate::output::{print_note, text};
+use crate::service::{Service, escape};
+
+/// Changes that the command asks for at a time.
+const PAGE: u64 = 1000;
+
+/// Prints the writes to a map that the node's stream has.
+async fn follow(api: &Api, args: &WatchArgs, without_state: bool, format: Format) -> Result<()> {
+    let group = match &args.service.group {
+        Some(group) => group.clone(),
+        None => service_group(api, None).await?,
+    };
+    let selection = Selection {
+        map: Some(args.map.clone()),
+        prefix: args.key.clone().or_else(|| args.prefix.clone()),
+        kinds: vec!["write".to_owned()],
+        once: args.once,
+        seed: None,
+        without_state,
+    };
+    let follower = Follower::new(api, &group, args.from.clone(), &selection).await?;
+    each(follower, |event| {
+        let is_other = |key: &String| {
+            matches!(event.kind.as_str(), "write" | "state")
+                && event.fields().is_some_and(|(data, _)| data["key"] != **key)
+        };
+        if !args.key.as_ref().is_some_and(is_other) {
+            print(event, format, Some(&args.map));
+        }
+    })
+    .await
+}
+
+/// `quorate kv watch`.
+///
+/// # Errors
+/// If the node refuses.
+pub async fn watch(api: &Api, args: &WatchArgs, format: Format) -> Result<()> {
+    follow(api, args, false, format).await
+}
+
+/// Repeats a GET request while the node builds its index of keys.
+///
+/// # Errors
+/// If the node refuses for another reason.
+pub async fn get_indexed(api: &Api, path: &str) -> Result<Value, ApiError> {
+    let mut has_said = false;
+    loop {
+        match api.get(path).await {
+            Err(ApiError::Refused { code, message, .. }) if code == "Indexing" => {
+                if !std::mem::replace(&mut has_said, true) {
+                    print_note(&format!("{message}; waiting"));
+                }
+            }
+            answer => return answer,
+        }
+    }
+}
+
+/// `quorate kv history`.
+///
+/// # Errors
+/// If the node refuses.
+pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()> {
+    let HistoryArgs { map, key, reverse, limit, from, service: ServiceArgs { group } } = args;
+    let service = Service::new(api.clone(), group.as_deref());
+    let order = if *reverse { "newest" } else { "oldest" };
+    let path = format!(
+        "{}/app/history?map={}&key={}&order={order}",
+        service.root(),
+        escape(map),
+        escape(key)
+    );
+    let (mut next, mut shown, mut missing) = (from.clone().unwrap_or_default(), 0, 0);
+    loop {
+        let left = limit.unwrap_or(u64::MAX).saturating_sub(shown).min(PAGE);
+        if left == 0 {
+            print_note(&format!("more: --from {next}"));
+            return Ok(());
+        }
+        let page = match get_indexed(api, &format!("{path}&limit={left}&from={}", escape(&next)))
+            .await
+        {
+            // A node of a release without this path has the history in its stream.
+            Err(ApiError::Refused { status: 404, .. })
+                if next.is_empty() && !reverse && limit.is_none() =>
+            {
+                let (map, key, service) = (map.clone(), Some(key.clone()), args.service.clone());
+                let all = WatchArgs {
+                    map,
+                    key,
+                    prefix: None,
+                    from: "genesis".to_owned(),
+                    once: true,
+                    service,
+                };
+                return follow(api, &all, true, format).await;
+            }
+            page => page?,
+        };
+        if let Some(last) = page["missing"]["last"].as_u64().filter(|last| *last > missing) {
+            missing = last;
+            note_missing(1, last);
+            let (kind, data) = ("missing".to_owned(), page["missing"].to_string());
+            print(&StreamEvent { kind, data, ..StreamEvent::default() }, format, None);
+        }
+        for change in page["changes"].as_array().into_iter().flatten() {
+            let mut data = change.as_object().cloned().unwrap_or_default();
+            data.retain(|name, _| name != "offset" && name != "block");
+            let (offset, data) =
+                (Some(text(change, "offset").to_owned()), Value::from(data).to_string());
+            print(
+                &StreamEvent { offset, hash: None, kind: "write".to_owned(), data },
+                format,
+                Some(map),
+            );
+            shown += 1;
+        }
+        text(&page, "next").clone_into(&mut next);
+        if next.is_empty() {
+            if shown == 0 {
+                print_note(&format!("this node has found no write to {key:?} of map {map:?}"));
+            }
+            return Ok(());
+        }
+    }
+}
