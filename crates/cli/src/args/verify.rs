@@ -28,6 +28,9 @@ pub enum VerifyCommand {
         /// The file and the trust anchor.
         #[command(flatten)]
         args: VerifyArgs,
+        /// Certificate of the service (PEM): the trust anchor for a cft group.
+        #[arg(long, value_name = "FILE", conflicts_with = "seed")]
+        service_cert: Option<PathBuf>,
         /// What the file must prove.
         #[command(flatten)]
         written: WrittenArgs,

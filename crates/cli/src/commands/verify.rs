@@ -2,6 +2,7 @@
 //! anchor is the seed, which names the group's owner.
 
 mod value;
+mod write;
 
 use std::path::Path;
 
@@ -65,7 +66,9 @@ pub fn run(command: VerifyCommand) -> Result<Report> {
             let writes = || writes_of(&file, seed.as_ref());
             return proves(report, &written, writes);
         }
-        VerifyCommand::Value { args, written } => return value::run(&args, &written),
+        VerifyCommand::Value { args, service_cert, written } => {
+            return value::run(&args, service_cert.as_deref(), &written);
+        }
         VerifyCommand::Chain(args) => (args, chain),
         VerifyCommand::Final { args, service_cert } => {
             let file = read(&args.file)?;

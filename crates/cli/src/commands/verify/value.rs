@@ -1,5 +1,7 @@
 //! `quorate verify value`: checks that a key has a value, or has none, after a block.
 
+use std::path::Path;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_ledger::sealed;
@@ -16,8 +18,19 @@ use crate::error::{CliError, Result};
 use crate::output::Report;
 
 /// Checks the file, and compares what it proves with `expected`.
-pub(super) fn run(args: &VerifyArgs, expected: &WrittenArgs) -> Result<Report> {
+pub(super) fn run(
+    args: &VerifyArgs,
+    certificate: Option<&Path>,
+    expected: &WrittenArgs,
+) -> Result<Report> {
     let file = read(&args.file)?;
+    if file.get("receipt").is_some_and(Value::is_object) {
+        return super::write::check(&file, certificate, expected);
+    }
+    if certificate.is_some() {
+        return Err(CliError::usage("the file is no proof of a value of a cft group")
+            .hint("the value of a poa or bft group is checked with --seed URL"));
+    }
     let seed = args.seed.as_deref().map(anchor).transpose()?;
     check(&file, seed.as_ref(), expected)
 }
