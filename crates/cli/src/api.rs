@@ -152,6 +152,9 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
         Cause::OldBlockFormat => {
             "`quorate consensus change GROUP --producer KEY` with the producers that there are does it"
         }
+        Cause::NotAWriter => {
+            "`quorate kv writers list` shows the rules, and `quorate kv writers set` changes them"
+        }
         Cause::UnknownToken => "`quorate token list` shows the tokens",
         // The node's own hint names the command.
         Cause::SuspendedToken => return None,

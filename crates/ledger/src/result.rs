@@ -25,7 +25,7 @@ pub enum TrxResult {
         /// Place of this write (of this outcome, in a COMMIT) in the trx, from 0.
         write: u16,
     },
-    /// The state does not allow this COMMITTEE or PARALLEL trx. Nothing of it has taken effect, and nothing ever
+    /// The state does not allow this trx. Nothing of it has taken effect, and nothing ever
     /// will, because its id is used up. From format 4 on.
     Refused {
         /// The rule that refuses it.

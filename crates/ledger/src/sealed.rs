@@ -81,3 +81,34 @@ pub fn open<'a>(
     }
     Some(Cow::Borrowed(stored))
 }
+
+#[cfg(test)]
+mod tests {
+    use rand_core::SeedableRng as _;
+
+    use super::*;
+
+    #[test]
+    fn a_value_opens_only_at_its_place_and_for_its_readers() {
+        let rng = &mut rand_chacha::ChaCha20Rng::seed_from_u64(1);
+        let (cipher, reader) = (SymmetricKey([1; 32]), EncryptKey::generate(rng));
+        let (other_cipher, stranger) = (SymmetricKey([2; 32]), EncryptKey::generate(rng));
+        let private = seal_to(&[reader.public()], "m", b"k", b"v").unwrap();
+        for stored in [seal(&cipher, "m", b"k", b"v"), private] {
+            let at = |map, key: &[u8]| open(&cipher, Some(&reader), map, key, &stored);
+            assert_eq!(at("m", b"k").as_deref(), Some(&b"v"[..]));
+            assert_eq!((at("m", b"l"), at("mk", b"")), (None, None));
+            assert_eq!(at("public:m", b"k").as_deref(), Some(&stored[..]));
+            assert_eq!(open(&other_cipher, Some(&stranger), "m", b"k", &stored), None);
+        }
+        assert_eq!(open(&cipher, None, "m", b"k", b"plain").as_deref(), Some(&b"plain"[..]));
+    }
+
+    #[test]
+    fn only_equal_values_of_one_key_share_a_nonce() {
+        let nonce = |key, value| seal(&SymmetricKey([1; 32]), "m", key, value)[4..16].to_vec();
+        assert_eq!(nonce(b"k", b"v"), nonce(b"k", b"v"));
+        assert_ne!(nonce(b"k", b"v"), nonce(b"k", b"w"));
+        assert_ne!(nonce(b"k", b"v"), nonce(b"l", b"v"));
+    }
+}

@@ -231,6 +231,9 @@ pub enum CommandError {
     /// The lists of the group do not allow this key to send trxs of this type.
     #[error("{0}")]
     Forbidden(String),
+    /// A rule keeps the sender from writing a key. The text names the members that can change it.
+    #[error("{0}")]
+    NotAWriter(String),
     /// Too many trxs wait already, or the group would take seconds to order them. Nothing was
     /// accepted. The client can try again after `retry_ms`.
     #[error("the pool of pending trxs is full; try again in {retry_ms} ms")]

@@ -12,7 +12,7 @@
 //! | EXE-6 | A block takes consensus results first, then the trxs with the oldest TimeStamps, up to 900 KiB, 8192 trxs and 65536 writes. The rest stays in the pools. |
 //! | EXE-7 | Within the block the trxs are sorted by sender, in the order of the senders' key texts. The owner comes last. The trxs of one sender are sorted by TimeStamp, then by id. A result that ends the view comes last of all. |
 //! | EXE-8 | Executing the trxs in that order gives the write set and the result of each trx. |
-//! | EXE-9 | A COMMITTEE or PARALLEL trx that the state at the parent refuses is left out up to format 3. From format 4 on it is in the block, without effect and with the reason. So is one that earlier trxs of the block have made impossible. |
+//! | EXE-9 | A COMMITTEE, PARALLEL, WRITERS or MAP_WRITE trx that the state at the parent refuses is left out up to format 3. From format 4 on it is in the block, without effect and with the reason. So is one that earlier trxs of the block have made impossible. |
 //!
 //! A decision without valid trxs makes no block. [`committee`] has additional rules for `bft`
 //! groups. [`replay`] checks a block of other producers by the same rules.
@@ -25,6 +25,7 @@ mod layout;
 pub mod parallel;
 mod rules;
 pub mod users;
+pub mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -324,7 +325,13 @@ fn admit_payload_in(
         Payload::Committee(item) => {
             committee::admit(ground, &Roster::of(state, view), view, timestamp, sender, item)
         }
-        Payload::Parallel(item) => parallel::admit(owner, view.format, state, sender, item),
+        Payload::Parallel(item) => {
+            parallel::admit(owner, view.format, state, sender, item)?;
+            let own = parallel::own_writes(item);
+            own.map_or(Ok(()), |batch| writers::permit(owner, view, state, sender, batch))
+        }
+        Payload::Maps(batch) => writers::permit(owner, view, state, sender, batch),
+        Payload::Writers(item) => writers::admit(owner, view, state, sender, item),
         _ => Ok(()),
     }
 }

@@ -247,6 +247,18 @@ pub const MAX_TRANSFERS: usize = 64;
 /// users, the owner and the sender read a post, so the number is below [`quorate_crypto::limits::MAX_RECIPIENTS`].
 pub const MAX_USERS: usize = 500;
 
+/// Most rules about writers in a group. A further one is refused.
+pub const MAX_RULES: usize = 1024;
+
+/// Most writers that one rule names. Each trx under the rule decodes them.
+pub const MAX_RULE_WRITERS: usize = 256;
+
+/// Longest prefix of a rule, in bytes. Finding the rule of a key takes one lookup for each byte.
+pub const MAX_RULE_PREFIX: usize = 128;
+
+/// Most open votes of one producer about rules. A further one replaces the oldest.
+pub const MAX_RULE_VOTES: usize = 16;
+
 /// How many failed trxs the member of a parallel chain remembers. Their notes take less than 1 MiB
 /// of the journal.
 pub const MAX_FAILED: usize = 10_000;

@@ -24,6 +24,7 @@ export const TRX_TYPES: Readonly<Record<number, string>> = {
   16: "MAP_WRITE",
   17: "COMMITTEE",
   18: "PARALLEL",
+  19: "WRITERS",
 };
 
 export const readTrx = (bytes: Uint8Array): Trx => decode(TRX, bytes, "a trx");

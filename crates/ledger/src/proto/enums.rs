@@ -26,6 +26,8 @@ pub enum TrxType {
     Committee = 17,
     /// [`super::ParallelItem`]: only in groups whose blocks have format 3 or a newer one.
     Parallel = 18,
+    /// [`super::WritersItem`]: only in groups whose blocks have format 4 or a newer one.
+    Writers = 19,
 }
 
 impl TrxType {
@@ -44,6 +46,7 @@ impl TrxType {
             Self::MapWrite => "MAP_WRITE",
             Self::Committee => "COMMITTEE",
             Self::Parallel => "PARALLEL",
+            Self::Writers => "WRITERS",
         }
     }
 
@@ -62,6 +65,7 @@ impl TrxType {
             "MAP_WRITE" => Self::MapWrite,
             "COMMITTEE" => Self::Committee,
             "PARALLEL" => Self::Parallel,
+            "WRITERS" => Self::Writers,
             _ => return None,
         })
     }

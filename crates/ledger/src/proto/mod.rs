@@ -17,6 +17,7 @@ mod json_fields;
 mod parallel;
 #[cfg(test)]
 mod tests;
+mod writers;
 
 use serde::{Deserialize, Serialize};
 
@@ -37,6 +38,7 @@ pub use items::{
 };
 use json_fields::{is_zero_i32, is_zero_i64, is_zero_u64};
 pub use parallel::{ParallelAction, ParallelItem, ParallelOutcome, ParallelPart};
+pub use writers::WritersItem;
 
 /// Envelope of quorum's network messages.
 #[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]

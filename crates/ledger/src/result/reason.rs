@@ -54,4 +54,6 @@ reasons! {
     22 UnknownMainBlock "the commit names a main block that the group does not have",
     23 TooManyPendingWrites "too many writes wait for the results of parallel chains: send it again later",
     24 ConditionAcrossChains "a write to several chains can have conditions only in the main group",
+    25 NotAWriter "the sender may not write one of the keys: the owner, or the committee of a bft group, can allow it",
+    26 TooManyRules "the group has as many rules about writers as it may",
 }

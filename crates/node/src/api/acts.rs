@@ -19,22 +19,25 @@ use crate::api::limits::{MAX_AUDIT_DETAIL, MAX_AUDIT_HEADER};
 use crate::audit::AuditRecord;
 
 /// The fields of a request that a record repeats, if the endpoint declares them. None of them holds a secret.
-const OF_REQUEST: [&str; 23] = [
+const OF_REQUEST: [&str; 27] = [
     "action",
     "add",
     "addresses",
     "all",
     "config",
+    "everyone",
     "from_peer",
     "group_id",
     "group_name",
     "id",
     "keyalias",
     "keyname",
+    "map",
     "member",
     "name",
     "peer",
     "peer_id",
+    "prefix",
     "producer_pubkey",
     "remove",
     "seeds",
@@ -43,6 +46,7 @@ const OF_REQUEST: [&str; 23] = [
     "to_peer",
     "type",
     "user_pubkey",
+    "writers",
 ];
 /// The fields of an answer that a record repeats.
 const OF_ANSWER: [&str; 7] = ["expires_at", "group_id", "groups", "id", "ids", "role", "trx_id"];
@@ -79,6 +83,7 @@ impl Act {
             (Post, "/group/updconsensus") => "change consensus",
             (Post, "/group/chainconfig") => "change permissions",
             (Post, "/group/appconfig") => "change setting",
+            (Post, "/writers") => "change writers",
             (Post, "/committee") => "vote on committee",
             (Post, "/parallel") => "change parallel chain",
             (Post, "/node/members") => "change members",

@@ -18,6 +18,9 @@ use crate::p2p::NetworkError;
 pub const RECOVER: &str = "stop the node, run `quorate recover --data-dir DIR --group GROUP`, and start it again; do not \
                            clear the group, because this node may have the only copy of its ledger";
 
+/// What to do about [`Cause::OldBlockFormat`].
+pub const UPGRADE: &str = "the owner can raise the block format with `quorate group upgrade GROUP`";
+
 /// The field `cause` of an error. It tells apart errors that share a `code`, so that clients need
 /// not read the message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
@@ -31,8 +34,10 @@ pub enum Cause {
     UserNotApproved,
     /// A `cft` group cannot be private.
     PrivateService,
-    /// The group's block format has no parallel chains.
+    /// The group's block format is too old for this.
     OldBlockFormat,
+    /// A rule of the group keeps this member from writing the key.
+    NotAWriter,
     /// No valid token has this name or id.
     UnknownToken,
     /// A restore has suspended the token.
@@ -281,6 +286,9 @@ impl From<CommandError> for ApiError {
             CommandError::NotOwner => Self::not_owner(),
             CommandError::Forbidden(_) => Self::forbidden(message)
                 .hint("the group's owner sets who may send what: chainconfig"),
+            CommandError::NotAWriter(_) => Self::forbidden(message).cause(Cause::NotAWriter).hint(
+                "GET /api/v1/group/{group_id}/writers lists the rules, and POST changes them",
+            ),
             CommandError::PoolFull { retry_ms } => {
                 Self::new(StatusCode::TOO_MANY_REQUESTS, "pool_full", message)
                     .retry(retry_ms.div_ceil(1000).max(1))

@@ -48,6 +48,7 @@ pub mod token;
 mod tokens;
 mod users;
 mod watch;
+mod writers;
 
 use std::sync::Arc;
 use std::time::Duration;

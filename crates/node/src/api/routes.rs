@@ -8,7 +8,7 @@ use super::access::Access;
 use super::{
     Context, announce, backup, committee, config, consensus, content, groups, health, keystore,
     ledger, light, network, older_light, parallel, peers, producers, pubqueue, refused, stream,
-    tokens, users, watch,
+    tokens, users, watch, writers,
 };
 use crate::node::NodeKind;
 
@@ -112,6 +112,7 @@ pub fn endpoints(kind: NodeKind) -> Vec<Endpoint> {
         all.extend(stream::endpoints());
         all.extend(of_settings());
         all.extend(users::endpoints());
+        all.extend(writers::endpoints());
         all.extend(of_light_nodes());
         all.extend(older_light::endpoints());
         all.extend(keystore::endpoints());

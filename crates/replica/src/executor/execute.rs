@@ -18,7 +18,7 @@ use super::committee::{self, Position};
 use super::infer::author;
 use super::layout::{self, Proof, ViewEntry};
 use super::rules::{Admitted, Payload, RuleContext, is_success};
-use super::{admit_payload_in, parallel, users};
+use super::{admit_payload_in, parallel, users, writers};
 
 /// The result of executing the trxs of a block.
 #[derive(Clone, PartialEq, Debug)]
@@ -88,6 +88,10 @@ pub fn execute<'a>(
             Payload::App(item) => app(&mut state, item),
             Payload::Maps(batch) => {
                 parallel::write_now(&mut state, batch).map(|became| result = became)
+            }
+            Payload::Writers(item) => {
+                let owner = &ground.descriptor.owner;
+                writers::execute(owner, position.view, &mut state, &admitted.sender, item)
             }
             Payload::Committee(item) => {
                 committee::execute(ground, &mut state, position, &admitted.sender, item)

@@ -225,6 +225,12 @@ pub fn check_main_blocks(
     Ok(())
 }
 
+/// The part of a WRITE for the group's own maps.
+pub(super) fn own_writes(item: &Item) -> Option<&MapWriteBatch> {
+    let Item::Write(parts) = item else { return None };
+    parts.iter().find(|part| part.title.is_empty())?.writes.as_ref()
+}
+
 /// PAR-9.
 fn check_atomic(format: Format, parts: &[ParallelPart]) -> Result<(), Refusal> {
     let chains = parts.iter().filter(|part| !part.title.is_empty()).count();

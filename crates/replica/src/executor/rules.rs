@@ -27,13 +27,13 @@ use quorate_ledger::parallel;
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AppConfigItem, AppConfigType, ChainConfigItem, ChainConfigType,
     ChainSendTrxRuleListItem, ChangeConsensusResult, ChangeConsensusResultBundle, CommitteeItem,
-    MapWriteBatch, SetTrxAuthModeItem, Trx, TrxAuthMode, TrxType, UpdGroupUserItem,
+    MapWriteBatch, SetTrxAuthModeItem, Trx, TrxAuthMode, TrxType, UpdGroupUserItem, WritersItem,
 };
 use quorate_ledger::result::Reason;
 use quorate_ledger::state::{MAX_KEY, State};
 use quorate_ledger::trx::{self, Sender, TrxError};
 
-use super::{layout, users};
+use super::{layout, users, writers};
 use crate::wire::CheckedTrx;
 
 /// Why a trx may not be in a block.
@@ -72,6 +72,9 @@ pub enum Refusal {
     /// was made. The text has names and amounts.
     #[error("{1}")]
     Parallel(Reason, String),
+    /// The rules about writers do not allow this now. The text names the rule.
+    #[error("{1}")]
+    Writers(Reason, String),
     /// The ledger has a result of this consensus change or of a later one.
     #[error("consensus change refused: {0}")]
     Change(String),
@@ -91,7 +94,7 @@ impl Refusal {
     #[must_use]
     pub fn recorded_in(&self, format: Format) -> Option<Reason> {
         match self {
-            Self::Committee(reason) | Self::Parallel(reason, _) => {
+            Self::Committee(reason) | Self::Parallel(reason, _) | Self::Writers(reason, _) => {
                 (format >= Format::WITH_REFUSALS).then_some(*reason)
             }
             _ => None,
@@ -160,6 +163,8 @@ pub enum Payload {
     App(Box<AppConfigItem>),
     /// Map writes.
     Maps(MapWriteBatch),
+    /// A change of the writers of a map, or a vote for it.
+    Writers(Box<WritersItem>),
     /// An action that concerns the committee of a `bft` group.
     Committee(Box<CommitteeItem>),
     /// An action that concerns parallel chains.
@@ -177,6 +182,7 @@ impl Payload {
             Self::Maps(batch) if format >= Format::WITH_REFUSALS => 2 * batch.entries.len(),
             Self::Maps(batch) => batch.entries.len(),
             Self::Parallel(item) => super::parallel::writes(item, format),
+            Self::Writers(_) => writers::WRITES,
             _ => 1,
         }
     }
@@ -304,6 +310,9 @@ pub fn read_payload(
             }
             Payload::Maps(batch)
         }
+        TrxType::Writers => {
+            Payload::Writers(Box::new(decode_message("item", &plain, max).map_err(bad)?))
+        }
         TrxType::Committee => {
             Payload::Committee(Box::new(decode_message("item", &plain, max).map_err(bad)?))
         }
@@ -385,6 +394,7 @@ fn verify_payload(
             }
             Ok(())
         }
+        Payload::Writers(item) => writers::check(item),
         Payload::User(item) => verify_user(ground, item),
         Payload::Mode { item, .. } | Payload::List { item, .. } => {
             let kind = TrxType::ChainConfig;

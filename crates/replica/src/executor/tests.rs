@@ -32,6 +32,7 @@ mod parallel;
 mod planning;
 mod rules;
 mod users;
+mod writers;
 
 /// The encryption key that all members announce.
 const AGE_KEY: &str = "age1zd7ehw55e780ll8m2nuyz9275k5hzpu6h0mr2vl5dxt6ymsdsutqnusd0w";

@@ -9,6 +9,7 @@ use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::{
     ActionType, AnnounceType, ChangeConsensusResultBundle, Trx, UpdGroupUserItem,
 };
+use quorate_ledger::result::Reason;
 use quorate_ledger::trx::{self, Sender, TrxType};
 use rand_core::Rng as _;
 use uuid::Builder;
@@ -32,6 +33,7 @@ impl From<Refusal> for CommandError {
         match refusal {
             Refusal::NotOwner => Self::NotOwner,
             Refusal::Forbidden(_) => Self::Forbidden(refusal.to_string()),
+            Refusal::Writers(Reason::NotAWriter, why) => Self::NotAWriter(why),
             other => Self::Invalid(other.to_string()),
         }
     }

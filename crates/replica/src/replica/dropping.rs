@@ -77,7 +77,7 @@ impl<C: Core> Replica<C> {
                 return Some(Refusal::Expired);
             }
             match checked.kind {
-                TrxType::Committee | TrxType::Parallel | TrxType::Consensus
+                TrxType::Committee | TrxType::Parallel | TrxType::Consensus | TrxType::Writers
                     if scope > Scope::Time =>
                 {
                     let admitted = executor::admit(&ground, checked, i64::MIN);
@@ -136,7 +136,12 @@ impl<C: Core> Replica<C> {
         };
         match self.judge(chain, &trx) {
             Ok(()) => self.pool.keep_gossiped(self.now, id, trx),
-            Err(Refusal::Forbidden(_) | Refusal::Committee(_) | Refusal::Parallel(..)) => {
+            Err(
+                Refusal::Forbidden(_)
+                | Refusal::Committee(_)
+                | Refusal::Parallel(..)
+                | Refusal::Writers(..),
+            ) => {
                 self.pool.keep_early(self.now, (came, id, trx));
             }
             Err(_) => {}

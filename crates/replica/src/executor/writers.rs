@@ -1,0 +1,240 @@
+//! Which members may write which keys of the group's maps, from block format 4 on.
+//!
+//! | line | rule |
+//! |---|---|
+//! | WRT-1 | A rule names the writers of the keys of one map that begin with a prefix. The rule with the longest prefix of a key decides; without one, the rule for all maps; without that, every member may write. The rules bind the owner, too. |
+//! | WRT-2 | A MAP_WRITE trx, or a WRITE to chains, is refused as a whole if its sender may not write one of its keys in the group. |
+//! | WRT-3 | One WRITERS trx of the owner sets or removes a rule. In a `bft` group, equal trxs of `n - f` present producers do so, too. |
+//! | WRT-4 | A producer has one vote for each map and prefix, and its latest [`MAX_RULE_VOTES`] count. A change of a rule ends all votes about it. |
+//!
+//! | map | key | value |
+//! |---|---|---|
+//! | `quorate.writers` | length of the map's name (1), name, prefix | [`WritersItem`], protobuf |
+//! | `quorate.writers.votes` | producer's key (33) | its open votes, oldest first, protobuf |
+
+use std::collections::BTreeSet;
+
+use prost::Message as _;
+use quorate_consensus::committee::Committee;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::format::Format;
+use quorate_ledger::proto::{MapWriteBatch, MapWriteOp, TrxType, WritersItem};
+use quorate_ledger::result::Reason;
+use quorate_ledger::state::{MAX_MAP_NAME, Maps, StateView, Value, WriteError};
+use quorate_ledger::trx::{MARKERS, Sender};
+use quorate_ledger::view::{MAX_COMMITTEE, View};
+
+use super::rules::Refusal;
+use crate::limits::{MAX_RULE_PREFIX, MAX_RULE_VOTES, MAX_RULE_WRITERS, MAX_RULES};
+
+const RULES: &str = "quorate.writers";
+const VOTES: &str = "quorate.writers.votes";
+/// The map's name in the rule for all maps.
+const ALL_MAPS: &str = "*";
+/// Most writes of a WRITERS trx: the rule, its sender's votes, and those of one committee.
+pub(super) const WRITES: usize = MAX_COMMITTEE + 2;
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Votes {
+    #[prost(message, repeated, tag = "1")]
+    items: Vec<WritersItem>,
+}
+
+fn decode<M: prost::Message + Default>(value: &Value) -> M {
+    M::decode(&**value).expect("the executor writes what it can read")
+}
+
+fn row(map: &str, prefix: &[u8]) -> Vec<u8> {
+    let length = u8::try_from(map.len()).unwrap_or(u8::MAX);
+    [&[length][..], map.as_bytes(), prefix].concat()
+}
+
+/// The rules in force.
+#[must_use]
+pub fn rules(state: &dyn Maps) -> Vec<WritersItem> {
+    state.range(RULES, &[]).map(|(_, rule)| decode(rule)).collect()
+}
+
+/// The open votes of each producer of the view.
+#[must_use]
+pub fn votes(state: &dyn Maps, view: &View) -> Vec<(MemberPublicKey, Vec<WritersItem>)> {
+    let of = |member: MemberPublicKey| {
+        Some((member, decode::<Votes>(state.get(VOTES, member.as_bytes())?).items))
+    };
+    view.producers.iter().filter_map(|producer| of(producer.member)).collect()
+}
+
+/// How many equal votes change a rule; `None` if only the owner can.
+#[must_use]
+pub fn votes_needed(view: &View) -> Option<usize> {
+    view.protocol.elects_committees().then(|| Committee::new(view.producers.len()).correct())
+}
+
+/// Names the members that can change rules, as the subject of a sentence.
+#[must_use]
+pub fn authority(owner: &MemberPublicKey, view: &View) -> String {
+    match votes_needed(view) {
+        Some(needed) => format!("the owner {owner}, or a vote of {needed} of the producers,"),
+        None => format!("the owner {owner}"),
+    }
+}
+
+/// WRT-1: the row and the encoding of the rule for a key.
+fn rule_for<'a>(state: &'a dyn Maps, map: &str, key: &[u8]) -> Option<(Vec<u8>, &'a Value)> {
+    let mut at = row(map, &key[..key.len().min(MAX_RULE_PREFIX)]);
+    while at.len() > map.len() {
+        if let Some(rule) = state.get(RULES, &at) {
+            return Some((at, rule));
+        }
+        at.pop();
+    }
+    let all = row(ALL_MAPS, &[]);
+    state.get(RULES, &all).map(|rule| (all, rule))
+}
+
+fn names(rule: &WritersItem, sender: &Sender) -> bool {
+    rule.writers.iter().any(|writer| match sender {
+        Sender::Key(key) => writer == key.as_bytes(),
+        Sender::Address(_) => MemberPublicKey::from_bytes(writer).is_ok_and(|key| sender.is(&key)),
+    })
+}
+
+/// WRT-2: checks that a sender may write all keys of a batch.
+///
+/// # Errors
+/// [`Refusal::Writers`], whose text names the rule and the members that can change it.
+pub fn permit(
+    owner: &MemberPublicKey,
+    view: &View,
+    state: &dyn Maps,
+    sender: &Sender,
+    batch: &MapWriteBatch,
+) -> Result<(), Refusal> {
+    if state.range(RULES, &[]).next().is_none() {
+        return Ok(());
+    }
+    let mut checked = BTreeSet::new();
+    for write in &batch.entries {
+        // A member that may write nothing still needs barriers for linearizable reads.
+        if write.map == MARKERS && write.op() == MapWriteOp::Delete {
+            continue;
+        }
+        let Some((at, rule)) = rule_for(state, &write.map, &write.key) else { continue };
+        if !checked.insert(at) {
+            continue;
+        }
+        let rule: WritersItem = decode(rule);
+        if !rule.everyone && !names(&rule, sender) {
+            let member = match sender {
+                Sender::Key(key) => key.to_string(),
+                Sender::Address(address) => address.clone(),
+            };
+            let (map, prefix, authority) = (rule.map, rule.prefix, authority(owner, view));
+            let keys = if prefix.is_empty() { prefix } else { format!(" and prefix {prefix:?}") };
+            let text = format!(
+                "the rule for map {map:?}{keys} does not let member {member} write; {authority} \
+                 can allow it"
+            );
+            return Err(Refusal::Writers(Reason::NotAWriter, text));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses an item that no state allows.
+pub(super) fn check(item: &WritersItem) -> Result<(), Refusal> {
+    let WritersItem { map, prefix, writers, everyone, remove } = item;
+    let kinds = [!writers.is_empty(), *everyone, *remove];
+    let why = if map.is_empty() || map.len() > MAX_MAP_NAME {
+        format!("the name of a map has 1 to {MAX_MAP_NAME} bytes")
+    } else if prefix.len() > MAX_RULE_PREFIX {
+        format!("a prefix has at most {MAX_RULE_PREFIX} bytes")
+    } else if map == ALL_MAPS && !prefix.is_empty() {
+        "the rule for all maps has no prefix".to_owned()
+    } else if writers.len() > MAX_RULE_WRITERS {
+        format!("a rule names at most {MAX_RULE_WRITERS} writers")
+    } else if kinds.into_iter().filter(|set| *set).count() > 1 {
+        "writers, everyone and remove exclude each other".to_owned()
+    } else if !writers.is_sorted_by(|a, b| a < b)
+        || writers.iter().any(|writer| MemberPublicKey::from_bytes(writer).is_err())
+    {
+        "the writers are keys in ascending order".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(Refusal::Payload { kind: TrxType::Writers.as_str_name(), why })
+}
+
+/// WRT-3: checks a WRITERS trx against the view and the state.
+pub(super) fn admit(
+    owner: &MemberPublicKey,
+    view: &View,
+    state: &dyn Maps,
+    sender: &Sender,
+    item: &WritersItem,
+) -> Result<(), Refusal> {
+    let refused = |reason: Reason| Err(Refusal::Writers(reason, reason.to_string()));
+    if view.format < Format::WITH_REFUSALS {
+        return refused(Reason::OldFormat);
+    }
+    let produces = matches!(sender, Sender::Key(key) if view.index_of(key).is_some());
+    if !(sender.is(owner) || (produces && view.protocol.elects_committees())) {
+        return Err(Refusal::Forbidden(TrxType::Writers.as_str_name()));
+    }
+    let adds = !item.remove && state.get(RULES, &row(&item.map, item.prefix.as_bytes())).is_none();
+    if adds && state.range(RULES, &[]).count() >= MAX_RULES {
+        return refused(Reason::TooManyRules);
+    }
+    Ok(())
+}
+
+/// WRT-3, WRT-4: executes a trx that [`admit`] has accepted.
+pub(super) fn execute(
+    owner: &MemberPublicKey,
+    view: &View,
+    state: &mut StateView<'_>,
+    sender: &Sender,
+    item: &WritersItem,
+) -> Result<(), WriteError> {
+    let is_about_other = |vote: &WritersItem| vote.map != item.map || vote.prefix != item.prefix;
+    let mut open = votes(&*state, view);
+    if let Sender::Key(voter) = sender {
+        let known = open.iter().position(|(member, _)| member == voter);
+        let mut own = known.map(|at| open.remove(at).1).unwrap_or_default();
+        own.retain(is_about_other);
+        if own.len() == MAX_RULE_VOTES {
+            own.remove(0);
+        }
+        own.push(item.clone());
+        open.push((*voter, own));
+    }
+    let equal = open.iter().filter(|(_, items)| items.contains(item)).count();
+    if sender.is(owner) || votes_needed(view).is_some_and(|needed| equal >= needed) {
+        for (_, items) in &mut open {
+            items.retain(is_about_other);
+        }
+        let at = row(&item.map, item.prefix.as_bytes());
+        if item.remove {
+            state.delete(RULES, at)?;
+        } else {
+            state.put(RULES, at, item.encode_to_vec())?;
+        }
+    }
+    save_votes(state, open)
+}
+
+/// Replaces all stored votes, so that those of former producers end.
+fn save_votes(
+    state: &mut StateView<'_>,
+    open: Vec<(MemberPublicKey, Vec<WritersItem>)>,
+) -> Result<(), WriteError> {
+    let mut ended: BTreeSet<Vec<u8>> = state.iter(VOTES).map(|(key, _)| key.to_vec()).collect();
+    for (member, items) in open.into_iter().filter(|(_, items)| !items.is_empty()) {
+        let (key, bytes) = (member.as_bytes().as_slice(), Votes { items }.encode_to_vec());
+        ended.remove(key);
+        if state.get(VOTES, key).is_none_or(|stored| **stored != *bytes) {
+            state.put(VOTES, key, bytes)?;
+        }
+    }
+    ended.into_iter().try_for_each(|key| state.delete(VOTES, key))
+}
