@@ -22,6 +22,7 @@
 //! | `service_life` | signed-Raft groups when nodes move, die, are refused or run out of disk |
 //! | `services` | copies into PostgreSQL and NATS while everything crashes (`make test-services`) |
 //! | `committee` | groups with a leader, whose committee changes by votes |
+//! | `database` | the key-value API in groups of all kinds: conditions, encryption, writers, and its tutorial |
 //! | `documents` | links and commands of the documents |
 //! | `first_minutes` | installing, the tour in a hurry, files and requests as people write them |
 //! | `commands` | the command line: exit codes, one JSON object, errors that say what to do |

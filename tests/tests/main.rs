@@ -9,6 +9,7 @@ mod bad_input;
 mod clocks;
 mod commands;
 mod committee;
+mod database;
 mod dev_run;
 mod documents;
 mod dropped;

@@ -124,7 +124,7 @@ fn with_password(cluster: &Cluster, node: &str, command: &[&str]) -> Value {
 }
 
 /// The files below a directory that have this text.
-fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
+pub fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).expect("a directory") {
         let path = entry.expect("an entry").path();

@@ -10,7 +10,7 @@ use quorate_cli::api::ApiError;
 use quorate_cli::args::WrittenArgs;
 use quorate_cli::cluster::{Cluster, Role, ServiceGroup};
 use quorate_cli::commands::{seed, signed};
-use quorate_cli::service::{Condition, Consistency, Service, TxStatus, WriteOptions};
+use quorate_cli::service::{Condition, Consistency, KeyRange, Service, TxStatus, WriteOptions};
 use quorate_cli::wait::{Polled, until};
 use quorate_tests::{json_of, network, quorate, run};
 use tokio::sync::watch;
@@ -118,9 +118,12 @@ pub async fn has_all(group: &ServiceGroup, done: &[Acknowledged]) {
         let mut from = None;
         loop {
             let consistency = Consistency::Linearizable;
-            let listed = node.service.list(MAP, from.as_deref(), None, 1000, consistency).await;
+            let range = KeyRange { from: from.as_deref(), ..KeyRange::default() };
+            let listed = node.service.list(MAP, range, 1000, consistency).await;
             let listed = listed.expect("keys are listed");
-            found.extend(listed.entries);
+            found.extend(
+                listed.entries.into_iter().map(|(key, value)| (key, value.expect("readable"))),
+            );
             match listed.next {
                 Some(next) => from = Some(String::from_utf8(next).expect("our keys are text")),
                 None => break,

@@ -150,7 +150,7 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
             "leave --private out, or choose --consensus poa or --consensus bft"
         }
         Cause::OldBlockFormat => {
-            "`quorate consensus change GROUP --producer KEY` with the producers that there are does it"
+            "the owner can raise the block format with `quorate group upgrade GROUP`"
         }
         Cause::NotAWriter => {
             "`quorate kv writers list` shows the rules, and `quorate kv writers set` changes them"
@@ -158,15 +158,19 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
         Cause::UnknownToken => "`quorate token list` shows the tokens",
         // The node's own hint names the command.
         Cause::SuspendedToken => return None,
-        Cause::BodyTooLarge => "a value may have 1 MiB: split it over several keys",
+        Cause::BodyTooLarge => {
+            "a value may have 1 MiB (300 KiB in poa and bft groups): split it over several keys"
+        }
         Cause::ReservedMap => {
-            "choose a map whose name does not begin with public:ccf. or public:quorate."
+            "choose a map whose name does not begin with public:ccf., public:quorate. or quorate."
         }
         Cause::NoMainService => {
             "`quorate group create --name NAME --consensus cft` makes a group, `quorate group join SEED` \
-             joins one; if the node is in several, name one with --group"
+             joins one; name a poa or bft group, or one of several, with --group"
         }
-        Cause::InvalidTransactionId => "an id is VIEW.SEQNO, as `quorate kv put` prints it",
+        Cause::InvalidTransactionId => {
+            "an id is VIEW.SEQNO in a cft group and a UUID in others, as `quorate kv put` prints it"
+        }
         Cause::EmptyChange => "name nodes by their ids; `quorate member list` shows them",
         Cause::NoChange => "`quorate member list` shows the members",
     })

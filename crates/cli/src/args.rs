@@ -15,6 +15,7 @@ mod sink;
 mod stream;
 mod token;
 mod verify;
+mod writers;
 
 use std::path::PathBuf;
 
@@ -47,6 +48,7 @@ pub use self::token::{
     CreateTokenArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,
 };
 pub use self::verify::{VerifyArgs, VerifyCommand, WrittenArgs};
+pub use self::writers::{RuleArgs, WritersCommand};
 
 /// A ledger that several parties share and no single party controls.
 #[derive(Debug, Parser)]
@@ -136,10 +138,10 @@ pub enum Command {
     /// Show and change the nodes of a signed-Raft group.
     #[command(subcommand)]
     Member(MemberCommand),
-    /// Write and read the key-value maps of a signed-Raft group.
+    /// Write and read the key-value maps of a group.
     #[command(subcommand)]
     Kv(KvCommand),
-    /// Get the status and receipts of a signed-Raft group's transactions.
+    /// Get the status of a key-value write, and its receipt in a signed-Raft group.
     #[command(subcommand)]
     Tx(TxCommand),
     /// Recover a signed-Raft group that has lost its quorum, from the ledger of one stopped node.

@@ -1,4 +1,4 @@
-//! The client of the HTTP API of a signed-Raft group (a service).
+//! The client of the key-value API, and of the other paths of a signed-Raft group (a service).
 
 use std::fmt;
 use std::time::Duration;
@@ -49,6 +49,10 @@ pub struct Written {
     /// Whether the answer is that of an earlier request with the same idempotency key.
     #[serde(default)]
     pub replayed: bool,
+    /// The block that has the transaction, in a `poa` or `bft` group.
+    pub block: Option<u64>,
+    /// Why the transaction of such a group is invalid.
+    pub reason: Option<String>,
     /// The result of each operation of a batch.
     #[serde(default)]
     pub results: Vec<Value>,
@@ -88,7 +92,7 @@ pub const COMMIT_LIMIT: Duration = Duration::from_secs(10);
 /// The consistency level of a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum Consistency {
-    /// Sees every write that was acknowledged before it.
+    /// Sees every write that was committed before it. In a poa or bft group it takes a block.
     Linearizable,
     /// Sees only what is committed, perhaps not the latest.
     Committed,
@@ -288,7 +292,7 @@ impl Service {
         value: Vec<u8>,
         options: &WriteOptions,
     ) -> Result<Written, ApiError> {
-        self.write(Method::PUT, map, key, value, options).await
+        self.write(Method::PUT, &place(map, key), value, options).await
     }
 
     /// Removes a key.
@@ -301,20 +305,21 @@ impl Service {
         key: &str,
         options: &WriteOptions,
     ) -> Result<Written, ApiError> {
-        self.write(Method::DELETE, map, key, Vec::new(), options).await
+        self.write(Method::DELETE, &place(map, key), Vec::new(), options).await
     }
 
     async fn write(
         &self,
         method: Method,
-        map: &str,
-        key: &str,
+        path: &str,
         value: Vec<u8>,
         options: &WriteOptions,
     ) -> Result<Written, ApiError> {
         let mut query = Vec::new();
         if let Some(wait) = options.wait {
             query.push(format!("wait=committed&timeout_ms={}", wait.as_millis()));
+        } else {
+            query.push("wait=response".to_owned());
         }
         match &options.condition {
             Condition::None => {}
@@ -323,7 +328,7 @@ impl Service {
                 query.push(format!("expected={}", URL_SAFE_NO_PAD.encode(value)));
             }
         }
-        let path = format!("{}{}", place(map, key), query.join("&"));
+        let path = format!("{path}{}", query.join("&"));
         let mut headers = vec![("content-type", "application/octet-stream")];
         if let Some(key) = &options.idempotency {
             headers.push(("idempotency-key", key));
@@ -344,9 +349,9 @@ impl Service {
         &self,
         map: &str,
         key: &str,
-        consistency: Consistency,
+        consistency: impl Into<Option<Consistency>>,
     ) -> Result<Option<RawResponse>, ApiError> {
-        let path = format!("{}consistency={}", place(map, key), consistency.name());
+        let path = place(map, key) + &level(consistency.into());
         match self.call(Method::GET, &path, Vec::new(), &[]).await {
             Ok(answer) => Ok(Some(answer)),
             // A missing group or path has the same code.
@@ -362,10 +367,9 @@ impl Service {
     pub async fn list(
         &self,
         map: &str,
-        from: Option<&str>,
-        to: Option<&str>,
+        KeyRange { prefix, from, to }: KeyRange<'_>,
         limit: usize,
-        consistency: Consistency,
+        consistency: impl Into<Option<Consistency>>,
     ) -> Result<Listed, ApiError> {
         let bound = |name: &str, key: Option<&str>| {
             key.map(|key| format!("&{name}={}", escape(key))).unwrap_or_default()
@@ -376,8 +380,9 @@ impl Service {
             format!("?map={}&", escape(map))
         };
         let path = format!(
-            "/app/kv{map}limit={limit}&consistency={}{}{}",
-            consistency.name(),
+            "/app/kv{map}limit={limit}{}{}{}{}",
+            level(consistency.into()),
+            bound("prefix", prefix),
             bound("from", from),
             bound("to", to),
         );
@@ -389,7 +394,47 @@ impl Service {
     /// # Errors
     /// [`ApiError`].
     pub async fn batch(&self, ops: &Value) -> Result<Written, ApiError> {
-        self.post("/app/batch?wait=committed", &json!({ "ops": ops, "encoding": "utf8" })).await
+        self.batch_with(ops, &WriteOptions::default()).await
+    }
+
+    /// Like [`Self::batch`], with options.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn batch_with(
+        &self,
+        ops: &Value,
+        options: &WriteOptions,
+    ) -> Result<Written, ApiError> {
+        self.write(Method::POST, "/app/batch?", json!({ "ops": ops }).to_string().into(), options)
+            .await
+    }
+
+    /// A value in base64 (`value`) with its `proof`.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn prove(
+        &self,
+        map: &str,
+        key: &str,
+        consistency: Option<Consistency>,
+    ) -> Result<Value, ApiError> {
+        self.get(format!("{}prove=true{}", place(map, key), level(consistency))).await
+    }
+
+    /// All maps that have keys.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn maps(&self) -> Result<Vec<Value>, ApiError> {
+        let (mut maps, mut from) = (Vec::new(), String::new());
+        loop {
+            let page: Value = self.get(format!("/app/maps?from={}", escape(&from))).await?;
+            maps.extend(page["maps"].as_array().into_iter().flatten().cloned());
+            let Some(next) = page["next"].as_str() else { return Ok(maps) };
+            next.clone_into(&mut from);
+        }
     }
 
     /// Status of a transaction.
@@ -474,11 +519,27 @@ impl Service {
     }
 }
 
+/// The parameter for a consistency level; empty for the group's default.
+fn level(consistency: Option<Consistency>) -> String {
+    consistency.map(|level| format!("&consistency={}", level.name())).unwrap_or_default()
+}
+
+/// Which keys a listing has.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct KeyRange<'a> {
+    /// The beginning of all keys.
+    pub prefix: Option<&'a str>,
+    /// The first key.
+    pub from: Option<&'a str>,
+    /// The key before which the listing ends.
+    pub to: Option<&'a str>,
+}
+
 /// One page of a key listing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listed {
-    /// Keys and values.
-    pub entries: Vec<(Vec<u8>, Vec<u8>)>,
+    /// Keys and values; `None` for a value that the node cannot decrypt.
+    pub entries: Vec<(Vec<u8>, Option<Vec<u8>>)>,
     /// The key at which the next page begins; `None` on the last page.
     pub next: Option<Vec<u8>>,
     /// `next` in base64, which is printable even if the key is binary.
@@ -500,7 +561,10 @@ impl RawListed {
                 .decode(text)
                 .map_err(|e| ApiError::Unexpected { path: path.to_owned(), reason: e.to_string() })
         };
-        let entries = self.entries.iter().map(|e| Ok((bytes(&e.key)?, bytes(&e.value)?)));
+        let entries = self
+            .entries
+            .iter()
+            .map(|e| Ok((bytes(&e.key)?, e.value.as_deref().map(bytes).transpose()?)));
         let entries = entries.collect::<Result<_, ApiError>>()?;
         let next = self.next.as_deref().map(bytes).transpose()?;
         Ok(Listed { entries, next, token: self.next })
@@ -510,7 +574,7 @@ impl RawListed {
 #[derive(Deserialize)]
 struct RawEntry {
     key: String,
-    value: String,
+    value: Option<String>,
 }
 
 /// A node's message for a missing key.

@@ -36,6 +36,12 @@ pub const MAX_HISTORY_BYTES: usize = 2 * 1024 * 1024;
 /// the group, so single ones would never catch up with a busy group.
 pub const MAX_LOOKUPS: usize = 512;
 
+/// Most trxs of one group for whose end callers wait. The node refuses further writes.
+pub const MAX_AWAITED_TRXS: usize = 65_536;
+
+/// Most blocks of a group whose writes stay decoded. Callers ask for the newest ones.
+pub const MAX_DECODED_WRITES: usize = 4;
+
 /// Largest number of leaders that a node remembers.
 pub const MAX_LEADERS: usize = 100;
 

@@ -15,7 +15,6 @@ use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{self, Limits, TrxError, TrxType};
 use rand_core::CryptoRng;
-use uuid::Builder;
 
 use crate::api::{CommandError, GroupConfig};
 use crate::wire::CheckedTrx;
@@ -23,6 +22,14 @@ use crate::wire::CheckedTrx;
 /// An encrypted trx that lacks only its signature.
 #[derive(Debug)]
 pub struct Draft(Trx);
+
+impl Draft {
+    /// The same draft with another id.
+    #[must_use]
+    pub fn with_id(self, id: TrxId) -> Self {
+        Self(Trx { trx_id: id.to_string(), ..self.0 })
+    }
+}
 
 /// Makes trxs of one member of one group.
 #[derive(Debug)]
@@ -57,6 +64,13 @@ impl Author {
     /// have read the block before it sent the trx.
     pub(crate) fn note_block(&self, time_ns: i64) {
         self.last_stamp.fetch_max(time_ns.saturating_sub(1), Ordering::Relaxed);
+    }
+
+    /// A random id for a trx that is made now.
+    pub fn fresh_id(&self, rng: &mut impl CryptoRng, _now_ns: i64) -> TrxId {
+        let mut bytes = [0; 16];
+        rng.fill_bytes(&mut bytes);
+        TrxId::from_random(bytes)
     }
 
     /// Encrypts a payload to this member and to these readers.
@@ -110,9 +124,7 @@ impl Author {
             return Err(CommandError::Invalid(TrxError::Oversize { length, limit }.to_string()));
         }
         let now = self.stamp(now_ns);
-        let mut id = [0; 16];
-        rng.fill_bytes(&mut id);
-        let id = TrxId(Builder::from_random_bytes(id).into_uuid());
+        let id = self.fresh_id(rng, now);
         let (sender, times) = (self.member.public(), (now, trx::expiry(now)));
         Ok(Draft(trx::unsigned(&sender, self.descriptor.id, kind, data, id, times)))
     }

@@ -4,6 +4,7 @@
 
 pub mod ledger;
 pub mod parallel;
+pub mod progress;
 pub mod search;
 
 use std::fmt::Display;

@@ -1,4 +1,5 @@
-//! Commands for signed-Raft groups: members, keys and values, transactions, recovery.
+//! Commands for keys, values and their transactions, and for the members and the recovery of
+//! signed-Raft groups.
 
 use std::path::PathBuf;
 
@@ -6,7 +7,7 @@ use clap::{Args, Subcommand};
 
 use crate::service::Consistency;
 
-/// The flag that selects a signed-Raft group.
+/// The flag that selects a group.
 #[derive(Args, Clone, Debug)]
 pub struct ServiceArgs {
     /// Group id. Default: the node's main service.
@@ -102,14 +103,14 @@ pub struct WriteFlags {
     /// Which group.
     #[command(flatten)]
     pub service: ServiceArgs,
-    /// Return as soon as the leader has executed the write, before it is committed.
+    /// Return before the write is committed. A poa or bft group has not decided its condition then.
     #[arg(long)]
     pub early: bool,
     /// How long to wait for the commit, in seconds.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     pub timeout: u64,
-    /// A key of up to 64 characters. The group executes a write with this key only once, even if
-    /// the leader changes.
+    /// A key of up to 64 characters. The group executes a write with this key only once, whichever
+    /// node receives it.
     #[arg(long, value_name = "KEY")]
     pub idempotency_key: Option<String>,
 }
@@ -123,9 +124,12 @@ pub enum KvCommand {
         map: String,
         /// Key.
         key: String,
-        /// Consistency level of the read.
-        #[arg(long, value_enum, default_value_t = Consistency::Linearizable)]
-        consistency: Consistency,
+        /// Also write a proof of the value, or of its absence, for `quorate verify value`.
+        #[arg(long, value_name = "FILE")]
+        prove: Option<PathBuf>,
+        /// Consistency level of the read. Default: linearizable in a cft group, else committed.
+        #[arg(long, value_enum)]
+        consistency: Option<Consistency>,
         /// Which group.
         #[command(flatten)]
         service: ServiceArgs,
@@ -169,10 +173,34 @@ pub enum KvCommand {
         map: String,
         /// Key.
         key: String,
+        /// Only if the key has this value.
+        #[arg(long)]
+        expected: Option<String>,
         /// Flags of the write.
         #[command(flatten)]
         flags: WriteFlags,
     },
+    /// Execute several operations as one transaction: all take effect, or none.
+    Batch {
+        /// A JSON list of objects with op (put, cas, delete or get), map, key, value and expected; or
+        /// `-` for standard input.
+        ops: String,
+        /// Flags of the write.
+        #[command(flatten)]
+        flags: WriteFlags,
+    },
+    /// List the maps that have keys.
+    Maps {
+        /// Also list the maps that the group itself writes.
+        #[arg(long)]
+        system: bool,
+        /// Which group.
+        #[command(flatten)]
+        service: ServiceArgs,
+    },
+    /// Show and change which members of a poa or bft group may write which keys.
+    #[command(subcommand)]
+    Writers(super::WritersCommand),
     /// Print the changes of a map as they are committed.
     Watch(super::WatchArgs),
     /// Print every value that a key has had.
@@ -181,6 +209,9 @@ pub enum KvCommand {
     List {
         /// Map.
         map: String,
+        /// Only keys that begin with this text.
+        #[arg(long, value_name = "TEXT")]
+        prefix: Option<String>,
         /// First key.
         #[arg(long, value_name = "KEY")]
         from: Option<String>,
@@ -190,9 +221,9 @@ pub enum KvCommand {
         /// Maximum number of keys.
         #[arg(long, default_value_t = 100, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1000))]
         limit: usize,
-        /// Consistency level of the read.
-        #[arg(long, value_enum, default_value_t = Consistency::Linearizable)]
-        consistency: Consistency,
+        /// Consistency level of the read. Default: linearizable in a cft group, else committed.
+        #[arg(long, value_enum)]
+        consistency: Option<Consistency>,
         /// Which group.
         #[command(flatten)]
         service: ServiceArgs,
@@ -204,7 +235,7 @@ pub enum KvCommand {
 pub enum TxCommand {
     /// Show the status of a transaction.
     Status {
-        /// Its id, `view.seqno`.
+        /// Its id, as `quorate kv put` prints it.
         id: String,
         /// Wait until it is committed, and fail if it never will be.
         #[arg(long)]

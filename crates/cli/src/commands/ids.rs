@@ -11,8 +11,8 @@ use crate::args::{
     CommitteeSettings, ConsensusCommand, CreateTokenArgs, GroupCommand, HistoryArgs, KvCommand,
     LedgerCommand, MemberCommand, NatsArgs, ParaAmount, ParaAsset, ParaCommand, ParaCreate,
     ParaMember, ParaProposed, ParaStream, ParaSubject, PeerCommand, PostgresArgs, RestoreArgs,
-    RevokeTokenArgs, ShowArgs, SinkArgs, SinkCommand, StreamArgs, TokenCommand, TrxCommand,
-    TxCommand, UserArgs, UserCommand, WatchArgs, WriteFlags,
+    RevokeTokenArgs, RuleArgs, ShowArgs, SinkArgs, SinkCommand, StreamArgs, TokenCommand,
+    TrxCommand, TxCommand, UserArgs, UserCommand, WatchArgs, WriteFlags, WritersCommand,
 };
 use crate::error::{CliError, Result};
 
@@ -190,6 +190,11 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
                 | ParaAsset::Balance { group, .. },
             ),
         )
+        | Command::Kv(KvCommand::Writers(
+            WritersCommand::List { group }
+            | WritersCommand::Set { rule: RuleArgs { group, .. }, .. }
+            | WritersCommand::Remove(RuleArgs { group, .. }),
+        ))
         | Command::Stream(StreamArgs { group, .. })
         | Command::Sink(
             SinkCommand::Postgres(PostgresArgs { sink: SinkArgs { group, .. }, .. })
@@ -210,6 +215,8 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
             | KvCommand::Put { flags: WriteFlags { service, .. }, .. }
             | KvCommand::Cas { flags: WriteFlags { service, .. }, .. }
             | KvCommand::Delete { flags: WriteFlags { service, .. }, .. }
+            | KvCommand::Batch { flags: WriteFlags { service, .. }, .. }
+            | KvCommand::Maps { service, .. }
             | KvCommand::List { service, .. }
             | KvCommand::Watch(WatchArgs { service, .. })
             | KvCommand::History(HistoryArgs { service, .. }),
@@ -235,7 +242,8 @@ fn keys_of(command: &mut Command) -> Vec<&mut String> {
         Command::Consensus(ConsensusCommand::Change(ChangeArgs {
             producer, add, remove, ..
         })) => producer.iter_mut().chain(add).chain(remove).collect(),
-        Command::Para(ParaCommand::Create(ParaCreate { members, .. })) => {
+        Command::Para(ParaCommand::Create(ParaCreate { members, .. }))
+        | Command::Kv(KvCommand::Writers(WritersCommand::Set { member: members, .. })) => {
             members.iter_mut().collect()
         }
         Command::Group(GroupCommand::User(

@@ -1,6 +1,7 @@
-//! `quorate kv`: the key-value application of a signed-Raft group.
+//! `quorate kv`: reads and writes the maps of a group.
 
 use std::io::{IsTerminal as _, Read as _, Write as _};
+use std::path::Path;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -10,8 +11,8 @@ use serde_json::{Value, json};
 use crate::api::{Api, ApiError};
 use crate::args::{Format, KvCommand, WriteFlags};
 use crate::error::{CliError, ErrorKind, Result};
-use crate::output::{Report, print_line, table};
-use crate::service::{Condition, Consistency, Service, TxStatus, WriteOptions, Written};
+use crate::output::{Report, print_line, show, table, text};
+use crate::service::{Condition, Consistency, KeyRange, Service, TxStatus, WriteOptions, Written};
 
 /// Runs the command; `None` if it has already printed its output.
 ///
@@ -20,7 +21,17 @@ use crate::service::{Condition, Consistency, Service, TxStatus, WriteOptions, Wr
 pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option<Report>> {
     let service = |group: &Option<String>| Service::new(api.clone(), group.as_deref());
     let report = match command {
-        KvCommand::Get { map, key, consistency, service: args } => {
+        KvCommand::Get { map, key, prove: Some(file), consistency, service: args } => {
+            let answer =
+                service(&args.group).prove(&map, &key, consistency).await.map_err(explain)?;
+            return proven(&map, &key, &answer, &file, format);
+        }
+        KvCommand::Batch { ops, flags } => {
+            batch(&service(&flags.service.group), ops, &flags).await?
+        }
+        KvCommand::Maps { system, service: args } => maps(&service(&args.group), system).await?,
+        KvCommand::Writers(command) => super::writers::run(api, command).await?,
+        KvCommand::Get { map, key, prove: None, consistency, service: args } => {
             return get(&service(&args.group), &map, &key, consistency, format).await;
         }
         KvCommand::Put { map, key, value, absent, flags } => {
@@ -36,9 +47,11 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             let service = service(&flags.service.group);
             put(&service, &map, &key, bytes_of(value)?, condition, &flags).await?
         }
-        KvCommand::Delete { map, key, flags } => {
+        KvCommand::Delete { map, key, expected, flags } => {
             let service = service(&flags.service.group);
-            let options = options(&flags, Condition::None);
+            let condition =
+                expected.map(String::into_bytes).map_or(Condition::None, Condition::Equals);
+            let options = options(&flags, condition);
             let written = service.delete(&map, &key, &options).await.map_err(explain)?;
             report(written, &flags)?
         }
@@ -50,10 +63,11 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             super::changes::history(api, &args, format).await?;
             return Ok(None);
         }
-        KvCommand::List { map, from, to, limit, consistency, service: args } => {
+        KvCommand::List { map, prefix, from, to, limit, consistency, service: args } => {
             let service = service(&args.group);
-            let (from, to) = (from.as_deref(), to.as_deref());
-            let listed = service.list(&map, from, to, limit, consistency).await.map_err(explain)?;
+            let range =
+                KeyRange { prefix: prefix.as_deref(), from: from.as_deref(), to: to.as_deref() };
+            let listed = service.list(&map, range, limit, consistency).await.map_err(explain)?;
             list(&map, &listed)
         }
     };
@@ -92,14 +106,43 @@ async fn put(
     report(written, flags)
 }
 
+async fn batch(service: &Service, ops: String, flags: &WriteFlags) -> Result<Report> {
+    let ops: Vec<Value> = serde_json::from_slice(&bytes_of(ops)?).map_err(|error| {
+        CliError::usage(format!("the operations are no JSON list: {error}"))
+            .hint(r#"for example: '[{"op": "put", "map": "m", "key": "k", "value": "v"}]'"#)
+    })?;
+    let options = options(flags, Condition::None);
+    report(service.batch_with(&ops.into(), &options).await.map_err(explain)?, flags)
+}
+
+async fn maps(service: &Service, system: bool) -> Result<Report> {
+    let mut maps = service.maps().await?;
+    maps.retain(|map| system || map["system"] != true);
+    let mut rows = table(["map", "keys", "values"]);
+    for map in &maps {
+        let values = if map["encrypted"] == true { "encrypted" } else { "plain" };
+        rows.add_row([cell(text(map, "name").as_bytes()), show(map, "keys"), values.to_owned()]);
+    }
+    let human = if rows.is_empty() { "no map has keys".to_owned() } else { rows.to_string() };
+    Ok(Report::new(json!({ "maps": maps }), human))
+}
+
 /// Reports the result of a write. Without `--early`, a write that is not committed is an error.
 fn report(written: Written, flags: &WriteFlags) -> Result<Report> {
-    let value = json!({
+    let mut value = json!({
         "transaction_id": written.transaction_id,
         "status": written.status.name(),
         "replayed": written.replayed,
     });
+    if let Some(block) = written.block {
+        value["block"] = block.into();
+    }
+    if !written.results.is_empty() {
+        value["results"] = json!(written.results);
+    }
     let id = &written.transaction_id;
+    let group =
+        flags.service.group.as_ref().map(|group| format!(" --group {group}")).unwrap_or_default();
     if !flags.early && written.status != TxStatus::Committed {
         let message = format!(
             "transaction {id} was not committed within {} s; its status is {}",
@@ -107,14 +150,20 @@ fn report(written: Written, flags: &WriteFlags) -> Result<Report> {
             written.status.name()
         );
         return Err(CliError::failed(message)
-            .hint(format!("`quorate tx status {id}` shows what becomes of it; do not just repeat it, unless with --idempotency-key"))
+            .hint(format!("`quorate tx status {id}{group}` shows what becomes of it; do not just repeat it, unless with --idempotency-key"))
             .with(value));
     }
     let again = if written.replayed { " (done before, under this key)" } else { "" };
-    let human = match written.status {
-        TxStatus::Committed => format!("committed: {id}{again}"),
-        status => format!("{}: {id}{again}; `quorate tx status {id}`", status.name()),
+    let block = written.block.map(|block| format!(" in block {block}")).unwrap_or_default();
+    let mut human = match written.status {
+        TxStatus::Committed => format!("committed: {id}{block}{again}"),
+        status => format!("{}: {id}{again}; `quorate tx status {id}{group}`", status.name()),
     };
+    for (at, result) in
+        written.results.iter().enumerate().filter(|(_, result)| result.get("value").is_some())
+    {
+        human.push_str(&format!("\noperation {at}: {}", cell(result.to_string().as_bytes())));
+    }
     Ok(Report::new(value, human))
 }
 
@@ -122,7 +171,7 @@ async fn get(
     service: &Service,
     map: &str,
     key: &str,
-    consistency: Consistency,
+    consistency: Option<Consistency>,
     format: Format,
 ) -> Result<Option<Report>> {
     let found = service.read(map, key, consistency).await.map_err(explain)?;
@@ -131,16 +180,16 @@ async fn get(
             .hint(format!("`quorate kv list {map}` shows the keys"))
     })?;
     if format == Format::Human {
-        let mut out = std::io::stdout().lock();
-        if out.is_terminal() {
-            drop(out);
-            print_line(&String::from_utf8_lossy(&found.body));
-        } else {
-            // Write the raw bytes, because a value may be binary.
-            let _ = out.write_all(&found.body).and_then(|()| out.flush());
-        }
+        print_value(&found.body);
         return Ok(None);
     }
+    // Only the positions of `cft` groups have a view.
+    let is_cft = found.transaction_id.as_ref().is_some_and(|at| at.contains('.'));
+    let consistency = consistency.unwrap_or(if is_cft {
+        Consistency::Linearizable
+    } else {
+        Consistency::Committed
+    });
     let mut value = json!({
         "map": map,
         "key": key,
@@ -154,18 +203,67 @@ async fn get(
     Ok(Some(Report::new(value, "")))
 }
 
+fn print_value(value: &[u8]) {
+    let mut out = std::io::stdout().lock();
+    if out.is_terminal() {
+        drop(out);
+        print_line(&String::from_utf8_lossy(value));
+    } else {
+        // Write the raw bytes, because a value may be binary.
+        let _ = out.write_all(value).and_then(|()| out.flush());
+    }
+}
+
+/// Writes the proof in a node's answer to a file, and shows the value.
+fn proven(
+    map: &str,
+    key: &str,
+    answer: &Value,
+    file: &Path,
+    format: Format,
+) -> Result<Option<Report>> {
+    if !answer["proof"].is_object() {
+        return Err(CliError::failed("the node has sent no proof").hint("it needs a newer release"));
+    }
+    super::trx::write_json(file, &answer["proof"])?;
+    let value = answer["value"].as_str().and_then(|text| STANDARD.decode(text).ok());
+    let unreadable = answer["unreadable"] == true;
+    if format == Format::Human {
+        match &value {
+            Some(value) => print_value(value),
+            None if unreadable => eprintln!("the node cannot decrypt the value"),
+            None => eprintln!("there is no key {key:?} in map {map:?}"),
+        }
+        eprintln!("wrote {0}; check it with `quorate verify value {0}`", file.display());
+        return Ok(None);
+    }
+    let shown = json!({
+        "map": map,
+        "key": key,
+        "present": value.is_some() || unreadable,
+        "value": value.and_then(|value| String::from_utf8(value).ok()),
+        "value_base64": answer["value"],
+        "file": file,
+    });
+    Ok(Some(Report::new(shown, "")))
+}
+
+/// Bytes of other members as text without control characters.
+pub(super) fn cell(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).replace(char::is_control, "\u{fffd}")
+}
+
 pub(super) fn list(map: &str, listed: &crate::service::Listed) -> Report {
     let mut rows = table(["key", "value"]);
     let mut entries = Vec::new();
     for (key, value) in &listed.entries {
         let shown = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let cell = |bytes: &[u8]| shown(bytes).replace(char::is_control, "\u{fffd}");
-        rows.add_row([cell(key), cell(value)]);
+        rows.add_row([cell(key), cell(value.as_deref().unwrap_or(b"(unreadable)"))]);
         entries.push(json!({
             "key": shown(key),
-            "value": shown(value),
+            "value": value.as_deref().map(shown),
             "key_base64": STANDARD.encode(key),
-            "value_base64": STANDARD.encode(value),
+            "value_base64": value.as_ref().map(|value| STANDARD.encode(value)),
         }));
     }
     let next = listed.token.as_deref();
@@ -190,9 +288,6 @@ fn explain(error: ApiError) -> CliError {
             kind: ErrorKind::Failed,
             ..error.hint("the key has another value: `quorate kv get` shows it")
         },
-        "TransactionInvalid" => {
-            error.hint("an election dropped the write; nothing has changed, write it again")
-        }
         "PrimaryNotFound" => error.hint(
             "there is no leader now: a quorum of the nodes must run and reach each other; \
              `quorate member list` shows them",

@@ -31,6 +31,7 @@ mod trx;
 mod tx;
 mod users;
 pub mod verify;
+mod writers;
 
 use quorate_node::NodeKind;
 

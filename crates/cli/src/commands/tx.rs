@@ -1,4 +1,4 @@
-//! `quorate tx`: transactions of a signed-Raft group, their status and receipts.
+//! `quorate tx`: the status of key-value writes, and the receipts of a signed-Raft group.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::api::{Api, ApiError};
 use crate::args::TxCommand;
 use crate::error::{CliError, Result};
 use crate::output::{Report, spinner, text};
-use crate::service::{Service, TxStatus};
+use crate::service::{Service, TxStatus, Written};
 use crate::wait::{Polled, TimedOut, until};
 
 /// Timeout for the node to load the ledger entries of a receipt.
@@ -37,13 +37,13 @@ pub async fn run(api: &Api, command: TxCommand) -> Result<Report> {
 }
 
 async fn status(service: &Service, id: &str, wait: Option<Duration>) -> Result<Report> {
-    let mut found = service.tx(id).await?.status;
+    let mut found = service.tx(id).await?;
     if let Some(limit) = wait {
         let bar = spinner("waiting for the commit");
         let ended = until(&format!("the end of transaction {id}"), limit, || async {
             match service.tx(id).await {
                 Ok(tx) if matches!(tx.status, TxStatus::Committed | TxStatus::Invalid) => {
-                    Polled::Done(tx.status)
+                    Polled::Done(tx)
                 }
                 Ok(tx) => Polled::NotYet(tx.status.name().to_owned()),
                 Err(error) => Polled::NotYet(error.to_string()),
@@ -56,8 +56,21 @@ async fn status(service: &Service, id: &str, wait: Option<Duration>) -> Result<R
                 .hint("`quorate member list` shows whether enough nodes run to commit anything")
         })?;
     }
-    let value = json!({ "transaction_id": id, "status": found.name() });
+    let Written { status: found, block, reason, .. } = found;
+    let mut value = json!({ "transaction_id": id, "status": found.name() });
+    if let Some(block) = block {
+        value["block"] = block.into();
+    }
+    if let Some(reason) = &reason {
+        value["reason"] = json!(reason);
+    }
+    let without_effect =
+        format!("it has changed nothing ({})", reason.as_deref().unwrap_or_default());
     let words = match found {
+        TxStatus::Invalid if reason.is_some() => without_effect.as_str(),
+        TxStatus::Pending if !id.contains('.') => {
+            "it waits for its block, which decides its conditions"
+        }
         TxStatus::Unknown => "this node knows nothing of it; it may still arrive",
         TxStatus::Pending => "in the log, not yet committed: an election may still drop it",
         TxStatus::Committed => "there for ever",

@@ -78,6 +78,11 @@ impl Authorization {
         self.grant().is_none_or(|grant| permits(grant, Access::GroupKey, &group.to_string()))
     }
 
+    /// Whether the caller may post or write to a group as this node's member.
+    pub fn posts_to(&self, group: GroupId) -> bool {
+        self.grant().is_none_or(|grant| permits(grant, Access::Post, &group.to_string()))
+    }
+
     /// Whether the caller's token is still valid.
     pub fn still_holds(&self, context: &Context) -> bool {
         self.token.as_deref().is_none_or(|(token, _)| valid(context, token).is_ok())
@@ -259,6 +264,11 @@ fn authorize(
     };
     let main = || context.node.main_service().map(|service| service.id().to_string());
     let group = group.map(str::to_owned).or_else(main).unwrap_or_default();
+    // The role `node` reads no decrypted posts, and so no values of a group that has posts.
+    let has_posts = access == Access::ServiceRead
+        && grant.claims.role == Role::Node
+        && context.group(&group).is_ok();
+    let access = if has_posts { Access::Read } else { access };
     if permits(&grant, access, &group) { Ok(grant) } else { Err(ApiError::not_allowed(&grant)) }
 }
 

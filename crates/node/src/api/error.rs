@@ -48,7 +48,7 @@ pub enum Cause {
     ReservedMap,
     /// The path names no group, and the node has no main service.
     NoMainService,
-    /// The text is not of the form `VIEW.SEQNO`.
+    /// The text is no transaction id of this kind of group.
     InvalidTransactionId,
     /// The change of the members names no node.
     EmptyChange,

@@ -7,7 +7,7 @@
 //! * Programs on this machine may do everything. Other callers need a token (see [`access`]).
 //! * The node closes connections whose peers stop reading or sending, and idle ones beyond a limit
 //!   ([`limits`]).
-//! * Groups of kind `cft` have the API of [`service`].
+//! * [`service`] has the key-value API of all groups, and the other paths of `cft` groups.
 //!
 //! [`routes`] lists every path with its documentation, from which `/openapi.json` is made.
 

@@ -401,7 +401,13 @@ pub async fn write(
     let own = entries(&input, "entries")?;
     let own = own.ok_or_else(|| ApiError::invalid("entries is a required field"))?;
     let part = |title: String, writes| ParallelPart { title, writes: Some(writes) };
-    let main = entries(&input, "main")?.map(|writes| part(String::new(), writes));
+    let main = match (entries(&input, "main")?, &group) {
+        (Some(batch), Hosted::Group(group)) => {
+            Some(super::service::match_conditions(group, batch).await?)
+        }
+        (main, _) => main,
+    };
+    let main = main.map(|writes| part(String::new(), writes));
     let parts = main.into_iter().chain([part(title.to_string(), own)]).collect();
     let action = ParallelAction::Write as i32;
     let trx_id = submit(&group, ParallelItem { action, parts, ..ParallelItem::default() }).await?;

@@ -9,6 +9,8 @@ mod limit;
 mod notices;
 mod permissions;
 mod signing;
+mod waiters;
+mod writes;
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -109,6 +111,8 @@ pub struct Port {
     epochs: Mutex<VecDeque<Decided>>,
     /// The last [`MAX_LEADERS`] leaders that this node has seen, oldest first.
     leaders: Mutex<VecDeque<LeaderTerm>>,
+    waiters: waiters::Waiters,
+    decoded: writes::DecodedWrites,
 }
 
 /// Who has led a group's committee from some time on.
@@ -145,6 +149,8 @@ impl Port {
             recent,
             epochs: Mutex::default(),
             leaders: Mutex::default(),
+            waiters: waiters::Waiters::default(),
+            decoded: writes::DecodedWrites::default(),
         }
     }
 
@@ -659,6 +665,7 @@ impl Worker for BlockWorker {
         let goodbye = vec![Input::Command(Ticket(0), Command::Leave)];
         let turn = self.driver.turn(&mut self.timer.env, goodbye);
         self.dispatch(turn);
+        self.port.waiters.close();
         self.keeper.end(&self.driver);
         tracing::info!(group = %self.group, "group stopped");
     }
@@ -736,6 +743,10 @@ impl BlockWorker {
         metrics::gauge!("quorate_view", "group" => label()).set(status.view.0 as f64);
         metrics::gauge!("quorate_stalled", "group" => label()).set(f64::from(stalled.is_some()));
         metrics::gauge!("quorate_syncing", "group" => label()).set(f64::from(status.syncing));
+        let moved = before.status.head != status.head;
         self.live.store(Arc::new(Live { status, stalled }));
+        if moved {
+            self.port.waiters.head_moved();
+        }
     }
 }

@@ -42,7 +42,7 @@ mod waits;
 pub mod wire;
 
 pub use driver::{CftDriver, CftLedger, CftTurnOutput, DeferredWork, OpenError, Sender};
-pub use execute::read_state;
+pub use execute::{check as check_ops, read_state};
 
 #[cfg(test)]
 mod tests;

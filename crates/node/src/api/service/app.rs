@@ -1,42 +1,72 @@
-//! Ranges of keys, and several operations as one transaction.
+//! The list of maps, ranges of keys, and several operations as one transaction.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::extract::{ConnectInfo, Request, State};
-use axum::http::HeaderValue;
+use axum::extract::{ConnectInfo, RawPathParams, Request, State};
+use axum::http::HeaderMap;
 use axum::http::request::Parts;
-use axum::response::{IntoResponse as _, Response};
-use quorate_replica::cft::api::{Command, Op, OpResult, TxId};
+use axum::response::Response;
+use quorate_ledger::ccf::maps::is_reserved;
+use quorate_ledger::sealed::is_encrypted;
+use quorate_replica::cft::api::Op;
 use quorate_replica::cft::read_state;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::kv::{body_of, consistency, outcome, redirection, wait_of};
-use super::names::{bound, bytes_of, map_of, next};
+use super::kv::{body_of, consistency, redirection, wait_or, written};
+use super::names::{bound, bytes_of, end_of, map_of, next};
 use super::ops::{Encoding, Operation, Shown, json_of, operations};
-use super::{
-    REPLAYED, Refusal, Served, ServiceTarget, TRANSACTION, idempotency, session, status_name,
-    tx_header,
-};
-use crate::api::access::Authorization;
+use super::store::{Call, Content, Found, Mode, Position, Store, only_gets};
+use super::{Refusal, Served, TRANSACTION, blocks, idempotency, tx_header};
 use crate::api::input::Params;
 use crate::api::limits::MAX_RANGE_ENTRIES;
 use crate::api::{ApiError, Context};
 use crate::config::text;
-use crate::groups::cft::{Written, unexpected};
+use crate::groups::cft::unexpected;
+use crate::node::Hosted;
 
-fn answer(value: &Value, tx: TxId) -> Response {
+/// An answer in JSON that is based on this position.
+pub fn answer(value: &Value, tx: Position) -> Response {
     let mut response = super::json(value);
     response.headers_mut().insert(TRANSACTION, tx_header(tx));
     response
+}
+
+/// `GET /app/maps`
+pub async fn maps(store: Store, params: Params, headers: HeaderMap) -> Served {
+    let (from, limit) = (params.get("from").unwrap_or_default(), limit_of(&params)?);
+    let (state, at) = match &store.group {
+        Hosted::Service(service) => {
+            service
+                .read(|ledger| Ok((ledger.contents()?.0, Position::Entry(ledger.commit()?))))
+                .await?
+        }
+        Hosted::Group(group) => {
+            blocks::catch_up(group, &store.pass, None, store.session(&headers)?).await?;
+            group
+                .read(|ledger| Ok((ledger.state()?.clone(), Position::Block(ledger.head()?))))
+                .await?
+        }
+    };
+    let mut names = state.maps().skip_while(|name| *name < from);
+    let maps = names.by_ref().take(limit as usize).map(|name| {
+        let (encrypted, system) = if store.has_blocks() {
+            (is_encrypted(name), blocks::is_system(name))
+        } else {
+            (!name.starts_with("public:"), is_reserved(name))
+        };
+        json!({ "name": name, "keys": state.len(name), "encrypted": encrypted, "system": system })
+    });
+    let maps: Value = maps.collect();
+    Ok(answer(&json!({ "maps": maps, "next": names.next() }), at))
 }
 
 /// `GET /app/kv?map=`, and with `&key=` that of a key.
 pub async fn named(
     State(ctx): State<Context>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
-    target: ServiceTarget,
+    store: Store,
     params: Params,
     request: Request,
 ) -> Served {
@@ -45,25 +75,21 @@ pub async fn named(
     }
     let (parts, _) = request.into_parts();
     let map = map_of(parts.uri.query().unwrap_or_default())?;
-    list(&target, &map, &params, &parts).await
+    list(&store, &map, &params, &parts).await
 }
 
 /// `GET /app/kv/{map}`
-pub async fn range(target: ServiceTarget, params: Params, request: Request) -> Served {
-    let (parts, _) = request.into_parts();
-    list(&target, target.parameter("map"), &params, &parts).await
+pub async fn range(store: Store, path: RawPathParams, params: Params, parts: Parts) -> Served {
+    let map = path.iter().find(|(name, _)| *name == "map").map_or("", |(_, map)| map);
+    list(&store, map, &params, &parts).await
 }
 
-async fn list(target: &ServiceTarget, map: &str, params: &Params, parts: &Parts) -> Served {
+async fn list(store: &Store, map: &str, params: &Params, parts: &Parts) -> Served {
     let query = parts.uri.query().unwrap_or_default();
-    let (op, encoding) = range_of(map, params, query)?;
-    let command = Command::Read {
-        ops: vec![op],
-        consistency: consistency(query)?,
-        session: session(&parts.headers)?,
-    };
-    let (tx, results) = target.service.look_up(command).await?;
-    Ok(answer(&page(&results, encoding)?, tx))
+    let (op, form) = range_of(map, params, query)?;
+    let (mode, session) = (Mode::Read(consistency(query)?), store.session(&parts.headers)?);
+    let found = store.call(Call { ops: vec![op], mode, session }).await?;
+    Ok(answer(&page(&found.results, form)?, found.at))
 }
 
 /// Lists a map of any state, with the parameters and the answer of `GET /app/kv?map=`.
@@ -76,46 +102,68 @@ pub fn list_state(
     params: &Params,
     query: &str,
 ) -> Result<Value, ApiError> {
-    let listed = range_of(map, params, query)
-        .and_then(|(op, encoding)| page(&read_state(state, &[op])?, encoding));
+    let listed = range_of(map, params, query).and_then(|(op, form)| {
+        let results: Vec<Found> = read_state(state, &[op])?.into_iter().map(Found::from).collect();
+        page(&results, form)
+    });
     listed.map_err(Refusal::into_invalid)
 }
 
-/// The range that a query asks for, and the encoding of the answer.
-fn range_of(map: &str, params: &Params, query: &str) -> Result<(Op, Encoding), Refusal> {
+/// How a page shows its entries.
+#[derive(Clone, Copy)]
+struct Form {
+    encoding: Encoding,
+    /// The length at which values are cut, in bytes.
+    value_bytes: Option<usize>,
+}
+
+impl Form {
+    fn entry(self, key: &[u8], content: &Content) -> Result<Value, Refusal> {
+        let key = self.encoding.write(key)?;
+        let Content::Plain(value) = content else {
+            return Ok(json!({ "key": key, "value": null, "unreadable": true }));
+        };
+        let Some(most) = self.value_bytes else {
+            return Ok(json!({ "key": key, "value": self.encoding.write(value)? }));
+        };
+        let mut end = most.min(value.len());
+        if let (Encoding::Utf8, Ok(text)) = (self.encoding, str::from_utf8(value)) {
+            end = (0..=end).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0);
+        }
+        Ok(json!({ "key": key, "value": self.encoding.write(&value[..end])?, "size": value.len() }))
+    }
+}
+
+fn limit_of(params: &Params) -> Result<u32, Refusal> {
+    let Some(text) = params.get("limit") else { return Ok(MAX_RANGE_ENTRIES) };
+    text.parse().ok().filter(|n| (1..=MAX_RANGE_ENTRIES).contains(n)).ok_or_else(|| {
+        Refusal::parameter(format!("limit must be a number from 1 to {MAX_RANGE_ENTRIES}"))
+    })
+}
+
+/// The range that a query asks for, and the form of the answer.
+fn range_of(map: &str, params: &Params, query: &str) -> Result<(Op, Form), Refusal> {
     let encoding = match params.get("encoding") {
         None => Encoding::Base64,
         Some(name) => Encoding::named(name)
             .ok_or_else(|| Refusal::input("encoding must be `utf8` or `base64`"))?,
     };
-    let limit = match params.get("limit") {
-        None => MAX_RANGE_ENTRIES,
-        Some(text) => {
-            let number = text.parse().ok().filter(|n| (1..=MAX_RANGE_ENTRIES).contains(n));
-            number.ok_or_else(|| {
-                Refusal::parameter(format!("limit must be a number from 1 to {MAX_RANGE_ENTRIES}"))
-            })?
-        }
-    };
-    let op = Op::Range {
-        map: Arc::from(map),
-        from: bound(query, "from").unwrap_or_default(),
-        to: bound(query, "to"),
-        limit,
-    };
-    Ok((op, encoding))
+    let value_bytes = params.get("value_bytes").map(str::parse).transpose();
+    let value_bytes =
+        value_bytes.map_err(|_| Refusal::parameter("value_bytes must be a number"))?;
+    let prefix = bytes_of(query, "prefix").unwrap_or_default();
+    let to = bound(query, "to").into_iter().chain(end_of(&prefix)).min();
+    let from = bound(query, "from").unwrap_or_default().max(prefix);
+    let op = Op::Range { map: Arc::from(map), from, to, limit: limit_of(params)? };
+    Ok((op, Form { encoding, value_bytes }))
 }
 
 /// The result of a range as `entries` and `next`.
-fn page(results: &[OpResult], encoding: Encoding) -> Result<Value, Refusal> {
-    let [OpResult::Range(entries, more)] = results else { return Err(unexpected(&results).into()) };
+fn page(results: &[Found], form: Form) -> Result<Value, Refusal> {
+    let [Found::Range(entries, more)] = results else { return Err(unexpected(&results).into()) };
     let next = entries.last().filter(|_| *more).and_then(|(key, _)| next(key));
-    let shown: Result<Vec<Value>, Refusal> = entries
-        .iter()
-        .map(|(key, value)| {
-            Ok(json!({ "key": encoding.write(key)?, "value": encoding.write(value)? }))
-        })
-        .collect();
+    let shown: Result<Vec<Value>, Refusal> =
+        entries.iter().map(|(key, content)| form.entry(key, content)).collect();
     Ok(json!({ "entries": shown?, "next": next }))
 }
 
@@ -129,35 +177,25 @@ struct Batch<'a> {
 }
 
 /// `POST /app/batch`
-pub async fn batch(State(ctx): State<Context>, target: ServiceTarget, request: Request) -> Served {
+pub async fn batch(State(ctx): State<Context>, store: Store, request: Request) -> Served {
     let (parts, body) = request.into_parts();
-    if let Some(elsewhere) = redirection(&ctx, &target.service, &parts) {
+    if let Some(elsewhere) = redirection(&ctx, &store, &parts) {
         return Ok(elsewhere);
     }
     let body = body_of(body).await?;
     let json = text::json(&body).map_err(|error| Refusal::input(format!("JSON: {error}")))?;
     let Batch { ops, encoding } = json_of(&json)?;
     let ops = operations(ops, encoding)?;
-    let wait = wait_of(parts.uri.query().unwrap_or_default())?;
-    let command = Command::Write {
-        ops,
-        idempotency: idempotency(&parts.headers)?,
-        wait,
-        caller: parts.extensions.get().map(Authorization::caller).unwrap_or_default(),
-        session: session(&parts.headers)?,
+    let query = parts.uri.query().unwrap_or_default();
+    let (wait, idempotency) = (wait_or(query, store.has_blocks())?, idempotency(&parts.headers)?);
+    // A MAP_WRITE trx needs a write.
+    let mode = if store.has_blocks() && only_gets(&ops) {
+        Mode::Read(consistency(query)?)
+    } else {
+        Mode::Write { idempotency, wait }
     };
-    let Written { tx, status, results, repeated } = target.service.write(command).await?;
-    let shown = results.iter().map(|result| Shown::of(result, encoding)).collect::<Result<_, _>>();
-    let shown: Vec<Shown> = shown?;
-    let code = outcome(tx, status, wait)?;
-    let shown = json!({
-        "transaction_id": tx.to_string(),
-        "status": status_name(status),
-        "results": shown,
-    });
-    let mut response = (code, answer(&shown, tx)).into_response();
-    if repeated {
-        response.headers_mut().insert(REPLAYED, HeaderValue::from_static("true"));
-    }
-    Ok(response)
+    let answer = store.call(Call { ops, mode, session: store.session(&parts.headers)? }).await?;
+    let shown = answer.results.iter().map(|result| Shown::of(result, encoding));
+    let shown = shown.collect::<Result<Vec<_>, _>>().map_err(|refusal| refusal.seen(answer.at))?;
+    Ok(written(&answer, Some(&json!(shown).to_string())))
 }

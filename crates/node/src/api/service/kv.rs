@@ -15,23 +15,22 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
 use percent_encoding::percent_decode_str;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::state;
-use quorate_replica::cft::api::{
-    Caller, Code, Command, Consistency, Error, Op, OpResult, TxId, TxStatus, Wait,
-};
+use quorate_replica::cft::api::{Consistency, Op, TxStatus, Wait};
 
 use super::names::{bytes_of, map_of};
-use super::target::find;
+use super::store::{Answer, Call, Content, Found, Mode, Store};
+use super::target::hosted;
 use super::{
     COMMIT_WAIT_MS, MAX_WAIT_MS, REPLAYED, Refusal, Served, TRANSACTION, idempotency, refusal_of,
-    session, status_name, tx_header,
+    status_name, tx_header,
 };
 use crate::api::access::{Access, allowed};
 use crate::api::{Context, input};
-use crate::groups::cft::{Service, Written, unexpected};
+use crate::groups::cft::unexpected;
 
 const AT_ROOT: &str = "/app/kv/";
 const OF_GROUP: &str = "/api/v1/group/";
@@ -88,7 +87,7 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
     let reads = matches!(parts.method, Method::GET | Method::HEAD);
     let access = if reads { Access::ServiceRead } else { Access::Post };
     let pass = allowed(context, access, peer.ip(), gid, parts).map_err(refusal_of)?;
-    let service = find(context, gid)?;
+    let store = Store { group: hosted(context, gid)?, pass };
     let (map, key) = match name {
         Some((map, key)) => (map_name(map)?, percent_decode_str(key).collect()),
         None => {
@@ -100,9 +99,9 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
         }
     };
     match parts.method {
-        Method::GET | Method::HEAD => read(&service, &parts.headers, query, &map, key).await,
+        Method::GET | Method::HEAD => read(&store, &parts.headers, query, &map, key).await,
         Method::PUT | Method::DELETE => {
-            if let Some(elsewhere) = redirection(context, &service, parts) {
+            if let Some(elsewhere) = redirection(context, &store, parts) {
                 return Ok(elsewhere);
             }
             if is_reserved(&map) {
@@ -110,13 +109,12 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
             }
             let value = match parts.method {
                 Method::PUT => {
-                    let bytes = pass.receive(context, body).await.map_err(refusal_of)?;
+                    let bytes = store.pass.receive(context, body).await.map_err(refusal_of)?;
                     Some(state::Value::from(&*bytes))
                 }
                 _ => None,
             };
-            write((&service, pass.caller()), &parts.headers, query, Arc::from(&*map), key, value)
-                .await
+            write(&store, &parts.headers, query, Arc::from(&*map), key, value).await
         }
         _ => Err(Refusal::method(
             "a key takes PUT, GET and DELETE",
@@ -139,11 +137,11 @@ pub async fn body_of(body: Body) -> Result<Bytes, Refusal> {
 }
 
 /// The answer that redirects a write to the leader, if this node is configured to redirect.
-pub fn redirection(context: &Context, service: &Service, parts: &Parts) -> Option<Response> {
+pub fn redirection(context: &Context, store: &Store, parts: &Parts) -> Option<Response> {
     if !context.node.inner().config.service.redirect {
         return None;
     }
-    let live = service.live();
+    let live = store.group.service()?.live();
     let address = if live.leads() { None } else { live.leader_address() }?;
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
     let location = HeaderValue::try_from(context.node.url_at(address) + path).ok()?;
@@ -161,14 +159,19 @@ fn pairs(query: &str) -> impl Iterator<Item = (&str, &str)> {
     pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")))
 }
 
-/// When the caller of a write wants its answer.
+/// When a caller wants its answer: at once, unless it says otherwise.
 pub fn wait_of(query: &str) -> Result<Wait, Refusal> {
-    let mut committed = false;
+    wait_or(query, false)
+}
+
+/// When a caller wants its answer. `committed` tells whether it waits by default.
+pub fn wait_or(query: &str, mut committed: bool) -> Result<Wait, Refusal> {
     let mut timeout_ms = COMMIT_WAIT_MS;
     for (name, value) in pairs(query) {
         match (name, value) {
             ("wait", "committed") => committed = true,
-            ("wait", "response" | "") => committed = false,
+            ("wait", "response") => committed = false,
+            ("wait", "") => {}
             ("wait", _) => {
                 return Err(Refusal::parameter("wait must be `committed` or `response`"));
             }
@@ -184,7 +187,7 @@ pub fn wait_of(query: &str) -> Result<Wait, Refusal> {
     Ok(if committed { Wait::Committed { timeout_ms } } else { Wait::Response })
 }
 
-fn options(query: &str) -> Result<WriteOptions, Refusal> {
+fn options(query: &str, waits: bool) -> Result<WriteOptions, Refusal> {
     let mut condition = None;
     for (name, text) in pairs(query) {
         match name {
@@ -201,124 +204,93 @@ fn options(query: &str) -> Result<WriteOptions, Refusal> {
             _ => {}
         }
     }
-    Ok(WriteOptions { wait: wait_of(query)?, condition })
+    Ok(WriteOptions { wait: wait_or(query, waits)?, condition })
 }
 
 async fn write(
-    (service, caller): (&Service, Caller),
+    store: &Store,
     headers: &HeaderMap,
     query: &str,
     map: Arc<str>,
     key: Vec<u8>,
     value: Option<state::Value>,
 ) -> Served {
-    let options = options(query)?;
-    let conditional = options.condition.is_some();
-    let again = conditional.then(|| (map.to_string(), key.clone()));
+    let options = options(query, store.has_blocks())?;
     let op = match (options.condition, value) {
         (Some(expected), value) => Op::CompareAndSet { map, key, expected, value },
         (None, Some(value)) => Op::Put { map, key, value },
         (None, None) => Op::Delete { map, key },
     };
-    let command = Command::Write {
-        ops: vec![op],
-        idempotency: idempotency(headers)?,
-        wait: options.wait,
-        caller,
-        session: session(headers)?,
-    };
-    match service.write(command).await {
-        Ok(Written { tx, status, repeated, .. }) => written(tx, status, repeated, options.wait),
-        Err(error) if error.code == Code::PreconditionFailed => {
-            let found = match again {
-                Some((map, key)) => found_instead(service, map, key).await,
-                None => serde_json::Value::Null,
-            };
-            Err(Refusal::from(error).details(serde_json::json!({ "current": found })))
-        }
-        Err(error) => Err(error.into()),
-    }
+    let mode = Mode::Write { idempotency: idempotency(headers)?, wait: options.wait };
+    let answer = store.call(Call { ops: vec![op], mode, session: store.session(headers)? }).await?;
+    Ok(written(&answer, None))
 }
 
-/// The value that a key has instead of the one that a conditional write expected, in base64.
-async fn found_instead(service: &Service, map: String, key: Vec<u8>) -> serde_json::Value {
-    match service.read(move |ledger| ledger.local_value(&map, &key)).await {
-        Ok(Some(value)) => STANDARD.encode(value).into(),
-        _ => serde_json::Value::Null,
+/// The response to a write. `results` is the JSON of a batch's results.
+pub fn written(answer: &Answer, results: Option<&str>) -> Response {
+    let Answer { at, code, status, block, replayed, .. } = *answer;
+    let mut body = String::with_capacity(112);
+    let name = status_name(status.unwrap_or(TxStatus::Committed));
+    write!(body, r#"{{"transaction_id":"{at}","status":"{name}""#).expect("a text takes all");
+    if let Some(block) = block {
+        write!(body, r#","block":{block}"#).expect("a text takes all");
     }
-}
-
-/// The status of an answer to a write.
-///
-/// # Errors
-/// If the transaction was lost.
-pub fn outcome(tx: TxId, status: TxStatus, wait: Wait) -> Result<StatusCode, Refusal> {
-    match (status, wait) {
-        (TxStatus::Invalid, _) => {
-            let message = format!("the transaction {tx} was lost in an election");
-            let refusal = Refusal::from(Error::new(Code::TransactionInvalid, message));
-            Err(refusal.status(StatusCode::INTERNAL_SERVER_ERROR).seen(tx))
-        }
-        (TxStatus::Committed, _) | (_, Wait::Response) => Ok(StatusCode::OK),
-        (TxStatus::Pending | TxStatus::Unknown, Wait::Committed { .. }) => Ok(StatusCode::ACCEPTED),
+    if let Some(results) = results {
+        body.extend([r#","results":"#, results]);
     }
-}
-
-fn written(tx: TxId, status: TxStatus, repeated: bool, wait: Wait) -> Served {
-    let code = outcome(tx, status, wait)?;
-    let mut body = String::with_capacity(72);
-    let name = status_name(status);
-    write!(body, r#"{{"transaction_id":"{tx}","status":"{name}"}}"#).expect("a text takes all");
+    body.push('}');
     let mut response = Response::new(Body::from(body));
     *response.status_mut() = code;
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    headers.insert(TRANSACTION, tx_header(tx));
-    if repeated {
+    headers.insert(TRANSACTION, tx_header(at));
+    if replayed {
         headers.insert(REPLAYED, HeaderValue::from_static("true"));
     }
-    Ok(response)
+    response
 }
 
-/// How recent the state must be that a read sees.
-pub fn consistency(query: &str) -> Result<Consistency, Refusal> {
+/// How recent the state must be that a read sees, if the caller says so.
+pub fn consistency(query: &str) -> Result<Option<Consistency>, Refusal> {
     match pairs(query).filter(|(name, _)| *name == "consistency").last() {
-        None | Some((_, "linearizable")) => Ok(Consistency::Linearizable),
-        Some((_, "committed")) => Ok(Consistency::Committed),
-        Some((_, "local")) => Ok(Consistency::Local),
+        None => Ok(None),
+        Some((_, "linearizable")) => Ok(Some(Consistency::Linearizable)),
+        Some((_, "committed")) => Ok(Some(Consistency::Committed)),
+        Some((_, "local")) => Ok(Some(Consistency::Local)),
         Some(_) => {
             Err(Refusal::parameter("consistency must be `linearizable`, `committed` or `local`"))
         }
     }
 }
 
-async fn read(
-    service: &Arc<Service>,
-    headers: &HeaderMap,
-    query: &str,
-    map: &str,
-    key: Vec<u8>,
-) -> Served {
-    let command = Command::Read {
-        ops: vec![Op::Get { map: Arc::from(map), key: key.clone() }],
-        consistency: consistency(query)?,
-        session: session(headers)?,
-    };
-    let (tx, results) = service.look_up(command).await?;
-    if pairs(query).any(|pair| pair == ("prove", "true")) {
-        return Box::pin(super::history::prove_write(service, tx, map, key)).await;
+async fn read(store: &Store, headers: &HeaderMap, query: &str, map: &str, key: Vec<u8>) -> Served {
+    let (consistency, session) = (consistency(query)?, store.session(headers)?);
+    match pairs(query).filter(|(name, _)| *name == "prove").last() {
+        None | Some((_, "false")) => {}
+        Some((_, "true")) => {
+            return Box::pin(super::proof::serve(store, (map, key), consistency, session)).await;
+        }
+        Some(_) => return Err(Refusal::parameter("prove must be `true` or `false`")),
     }
+    let (ops, mode) = (vec![Op::Get { map: Arc::from(map), key }], Mode::Read(consistency));
+    let Answer { at, results, .. } = store.call(Call { ops, mode, session }).await?;
     match results.into_iter().next() {
-        Some(OpResult::Value(Some(value))) => {
+        Some(Found::Value(Content::Plain(value))) => {
             let mut response = Response::new(Body::from(Bytes::from_owner(value)));
             let headers = response.headers_mut();
             let kind = HeaderValue::from_static("application/octet-stream");
             headers.insert(header::CONTENT_TYPE, kind);
-            headers.insert(TRANSACTION, tx_header(tx));
+            headers.insert(TRANSACTION, tx_header(at));
             Ok(response)
         }
-        Some(OpResult::Value(None)) => {
-            let refusal = Refusal::not_found("the map has no such key").seen(tx);
+        Some(Found::Value(Content::Unreadable)) => Err(Refusal::new(
+            StatusCode::FORBIDDEN,
+            "Unreadable",
+            "the value is not encrypted to this node's member",
+            "a member reads the values written after the owner has approved it: `quorate group user add`",
+        ).seen(at)),
+        Some(Found::Value(Content::Absent)) => {
+            let refusal = Refusal::not_found("the map has no such key").seen(at);
             Err(refusal.hint("GET /app/kv/{map} lists the keys of a map"))
         }
         other => Err(unexpected(&other).into()),
@@ -360,16 +332,16 @@ mod tests {
 
     #[test]
     fn options_of_a_write() {
-        let read = options("wait=committed&timeout_ms=5&expected=YQ").expect("good");
+        let read = options("wait=committed&timeout_ms=5&expected=YQ", false).expect("good");
         assert_eq!(read.wait, Wait::Committed { timeout_ms: 5 });
         assert_eq!(read.condition, Some(Some(std::sync::Arc::from(b"a".as_slice()))));
-        assert_eq!(options("absent=true").expect("good").condition, Some(None));
-        assert_eq!(options("expected=YQ%3D%3D").expect("good").condition, read.condition);
-        let plain = options("").expect("good");
+        assert_eq!(options("absent=true", false).expect("good").condition, Some(None));
+        assert_eq!(options("expected=YQ%3D%3D", false).expect("good").condition, read.condition);
+        let plain = options("", false).expect("good");
         assert_eq!((plain.wait, plain.condition), (Wait::Response, None));
         for bad in ["wait=soon", "timeout_ms=x", "timeout_ms=600001", "expected=%", "absent=maybe"]
         {
-            assert!(options(bad).is_err(), "{bad}");
+            assert!(options(bad, false).is_err(), "{bad}");
         }
     }
 }

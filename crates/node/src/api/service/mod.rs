@@ -1,4 +1,4 @@
-//! The API of `cft` groups: that of CCF, with additional paths.
+//! The key-value API of all groups, and CCF's API for `cft` groups.
 //!
 //! Every path exists twice: under a group (`/api/v1/group/{gid}/node/...`) and, for the main
 //! service of the node, at the root (`/node/...`). Errors are `{"error": {"code", "message",
@@ -8,8 +8,11 @@
 //! | module | what it serves |
 //! |---|---|
 //! | [`kv`] | one key: the fast path |
-//! | [`app`] | ranges and batches |
+//! | [`app`] | maps, ranges and batches |
+//! | [`store`] | calls to the maps of a group of any kind, for all these handlers |
+//! | [`blocks`] | such calls in `poa` and `bft` groups |
 //! | [`stream`] | many requests on one connection |
+//! | [`proof`] | a value with its proof |
 //! | [`ops`] | operations in JSON, for both |
 //! | [`names`] | maps and keys in a query |
 //! | [`history`] | changes of keys: history, watch, and the proof of a write |
@@ -19,15 +22,18 @@
 //! | [`files`] | ledger files and snapshots |
 
 mod app;
+mod blocks;
 mod files;
 mod history;
 mod kv;
 mod members;
 mod names;
 mod ops;
+mod proof;
 mod refusal;
 pub mod routes;
 mod state;
+mod store;
 mod stream;
 mod target;
 mod tx;
@@ -36,10 +42,11 @@ use std::fmt::Write as _;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use axum::response::{IntoResponse as _, Response};
-use quorate_replica::cft::api::{Code, Error, TxId, TxStatus};
+use quorate_replica::cft::api::{Code, Error, TxStatus};
 use serde_json::Value;
 
 pub use app::list_state;
+pub use blocks::match_conditions;
 pub use kv::{is_key, serve as serve_key};
 use refusal::Refusal;
 pub use refusal::refusal_of;
@@ -72,10 +79,10 @@ const fn status_name(status: TxStatus) -> &'static str {
 }
 
 /// A transaction id as the value of a header.
-fn tx_header(tx: TxId) -> HeaderValue {
+fn tx_header(tx: impl Into<store::Position>) -> HeaderValue {
     let mut text = String::with_capacity(24);
-    write!(text, "{tx}").expect("a text takes everything");
-    HeaderValue::try_from(text).expect("digits and a dot are visible")
+    write!(text, "{}", tx.into()).expect("a text takes everything");
+    HeaderValue::try_from(text).expect("a position has visible characters")
 }
 
 /// The idempotency key of a request, if it has one.
@@ -91,16 +98,6 @@ fn good_idempotency_key(bytes: &[u8]) -> Result<Vec<u8>, Refusal> {
     }
     let message = format!("Idempotency-Key must be 1 to {MAX_IDEMPOTENCY_KEY} visible characters");
     Err(Error::new(Code::InvalidHeaderValue, message).into())
-}
-
-/// The last transaction that the caller's session has seen, if the request names it.
-fn session(headers: &HeaderMap) -> Result<Option<TxId>, Refusal> {
-    let Some(value) = headers.get(SESSION) else { return Ok(None) };
-    let tx = value.to_str().ok().and_then(|text| text.parse().ok());
-    tx.map(Some).ok_or_else(|| {
-        let message = format!("{SESSION} must be a transaction id (`view.seqno`)");
-        Error::new(Code::InvalidHeaderValue, message).into()
-    })
 }
 
 /// Whether a path looks like one of services, at the root or under a group.

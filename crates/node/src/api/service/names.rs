@@ -45,7 +45,13 @@ fn after(key: &[u8]) -> Option<Vec<u8>> {
         next.push(0);
         return Some(next);
     }
-    // The key has the greatest length, so the next one differs in the last byte that can be raised.
+    // The key has the greatest length, so no other key begins with it.
+    end_of(key)
+}
+
+/// The smallest key after all that begin with a prefix; `None` if there is none.
+pub fn end_of(prefix: &[u8]) -> Option<Vec<u8>> {
+    let mut next = prefix.to_vec();
     while next.pop_if(|byte| *byte == u8::MAX).is_some() {}
     *next.last_mut()? += 1;
     Some(next)

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_ledger::ccf::maps::is_reserved;
-use quorate_replica::cft::api::{Op, OpResult};
+use quorate_replica::cft::api::Op;
 use serde::{Deserialize, Serialize};
 
 use super::Refusal;
+use super::store::{Content, Found};
 use crate::groups::cft::unexpected;
 
 /// How JSON has keys and values.
@@ -132,11 +133,13 @@ pub fn operations(ops: Vec<Operation<'_>>, encoding: Encoding) -> Result<Vec<Op>
 }
 
 /// The result of an operation: `{}`, or `{"value": ...}` for a read. `null` means that the key does
-/// not exist.
+/// not exist, unless the result is `unreadable`.
 #[derive(Serialize)]
 pub struct Shown {
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<Option<String>>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    unreadable: bool,
 }
 
 impl Shown {
@@ -144,15 +147,14 @@ impl Shown {
     ///
     /// # Errors
     /// If the value cannot be shown in this encoding.
-    pub fn of(result: &OpResult, encoding: Encoding) -> Result<Self, Refusal> {
+    pub fn of(result: &Found, encoding: Encoding) -> Result<Self, Refusal> {
         let value = match result {
-            OpResult::Value(value) => {
-                Some(value.as_ref().map(|value| encoding.write(value)).transpose()?)
-            }
-            OpResult::Done => None,
-            OpResult::Range(..) => return Err(unexpected(result).into()),
+            Found::Value(Content::Plain(value)) => Some(Some(encoding.write(value)?)),
+            Found::Value(Content::Absent | Content::Unreadable) => Some(None),
+            Found::Done => None,
+            Found::Range(..) => return Err(unexpected(result).into()),
         };
-        Ok(Self { value })
+        Ok(Self { value, unreadable: matches!(result, Found::Value(Content::Unreadable)) })
     }
 }
 

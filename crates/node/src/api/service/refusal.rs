@@ -1,13 +1,15 @@
-//! Errors of the API of `cft` groups.
+//! Errors of the key-value API and of the API of `cft` groups.
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use quorate_replica::cft::api::{Code, Error, TxId};
+use quorate_replica::cft::api::{Code, Error};
 use serde_json::{Value, json};
 
+use super::store::Position;
 use super::{TRANSACTION, tx_header};
 use crate::api::error::challenge;
 use crate::api::{ApiError, Cause, MAX_BODY};
+use crate::groups::AskError;
 
 /// An error answer: `{"error": {"code", "message", "hint", "cause"?, "details"?}}`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -18,7 +20,7 @@ pub struct Refusal {
     hint: &'static str,
     cause: Option<Cause>,
     details: Option<Value>,
-    tx: Option<TxId>,
+    tx: Option<Position>,
     no_cache: bool,
 }
 
@@ -65,8 +67,8 @@ impl Refusal {
     }
 
     /// The same error with the transaction on which it is based.
-    pub fn seen(self, tx: TxId) -> Self {
-        Self { tx: Some(tx), ..self }
+    pub fn seen(self, tx: impl Into<Position>) -> Self {
+        Self { tx: Some(tx.into()), ..self }
     }
 
     /// The JSON of the error: `{"code", "message", "hint", "cause"?, "details"?}`.
@@ -92,7 +94,7 @@ impl Refusal {
     }
 
     /// The transaction on which the error is based, if there is one.
-    pub const fn tx(&self) -> Option<TxId> {
+    pub const fn tx(&self) -> Option<Position> {
         self.tx
     }
 
@@ -104,6 +106,12 @@ impl Refusal {
     /// There is no such thing.
     pub fn not_found(message: impl Into<String>) -> Self {
         Error::new(Code::ResourceNotFound, message).into()
+    }
+
+    /// An accepted transaction has not been committed.
+    pub fn lost(message: String) -> Self {
+        Self::from(Error::new(Code::TransactionInvalid, message))
+            .status(StatusCode::INTERNAL_SERVER_ERROR)
     }
 
     /// The path does not support this method.
@@ -173,6 +181,18 @@ impl From<Error> for Refusal {
         let code = error.code;
         let name = if code == Code::QuorumLost { "LastQuorum" } else { code.name() };
         Self::new(status_of(code), name, error.message, code.hint())
+    }
+}
+
+impl From<AskError> for Refusal {
+    fn from(error: AskError) -> Self {
+        let refusal = refusal_of(error.into());
+        let code = match refusal.status {
+            StatusCode::TOO_MANY_REQUESTS => Code::TooManyPendingTransactions,
+            StatusCode::INTERNAL_SERVER_ERROR => Code::InternalError,
+            _ => return refusal,
+        };
+        refusal.renamed(status_of(code), code.name())
     }
 }
 

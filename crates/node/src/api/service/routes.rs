@@ -29,8 +29,10 @@ const WRITE: &[Field] = &[
     may("absent", "boolean"),
 ];
 const MEMBERS: &[Field] = &[may("add", "array"), may("remove", "array")];
-const READ: &[Field] = &[may("consistency", "string")];
+const READ: &[Field] = &[may("consistency", "string"), may("prove", "boolean")];
 const RANGE: &[Field] = &[
+    may("prefix", "string"),
+    may("value_bytes", "integer"),
     may("from", "string"),
     may("to", "string"),
     may("limit", "integer"),
@@ -40,6 +42,9 @@ const RANGE: &[Field] = &[
 const NAMED: &[Field] = &[
     must("map", "string"),
     may("key", "string"),
+    may("prove", "boolean"),
+    may("prefix", "string"),
+    may("value_bytes", "integer"),
     may("from", "string"),
     may("to", "string"),
     may("limit", "integer"),
@@ -76,6 +81,9 @@ fn of_applications() -> Vec<Endpoint> {
             "transaction_id, status"),
         endpoint!(DELETE "/app/kv", Post, key, "Removes a key, whatever its name", NAMED_WRITE,
             "transaction_id, status"),
+        endpoint!(GET "/app/maps", ServiceRead, app::maps, "The maps that have keys",
+            [may("from", "string"), may("limit", "integer")],
+            "maps [{name, keys, encrypted, system}], next"),
         endpoint!(POST "/app/batch", Post, app::batch, "Several operations, all or nothing", BATCH,
             "transaction_id, status, results"),
         endpoint!(GET "/app/stream", Post, stream::open,

@@ -9,30 +9,28 @@
 //! The requests of a stream are independent, and the node may carry them out in any order.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Extension;
 use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::http::request::Parts;
-use quorate_replica::cft::api::{Caller, Code, Command, Consistency, Error, Op, Reply, TxId, Wait};
+use quorate_ledger::ids::BlockId;
+use quorate_replica::cft::api::{Code, Command, Consistency, Error, Wait};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-use super::kv::{outcome, redirection};
+use super::kv::redirection;
 use super::ops::{Encoding, Operation, Shown, Text, json_of, operations};
-use super::{
-    COMMIT_WAIT_MS, MAX_WAIT_MS, Refusal, Served, ServiceTarget, good_idempotency_key, status_name,
-};
-use crate::api::access::Authorization;
+use super::store::{Answer, Call, Mode, Position, Store, only_gets};
+use super::{COMMIT_WAIT_MS, MAX_WAIT_MS, Refusal, Served, good_idempotency_key, status_name};
 use crate::api::limits::MAX_UNDER_WAY;
 use crate::api::watch::{KeepAlive, close, dismiss, stopped};
 use crate::api::{Context, MAX_BODY};
-use crate::groups::cft::{CommandResult, ReplyChannel, Service, patience, unanswered, unexpected};
+use crate::groups::cft::{CommandResult, ReplyChannel, patience, unanswered};
 
 /// How many bytes are read at once. The buffer for them is cleared each time.
 const READ: usize = 16 * 1024;
@@ -44,8 +42,7 @@ const LOOK: Duration = Duration::from_secs(1);
 /// `GET /app/stream`
 pub async fn open(
     State(context): State<Context>,
-    Extension(pass): Extension<Authorization>,
-    target: ServiceTarget,
+    store: Store,
     parts: Parts,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Served {
@@ -53,28 +50,23 @@ pub async fn open(
         let refusal = Refusal::input(error.body_text()).status(error.status());
         refusal.hint("open it as a websocket; POST /app/batch is for a single request")
     })?;
-    if let Some(elsewhere) = redirection(&context, &target.service, &parts) {
+    if let Some(elsewhere) = redirection(&context, &store, &parts) {
         return Ok(elsewhere);
     }
     let upgrade = upgrade.max_message_size(MAX_BODY).max_frame_size(MAX_BODY);
     let upgrade = upgrade.read_buffer_size(READ);
-    let service = target.service;
-    Ok(upgrade.on_upgrade(move |socket| serve(context, pass, service, socket)))
+    Ok(upgrade.on_upgrade(move |socket| serve(context, store, socket)))
 }
 
 /// Serves a stream until it, its token or the node ends.
-async fn serve(
-    context: Context,
-    pass: Authorization,
-    service: Arc<Service>,
-    mut socket: WebSocket,
-) {
+async fn serve(context: Context, store: Store, mut socket: WebSocket) {
     let mut stop = context.node.inner().stop.subscribe();
     let (line, mut outcomes) = mpsc::unbounded_channel();
+    let pass = store.pass.clone();
     let mut desk = Dispatcher {
-        service,
-        caller: pass.caller(),
+        store,
         line,
+        tasks: JoinSet::new(),
         under_way: HashMap::new(),
         next: 0,
         unsaid: Vec::new(),
@@ -90,7 +82,16 @@ async fn serve(
                     desk.answer(batch);
                 }
             }
-            message = socket.recv(), if desk.under_way.len() < MAX_UNDER_WAY => match message {
+            Some(done) = desk.tasks.join_next() => {
+                let mut next = Some(done);
+                while let Some(done) = next {
+                    // Only the end of the runtime or a panic ends a task without an answer.
+                    let Ok((id, encoding, answer)) = done else { return };
+                    desk.finish(id, encoding, answer);
+                    next = desk.tasks.try_join_next();
+                }
+            }
+            message = socket.recv(), if !desk.is_full() => match message {
                 Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) => {
                     if !pass.still_holds(&context) {
                         return dismiss(socket).await;
@@ -114,7 +115,7 @@ async fn serve(
             () = pulse.due() => {
                 // With so many requests in progress the node reads nothing, so this time does not
                 // count as the client's silence.
-                if desk.under_way.len() >= MAX_UNDER_WAY {
+                if desk.is_full() {
                     pulse.heard();
                 }
                 if !pulse.beat(&mut socket).await {
@@ -136,19 +137,17 @@ async fn serve(
 }
 
 /// When the caller of a write gets its answer.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum WaitMode {
-    #[default]
     Response,
     Committed,
 }
 
 /// How recent the state must be that a read sees.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum ReadConsistency {
-    #[default]
     Linearizable,
     Committed,
     Local,
@@ -163,42 +162,39 @@ struct Request<'a> {
     ops: Vec<Operation<'a>>,
     #[serde(default)]
     encoding: Encoding,
-    #[serde(default)]
-    wait: WaitMode,
+    wait: Option<WaitMode>,
     timeout_ms: Option<u64>,
     #[serde(borrow, default)]
     idempotency_key: Option<Text<'a>>,
     #[serde(borrow, default)]
     session: Option<Text<'a>>,
-    #[serde(default)]
-    consistency: ReadConsistency,
+    consistency: Option<ReadConsistency>,
 }
 
 impl Request<'_> {
-    /// The command that the request stands for.
-    fn command(self, caller: Caller) -> Result<Command, Refusal> {
+    /// The call that the request stands for.
+    fn call(self, store: &Store) -> Result<Call, Refusal> {
         let ops = operations(self.ops, self.encoding)?;
-        let session = self.session.map(|text| text.0.parse()).transpose();
-        let session = session.map_err(|_| Refusal::input("session must be a transaction id"))?;
-        if ops.iter().all(|op| matches!(op, Op::Get { .. })) {
-            let consistency = match self.consistency {
+        let wrong = || Refusal::input("session must be a transaction id");
+        let session =
+            self.session.map(|text| store.position(&text.0).ok_or_else(wrong)).transpose()?;
+        if only_gets(&ops) {
+            let consistency = self.consistency.map(|level| match level {
                 ReadConsistency::Linearizable => Consistency::Linearizable,
                 ReadConsistency::Committed => Consistency::Committed,
                 ReadConsistency::Local => Consistency::Local,
-            };
-            return Ok(Command::Read { ops, consistency, session });
+            });
+            return Ok(Call { ops, mode: Mode::Read(consistency), session });
         }
         let timeout_ms = self.timeout_ms.unwrap_or(COMMIT_WAIT_MS);
         if timeout_ms > MAX_WAIT_MS {
             let message = format!("timeout_ms must be a number up to {MAX_WAIT_MS}");
             return Err(Refusal::parameter(message));
         }
-        let wait = match self.wait {
-            WaitMode::Response => Wait::Response,
-            WaitMode::Committed => Wait::Committed { timeout_ms },
-        };
+        let waits = self.wait.map_or(store.has_blocks(), |mode| mode == WaitMode::Committed);
+        let wait = if waits { Wait::Committed { timeout_ms } } else { Wait::Response };
         let key = self.idempotency_key.map(|text| good_idempotency_key(text.0.as_bytes()));
-        Ok(Command::Write { ops, idempotency: key.transpose()?, wait, session, caller })
+        Ok(Call { ops, mode: Mode::Write { idempotency: key.transpose()?, wait }, session })
     }
 }
 
@@ -213,15 +209,17 @@ struct Id {
 struct StreamAnswer {
     id: u64,
     #[serde(serialize_with = "as_text")]
-    transaction_id: TxId,
+    transaction_id: Position,
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    block: Option<BlockId>,
     results: Vec<Shown>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     replayed: bool,
 }
 
-fn as_text<S: Serializer>(tx: &TxId, serializer: S) -> Result<S::Ok, S::Error> {
+fn as_text<S: Serializer>(tx: &Position, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(tx)
 }
 
@@ -236,10 +234,11 @@ struct PendingRequest {
 
 /// Takes the requests of a stream and collects the answers.
 struct Dispatcher {
-    service: Arc<Service>,
-    caller: Caller,
+    store: Store,
+    /// Requests to a group with blocks. Each has a task, so that all cores encrypt and sign.
+    tasks: JoinSet<(u64, Encoding, Result<Answer, Refusal>)>,
     line: ReplyChannel,
-    /// Requests in progress, by the number under which the service knows them.
+    /// Requests to a `cft` group, by the number under which the service knows them.
     under_way: HashMap<u64, PendingRequest>,
     next: u64,
     /// Answers that have not been sent, one per line.
@@ -247,6 +246,10 @@ struct Dispatcher {
 }
 
 impl Dispatcher {
+    fn is_full(&self) -> bool {
+        self.under_way.len() + self.tasks.len() >= MAX_UNDER_WAY
+    }
+
     /// Reads the requests in a message, and gives them to the service.
     fn take(&mut self, message: &[u8]) {
         let now = Instant::now();
@@ -259,8 +262,9 @@ impl Dispatcher {
                 commands.push((self.next, command));
             }
         }
+        let Some(service) = self.store.group.service() else { return };
         let numbers: Vec<u64> = commands.iter().map(|(number, _)| *number).collect();
-        if let Err((taken, error)) = self.service.submit(commands, &self.line) {
+        if let Err((taken, error)) = service.submit(commands, &self.line) {
             let error = Refusal::from(error);
             for number in &numbers[taken..] {
                 let id = self.under_way.remove(number).map(|request| request.id);
@@ -269,33 +273,35 @@ impl Dispatcher {
         }
     }
 
-    /// Reads a request, which is then in progress as number `next`. If it is invalid, it is
-    /// answered at once.
+    /// Reads a request. For a `cft` group it returns the command, which has the number `next`. An
+    /// invalid request is answered at once.
     fn read(&mut self, line: &[u8], now: Instant) -> Option<Command> {
         let request: Result<Request<'_>, Refusal> = json_of(line);
         let id = match &request {
             Ok(request) => Some(request.id),
             Err(_) => json_of(line).map_or(None, |Id { id }| id),
         };
-        let full = self.under_way.len() >= MAX_UNDER_WAY;
+        let full = self.is_full();
         let read = request.and_then(|request| {
             if full {
                 let what = format!("more than {MAX_UNDER_WAY} requests are under way here");
                 return Err(Error::new(Code::TooManyPendingTransactions, what).into());
             }
-            Ok((request.id, request.encoding, request.command(self.caller.clone())?))
+            Ok((request.id, request.encoding, request.call(&self.store)?))
         });
-        let (id, encoding, command) = match read {
+        let (id, encoding, call) = match read {
             Ok(read) => read,
             Err(refusal) => {
                 self.refuse(id, &refusal);
                 return None;
             }
         };
-        let wait = match &command {
-            Command::Write { wait, .. } => *wait,
-            _ => Wait::Response,
-        };
+        if self.store.has_blocks() {
+            let store = self.store.clone();
+            self.tasks.spawn(async move { (id, encoding, store.call(call).await) });
+            return None;
+        }
+        let (wait, command) = (call.wait(), self.store.command(call));
         let limit = patience(&command);
         let until = now + limit;
         self.next += 1;
@@ -309,11 +315,17 @@ impl Dispatcher {
             // A request may be completed after it has already got an error for lack of an answer in
             // time.
             let Some(request) = self.under_way.remove(&number) else { continue };
-            let id = request.id;
-            match answer_to(request, outcome) {
-                Ok(answer) => self.say(&answer),
-                Err(refusal) => self.refuse(Some(id), &refusal),
-            }
+            let answer = outcome
+                .map_err(Refusal::from)
+                .and_then(|reply| Answer::of_reply(reply, request.wait));
+            self.finish(request.id, request.encoding, answer);
+        }
+    }
+
+    fn finish(&mut self, id: u64, encoding: Encoding, answer: Result<Answer, Refusal>) {
+        match answer.and_then(|answer| answer_to(id, encoding, &answer)) {
+            Ok(answer) => self.say(&answer),
+            Err(refusal) => self.refuse(Some(id), &refusal),
         }
     }
 
@@ -344,17 +356,10 @@ impl Dispatcher {
     }
 }
 
-fn answer_to(request: PendingRequest, result: CommandResult) -> Result<StreamAnswer, Refusal> {
-    let PendingRequest { id, encoding, wait, .. } = request;
-    let (transaction_id, status, results, replayed) = match result? {
-        Reply::Written { tx, status, results, repeated } => {
-            outcome(tx, status, wait)?;
-            (tx, Some(status_name(status)), results, repeated)
-        }
-        Reply::Read { tx, results } => (tx, None, results, false),
-        other => return Err(unexpected(&other).into()),
-    };
-    let results = results.iter().map(|result| Shown::of(result, encoding));
-    let results = results.collect::<Result<_, _>>()?;
-    Ok(StreamAnswer { id, transaction_id, status, results, replayed })
+fn answer_to(id: u64, encoding: Encoding, answer: &Answer) -> Result<StreamAnswer, Refusal> {
+    let Answer { at, status, block, replayed, .. } = *answer;
+    let results = answer.results.iter().map(|result| Shown::of(result, encoding));
+    let results = results.collect::<Result<_, _>>().map_err(|refusal| refusal.seen(at))?;
+    let status = status.map(status_name);
+    Ok(StreamAnswer { id, transaction_id: at, status, block, results, replayed })
 }

@@ -9,9 +9,13 @@ use quorate_replica::cft::api::{Code, Command, Error, TxId, TxStatus, View, Wait
 use serde_json::json;
 
 use super::kv::wait_of;
-use super::{Refusal, Served, ServiceTarget, TRANSACTION, json as to_json, status_name, tx_header};
+use super::store::Store;
+use super::{
+    Refusal, Served, ServiceTarget, TRANSACTION, blocks, json as to_json, status_name, tx_header,
+};
 use crate::api::Cause;
 use crate::api::input::Params;
+use crate::node::Hosted;
 
 /// When a client should ask again for a receipt that does not exist yet.
 const RETRY: Duration = Duration::from_secs(1);
@@ -34,9 +38,16 @@ fn history(params: &Params) -> Result<Option<View>, Refusal> {
 }
 
 /// `GET /node/commit`, `GET /app/commit`
-pub async fn commit(target: ServiceTarget, params: Params) -> Served {
+pub async fn commit(store: Store, params: Params) -> Served {
+    let service = match &store.group {
+        Hosted::Service(service) => service,
+        Hosted::Group(group) => {
+            let head = group.read(|ledger| ledger.head()).await?;
+            return Ok(to_json(&json!({ "transaction_id": head.to_string(), "block": head })));
+        }
+    };
     let history_since = history(&params)?;
-    let answer = target.service.read(move |ledger| {
+    let answer = service.read(move |ledger| {
         Ok((ledger.commit()?, history_since.map(|since| ledger.view_history(since)).transpose()?))
     });
     let (tx, history) = answer.await.map_err(|error| match error.code {
@@ -63,12 +74,20 @@ fn transaction(params: &Params) -> Result<TxId, Refusal> {
 }
 
 /// `GET /node/tx`, `GET /app/tx`
-pub async fn status(target: ServiceTarget, params: Params, RawQuery(query): RawQuery) -> Served {
+pub async fn status(store: Store, params: Params, RawQuery(query): RawQuery) -> Served {
+    let wait = wait_of(query.as_deref().unwrap_or_default())?;
+    let service = match &store.group {
+        Hosted::Service(service) => service,
+        Hosted::Group(group) => {
+            let id = params.get("transaction_id").unwrap_or_default();
+            return Ok(to_json(&blocks::status(group, id, wait).await?));
+        }
+    };
     let tx = transaction(&params)?;
-    let status = match wait_of(query.as_deref().unwrap_or_default())? {
-        Wait::Response => target.service.read(move |ledger| ledger.tx_status(tx)).await?,
+    let status = match wait {
+        Wait::Response => service.read(move |ledger| ledger.tx_status(tx)).await?,
         Wait::Committed { timeout_ms } => {
-            target.service.write(Command::Await { tx, timeout_ms }).await?.status
+            service.write(Command::Await { tx, timeout_ms }).await?.status
         }
     };
     let shown = json!({ "transaction_id": tx.to_string(), "status": status_name(status) });

@@ -28,6 +28,7 @@ impl BlockWorker {
                 metrics::histogram!("quorate_commit_delay_seconds", "group" => label())
                     .record(behind.max(0.0) / 1e3);
                 let group = self.group;
+                self.port.waiters.ordered(&block);
                 // There may be no watcher.
                 let _ = self.events.send(Committed { group, block, certificate });
             }
@@ -36,7 +37,10 @@ impl BlockWorker {
                 self.network.expect_producers(self.group, self.driver.replica().views());
                 self.port.set_views(views);
             }
-            Notice::Dropped(dropped) => self.drops.report(dropped),
+            Notice::Dropped(dropped) => {
+                self.port.waiters.dropped(&dropped);
+                self.drops.report(dropped);
+            }
             Notice::ViewInstalled(view) => {
                 tracing::info!(
                     group = %self.group,

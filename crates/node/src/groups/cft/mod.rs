@@ -32,8 +32,8 @@ use quorate_consensus::raft::{NodeId, Role};
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
 use quorate_replica::cft::api::{
-    Code, Command, Error, Input, MemberChange, NodeInfo, OpResult, PeerRef, Reply, Status, TxId,
-    TxStatus, Wait,
+    Code, Command, Error, Input, MemberChange, NodeInfo, PeerRef, Reply, Status, TxId, TxStatus,
+    Wait,
 };
 use quorate_replica::cft::wire::Packet;
 use tokio::sync::{oneshot, watch};
@@ -114,12 +114,10 @@ pub struct RequestedChange {
     pub aborted: bool,
 }
 
-/// The fields of [`Reply::Written`].
+/// A transaction and its status.
 pub(crate) struct Written {
     pub tx: TxId,
     pub status: TxStatus,
-    pub results: Vec<OpResult>,
-    pub repeated: bool,
 }
 
 /// Handle of a member of a `cft` group.
@@ -281,20 +279,9 @@ impl Service {
     /// Gives the member a command that writes or awaits a transaction.
     pub(crate) async fn write(&self, command: Command) -> Result<Written, Error> {
         match self.command(command).await? {
-            Reply::Written { tx, status, results, repeated } => {
-                Ok(Written { tx, status, results, repeated })
+            Reply::Written { tx, status, .. } | Reply::Status { tx, status } => {
+                Ok(Written { tx, status })
             }
-            Reply::Status { tx, status } => {
-                Ok(Written { tx, status, results: Vec::new(), repeated: false })
-            }
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    /// Gives the member a [`Command::Read`]. Returns the last transaction that it may have seen, and its results.
-    pub(crate) async fn look_up(&self, command: Command) -> Result<(TxId, Vec<OpResult>), Error> {
-        match self.command(command).await? {
-            Reply::Read { tx, results } => Ok((tx, results)),
             other => Err(unexpected(&other)),
         }
     }

@@ -1,0 +1,245 @@
+//! The key-value API over a `poa` or `bft` group. A read uses the certified state of this node. A
+//! write is a MAP_WRITE trx of its member, and counts as done only in a certified block.
+
+mod outcome;
+mod values;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use prost::Message as _;
+use quorate_crypto::hash::Hasher;
+use quorate_ledger::block::Block;
+use quorate_ledger::ccf::maps::is_reserved;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
+use quorate_ledger::trx::MARKERS;
+use quorate_replica::api::CommandError;
+use quorate_replica::cft::api::{Code, Consistency, Error, Op, TxStatus, Wait};
+use quorate_replica::cft::{check_ops, read_state};
+use quorate_replica::executor::SYSTEM;
+use quorate_replica::query::progress::Progress;
+use tokio::time::Instant;
+
+pub use self::outcome::status;
+pub use self::values::{match_conditions, open};
+use super::store::{Answer, Call, Mode, Position};
+use super::{COMMIT_WAIT_MS, Refusal, refusal_of};
+use crate::api::ApiError;
+use crate::api::access::Authorization;
+use crate::groups::AskError;
+use crate::groups::blocks::Group;
+
+/// Whether only the group itself writes this map.
+pub fn is_system(map: &str) -> bool {
+    map.starts_with(SYSTEM) || is_reserved(map)
+}
+
+fn after(milliseconds: u64) -> Instant {
+    Instant::now() + Duration::from_millis(milliseconds)
+}
+
+fn deadline(wait: Wait) -> Instant {
+    after(if let Wait::Committed { timeout_ms } = wait { timeout_ms } else { 0 })
+}
+
+/// Carries out a call.
+pub async fn call(group: &Arc<Group>, pass: &Authorization, call: Call) -> Result<Answer, Refusal> {
+    let Call { ops, mode, session } = call;
+    check_ops(&ops, matches!(mode, Mode::Read(_)), None)?;
+    match mode {
+        Mode::Read(consistency) => {
+            catch_up(group, pass, consistency, session).await?;
+            read(group, ops).await
+        }
+        Mode::Write { idempotency, wait } => {
+            check_writer(group, pass)?;
+            catch_up(group, pass, None, session).await?;
+            write(group, &ops, idempotency.as_deref(), wait).await
+        }
+    }
+}
+
+/// Checks that a caller may make this node sign a MAP_WRITE trx.
+fn check_writer(group: &Group, pass: &Authorization) -> Result<(), Refusal> {
+    if !pass.posts_to(group.id()) {
+        let error = ApiError::forbidden("a linearizable read orders a transaction in this group");
+        return Err(refusal_of(error.hint("use a token of the role post, or a session")));
+    }
+    let holder = pass.grant().and_then(|grant| grant.holder.as_ref());
+    if let Some(holder) = holder.filter(|holder| holder.group == group.id())
+        && let (Ok(member), Some(lists)) = (holder.member.parse(), group.permissions())
+        && !lists.permit(member, TrxType::MapWrite)
+    {
+        let why = "MAP_WRITE trxs are not allowed for the member of this token".to_owned();
+        return Err(AskError::from(CommandError::Forbidden(why)).into());
+    }
+    Ok(())
+}
+
+/// Waits until this node's state is as recent as a caller asks for.
+///
+/// # Errors
+/// 503 if that takes too long; 403 if the caller may not order a barrier.
+pub async fn catch_up(
+    group: &Group,
+    pass: &Authorization,
+    consistency: Option<Consistency>,
+    session: Option<Position>,
+) -> Result<(), Refusal> {
+    let deadline = after(COMMIT_WAIT_MS);
+    let reached = match session {
+        Some(Position::Block(block)) => group.reaches(block, deadline).await,
+        Some(Position::Trx(id)) => {
+            !matches!(group.progress(id, deadline).await?, Progress::Unknown | Progress::Waiting(_))
+        }
+        Some(Position::Entry(_)) | None => true,
+    };
+    if !reached {
+        let message = "this node has not reached the block or transaction of the session";
+        return Err(Error::new(Code::NodeCannotHandleRequest, message).into());
+    }
+    if consistency == Some(Consistency::Linearizable) {
+        check_writer(group, pass)?;
+        barrier(group, deadline).await?;
+    }
+    Ok(())
+}
+
+/// Orders a trx that changes nothing. Its block follows every block that was final before.
+async fn barrier(group: &Group, deadline: Instant) -> Result<(), Refusal> {
+    let op = MapWriteOp::Delete as i32;
+    let entries = vec![MapWrite { map: MARKERS.to_owned(), op, ..MapWrite::default() }];
+    let id = group.fresh_id();
+    let mut awaited = group.await_trx(id)?;
+    group.write_maps(id, &MapWriteBatch { entries }.encode_to_vec()).await?;
+    if let Some(Progress::Ordered(..)) = awaited.until(deadline).await {
+        return Ok(());
+    }
+    let message = "this node cannot confirm that its state is current: no block has come in time";
+    Err(Refusal::from(Error::new(Code::NodeCannotHandleRequest, message))
+        .hint("nothing has changed; `quorate group status GROUP` shows what the group waits for"))
+}
+
+async fn read(group: &Arc<Group>, ops: Vec<Op>) -> Result<Answer, Refusal> {
+    let found = group.read(|ledger| Ok((ledger.head()?, read_state(ledger.state()?, &ops), ops)));
+    let (head, results, ops) = found.await?;
+    Ok(Answer::read(Position::Block(head), values::open_all(group, ops, results?).await?))
+}
+
+/// The trx id of an idempotency key. It is the same at all nodes, and a ledger has each id once.
+fn id_of(group: &Group, key: &[u8]) -> TrxId {
+    let cipher = group.descriptor().cipher_key.as_bytes();
+    let digest = Hasher::new("quorate.idempotency.v1").field(cipher).field(key).finish();
+    TrxId::from_random(*digest.0.first_chunk().expect("a digest has 32 bytes"))
+}
+
+async fn write(
+    group: &Arc<Group>,
+    ops: &[Op],
+    key: Option<&[u8]>,
+    wait: Wait,
+) -> Result<Answer, Refusal> {
+    let (deadline, plain) = (deadline(wait), Arc::new(values::entries(ops)?));
+    let mut sealed = values::seal(group, &plain).await?;
+    // The expected value may be in a block that this node lacks.
+    if sealed.must_fail && wait != Wait::Response {
+        barrier(group, deadline).await?;
+        sealed = values::seal(group, &plain).await?;
+    }
+    let id = key.map_or_else(|| group.fresh_id(), |key| id_of(group, key));
+    let mut awaited = group.await_trx(id)?;
+    let earlier = match group.write_maps(id, &sealed.payload).await {
+        Ok(()) => None,
+        Err(error) if key.is_some() => Some(earlier_trx(group, id, error).await?),
+        Err(error) => return Err(error.into()),
+    };
+    let replayed = earlier.is_some();
+    let sent = Submission { group, id, plain, payload: sealed.payload, replayed };
+    if let Some(Progress::Waiting(trx)) = &earlier {
+        sent.compare(trx).await?;
+    }
+    let end = match earlier {
+        None | Some(Progress::Waiting(_)) if wait != Wait::Response => {
+            awaited.until(deadline).await
+        }
+        known => known,
+    };
+    let answer =
+        match end {
+            Some(Progress::Ordered(block, place)) => sent.ordered(ops, &block, place).await,
+            Some(Progress::Dropped(dropped)) => Err(outcome::dropped(&dropped)),
+            Some(Progress::Pruned) => Err(outcome::unknown(id)
+                .renamed(StatusCode::CONFLICT, Code::IdempotencyKeyReused.name())),
+            None | Some(Progress::Unknown | Progress::Waiting(_)) => Ok(sent.pending()),
+        };
+    answer.map_err(|refusal| refusal.seen(Position::Trx(id)))
+}
+
+/// The trx of an earlier request with the same idempotency key. Without one, `error` stands.
+async fn earlier_trx(group: &Group, id: TrxId, error: AskError) -> Result<Progress, Refusal> {
+    match group.read(move |ledger| ledger.progress(id)).await? {
+        // A producer refuses the ids of a block that still waits for its certificate.
+        Progress::Unknown if matches!(error, AskError::Command(CommandError::Invalid(_))) => {
+            Err(Error::new(Code::TransactionReplicationFailed, error.to_string()).into())
+        }
+        Progress::Unknown | Progress::Dropped(_) => Err(error.into()),
+        // The pool may have a trx that the disk has refused.
+        Progress::Waiting(_) if group.live().stalled.is_some() => Err(error.into()),
+        known => Ok(known),
+    }
+}
+
+/// A write whose trx id the group knows.
+struct Submission<'a> {
+    group: &'a Arc<Group>,
+    id: TrxId,
+    /// The writes that the caller asks for, before their values are encrypted.
+    plain: Arc<Vec<MapWrite>>,
+    payload: Vec<u8>,
+    replayed: bool,
+}
+
+impl Submission<'_> {
+    const fn pending(&self) -> Answer {
+        Answer {
+            at: Position::Trx(self.id),
+            code: StatusCode::ACCEPTED,
+            status: Some(TxStatus::Pending),
+            block: None,
+            results: Vec::new(),
+            replayed: self.replayed,
+        }
+    }
+
+    /// Checks that a trx with this id has the caller's writes. Any member can send one with others.
+    async fn compare(&self, trx: &Trx) -> Result<(), Refusal> {
+        let same = match values::payload_of(self.group, trx) {
+            Some(payload) if payload == self.payload => true,
+            Some(payload) => values::opens_to(self.group, payload, &self.plain).await?,
+            None => false,
+        };
+        if same {
+            return Ok(());
+        }
+        let message = format!("transaction {} has other writes than this request", self.id);
+        Err(Error::new(Code::IdempotencyKeyReused, message).into())
+    }
+
+    async fn ordered(&self, ops: &[Op], block: &Block, place: usize) -> Result<Answer, Refusal> {
+        let (group, trx) = (self.group, &block.trxs[place]);
+        self.compare(trx).await?;
+        outcome::require_effect(group, ops, block, place).await?;
+        let replayed =
+            self.replayed || trx.sender_pubkey != group.keys().member.public().to_string();
+        let id = block.header.id;
+        let results = if replayed {
+            Vec::new()
+        } else {
+            outcome::results(group, ops, id, &trx.trx_id).await?
+        };
+        let (code, status) = (StatusCode::OK, Some(TxStatus::Committed));
+        Ok(Answer { at: Position::Trx(self.id), code, status, block: Some(id), results, replayed })
+    }
+}

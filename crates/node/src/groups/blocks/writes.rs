@@ -1,0 +1,61 @@
+//! Orders writes to maps, and reads what a block has written.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use quorate_ledger::changes::BlockWrites;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::trx::TrxType;
+use quorate_replica::api::QueryError;
+use tokio::sync::Mutex;
+
+use super::Group;
+use crate::groups::AskError;
+use crate::limits::MAX_DECODED_WRITES;
+use crate::waiting::now_ms;
+
+/// The writes of the blocks that were read last, newest first. All callers whose trxs are in one
+/// block ask at the same time, so they share one decoded copy.
+pub(super) type DecodedWrites = Mutex<VecDeque<(BlockId, Arc<BlockWrites>)>>;
+
+fn now_ns() -> i64 {
+    i64::try_from(now_ms().saturating_mul(1_000_000)).unwrap_or(i64::MAX)
+}
+
+impl Group {
+    /// A random id for [`Self::write_maps`].
+    pub(crate) fn fresh_id(&self) -> TrxId {
+        self.author.fresh_id(&mut rand::rng(), now_ns())
+    }
+
+    /// Signs a MAP_WRITE trx of this node's member. Returns when it is durable on this node.
+    pub(crate) async fn write_maps(&self, id: TrxId, payload: &[u8]) -> Result<(), AskError> {
+        self.port.check_room()?;
+        let draft =
+            self.author.draft(&mut rand::rng(), now_ns(), TrxType::MapWrite, payload, &[])?;
+        self.order_draft(draft.with_id(id), true).await.map(drop)
+    }
+
+    /// What each trx of a block has written; `None` if this node has not stored that.
+    pub(crate) async fn writes_of(
+        &self,
+        id: BlockId,
+    ) -> Result<Option<Arc<BlockWrites>>, AskError> {
+        let mut decoded = self.port.decoded.lock().await;
+        if let Some((_, writes)) = decoded.iter().find(|(block, _)| *block == id) {
+            return Ok(Some(Arc::clone(writes)));
+        }
+        let stored = self.read(move |ledger| ledger.stored_writes(&[id.0])).await?;
+        let Some(Some(bytes)) = stored.first() else { return Ok(None) };
+        let writes = BlockWrites::from_bytes(bytes)
+            .map_err(|error| QueryError::Storage(error.to_string()))?;
+        if writes.keys.len() != writes.writes.len() {
+            return Ok(None);
+        }
+        let writes = Arc::new(writes);
+        decoded.push_front((id, Arc::clone(&writes)));
+        decoded.truncate(MAX_DECODED_WRITES);
+        Ok(Some(writes))
+    }
+}

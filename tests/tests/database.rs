@@ -1,0 +1,124 @@
+//! The key-value API and `quorate kv` on real nodes, in groups of all kinds.
+
+mod interface;
+mod rights;
+mod tutorial;
+
+use quorate_cli::cluster::{Cluster, Group, GroupNode};
+use quorate_tests::{json_of, network, quorate_with};
+use serde_json::{Value, json};
+
+/// A group that `p1` has created.
+struct Database {
+    cluster: Cluster,
+    group: Group,
+    http: reqwest::Client,
+}
+
+/// An answer of a node.
+#[derive(Debug)]
+struct Reply {
+    status: u16,
+    /// The header `x-ms-ccf-transaction-id`.
+    at: String,
+    replayed: bool,
+    text: String,
+    json: Value,
+}
+
+impl Reply {
+    #[track_caller]
+    fn is(self, status: u16) -> Self {
+        assert_eq!(self.status, status, "{}", self.text);
+        self
+    }
+}
+
+/// Runs a command, whose words have no spaces. Returns its exit code and its JSON.
+fn command(cluster: &Cluster, node: &str, group: &str, line: &str) -> (i32, Value) {
+    let line = format!("{line} --output json --api {}", cluster.node(node).info().api)
+        .replace("GROUP", group);
+    let output = quorate_with(&line.split(' ').collect::<Vec<_>>(), &[("QUORATE_GROUP", group)]);
+    (output.status.code().expect("an exit code"), json_of(&output))
+}
+
+impl Database {
+    /// `flags` are those of `group create`. The nodes `u1`, `u2`, ... join.
+    async fn new(flags: &str, users: usize) -> Self {
+        let mut cluster = network();
+        cluster.start(1, users).await.expect("the network starts");
+        let (_, created) =
+            command(&cluster, "p1", "", &format!("group create --name maps {flags}"));
+        let field = |name: &str| created[name].as_str().expect(name).to_owned();
+        let (id, seed, api) = (field("group_id"), field("seed"), cluster.node("p1").api());
+        let key = api.group(&id).await.expect("the group").user_pubkey;
+        let mut group =
+            Group { id, seed, members: vec![GroupNode { name: "p1".into(), api, key }] };
+        for user in 1..=users {
+            group.join(cluster.node(&format!("u{user}"))).await.expect("it joins");
+        }
+        Self { cluster, group, http: reqwest::Client::new() }
+    }
+
+    fn key(&self, node: &str) -> &str {
+        &self.group.member(node).key
+    }
+
+    #[track_caller]
+    fn exits(&self, code: i32, node: &str, line: &str) -> Value {
+        let (found, json) = command(&self.cluster, node, &self.group.id, line);
+        assert_eq!(found, code, "{line}: {json}");
+        json
+    }
+
+    fn url(&self, node: &str, path: &str) -> String {
+        format!("{}/api/v1/group/{}/app/{path}", self.cluster.node(node).info().api, self.group.id)
+    }
+
+    /// Sends `METHOD PATH [BODY]`. The path is below the group's `/app/`.
+    async fn send(&self, node: &str, line: &str, headers: &[(&str, &str)]) -> Reply {
+        let mut words = line.splitn(3, ' ');
+        let mut word = || words.next().unwrap_or_default().to_owned();
+        let mut request = self
+            .http
+            .request(word().parse().expect("a method"), self.url(node, &word()))
+            .body(word());
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        let response = request.send().await.expect("an answer");
+        let at = response.headers().get("x-ms-ccf-transaction-id");
+        let at = at.map_or("", |at| at.to_str().expect("text")).to_owned();
+        let replayed = response.headers().contains_key("x-quorate-replayed");
+        let (status, text) = (response.status().as_u16(), response.text().await.expect("a body"));
+        Reply { status, at, replayed, json: serde_json::from_str(&text).unwrap_or_default(), text }
+    }
+
+    async fn ask(&self, node: &str, line: &str) -> Reply {
+        self.send(node, line, &[]).await
+    }
+
+    async fn batch(&self, node: &str, ops: Value) -> Reply {
+        self.ask(node, &format!("POST batch?wait=committed {}", json!({ "ops": ops }))).await
+    }
+
+    /// The status of a transaction when it has ended.
+    async fn end_of(&self, node: &str, trx: &str) -> Value {
+        let line = format!("GET tx?transaction_id={trx}&wait=committed&timeout_ms=60000");
+        self.ask(node, &line).await.is(200).json
+    }
+
+    async fn level(&self) {
+        self.group.level().await.expect("all nodes have all blocks");
+    }
+
+    async fn start(&mut self, node: &str) {
+        self.cluster.node_mut(node).start().expect("it starts");
+        self.cluster.node_mut(node).ready().await.expect("it is ready");
+    }
+}
+
+/// An operation on the map `m`.
+fn op(op: &str, key: &str, value: Option<&str>, expected: Option<&str>) -> Value {
+    json!({ "op": op, "map": "m", "key": key, "value": value, "expected": expected })
+}
