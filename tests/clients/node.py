@@ -37,7 +37,7 @@ class Node:
     def __init__(self, network, name, kind="node"):
         self.network, self.name, self.kind = network, name, kind
         self.dir = network.dir / name
-        self.dir.mkdir()
+        self.dir.mkdir(exist_ok=True)
         self.log = open(network.dir / f"{name}.log", "ab")
         command = [
             BINARY,

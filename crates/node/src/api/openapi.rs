@@ -2,20 +2,20 @@
 
 mod bodies;
 mod statuses;
+mod tags;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use utoipa::openapi::path::{
     HttpMethod, OperationBuilder, Parameter, ParameterBuilder, ParameterIn, PathItem,
 };
 use utoipa::openapi::request_body::RequestBodyBuilder;
-use utoipa::openapi::schema::Schema;
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::{
     ComponentsBuilder, ContentBuilder, InfoBuilder, OpenApiBuilder, PathsBuilder, Required,
     ResponseBuilder,
 };
 
-use self::bodies::Body;
+use self::bodies::{Body, Schema};
 use self::statuses::BodyKind;
 use super::access::Access;
 use super::routes::{Endpoint, Method, may, must};
@@ -88,6 +88,7 @@ fn response(description: &str, bodies: Vec<Body>) -> ResponseBuilder {
 fn item(endpoint: &Endpoint) -> PathItem {
     let mut operation = OperationBuilder::new()
         .operation_id(Some(operation_id(endpoint.method, &endpoint.path)))
+        .tag(tags::of(endpoint))
         .summary(Some(endpoint.summary));
     for (status, body) in statuses::of(endpoint) {
         let response = match body {
@@ -142,7 +143,13 @@ pub fn document<'a>(endpoints: impl Iterator<Item = &'a Endpoint>) -> Value {
     let components = ComponentsBuilder::new().security_scheme("token", token).build();
     let document =
         OpenApiBuilder::new().info(info).paths(paths).components(Some(components)).build();
-    serde_json::to_value(document).expect("an OpenAPI document is JSON")
+    let mut document = serde_json::to_value(document).expect("an OpenAPI document is JSON");
+    document["components"]["schemas"] = bodies::shared();
+    document["tags"] = tags::ALL
+        .iter()
+        .map(|(name, about)| json!({ "name": name, "description": about }))
+        .collect();
+    document
 }
 
 #[cfg(test)]
@@ -170,11 +177,15 @@ mod tests {
             let id = operation["operationId"].as_str().expect("an id");
             assert!(ids.insert(id), "{id} names two operations");
         }
+        let resolved = |schema: &Value| match schema["$ref"].as_str() {
+            Some(name) => document.pointer(&name[1..]).expect(name).clone(),
+            None => schema.clone(),
+        };
         let schema = |path: &str, method: &str, part: &str| -> Value {
             let body = &document["paths"][path][method];
             let content = body.pointer(part).and_then(|part| part["content"].as_object());
             let (media, content) = content.and_then(|all| all.iter().next()).expect("a body");
-            json!([media, content["schema"]["type"]])
+            json!([media, resolved(&content["schema"])["type"]])
         };
         let (sent, received) = ("/requestBody", "/responses/200");
         let (bytes, object) = ("application/octet-stream", "application/json");
@@ -190,7 +201,7 @@ mod tests {
             assert_eq!(schema(path, method, part), expected, "{method} {path} {part}");
         }
         let batch = &document["paths"]["/app/batch"]["post"]["requestBody"]["content"][object];
-        let operation = &batch["schema"]["properties"]["ops"]["items"];
+        let operation = resolved(&batch["schema"]["properties"]["ops"]["items"]);
         assert_eq!(operation["required"], json!(["op", "map", "key"]));
     }
 }

@@ -1,10 +1,11 @@
-//! Media types and schemas of requests and answers. Answers without their own schema are objects,
-//! and the description names their members.
+//! Media types and schemas of requests and answers. Answers without their own schema are
+//! `AnyObject`, and the description names their members.
 
-use utoipa::openapi::RefOr;
+use serde_json::Value;
 use utoipa::openapi::schema::{
-    ArrayBuilder, KnownFormat, ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, SchemaType, Type,
+    self, ArrayBuilder, KnownFormat, ObjectBuilder, OneOfBuilder, SchemaFormat, SchemaType, Type,
 };
+use utoipa::openapi::{Ref, RefOr};
 
 use super::statuses::is_of_service;
 use crate::api::routes::{Endpoint, Field, Method};
@@ -17,57 +18,36 @@ const COSE: &str = "application/cose";
 /// The beginning of a service's paths, if they name a group.
 const OF_GROUP: &str = "/api/v1/group/{gid}";
 
+/// A schema, or the name of a shared one.
+pub type Schema = RefOr<schema::Schema>;
+
 /// A media type and the schema of its content.
 pub type Body = (&'static str, Schema);
 
+/// The shared schemas by their names.
+pub fn shared() -> Value {
+    toml::from_str(include_str!("schemas.toml")).expect("schemas.toml is TOML")
+}
+
+fn named(name: &str) -> Schema {
+    RefOr::Ref(Ref::from_schema_name(name))
+}
+
 fn of(kind: Type) -> Schema {
-    ObjectBuilder::new().schema_type(kind).build().into()
+    ObjectBuilder::new().schema_type(kind).into()
 }
 
 fn text() -> Schema {
     of(Type::String)
 }
 
-fn nullable(kind: Type) -> Schema {
-    ObjectBuilder::new().schema_type(SchemaType::from_iter([kind, Type::Null])).build().into()
-}
-
 fn list(items: Schema) -> Schema {
-    ArrayBuilder::new().items(RefOr::T(items)).build().into()
+    ArrayBuilder::new().items(items).into()
 }
 
 fn bytes() -> Schema {
     let binary = SchemaFormat::KnownFormat(KnownFormat::Binary);
-    ObjectBuilder::new().schema_type(Type::String).format(Some(binary)).build().into()
-}
-
-/// An object that always has these members.
-fn object(members: impl IntoIterator<Item = (&'static str, Schema)>) -> ObjectBuilder {
-    let all = ObjectBuilder::new().schema_type(Type::Object);
-    members.into_iter().fold(all, |all, (name, schema)| all.property(name, schema).required(name))
-}
-
-/// One operation of a batch.
-fn operation() -> Schema {
-    let name = ObjectBuilder::new()
-        .schema_type(Type::String)
-        .enum_values(Some(["put", "get", "delete", "cas"]));
-    object([("op", name.build().into()), ("map", text()), ("key", text())])
-        .property("value", nullable(Type::String))
-        .property("expected", nullable(Type::String))
-        .build()
-        .into()
-}
-
-/// A write to a map of a parallel chain.
-fn entry() -> Schema {
-    let entry = object([("map", text()), ("key", text())]);
-    entry.property("value", nullable(Type::String)).build().into()
-}
-
-/// One server-sent event. Its `data` are JSON, as text.
-fn event() -> Schema {
-    object([("event", text()), ("data", text())]).property("id", text()).build().into()
+    ObjectBuilder::new().schema_type(Type::String).format(Some(binary)).into()
 }
 
 /// The path of an endpoint without the group to which it belongs.
@@ -95,47 +75,43 @@ fn words(endpoint: &Endpoint, name: &str) -> Option<&'static [&'static str]> {
         ("/assets", "action") => &["issue", "pay", "deposit", "withdraw"],
         ("/app/api/v1/token" | "/app/api/v1/token/create", "role") => &crate::token::Role::NAMES,
         ("/api/v1/backup", "ledgers") => &["needed", "all", "none"],
-        (path, "wait") if path.starts_with("/app/") => &["response", "committed"],
-        (path, "consistency") if path.starts_with("/app/") => {
-            &["linearizable", "committed", "local"]
-        }
-        (path, "encoding") if path.starts_with("/app/") || path == "/parallel/{title}/keys" => {
-            &["utf8", "base64"]
-        }
-        ("/node/network/nodes", "status") => &["Pending", "Trusted", "Retired"],
         _ => return None,
     })
 }
 
 /// The schema of a parameter.
 pub fn parameter(endpoint: &Endpoint, field: &Field) -> Schema {
+    let path = path_in_group(endpoint);
+    let of_maps = path.starts_with("/app/") || path == "/parallel/{title}/keys";
     match (field.name, field.kind) {
-        ("ops", _) => list(operation()),
-        ("entries" | "main", "array") => list(entry()),
+        ("ops", _) => list(named("Operation")),
+        ("entries" | "main", "array") => list(named("ChainWrite")),
+        ("wait", _) if of_maps => named("Wait"),
+        ("consistency", _) if of_maps => named("Consistency"),
+        ("encoding", _) if of_maps => named("Encoding"),
+        ("status", _) if path == "/node/network/nodes" => named("NodeStatus"),
         (_, "integer") => {
-            ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(0_usize)).build().into()
+            ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(0_usize)).into()
         }
         (_, "boolean") => of(Type::Boolean),
-        (_, "object") => of(Type::Object),
+        (_, "object") => named("AnyObject"),
         (_, "array") => list(text()),
         (name, _) => {
             let text = ObjectBuilder::new().schema_type(Type::String);
             // An empty text counts as missing.
             let text = if field.required { text.min_length(Some(1)) } else { text };
-            text.enum_values(words(endpoint, name).map(|words| words.iter().copied()))
-                .build()
-                .into()
+            text.enum_values(words(endpoint, name).map(|words| words.iter().copied())).into()
         }
     }
 }
 
 /// The schema of a member of a body. Optional ones may be null, which counts as absent.
-fn member(endpoint: &Endpoint, field: &Field) -> RefOr<Schema> {
+fn member(endpoint: &Endpoint, field: &Field) -> Schema {
     let schema = parameter(endpoint, field);
     if field.required {
-        return RefOr::T(schema);
+        return schema;
     }
-    OneOfBuilder::new().item(RefOr::T(schema)).item(RefOr::T(of(Type::Null))).into()
+    OneOfBuilder::new().item(schema).item(of(Type::Null)).into()
 }
 
 /// The body of a request; `None` if it has none.
@@ -156,62 +132,85 @@ pub fn request(endpoint: &Endpoint) -> Option<Body> {
                 let body = body.property(part.name, member(endpoint, part));
                 if part.required { body.required(part.name) } else { body }
             });
-            Some((JSON, body.build().into()))
+            Some((JSON, body.into()))
         }
         _ => None,
     }
 }
 
+/// The name of the shared schema of an answer in JSON.
+fn answer_name(endpoint: &Endpoint) -> &'static str {
+    match (endpoint.method, path_in_group(endpoint)) {
+        (_, "/api/v1/group") => "NewGroup",
+        (_, "/api/v2/group/join") => "JoinedGroup",
+        (_, "/api/v1/groups") => "Groups",
+        (_, "") => "Group",
+        (_, "/seed") => "Seed",
+        (
+            _,
+            "/content"
+            | "/parallel/{title}/write"
+            | "/api/v1/node/{gid}/trx"
+            | "/api/v1/node/trx/{gid}",
+        ) => "AcceptedTrx",
+        (_, "/api/v1/trx/{gid}/{trx_id}") => "Trx",
+        (_, "/api/v1/block/{gid}/{block_id}") => "Block",
+        (_, "/certified/{block_id}") => "CertifiedBlock",
+        (_, "/written/{block_id}") => "BlockWrites",
+        (_, "/receipt/{trx_id}") => "EncodedReceipt",
+        (_, "/views") => "ViewChain",
+        (_, "/genesis") => "Genesis",
+        (_, "/pubqueue") => "Queue",
+        (Method::Put | Method::Delete, "/app/kv" | "/app/kv/{map}/{key}")
+        | (_, "/app/tx" | "/node/tx") => "TransactionStatus",
+        (_, "/app/batch") => "BatchResult",
+        (_, "/app/kv/{map}" | "/parallel/{title}/keys") => "Entries",
+        (_, "/app/commit" | "/node/commit") => "Commit",
+        (_, "/app/receipt" | "/node/receipt") => "ServiceReceipt",
+        (_, "/node/network/nodes") => "ServiceNodes",
+        (Method::Get, path) if path.starts_with("/node/network/nodes/") => "ServiceNode",
+        _ => "AnyObject",
+    }
+}
+
 /// The bodies that an answer can have.
 pub fn answer(endpoint: &Endpoint) -> Vec<Body> {
-    let written = || object([("transaction_id", text()), ("status", text())]);
-    let listed = || {
-        let entry = object([("key", text()), ("value", text())]).build().into();
-        object([("entries", list(entry)), ("next", nullable(Type::String))]).build().into()
-    };
-    let json = |schema: ObjectBuilder| vec![(JSON, schema.build().into())];
     match (endpoint.method, path_in_group(endpoint)) {
-        (Method::Put | Method::Delete, "/app/kv" | "/app/kv/{map}/{key}") => json(written()),
         (Method::Get, "/app/kv/{map}/{key}") => vec![(BYTES, bytes())],
-        (Method::Get, "/app/kv/{map}" | "/parallel/{title}/keys") => vec![(JSON, listed())],
-        (Method::Get, "/app/kv") => vec![(BYTES, bytes()), (JSON, listed())],
-        (_, "/app/batch") => {
-            let result = ObjectBuilder::new().property("value", nullable(Type::String));
-            json(written().property("results", list(result.build().into())))
-        }
-        (Method::Post, "/content") => json(object([("trx_id", text())])),
-        (Method::Post, "/api/v1/group") => json(object([("seed", text()), ("group_id", text())])),
+        (Method::Get, "/app/kv") => vec![(BYTES, bytes()), (JSON, named("Entries"))],
+        (Method::Delete, "/node/network/nodes/{node}") => vec![(JSON, of(Type::Boolean))],
         (_, "/livez" | "/readyz" | "/metrics") => vec![(TEXT, text())],
         (_, "/api/v1/backup" | "/node/ledger_chunk/{name}" | "/node/snapshot/{name}") => {
             vec![(BYTES, bytes())]
         }
-        (_, "/stream" | "/app/watch" | "/parallel/{title}/stream") => vec![(EVENTS, event())],
+        (_, "/stream" | "/app/watch" | "/parallel/{title}/stream") => vec![(EVENTS, named("Event"))],
         (_, path) if path.ends_with("/receipt/cose") => vec![(COSE, bytes())],
         (_, "/api/v1/trx/ack") => vec![(JSON, list(text()))],
         // Each kind of request has the answer of another path.
         (_, "/api/v1/node/getchaindata/{gid}") => {
             let any = ObjectBuilder::new().schema_type(SchemaType::AnyValue);
-            vec![(JSON, any.build().into())]
+            vec![(JSON, any.into())]
         }
+        (
+            _,
+            "/app/api/v1/group/{gid}/content"
+            | "/api/v1/node/{gid}/groupctn"
+            | "/api/v1/node/groupctn/{gid}",
+        ) => vec![(JSON, list(named("Trx")))],
         (_, path)
             if path.ends_with("/keylist")
-                || path.ends_with("/groupctn")
-                || matches!(
-                    path,
-                    "/producers" | "/api/v1/node/{gid}/producers" | "/api/v1/node/groupctn/{gid}"
-                )
-                || path == "/app/api/v1/group/{gid}/content" =>
+                || matches!(path, "/producers" | "/api/v1/node/{gid}/producers") =>
         {
-            vec![(JSON, list(of(Type::Object)))]
+            vec![(JSON, list(named("AnyObject")))]
         }
         // Lists of permissions are null if they are empty.
         (_, path) if path.ends_with("list") && endpoint.answer == "entries, or null" => {
             let kinds = SchemaType::from_iter([Type::Array, Type::Null]);
-            let entries = ArrayBuilder::new().schema_type(kinds).items(RefOr::T(of(Type::Object)));
-            vec![(JSON, entries.build().into())]
+            let entries = ArrayBuilder::new().schema_type(kinds).items(named("AnyObject"));
+            vec![(JSON, entries.into())]
         }
         _ if endpoint.answer == "nothing" => Vec::new(),
-        _ => vec![(JSON, of(Type::Object))],
+        _ => vec![(JSON, named(answer_name(endpoint)))],
     }
 }
 
@@ -222,9 +221,5 @@ pub fn plain_text() -> Body {
 
 /// The body of a refusal.
 pub fn refusal(endpoint: &Endpoint) -> Body {
-    let error =
-        object([("message", text()), ("code", text()), ("hint", text())]).property("cause", text());
-    let error =
-        if is_of_service(endpoint) { object([("error", error.build().into())]) } else { error };
-    (JSON, error.build().into())
+    (JSON, named(if is_of_service(endpoint) { "ServiceError" } else { "Error" }))
 }

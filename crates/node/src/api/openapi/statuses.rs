@@ -31,7 +31,7 @@ pub fn of(endpoint: &Endpoint) -> Vec<(&'static str, BodyKind)> {
 fn good(endpoint: &Endpoint) -> &'static [(&'static str, BodyKind)] {
     use BodyKind::{Answer, Nothing};
     match (endpoint.method, path_in_group(endpoint)) {
-        (_, "/stream" | "/parallel/{title}/stream") => &[("200", Answer), ("204", Nothing)],
+        (_, "/stream" | "/app/watch" | "/parallel/{title}/stream") => &[("200", Answer), ("204", Nothing)],
         (_, "/startsync") => &[],
         (_, "/api/v1/ws/trx" | "/app/stream") => &[("101", Nothing)],
         (_, "/node/ready/app" | "/node/ready/gov") => &[("204", Nothing), ("503", Nothing)],

@@ -1,0 +1,126 @@
+"""/openapi.json: its shared schemas against real answers, and a client that is generated from it."""
+
+import importlib
+import io
+import json
+import subprocess
+import sys
+import unittest
+
+import httpx
+import jsonschema
+
+from node import Network, wait_for
+
+GROUP = "/api/v1/group/{gid}"
+MAX_MODELS = 160
+"""Model files of the generated client. Without shared schemas it has about 1,900."""
+
+
+def closed(schema):
+    """A schema that allows no members besides those it names."""
+    return schema | {"additionalProperties": False} if "properties" in schema else schema
+
+
+class Document(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.network = Network()
+        cls.addClassCleanup(cls.network.stop)
+        cls.api = cls.network.start("node").ready["api"]
+        cls.http = cls.enterClassContext(httpx.Client(base_url=cls.api, timeout=40))
+        cls.document = cls.http.get("/openapi.json").json()
+        cls.schemas = {name: closed(schema) for name, schema in cls.document["components"]["schemas"].items()}
+
+    def call(self, path, body=None, method=None, status=200, **query):
+        """Calls a path with `self.names` as its parameters. The answer must have exactly the documented members."""
+        method = method or ("post" if body else "get")
+        answer = self.http.request(method, path.format(**self.names), json=body, params=query)
+        self.assertEqual(answer.status_code, status, answer.text)
+        schema = self.document["paths"][path][method]["responses"][str(status)]["content"]["application/json"]["schema"]
+        self.assertNotIn("AnyObject", json.dumps(schema), path)
+        jsonschema.Draft202012Validator(schema | {"components": {"schemas": self.schemas}}).validate(answer.json())
+        return answer.json()
+
+    def create(self, kind, **more):
+        self.names = {"map": "public:m", "key": "k", "block_id": 1}
+        request = {"group_name": kind, "consensus_type": kind, "encryption_type": "public", "app_key": "test"}
+        self.names["gid"] = self.call("/api/v1/group", request | more)["group_id"]
+
+    def wait(self, path):
+        wait_for(path, lambda: self.http.get(path.format(**self.names)).is_success)
+
+    def test_every_operation_has_one_of_the_described_tags(self):
+        used = {tuple(operation["tags"]) for path in self.document["paths"].values() for operation in path.values()}
+        self.assertEqual(used, {(tag["name"],) for tag in self.document["tags"]})
+
+    def test_transactions_blocks_and_receipts(self):
+        for kind in ("poa", "bft"):
+            self.create(kind)
+            self.names |= self.call(f"{GROUP}/content", {"data": {"n": 1}})
+            self.wait(GROUP + "/receipt/{trx_id}")
+            for path in (
+                "",
+                "/views",
+                "/genesis",
+                "/pubqueue",
+                "/receipt/{trx_id}",
+                "/certified/{block_id}",
+                "/written/{block_id}",
+            ):
+                self.call(GROUP + path)
+            for path in ("groups", "trx/{gid}/{trx_id}", "block/{gid}/{block_id}", "node/{gid}/groupctn"):
+                self.call(f"/api/v1/{path}")
+            self.call(f"/app{GROUP}/content", with_block=True)
+            self.names["block_id"] = 99
+            self.call("/api/v1/block/{gid}/{block_id}", status=400)
+        seed = self.call(f"{GROUP}/seed")
+        self.http.post("/api/v1/group/leave", json={"group_id": self.names["gid"]})
+        self.call("/api/v2/group/join", seed)
+
+    def test_receipts_and_nodes_of_a_service(self):
+        self.create("cft")
+        self.wait(f"{GROUP}/node/ready/app")
+        write = self.call(GROUP + "/app/kv/{map}/{key}", "v", "put", wait="committed")
+        signature = self.call(f"{GROUP}/app/commit", view_history=True)
+        for transaction in (write, signature):
+            self.call(f"{GROUP}/app/receipt", transaction_id=transaction["transaction_id"])
+        self.call(f"{GROUP}/node/network/nodes")
+        self.call(f"{GROUP}/node/network/nodes/self")
+
+    def test_a_generated_client_is_small_and_works(self):
+        folder = self.network.dir
+        (folder / "settings.json").write_text('{"post_hooks": []}')
+        generate = [sys.executable, "-m", "openapi_python_client", "generate", "--url", f"{self.api}/openapi.json"]
+        options = "--meta none --output-path generated --config settings.json".split()
+        done = subprocess.run(generate + options, cwd=folder, capture_output=True, text=True)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertLess(len(list(folder.glob("generated/models/*.py"))), MAX_MODELS)
+        operations = sum(len(path) for path in self.document["paths"].values())
+        self.assertEqual(len(list(folder.glob("generated/api/*/[a-z]*.py"))), operations, done.stderr)
+        sys.path.insert(0, str(folder))
+        self.addCleanup(sys.path.remove, str(folder))
+        from generated import Client, models, types
+
+        client = self.enterContext(Client(self.api))
+
+        def call(operation, *arguments, **options):
+            module = importlib.import_module(f"generated.api.{operation}")
+            return module.sync(self.names["gid"], *arguments, client=client, **options)
+
+        self.create("bft")
+        posted = call("posts.post_group_content", body=models.PostGroupContentBody.from_dict({"data": {"n": 1}}))
+        receipt = wait_for("a receipt", lambda: call("ledger.get_group_receipt_by_trx_id", posted.trx_id).receipt)
+        block = call("ledger.get_block_by_block_id", receipt.header.id)
+        self.assertIsInstance(receipt.trx, models.Trx)
+        self.assertEqual((block.trxs, block.quorate.header), ([receipt.trx], receipt.header))
+        self.create("cft")
+        self.wait(f"{GROUP}/node/ready/app")
+        call(
+            "maps.put_group_app_kv_by_map_by_key",
+            "m",
+            "k",
+            body=types.File(io.BytesIO(b"\xff")),
+            wait=models.Wait.COMMITTED,
+        )
+        self.assertEqual(call("maps.get_group_app_kv_by_map_by_key", "m", "k").payload.read(), b"\xff")
