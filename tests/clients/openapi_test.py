@@ -55,8 +55,8 @@ class Document(unittest.TestCase):
         self.assertEqual(used, {(tag["name"],) for tag in self.document["tags"]})
 
     def test_transactions_blocks_and_receipts(self):
-        for kind in ("poa", "bft"):
-            self.create(kind)
+        for kind, block_format in (("poa", 1), ("bft", 4)):
+            self.create(kind, block_format=block_format)
             self.names |= self.call(f"{GROUP}/content", {"data": {"n": 1}})
             self.wait(GROUP + "/receipt/{trx_id}")
             for path in (
@@ -77,6 +77,21 @@ class Document(unittest.TestCase):
         seed = self.call(f"{GROUP}/seed")
         self.http.post("/api/v1/group/leave", json={"group_id": self.names["gid"]})
         self.call("/api/v2/group/join", seed)
+
+    def test_maps(self):
+        for kind, block_format in (("bft", 4), ("cft", None)):
+            self.create(kind, block_format=block_format)
+            key = {"map": "public:m", "key": "k"}
+            wait_for("a write", lambda: self.call(f"{GROUP}/app/kv", "v", "put", wait="committed", **key))
+            operations = [key | {"op": "get"}, key | {"op": "put", "value": "w"}]
+            batch = self.call(f"{GROUP}/app/batch", {"ops": operations}, wait="committed")
+            self.call(f"{GROUP}/app/tx", transaction_id=batch["transaction_id"])
+            self.call(f"{GROUP}/app/kv", "v", "put", status=412, absent=True, **key)
+            self.call(f"{GROUP}/app/kv", prove=True, **key)
+            self.call(GROUP + "/app/kv/{map}", value_bytes=1)
+            self.call(f"{GROUP}/app/kv", method="delete", wait="committed", **key)
+            for path in ("/app/maps", "/app/commit", "/app/history/{map}/{key}"):
+                self.call(GROUP + path)
 
     def test_receipts_and_nodes_of_a_service(self):
         self.create("cft")

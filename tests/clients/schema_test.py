@@ -43,6 +43,10 @@ parameters = {{ "query.follow" = "false" }}
 include-path = "/api/v1/group/{{gid}}/parallel/{{title}}/stream"
 parameters = {{ "query.follow" = "false" }}
 
+[[operations]]
+include-path = "/app/watch"
+parameters = {{ "query.follow" = "false" }}
+
 {left_out}
 """
 

@@ -63,7 +63,10 @@ fn parameters(endpoint: &Endpoint) -> Vec<Parameter> {
         Method::Post => &[],
         _ => endpoint.fields,
     };
-    all.extend(in_query.iter().map(|field| {
+    // Generated clients read one media type for each status. They get raw values by the path with
+    // the key, and proofs by `/app/kv`.
+    let is_raw = endpoint.path.ends_with("/app/kv/{map}/{key}");
+    all.extend(in_query.iter().filter(|field| !(is_raw && field.name == "prove")).map(|field| {
         parameter(
             field.name,
             ParameterIn::Query,

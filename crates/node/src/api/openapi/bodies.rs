@@ -72,6 +72,7 @@ fn words(endpoint: &Endpoint, name: &str) -> Option<&'static [&'static str]> {
             "create", "add", "remove", "join", "quit", "vote", "cancel", "follow", "unfollow",
             "recommit",
         ],
+        ("/writers", "action") => &["set", "remove"],
         ("/assets", "action") => &["issue", "pay", "deposit", "withdraw"],
         ("/app/api/v1/token" | "/app/api/v1/token/create", "role") => &crate::token::Role::NAMES,
         ("/api/v1/backup", "ledgers") => &["needed", "all", "none"],
@@ -88,6 +89,7 @@ pub fn parameter(endpoint: &Endpoint, field: &Field) -> Schema {
         ("entries" | "main", "array") => list(named("ChainWrite")),
         ("wait", _) if of_maps => named("Wait"),
         ("consistency", _) if of_maps => named("Consistency"),
+        ("order", _) if of_maps => named("Order"),
         ("encoding", _) if of_maps => named("Encoding"),
         ("status", _) if path == "/node/network/nodes" => named("NodeStatus"),
         (_, "integer") => {
@@ -98,8 +100,9 @@ pub fn parameter(endpoint: &Endpoint, field: &Field) -> Schema {
         (_, "array") => list(text()),
         (name, _) => {
             let text = ObjectBuilder::new().schema_type(Type::String);
-            // An empty text counts as missing.
-            let text = if field.required { text.min_length(Some(1)) } else { text };
+            // An empty text counts as missing, but a map can have an empty key.
+            let needs_text = field.required && !(of_maps && name == "key");
+            let text = if needs_text { text.min_length(Some(1)) } else { text };
             text.enum_values(words(endpoint, name).map(|words| words.iter().copied())).into()
         }
     }
@@ -163,6 +166,8 @@ fn answer_name(endpoint: &Endpoint) -> &'static str {
         (_, "/pubqueue") => "Queue",
         (Method::Put | Method::Delete, "/app/kv" | "/app/kv/{map}/{key}")
         | (_, "/app/tx" | "/node/tx") => "TransactionStatus",
+        (_, "/app/maps") => "Maps",
+        (_, "/app/history" | "/app/history/{map}/{key}") => "History",
         (_, "/app/batch") => "BatchResult",
         (_, "/app/kv/{map}" | "/parallel/{title}/keys") => "Entries",
         (_, "/app/commit" | "/node/commit") => "Commit",
@@ -177,13 +182,18 @@ fn answer_name(endpoint: &Endpoint) -> &'static str {
 pub fn answer(endpoint: &Endpoint) -> Vec<Body> {
     match (endpoint.method, path_in_group(endpoint)) {
         (Method::Get, "/app/kv/{map}/{key}") => vec![(BYTES, bytes())],
-        (Method::Get, "/app/kv") => vec![(BYTES, bytes()), (JSON, named("Entries"))],
+        (Method::Get, "/app/kv") => {
+            let json = OneOfBuilder::new().item(named("Entries")).item(named("ProvedValue"));
+            vec![(BYTES, bytes()), (JSON, json.into())]
+        }
         (Method::Delete, "/node/network/nodes/{node}") => vec![(JSON, of(Type::Boolean))],
         (_, "/livez" | "/readyz" | "/metrics") => vec![(TEXT, text())],
         (_, "/api/v1/backup" | "/node/ledger_chunk/{name}" | "/node/snapshot/{name}") => {
             vec![(BYTES, bytes())]
         }
-        (_, "/stream" | "/app/watch" | "/parallel/{title}/stream") => vec![(EVENTS, named("Event"))],
+        (_, "/stream" | "/app/watch" | "/parallel/{title}/stream") => {
+            vec![(EVENTS, named("Event"))]
+        }
         (_, path) if path.ends_with("/receipt/cose") => vec![(COSE, bytes())],
         (_, "/api/v1/trx/ack") => vec![(JSON, list(text()))],
         // Each kind of request has the answer of another path.

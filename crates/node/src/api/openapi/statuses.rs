@@ -31,7 +31,9 @@ pub fn of(endpoint: &Endpoint) -> Vec<(&'static str, BodyKind)> {
 fn good(endpoint: &Endpoint) -> &'static [(&'static str, BodyKind)] {
     use BodyKind::{Answer, Nothing};
     match (endpoint.method, path_in_group(endpoint)) {
-        (_, "/stream" | "/app/watch" | "/parallel/{title}/stream") => &[("200", Answer), ("204", Nothing)],
+        (_, "/stream" | "/app/watch" | "/parallel/{title}/stream") => {
+            &[("200", Answer), ("204", Nothing)]
+        }
         (_, "/startsync") => &[],
         (_, "/api/v1/ws/trx" | "/app/stream") => &[("101", Nothing)],
         (_, "/node/ready/app" | "/node/ready/gov") => &[("204", Nothing), ("503", Nothing)],
@@ -62,6 +64,8 @@ fn refusals(endpoint: &Endpoint) -> Vec<&'static str> {
         all.push("404");
         if !reads {
             all.extend(["409", "412", "500"]);
+        } else if path == "/app/kv" {
+            all.push("409");
         }
     }
     if !matches!(path, "/livez" | "/readyz" | "/node/ready/app" | "/node/ready/gov") {

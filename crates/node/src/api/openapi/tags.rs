@@ -36,7 +36,7 @@ pub fn of(endpoint: &Endpoint) -> &'static str {
     } else if has(&["content", "stream", "ws", "pubqueue", "ack"]) {
         "posts"
     } else if has(&["chainconfig", "appconfig", "auth", "allowlist", "denylist"])
-        || has(&["user", "users", "upduser"])
+        || has(&["user", "users", "upduser", "writers"])
     {
         "settings"
     } else if has(&["consensus", "updconsensus", "committee", "epochs", "leaders"])
