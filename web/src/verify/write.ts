@@ -1,0 +1,90 @@
+/** Values of `cft` groups. The entry that has written a key proves its value, together with its receipt. */
+import { fromBase64, fromHex, same, toHex, utf8ToBytes } from "./bytes";
+import { sha256 } from "./hash";
+import { refuse } from "./refused";
+import { checkServiceReceipt, type ServiceReceipt } from "./service";
+
+type Json = Record<string, unknown>;
+
+/** The map with a token's name that does not fit into the stamp. */
+const TOKEN = "public:ccf.internal.quorate_token";
+/** Where an entry has the length of its public part, which follows. */
+const PUBLIC_LENGTH = 36;
+/** The type of an entry with claims and commit evidence, and the bytes of its public part before the maps. */
+const [FULL, PREAMBLE] = [4, 81];
+
+/** The leader's statement about a transaction. */
+export interface Stamp {
+  /** Milliseconds since 1970. */
+  time: number;
+  /** The first 12 digits of the id of the node that has taken the request. */
+  sender: string;
+  /** `local` or `token:NAME`. */
+  caller: string | undefined;
+}
+
+/** A write that is in the ledger. A later one may have replaced it. */
+export interface ServiceWrite extends ServiceReceipt {
+  map: string;
+  key: Uint8Array;
+  /** Null for a deletion. */
+  value: Uint8Array | null;
+  stamp: Stamp | undefined;
+}
+
+/** What an entry has written to a key of a public map; undefined if nothing. */
+function written(entry: Uint8Array, map: string, key: Uint8Array): Uint8Array | null | undefined {
+  let rest = entry;
+  const take = (length: number): Uint8Array => {
+    if (length > rest.length) refuse("the entry ends early");
+    const taken = rest.subarray(0, length);
+    rest = rest.subarray(length);
+    return taken;
+  };
+  const number = (): number => take(8).reduceRight((sum, byte) => sum * 256 + byte, 0);
+  const string = (): Uint8Array => take(number());
+  take(PUBLIC_LENGTH);
+  rest = string();
+  if (take(PREAMBLE)[0] !== FULL) refuse("the entry is of no known type");
+  while (rest.length > 0) {
+    const isMap = same(string(), utf8ToBytes(map));
+    take(16);
+    for (const removes of [false, true]) {
+      for (let left = number(); left > 0; left--) {
+        const [found, value] = [string(), removes ? null : string()];
+        if (isMap && same(found, key)) return value;
+      }
+    }
+  }
+  return undefined;
+}
+
+/** The stamp in a claims digest, if it is one. Without the checked entry a long token name ends with `…`. */
+export function readStamp(claims: string | undefined, entry?: Uint8Array): Stamp | undefined {
+  const [, kind, time, sender, name] = /^7173310([0-3])(.{12})(.{12})(.{32})$/.exec(claims ?? "") ?? [];
+  if (!time || !sender || !name) return undefined;
+  const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+  const short = decoder.decode(fromHex(name.replace(/(00)+$/, ""), "the stamp"));
+  const whole = kind === "3" && entry && written(entry, TOKEN, new Uint8Array(8));
+  const long = whole ? decoder.decode(whole) : `${short}…`;
+  const caller = [undefined, "local", `token:${short}`, `token:${long}`][Number(kind)];
+  return { time: parseInt(time, 16), sender, caller };
+}
+
+/** Whether a file is the proof of a value of a `cft` group. */
+export const isServiceWrite = (file: Json): boolean => file["kind"] === "quorate.write.v1";
+
+/** Checks a file of `kv get --prove` by the certificate of the service. */
+export function checkServiceWrite(file: Json, certificate: string): ServiceWrite {
+  const text = (name: string): string =>
+    typeof file[name] === "string" ? file[name] : refuse(`the file has no "${name}"`);
+  const receipt = file["receipt"];
+  if (typeof receipt !== "object" || receipt === null) return refuse('the file has no "receipt"');
+  const proven = checkServiceReceipt(receipt as Json, certificate);
+  const entry = fromBase64(text("entry"), "the entry");
+  if (toHex(sha256(entry)) !== proven.writeSet) refuse("the entry in the file is not that of the receipt");
+  const [map, key] = [text("map"), fromBase64(text("key"), "the key")];
+  const value = written(entry, map, key);
+  if (value === undefined) return refuse("the transaction has not written this key");
+  return { ...proven, map, key, value, stamp: readStamp(proven.claims, entry) };
+}
