@@ -24,7 +24,7 @@ fn numbers(count: u32) -> WriteSet {
 fn the_root_is_that_of_jmt() {
     let empty = StateTree::of(&State::new());
     assert_eq!(&empty.root().0, b"SPARSE_MERKLE_PLACEHOLDER_HASH__");
-    let root = "JMTROOT";
+    let root = "d562681224293e6bf821ac468d1a161795a5238aa15c5215b8c910de93be0307";
     assert_eq!(empty.after(&numbers(1000)).root().to_string(), root);
 }
 
