@@ -29,6 +29,8 @@ export interface Header {
   resultRoot?: Uint8Array;
   /** From format 3 on: digest of the view that the block makes; zeros: none. */
   nextView?: Uint8Array;
+  /** From format 4 on: root of the state after the block. */
+  stateRoot?: Uint8Array;
   hash: Uint8Array;
 }
 
@@ -63,8 +65,9 @@ export function readHeader(reader: Reader): Header {
     ...{ group: toUuid(group), id, epoch, view, previous, trxRoot, trxCount, writeSet, timestamp, format },
     hash: hashFields(`quorate.block.v${format}`, [...fields, timestamp, ...roots]),
   };
-  const [resultRoot, , nextView] = roots;
+  const [resultRoot, stateRoot, nextView] = roots;
   if (resultRoot) header.resultRoot = resultRoot;
+  if (stateRoot && format >= 4) header.stateRoot = stateRoot;
   if (nextView) header.nextView = nextView;
   return header;
 }

@@ -1,19 +1,21 @@
 /**
- * Checks a file that a node gave away, down to the seed: blocks, receipts, view chains, proofs of changes and of final
+ * Checks a file that a node gave away, down to the seed: blocks, receipts, view chains, proofs of values, changes and final
  * heights. What is trusted is the seed alone; without one the report names the owner and the group for the reader to
  * compare.
  */
 import { certifies, describeResult, readBlock, readCertificate, withinView } from "./block";
-import { fromBase64, toHex } from "./bytes";
+import { fromBase64, toBase64, toHex, toText } from "./bytes";
 import { checkBundle, RESULTS } from "./change";
 import { Reader, VERSION } from "./codec";
-import { trxReport, type TrxReport } from "./content";
+import { trxReport, type TrxReport, type Value } from "./content";
 import type { Bundle, Request, Response } from "./proto";
 import { checkReceipt, readWholeReceipt } from "./receipt";
 import { Refused, refuse } from "./refused";
+import { openValue } from "./sealed";
 import { isAnchor, readSeed, type Seed } from "./seed";
 import { checkServiceReceipt, isCertificate, isServiceReceipt } from "./service";
 import { isSigned, TRX_TYPES } from "./trx";
+import { checkValueProof, readValueProof } from "./value";
 import { checkChain, readChain, type Chain, type Genesis, type Origin, type View } from "./view";
 import { checkWritten, finalHeight, readWritten } from "./written";
 
@@ -36,12 +38,14 @@ export interface ViewReport {
 
 /** What a file that holds says. */
 export interface Report {
-  kind: "block" | "receipt" | "chain" | "proof" | "final" | "service receipt";
+  kind: "block" | "receipt" | "chain" | "proof" | "final" | "value" | "service receipt";
   /** One sentence. */
   says: string;
   facts: [name: string, value: string][];
   /** Of a block or a receipt: the transactions that it proves. */
   trxs?: TrxReport[];
+  /** Of the proof of a value: what it proves. */
+  value?: { map: string; key: Uint8Array; value: Value };
   views: ViewReport[];
   group: string;
   owner: string;
@@ -116,6 +120,20 @@ function checkViews(file: Json, seed: Seed | undefined, progress: Progress): Che
     base: { group, owner, anchored: seed !== undefined, views: viewReports(chain, views) },
   };
 }
+
+/** The last view chain that has held, and the seed that it was checked with. */
+let remembered: { views: string; trusted: string; checked: Checked } | undefined;
+
+/** Checks a view chain once for consecutive files, because it costs far more than the rest of a file. */
+function knownViews(file: Json, trusted: string, progress: Progress): Checked {
+  const views = text(file, "views");
+  if (remembered?.views !== views || remembered.trusted !== trusted) {
+    remembered = { views, trusted, checked: checkViews(file, seedOf(trusted), progress) };
+  }
+  return remembered.checked;
+}
+
+const seedOf = (trusted: string): Seed | undefined => (trusted.trim() === "" ? undefined : readSeed(trusted));
 
 function viewOf(views: readonly View[], number: bigint): { view: View; next: View | undefined } {
   const place = views.findIndex((view) => view.number === number);
@@ -199,6 +217,42 @@ function checkFinal(file: Json, { views, base }: Checked): Report {
       ["Agreed", `${final.agreed.length} of ${final.members.length} members`],
       ["Recorded in block", String(written.header.id)],
       ["Block hash", toHex(written.header.hash)],
+    ],
+  };
+}
+
+/** Bytes as a text in quotes, or else in base64. */
+function quoted(bytes: Uint8Array): string {
+  try {
+    return JSON.stringify(toText(bytes, "the text"));
+  } catch {
+    return `base64:${toBase64(bytes)}`;
+  }
+}
+
+function checkValue(file: Json, { views, base, cipher }: Checked): Report {
+  const proof = readValueProof(part(file, "proof"));
+  const { header, certificate, map, key, end } = proof;
+  const { view, next } = viewOf(views, header.view);
+  checkValueProof(proof, view, next);
+  const value = end.kind === "value" ? (openValue(cipher, map, key, end.stored) ?? "unreadable") : null;
+  const shown =
+    value === "unreadable" ? "encrypted, and the group's key does not open it" : value && quoted(value);
+  return {
+    ...base,
+    kind: "value",
+    value: { map, key, value },
+    says: `The key has ${value ? "this" : "no"} value after block ${header.id}. The proof says nothing about later blocks.`,
+    facts: [
+      ["Map", map],
+      ["Key", quoted(key)],
+      ["Value", shown ?? "none"],
+      ["Block hash", toHex(header.hash)],
+      ["Time of the block", time(header.timestamp)],
+      [
+        "Signatures",
+        `${certificate.signatures.length} of ${view.producers.length} producers of view ${view.number}`,
+      ],
     ],
   };
 }
@@ -363,8 +417,7 @@ export function checkFile(bytes: Uint8Array, trusted: string, progress: Progress
   if (!isObject(file)) return refuse("the file is not one JSON object");
   if (isServiceReceipt(file)) return checkService(file, trusted);
   if (isCertificate(trusted)) refuse("this file is checked by the seed of its group, not by a certificate");
-  const seed = trusted.trim() === "" ? undefined : readSeed(trusted);
-  if ("req" in file) return checkProof(file, seed);
+  if ("req" in file) return checkProof(file, seedOf(trusted));
   // The answer of GET .../views, as it is.
   if (!("views" in file) && typeof file["encoded"] === "string" && "count" in file)
     file["views"] = file["encoded"];
@@ -373,10 +426,11 @@ export function checkFile(bytes: Uint8Array, trusted: string, progress: Progress
       'the file has no "views", the proof of who may sign: it is none of the files that this page checks',
     );
   }
-  const checked = checkViews(file, seed, progress);
+  const checked = knownViews(file, trusted, progress);
   const group = file["group_id"];
   if (typeof group === "string" && group !== checked.base.group)
     refuse(`the file names group ${group}, its views are of ${checked.base.group}`);
+  if ("proof" in file || file["kind"] === "quorate.value.v1") return checkValue(file, checked);
   if ("block" in file) return checkBlock(file, checked);
   if ("receipt" in file) return checkReceiptFile(file, checked);
   if ("written" in file) return checkFinal(file, checked);
