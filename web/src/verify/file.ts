@@ -17,6 +17,7 @@ import { checkServiceReceipt, isCertificate, isServiceReceipt } from "./service"
 import { isSigned, TRX_TYPES } from "./trx";
 import { checkValueProof, readValueProof } from "./value";
 import { checkChain, readChain, type Chain, type Genesis, type Origin, type View } from "./view";
+import { checkServiceWrite, isServiceWrite, readStamp } from "./write";
 import { checkWritten, finalHeight, readWritten } from "./written";
 
 /** One view of a checked chain, for people. */
@@ -386,18 +387,37 @@ function checkService(file: Json, certificate: string): Report {
       "a receipt of a cft group is checked by the certificate of its service: `quorate tx receipt ID --out FILE --service-cert FILE` writes it",
     );
   }
-  const { transaction, node, root, writeSet, claims } = checkServiceReceipt(file, certificate);
+  const write = isServiceWrite(file) ? checkServiceWrite(file, certificate) : undefined;
+  const { transaction, node, root, writeSet, claims } = write ?? checkServiceReceipt(file, certificate);
   const facts: Report["facts"] = [
     ["Signed by node", node],
     ["Merkle root", root],
   ];
   if (writeSet) facts.push(["Digest of the entry", writeSet]);
-  if (claims && !/^0+$/.test(claims)) facts.push(["Digest of the claims", claims]);
+  const stamp = write?.stamp ?? readStamp(claims);
+  if (stamp) {
+    facts.push(
+      ["Time of the leader", new Date(stamp.time).toISOString()],
+      ["Written through node", stamp.sender],
+    );
+    if (stamp.caller) facts.push(["Caller, as the node states it", stamp.caller]);
+  } else if (claims && !/^0+$/.test(claims)) facts.push(["Digest of the claims", claims]);
+  const base = { views: [], group: "", owner: "", anchored: true };
+  if (write) {
+    const { map, key, value } = write;
+    return {
+      ...base,
+      kind: "value",
+      value: { map, key, value },
+      says: `Transaction ${transaction} has ${value ? "written this value" : "deleted the key"}. The proof does not show that this is the latest write to the key.`,
+      facts: [["Map", map], ["Key", quoted(key)], ["Value", value ? quoted(value) : "none"], ...facts],
+    };
+  }
   return {
     kind: "service receipt",
     says: `Transaction ${transaction} is in the ledger of this service.`,
     facts,
-    ...{ views: [], group: "", owner: "", anchored: true },
+    ...base,
   };
 }
 
@@ -415,7 +435,7 @@ export function checkFile(bytes: Uint8Array, trusted: string, progress: Progress
     );
   }
   if (!isObject(file)) return refuse("the file is not one JSON object");
-  if (isServiceReceipt(file)) return checkService(file, trusted);
+  if (isServiceReceipt(file) || isServiceWrite(file)) return checkService(file, trusted);
   if (isCertificate(trusted)) refuse("this file is checked by the seed of its group, not by a certificate");
   if ("req" in file) return checkProof(file, seedOf(trusted));
   // The answer of GET .../views, as it is.
