@@ -9,6 +9,7 @@
 2. If NEW knows a newer format than OLD: a group whose producers run NEW, with a reader that runs OLD: a change of the
    consensus raises the format of blocks. The reader stops there, goes on as soon as it is updated, and has
    lost nothing.
+3. A `cft` group that each release leads, with writes at both nodes.
 
 All nodes listen on 127.0.0.1 alone. Standard library only.
 """
@@ -20,6 +21,7 @@ import sys
 import tempfile
 import time
 
+import changes
 from node import Node, until
 
 EPOCHS = {"trx_epoch_tick": 500, "agreement_tick_length": 2000, "agreement_tick_count": 10}
@@ -179,6 +181,7 @@ def main(binaries):
             connect(old, new)
             known, newest = newest_format(old), newest_format(new)
             both_directions(old, new, binaries, known)
+            changes.check_mixed(old, new)
             if newest > known:
                 reader_is_updated(old, new, scratch, binaries, newest)
         finally:
