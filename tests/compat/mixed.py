@@ -10,6 +10,7 @@
    consensus raises the format of blocks. The reader stops there, goes on as soon as it is updated, and has
    lost nothing.
 3. A `cft` group that each release leads, with writes at both nodes.
+4. If OLD stores states: each release joins a group of the other with a state.
 
 All nodes listen on 127.0.0.1 alone. Standard library only.
 """
@@ -52,9 +53,10 @@ def key(node, group):
     return node.get(f"/api/v1/group/{group}")["user_pubkey"]
 
 
-def create(owner, others, name):
+def create(owner, others, name, protocol="poa"):
     made = owner.post(
-        "/api/v1/group", {"group_name": name, "consensus_type": "poa", "encryption_type": "public", "app_key": "mixed"}
+        "/api/v1/group",
+        {"group_name": name, "consensus_type": protocol, "encryption_type": "public", "app_key": "mixed"},
     )
     group = made["group_id"]
     for node in others:
@@ -136,6 +138,20 @@ def both_directions(old, new, binaries, known):
         )
 
 
+def joins_with_a_state(name, owner, late):
+    group = create(owner, [], "long", "bft")
+    status = f"/api/v1/group/{group}/status"
+    # A node stores its first state after block 256, on another thread.
+    while owner.get(status)["head"] < 400:
+        post(owner, group, "early")
+    seed = owner.get(f"/api/v1/group/{group}/seed")["seed"]
+    late.post("/api/v2/group/join", {"seed": seed, "from_checkpoint": True})
+    until(lambda: late.get(status)["head"] >= 400)
+    everywhere([owner, late], group, [post(late, group, "late")])
+    assert late.get(status)["first"] == 256, late.get(status)
+    print(f"{name}: it begins with block 256, and posts")
+
+
 def reader_is_updated(old, new, scratch, binaries, newest):
     third = Node(binaries[1], os.path.join(scratch, "third"))
     reader = old
@@ -182,6 +198,9 @@ def main(binaries):
             known, newest = newest_format(old), newest_format(new)
             both_directions(old, new, binaries, known)
             changes.check_mixed(old, new)
+            if known >= 3:
+                joins_with_a_state("NEW takes a state of OLD", old, new)
+                joins_with_a_state("OLD takes a state of NEW", new, old)
             if newest > known:
                 reader_is_updated(old, new, scratch, binaries, newest)
         finally:

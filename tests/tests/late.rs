@@ -11,19 +11,19 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// More blocks than lie between three stored states.
 const BLOCKS: u64 = 600;
 
-fn told(arguments: &[&str]) -> Value {
+pub fn told(arguments: &[&str]) -> Value {
     let output = quorate(arguments);
     assert!(output.status.success(), "{arguments:?}: {output:?}");
     serde_json::from_slice(&output.stdout).expect("an object")
 }
 
-async fn status(cluster: &Cluster, node: &str, group: &Group, name: &str) -> u64 {
+pub async fn status(cluster: &Cluster, node: &str, group: &Group, name: &str) -> u64 {
     let status = cluster.node(node).api().own(&group.id, "status").await.unwrap_or_default();
     status[name].as_u64().unwrap_or(0)
 }
 
 /// Waits until a field of the node's status is at least this.
-async fn reaches(cluster: &Cluster, node: &str, group: &Group, name: &str, least: u64) {
+pub async fn reaches(cluster: &Cluster, node: &str, group: &Group, name: &str, least: u64) {
     until("the node has come so far", LIMIT, || async {
         let now = status(cluster, node, group, name).await;
         if now >= least { Polled::Done(()) } else { Polled::NotYet(format!("{name} is {now}")) }
@@ -154,6 +154,18 @@ fn a_node_joins_with_a_state_and_another_removes_old_blocks() {
         let last = json!({ "n": "last" });
         cluster.node("p1").api().post_content(&group.id, &last).await.expect("it posts");
         reaches(&cluster, "u2", &group, "head", head + 1).await;
+
+        // With format 4 the node that has begun with a state can order.
+        for changed in [true, false] {
+            let upgraded =
+                told(&["group", "upgrade", &group.id, "--api", &api, "--output", "json"]);
+            assert_eq!(
+                upgraded,
+                json!({ "group_id": group.id, "block_format": 4, "changed": changed })
+            );
+        }
+        reaches(&cluster, "u1", &group, "block_format", 4).await;
+        super::checkpoints::add_producer(&cluster, "u1", &group).await;
         cluster.stop().await.expect("it stops well");
     });
 }

@@ -6,6 +6,7 @@ mod architecture;
 mod archive;
 mod backup;
 mod bad_input;
+mod checkpoints;
 mod clocks;
 mod commands;
 mod committee;

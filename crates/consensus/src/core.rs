@@ -219,7 +219,23 @@ pub enum Record {
         /// The first block that it still needs.
         before: BlockId,
     },
+    /// The ledger goes on with this block, which follows in the same step with its certificate and a snapshot.
+    /// The journal removes the blocks and certificates that would leave a gap before it.
+    Skip {
+        /// The block.
+        to: BlockId,
+    },
+    /// The ids of trxs in blocks that the member does not have, for [`Journal::find_trx`].
+    EarlierIds {
+        /// The first block of [`Journal::missing_ids`].
+        first: BlockId,
+        /// The ids of that block and of some that follow it.
+        ids: BlockTrxIds,
+    },
 }
+
+/// The ids of the trxs of consecutive blocks, one list for each block.
+pub type BlockTrxIds = Vec<Vec<[u8; 16]>>;
 
 /// The part of the replica that a journal note belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -556,6 +572,16 @@ pub trait Journal: Durable {
     /// # Errors
     /// As [`Journal::block`].
     fn find_trx(&self, id: &[u8; 16]) -> Result<Option<(BlockId, u32)>, Self::Error>;
+
+    /// The ids that [`Journal::find_trx`] finds in the blocks from `first` to `last`, in any order within a
+    /// block. `None` if the journal lacks those of one of the blocks.
+    ///
+    /// # Errors
+    /// As [`Journal::block`].
+    fn trx_ids(&self, first: BlockId, last: BlockId) -> Result<Option<BlockTrxIds>, Self::Error>;
+
+    /// First and last block of the earliest gap in what [`Journal::find_trx`] knows.
+    fn missing_ids(&self) -> Option<(BlockId, BlockId)>;
 
     /// The durable snapshots of the state that other nodes can take over, oldest first: the last
     /// block in each, and its segments.

@@ -3,8 +3,11 @@
 //! A node that joins a group with a long ledger takes the state from several members at once, and
 //! follows the ledger from there on.
 
+mod proof;
+
 use quorate_crypto::hash::{Digest, Hasher};
 
+pub use self::proof::{CertifiedCheckpoint, StateError, StateProof};
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::ids::BlockId;
 use crate::state::State;

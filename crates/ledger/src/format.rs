@@ -59,6 +59,13 @@ impl Format {
         Builder::from_custom_bytes(bytes).into_uuid()
     }
 
+    /// Whether blocks refuse [expired ids](crate::ids::TrxId::is_expired), and producers tell a node that has
+    /// joined with a state all other ids.
+    #[must_use]
+    pub const fn expires_ids(self) -> bool {
+        self.0 >= Self::WITH_REFUSALS.0
+    }
+
     /// The newest format that the sender of a response with this id knows.
     #[must_use]
     pub fn known_by(response_id: &Uuid) -> Self {

@@ -74,6 +74,23 @@ impl FromStr for GroupId {
     }
 }
 
+/// A day in UTC, counted from 2020-01-01.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Day(pub u16);
+
+impl Day {
+    /// The day of a time in nanoseconds since the Unix epoch. Times out of range give the first or last day.
+    #[must_use]
+    pub fn of(time_ns: i64) -> Self {
+        const DAY_NS: i64 = 86_400 * 1_000_000_000;
+        const DAYS_BEFORE_2020: i64 = 18_262;
+        Self(u16::try_from((time_ns / DAY_NS - DAYS_BEFORE_2020).max(0)).unwrap_or(u16::MAX))
+    }
+}
+
+/// Marks a trx id whose last two bytes are a [`Day`].
+const DATED: [u8; 3] = [0xda, 0x7e, 0xd0];
+
 /// Identifier of a trx: a UUID, whose text on the wire must be the lower-case hyphenated form.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -84,6 +101,22 @@ impl TrxId {
     #[must_use]
     pub const fn from_random(bytes: [u8; 16]) -> Self {
         Self(uuid::Builder::from_random_bytes(bytes).into_uuid())
+    }
+
+    /// A version 4 UUID that names the last day on which a block of format 4 may take it. It keeps 82 of the
+    /// random bits.
+    #[must_use]
+    pub fn dated(mut bytes: [u8; 16], last: Day) -> Self {
+        bytes[11..14].copy_from_slice(&DATED);
+        bytes[14..].copy_from_slice(&last.0.to_be_bytes());
+        Self::from_random(bytes)
+    }
+
+    /// Whether the id is [dated](Self::dated), and its last day is before `today`.
+    #[must_use]
+    pub fn is_expired(&self, today: Day) -> bool {
+        let bytes = self.0.as_bytes();
+        bytes[11..14] == DATED && u16::from_be_bytes([bytes[14], bytes[15]]) < today.0
     }
 
     /// Parses the canonical text; any other spelling of the same UUID is refused, because the text
@@ -98,5 +131,20 @@ impl TrxId {
 impl fmt::Display for TrxId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0.as_hyphenated())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dated_id_has_fixed_bytes_and_expires_after_its_day() {
+        let day = Day::of(1_700_000_000_000_000_000);
+        let id = TrxId::dated([0x11; 16], day);
+        assert_eq!(id.to_string(), "11111111-1111-4111-9111-11da7ed00585");
+        assert!(!id.is_expired(day) && id.is_expired(Day(day.0 + 1)));
+        assert!(!TrxId::from_random([0; 16]).is_expired(Day::of(i64::MAX)));
+        assert_eq!(Day::of(i64::MIN), Day(0));
     }
 }

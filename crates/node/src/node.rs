@@ -49,8 +49,8 @@ use crate::p2p::{Network, NetworkError, Settings};
 use crate::telemetry;
 use crate::verify::Verifier;
 pub use address::address_of;
-pub use files::lock;
 pub(crate) use files::{Files, GroupRecord, make_private};
+pub use files::{lock, stored_groups};
 use groups::stop_group;
 
 use crate::limits::MAX_GROUPS;

@@ -61,8 +61,8 @@ pub struct GroupConfig {
     pub create: bool,
     /// The block format of that view. `None`: the first one of the protocol, which earlier releases know.
     pub genesis_format: Option<Format>,
-    /// Whether a node without blocks takes the state from the producers, instead of executing all
-    /// blocks. It cannot become a producer then. The owner's node ignores this.
+    /// Whether a node without blocks takes a stored state of its peers, instead of executing all
+    /// blocks. The owner's node ignores this.
     pub from_checkpoint: bool,
     /// How many blocks lie between two snapshots of a small state. All nodes must have the same:
     /// usually [`SNAPSHOT_BLOCKS`](crate::limits::SNAPSHOT_BLOCKS).
@@ -326,6 +326,8 @@ pub enum Notice {
 pub struct GroupStatus {
     /// First block in the ledger of this node.
     pub first: BlockId,
+    /// Of how many earlier blocks this node still lacks the trx ids. It can order only if that is 0.
+    pub lacks_ids: u64,
     /// Last certified block.
     pub head: BlockId,
     /// Its hash.

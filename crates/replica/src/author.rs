@@ -11,12 +11,13 @@ use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::{self, EncryptPublicKey, RecipientError};
 use quorate_ledger::batch;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::ids::{Day, TrxId};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{self, Limits, TrxError, TrxType};
 use rand_core::CryptoRng;
 
 use crate::api::{CommandError, GroupConfig};
+use crate::limits::{DATING_NS, ID_DAYS};
 use crate::wire::CheckedTrx;
 
 /// An encrypted trx that lacks only its signature.
@@ -39,6 +40,8 @@ pub struct Author {
     encrypt: EncryptPublicKey,
     /// TimeStamp of the last trx that was made, in nanoseconds since the Unix epoch.
     last_stamp: AtomicI64,
+    /// Trxs that are made before this time get dated ids.
+    dates_until: AtomicI64,
 }
 
 impl Author {
@@ -48,6 +51,7 @@ impl Author {
             member: config.member.clone(),
             encrypt: config.encrypt.public(),
             last_stamp: AtomicI64::new(0),
+            dates_until: AtomicI64::new(0),
         }
     }
 
@@ -66,11 +70,22 @@ impl Author {
         self.last_stamp.fetch_max(time_ns.saturating_sub(1), Ordering::Relaxed);
     }
 
-    /// A random id for a trx that is made now.
-    pub fn fresh_id(&self, rng: &mut impl CryptoRng, _now_ns: i64) -> TrxId {
+    /// Notes the time of the last block of a group whose format lets ids expire.
+    pub(crate) fn date_ids(&self, block_ns: i64) {
+        self.dates_until.store(block_ns.saturating_add(DATING_NS), Ordering::Relaxed);
+    }
+
+    /// A random id. It is dated while the group makes blocks, so that later producers need not know it for ever.
+    pub fn fresh_id(&self, rng: &mut impl CryptoRng, now_ns: i64) -> TrxId {
         let mut bytes = [0; 16];
         rng.fill_bytes(&mut bytes);
-        TrxId::from_random(bytes)
+        let until = self.dates_until.load(Ordering::Relaxed);
+        if now_ns < until {
+            // The days count from the time of the blocks, because this machine's clock may be behind.
+            TrxId::dated(bytes, Day(Day::of(until).0.saturating_add(ID_DAYS)))
+        } else {
+            TrxId::from_random(bytes)
+        }
     }
 
     /// Encrypts a payload to this member and to these readers.

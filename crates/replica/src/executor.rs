@@ -6,7 +6,7 @@
 //! |---|---|
 //! | EXE-1 | Every proposal is decoded. A malformed one is its proposer's fault and counts as absent. |
 //! | EXE-2 | The block's timestamp is the lower median of the proposals' times, but never earlier than the parent's. |
-//! | EXE-3 | Every trx is checked by the rules TRX-1 to TRX-7 (`executor/rules.rs`) against the state at the parent. So every node leaves out the same trxs. |
+//! | EXE-3 | Every trx is checked by the rules TRX-1 to TRX-8 (`executor/rules.rs`) against the state at the parent. So every node leaves out the same trxs. |
 //! | EXE-4 | Of several trxs with the same id the one with the lowest (TimeStamp, encoding) stays. |
 //! | EXE-5 | Of several results that end the view the one with the lowest nonce stays. The others wait. |
 //! | EXE-6 | A block takes consensus results first, then the trxs with the oldest TimeStamps, up to 900 KiB, 8192 trxs and 65536 writes. The rest stays in the pools. |
@@ -56,8 +56,8 @@ pub use layout::{
     known_request, last_nonce, permitted, proof, proofs, views,
 };
 pub use rules::{
-    Admitted, Payload, Refusal, RuleContext, admit, configurable, is_success, permit, read_payload,
-    sign_app_config, sign_chain_config,
+    Admitted, Payload, Refusal, RuleContext, admit, admit_id, configurable, is_success, permit,
+    read_payload, sign_app_config, sign_chain_config,
 };
 pub(crate) use rules::{admit_signature, open};
 
@@ -287,6 +287,7 @@ where
     }
     Ok(admit(ground, trx, timestamp).and_then(|admitted| {
         admit_signature(&trx.trx, view.format)?;
+        admit_id(view.format, &admitted.id, timestamp)?;
         let next_view = match &admitted.payload {
             Payload::Consensus(bundle) => admit_result::<G>(ground, view, bundle, &trx.trx.trx_id)?,
             _ => admit_payload(ground, view, timestamp, &admitted)

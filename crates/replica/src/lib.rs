@@ -47,5 +47,6 @@ pub mod testing;
 pub mod wire;
 
 pub use replica::{
-    Assumed, LastWord, OpenError, Replay, Replica, genesis_note, genesis_of, returned,
+    Assumed, AuditError, LastWord, OpenError, Replay, Replica, audit_state, genesis_note,
+    genesis_of, returned,
 };

@@ -153,6 +153,32 @@ pub const OFFER_MS: u64 = 1_000;
 /// If the producers offer no state for so long, a node that joins late tries the first blocks for as long.
 pub const OFFER_PATIENCE_MS: u64 = 30_000;
 
+/// Of how many peers a node that joins late remembers the offered states. It ignores further peers until its next
+/// attempt.
+pub const MAX_OFFERING_PEERS: usize = 64;
+
+/// Largest number of blocks in a page of trx ids. It bounds how much of its index a producer reads in one turn.
+/// All producers must cut pages alike, so this and the next two values are part of the protocol.
+pub const MAX_ID_PAGE_BLOCKS: usize = 256;
+
+/// A page of trx ids grows by so many blocks at a time: at most 4 MiB of ids.
+pub const ID_PAGE_STEP: usize = 32;
+
+/// A page of trx ids stops growing when it has so many: 1 MiB.
+pub const ID_PAGE_IDS: usize = 65_536;
+
+/// How long a node waits for a page of trx ids before it asks the next producer, in milliseconds. A late page
+/// still counts.
+pub const ID_PAGE_MS: u64 = 3_000;
+
+/// For how many days a dated trx id of this node is valid. That outlasts the repair of a group, and bounds the ids
+/// that a new producer needs.
+pub const ID_DAYS: u16 = 30;
+
+/// A node dates its trx ids while its last block is at most so old, in nanoseconds. Otherwise it may be offline, and
+/// its trxs must be able to wait without limit.
+pub const DATING_NS: i64 = 60_000_000_000;
+
 /// How many segments a node that joins late asks one producer for at the same time.
 pub const SEGMENTS_ASKED: usize = 4;
 

@@ -17,7 +17,7 @@ use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::change::GENESIS_TICK_MS;
 use quorate_ledger::changes::BlockWrites;
-use quorate_ledger::checkpoint::Checkpoint;
+use quorate_ledger::checkpoint::{Checkpoint, StateProof};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GenesisDocuments;
@@ -315,6 +315,16 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
         Replica::<C>::stored_states(self.journal).map_err(storage)
     }
 
+    /// The proof of the latest stored state up to block `last`; `None` if no such state has a root in its block.
+    pub fn state_proof(&self, last: BlockId) -> Result<Option<StateProof>, QueryError> {
+        let states = Replica::<C>::certified_states(self.journal).map_err(storage)?;
+        let Some(checkpoint) = states.into_iter().rfind(|state| state.header.id <= last) else {
+            return Ok(None);
+        };
+        let ViewChain { genesis, links, .. } = self.view_chain()?;
+        Ok(Some(StateProof { checkpoint, genesis, links }))
+    }
+
     /// A segment of the stored state after a block. `None` if a later state has replaced it.
     pub fn segment(&self, id: BlockId, index: usize) -> Result<Option<Arc<[u8]>>, QueryError> {
         self.stored_chain()?;
@@ -372,9 +382,8 @@ impl<C: Core> Replica<C> {
         chain: &'a Chain,
         after: ViewNumber,
     ) -> impl Iterator<Item = Result<Link, QueryError>> + 'a {
-        let views = executor::views(&chain.state).zip(&chain.views);
-        let later = views.filter(move |(entry, _)| entry.number > after);
-        later.map(move |(entry, view)| self.view_link(journal, chain, &entry, view))
+        let later = executor::views(&chain.state).filter(move |entry| entry.number > after);
+        later.map(move |entry| self.view_link(journal, chain, &entry))
     }
 
     /// The link that makes a view.
@@ -383,23 +392,34 @@ impl<C: Core> Replica<C> {
         journal: &J,
         chain: &Chain,
         entry: &ViewEntry,
-        view: &View,
     ) -> Result<Link, QueryError> {
         if let Some(link) = self.ledger.kept_link(entry.number) {
             return Ok(link);
         }
         let (block, certificate) = certified(journal, chain.head.id, entry.block)?;
-        if executor::committee::succession(&chain.state, entry.number).is_some() {
-            let (header, view) = (block.header, View::clone(view));
-            return Ok(Link::Succession(Box::new(Succession { header, certificate, view })));
-        }
-        let proof = executor::proof(&chain.state, entry.nonce);
-        let bundle = proof.ok_or(QueryError::NotFound("proof"))?.bundle;
-        let id = TrxId::from_canonical(&entry.trx_id).ok_or(QueryError::NotFound("trx"))?;
-        let receipt = Receipt::new(&block, &certificate, id);
-        let receipt = receipt.ok_or(QueryError::NotFound("trx"))?;
-        Ok(Link::Change(Box::new(ViewLink { bundle, receipt })))
+        link_in(&chain.state, entry, block, certificate)
     }
+}
+
+/// The link that makes the view of an entry of `state`, from the entry's block.
+pub(crate) fn link_in(
+    state: &State,
+    entry: &ViewEntry,
+    block: Block,
+    certificate: Certificate,
+) -> Result<Link, QueryError> {
+    if let Some(view) = executor::committee::succession(state, entry.number) {
+        let view = View { parent: (entry.block, block.hash()), ..view };
+        return Ok(Link::Succession(Box::new(Succession {
+            header: block.header,
+            certificate,
+            view,
+        })));
+    }
+    let bundle = executor::proof(state, entry.nonce).ok_or(QueryError::NotFound("proof"))?.bundle;
+    let id = TrxId::from_canonical(&entry.trx_id).ok_or(QueryError::NotFound("trx"))?;
+    let receipt = Receipt::new(&block, &certificate, id).ok_or(QueryError::NotFound("trx"))?;
+    Ok(Link::Change(Box::new(ViewLink { bundle, receipt })))
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ mod blocks;
 mod changing;
 mod commands;
 mod dropping;
+mod earlier_ids;
 mod fetched;
 pub(crate) mod genesis;
 mod handover;
@@ -49,6 +50,7 @@ use crate::author::Author;
 use crate::executor::RuleContext;
 use crate::wire::{self, Inbound, Packet};
 use changing::Changing;
+use earlier_ids::IdFetch;
 use ledger::Ledger;
 use mempool::Mempool;
 use ordering::Ordering;
@@ -59,6 +61,7 @@ use waiting::Watch;
 
 pub use genesis::{genesis_note, genesis_of};
 pub(crate) use ledger::Chain;
+pub use ledger::audit::{AuditError, audit_state};
 pub use ordering::recall::{LastWord, returned};
 pub use recovery::{Assumed, OpenError};
 pub use replay::Replay;
@@ -73,6 +76,7 @@ pub struct Replica<C: Core> {
     ordering: Ordering<C>,
     pub(crate) pool: Mempool,
     sync: Syncer,
+    id_fetch: IdFetch,
     changing: Changing<C::Generation>,
     succession: Succession,
     unreached: Option<Unreached>,
@@ -118,6 +122,7 @@ impl<C: Core> Replica<C> {
         let head_hash = self.ledger.chain().map_or_else(|| genesis.hash(), |c| c.head.hash);
         let mut status = GroupStatus {
             first: self.ledger.first(),
+            lacks_ids: self.ledger.missing_ids().map_or(0, |(first, last)| last.0 + 1 - first.0),
             head: BlockId(0),
             head_hash,
             epoch: self.ordering.epoch(),
@@ -252,6 +257,7 @@ impl<C: Core> Replica<C> {
     ) -> Out {
         let mut out = Step::new();
         self.ledger.begin_turn();
+        self.ledger.update_missing_ids(journal);
         self.now = env.now;
         for input in inputs {
             match input {
@@ -268,6 +274,9 @@ impl<C: Core> Replica<C> {
         }
         self.drive(env, journal, &mut out);
         self.author.note_block(self.ledger.block_time());
+        if self.view().is_some_and(|view| view.format.expires_ids()) {
+            self.author.date_ids(self.ledger.block_time());
+        }
         self.look_at_progress();
         out
     }
@@ -291,10 +300,14 @@ impl<C: Core> Replica<C> {
                 }
             }
             Inbound::Blocks(blocks) if blocks.is_empty() => self.refused(peer),
-            Inbound::Blocks(blocks) => match self.sync.bootstrap() {
-                Some(bootstrap) => bootstrap.checkpoint_block(&blocks),
-                None => self.blocks(env, journal, peer, &blocks, out),
-            },
+            Inbound::Blocks(blocks) => {
+                if let Some(bootstrap) = self.sync.bootstrap() {
+                    bootstrap.checkpoint_block(&blocks);
+                }
+                if self.sync.follows_blocks() {
+                    self.blocks(env, journal, peer, &blocks, out);
+                }
+            }
             Inbound::Head { id, .. } => self.sync.claim(peer, id, self.ledger.head_id()),
             Inbound::FetchBlocks { from, max, by } => {
                 self.serve_blocks(journal, peer, by, (from, max), out);
@@ -308,7 +321,11 @@ impl<C: Core> Replica<C> {
                     bootstrap.links::<C::Generation>(env.now, descriptor, first, &links, out);
                 }
             }
-            Inbound::FetchOffer(by) | Inbound::FetchSegment { by, .. } if !self.may_fetch(by) => {
+            Inbound::FetchOffer(by)
+            | Inbound::FetchIds { by, .. }
+            | Inbound::FetchSegment { by, .. }
+                if !self.may_fetch(by) =>
+            {
                 self.refuse(peer, out);
             }
             Inbound::FetchOffer(_) => self.serve_offer(journal, peer, out),
@@ -317,6 +334,15 @@ impl<C: Core> Replica<C> {
                     bootstrap.offered(peer, *offer.into_inner());
                 }
             }
+            Inbound::States(states) => {
+                if let Some(chain) = self.ledger.chain() {
+                    self.sync.states(env.now, chain, peer, &states, out);
+                }
+            }
+            Inbound::FetchIds { range, whole, .. } => {
+                self.serve_ids(journal, peer, range, whole, out)
+            }
+            Inbound::Ids(page) => self.id_page(*page.into_inner(), out),
             Inbound::FetchSegment { block, index, .. } => {
                 self.serve_segment(journal, peer, (block, index), out);
             }
@@ -386,6 +412,8 @@ impl<C: Core> Replica<C> {
         self.fetch_state(env, out);
         // The head moves no more, so this node asks for no block that it has.
         self.sync.fetch_blocks(env.now, self.ledger.head_id(), out);
+        // The question names the view and the day of that head.
+        self.fetch_ids(out);
         // The epochs move no more, so one note for the turn is enough.
         self.ordering.note_epoch(self.ledger.head_id(), out);
         // All committee messages are known, so each receiver costs one signature.
@@ -401,6 +429,7 @@ impl<C: Core> Replica<C> {
             self.changing.wake(),
             self.succession.wake(),
             self.pool.wake(),
+            self.id_fetch.wake(),
             self.sync.wake(self.now),
             self.ordering.wake(self.now, &self.pool, self.backlog()),
             // A handover that is overdue waits for another event, not for a time.

@@ -13,6 +13,9 @@
 //! links     = view(8) list of link                         between this view and later ones
 //! offer     = view(8) sender(2) checkpoints signature(64)  by the sender's view key
 //! segment   = block(8) index(4) bytes                      of a state that an offer names
+//! states    = list of (header, certificate, segments)      offered by any node, from block format 4 on
+//! fetch ids = first(8) last(8) day(2) whole(1)
+//! ids       = view(8) sender(2) first(8) last(8) day(2) digest(32) lists of id signature(64)    by the view key
 //! ```
 //! Numbers are big-endian, lists and strings follow their length ([`quorate_ledger::codec`]). All
 //! committee messages of one turn for one receiver travel in one frame, so they are signed once.
@@ -23,6 +26,7 @@
 //! [`Packet`].
 
 mod checked;
+mod error;
 mod joining;
 mod packet;
 mod status;
@@ -39,16 +43,17 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::{ViewKey, ViewSignature};
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::{BlockVote, Certificate};
-use quorate_ledger::checkpoint::SEGMENT;
+use quorate_ledger::checkpoint::{CertifiedCheckpoint, SEGMENT};
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, Epoch, GroupId, TrxId, ViewNumber};
 use quorate_ledger::view::{Producer, View};
 
 pub use self::checked::{CheckedTrx, DecodedTrx};
+pub use self::error::PacketError;
 pub use self::joining::{
-    Offer, encode_fetch_links, encode_fetch_offer, encode_fetch_segment, encode_links,
-    encode_offer, encode_segment,
+    IdPage, IdRange, Offer, encode_fetch_ids, encode_fetch_links, encode_fetch_offer,
+    encode_fetch_segment, encode_ids, encode_links, encode_offer, encode_segment, encode_states,
 };
 pub use self::packet::Packet;
 use self::packet::Signer;
@@ -86,6 +91,9 @@ const KIND_FETCH_OFFER: u8 = 11;
 const KIND_OFFER: u8 = 12;
 const KIND_FETCH_SEGMENT: u8 = 13;
 const KIND_SEGMENT: u8 = 14;
+const KIND_STATES: u8 = 15;
+const KIND_FETCH_IDS: u8 = 16;
+const KIND_IDS: u8 = 17;
 /// Trxs that may have batch signatures. Earlier releases ignore this kind; they would blame the sender of
 /// such trxs in [`KIND_TRXS`].
 const KIND_BATCHED_TRXS: u8 = 32;
@@ -243,6 +251,19 @@ pub enum Inbound<M> {
     FetchOffer(Option<MemberPublicKey>),
     /// The answer of a producer.
     Offer(Verified<Box<Offer>>),
+    /// The stored states of any peer. The replica checks them.
+    States(Vec<CertifiedCheckpoint>),
+    /// A peer asks a producer for the ids of the trxs in old blocks.
+    FetchIds {
+        /// Which ids.
+        range: IdRange,
+        /// Whether the peer wants the ids, and not only their digest.
+        whole: bool,
+        /// The peer's member: see [`Inbound::asked_by`].
+        by: Option<MemberPublicKey>,
+    },
+    /// The answer of a producer.
+    Ids(Verified<Box<IdPage>>),
     /// A peer asks for a segment of a stored state.
     FetchSegment {
         /// The last block in the state.
@@ -267,54 +288,13 @@ impl<M> Inbound<M> {
     /// If the packet asks for a part of the ledger, adds which member the peer has. The packet does not tell it,
     /// but the network knows most members' peers.
     pub fn asked_by(&mut self, member: impl FnOnce() -> Option<MemberPublicKey>) {
-        if let Self::FetchBlocks { by, .. } | Self::FetchOffer(by) | Self::FetchSegment { by, .. } =
-            self
+        if let Self::FetchBlocks { by, .. }
+        | Self::FetchOffer(by)
+        | Self::FetchIds { by, .. }
+        | Self::FetchSegment { by, .. } = self
         {
             *by = member();
         }
-    }
-}
-
-/// Why a packet was refused.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum PacketError {
-    /// The packet is larger than [`MAX_PACKET`].
-    #[error("a packet of {0} bytes is larger than the limit of {MAX_PACKET}")]
-    TooLarge(usize),
-    /// The bytes are no packet of this program.
-    #[error("not a packet of this network")]
-    Magic,
-    /// The peer uses another version of the packets.
-    #[error("wire version {0} is not spoken here (this is version {WIRE_VERSION})")]
-    Version(u8),
-    /// The packet belongs to another group.
-    #[error("a packet of group {0}")]
-    Group(GroupId),
-    /// This node does not know the view, or not yet.
-    #[error("a frame of view {0}, which is not known here")]
-    UnknownView(ViewNumber),
-    /// The view that the packet names has no producer with the sender's position.
-    #[error("member {sender} is not in the committee of view {view}")]
-    UnknownSender {
-        /// The view.
-        view: ViewNumber,
-        /// The sender's position according to the packet.
-        sender: NodeIndex,
-    },
-    /// The signature does not verify.
-    #[error("the signature of the {0} frame does not verify")]
-    Signature(&'static str),
-    /// The packet does not decode, or breaks a limit.
-    #[error("malformed packet: {0}")]
-    Malformed(CodecError),
-    /// This release does not know this kind of packet.
-    #[error("packets of kind {0} are not known")]
-    Kind(u8),
-}
-
-impl From<CodecError> for PacketError {
-    fn from(error: CodecError) -> Self {
-        Self::Malformed(error)
     }
 }
 
@@ -435,6 +415,9 @@ fn check<M: Message>(
         }
         KIND_FETCH_OFFER => Inbound::FetchOffer(None),
         KIND_OFFER => return joining::offer(text, reader, signer, context),
+        KIND_STATES => joining::states(&mut reader)?,
+        KIND_FETCH_IDS => joining::fetch_ids(&mut reader)?,
+        KIND_IDS => return joining::ids(text, reader, signer, context),
         KIND_FETCH_SEGMENT => Inbound::FetchSegment {
             block: BlockId::read(&mut reader)?,
             index: reader.u32()?,

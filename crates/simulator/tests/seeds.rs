@@ -117,6 +117,7 @@ fn nodes_that_join_late_hold() {
         let report = holds(&options);
         let taken = report.faults.get("state_taken_over").copied().unwrap_or_default();
         assert!(taken > options.seeds / 3, "{taken} states in {} seeds", options.seeds);
+        assert!(report.faults.contains_key("earlier_ids_checked"), "{:?}", report.faults);
     }
 }
 

@@ -12,11 +12,14 @@
 //! log repairs what a crash has left. Anything else may have been acknowledged, so the node must
 //! rejoin.
 
+mod states;
+
 use std::fmt;
 
 use quorate_crypto::hash::sha256;
 use quorate_ledger::ccf::files::ChunkName;
 
+pub use self::states::{StoredStates, put_state_aside};
 use crate::cft::Archive;
 use crate::chunk::{self, CHUNK_HEADER, Run, Span, list_chunks};
 use crate::disk::{Disk, DiskError};
@@ -241,11 +244,14 @@ fn walk(
 ) -> Result<(Vec<ScannedChunk>, Option<Problem>), DiskError> {
     let head = span.map(|span| span.next);
     // Open chunks from the head on are remains of an append that never returned.
-    // Closed ones before the start are remains of a removal.
+    // Chunks before the start are remains of a removal.
     let start = span.and_then(Span::start);
     let counts = |name: &ChunkName| match name.last {
         Some(last) => start.is_none_or(|start| last >= start),
-        None => head.is_none_or(|head| name.first < head),
+        None => {
+            head.is_none_or(|head| name.first < head)
+                && start.is_none_or(|start| name.first >= start)
+        }
     };
     let mut chunks: Vec<ScannedChunk> = Vec::new();
     for name in list_chunks(disk, prefix)?.into_iter().filter(counts) {

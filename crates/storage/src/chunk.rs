@@ -204,6 +204,16 @@ impl ChunkLog {
         gone.iter().map(|chunk| self.name(chunk.first, Some(chunk.last))).collect()
     }
 
+    /// Forgets all chunks if they would leave a gap before `id`. Returns their files.
+    pub fn skip_to(&mut self, id: u64) -> Vec<String> {
+        if self.head().is_none_or(|head| head >= id) {
+            return Vec::new();
+        }
+        let (mut files, open) = (self.forget_before(id), std::mem::take(&mut self.open));
+        files.extend(open.iter().map(|chunk| self.name(chunk.first, None)));
+        files
+    }
+
     /// Number of closed and of open chunks.
     pub fn counts(&self) -> (usize, usize) {
         (self.closed.len(), self.open.len())
@@ -253,7 +263,8 @@ impl ChunkLog {
         read_closed(disk, &file, (chunk.first, chunk.last), chunk.table, id).map(Some)
     }
 
-    /// Writes entries (ids consecutive from the head on) behind what counts. The caller syncs.
+    /// Writes entries with consecutive ids behind what counts. After a gap they begin a new chunk, and the
+    /// caller forgets the earlier ones. The caller syncs.
     pub fn stage(
         &mut self,
         disk: &mut impl Disk,
@@ -282,7 +293,8 @@ impl ChunkLog {
     fn plan(&self, entries: &[(u64, &[u8])]) -> (Vec<OpenChunk>, Vec<(u64, Vec<u8>)>) {
         let mut staged: Vec<OpenChunk> = Vec::new();
         let mut writes: Vec<(u64, Vec<u8>)> = Vec::new();
-        if let Some(last) = self.open.last().filter(|o| !self.is_full(o.end)) {
+        let follows = |o: &OpenChunk| entries.first().is_some_and(|(id, _)| *id == o.next());
+        if let Some(last) = self.open.last().filter(|o| !self.is_full(o.end) && follows(o)) {
             writes.push((last.end, Vec::new()));
             staged.push(last.clone());
         }
@@ -399,7 +411,7 @@ impl ChunkLog {
                 continue;
             }
             let start = span.and_then(Span::start);
-            if name.last.is_some_and(|last| start.is_some_and(|start| last < start)) {
+            if start.is_some_and(|start| name.last.unwrap_or(name.first) < start) {
                 // A crash has cut the removal of old chunks short.
                 disk.remove(&file)?;
                 removed = true;

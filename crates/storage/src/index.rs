@@ -10,6 +10,7 @@
 //!
 //! The store builds a missing or bad index again from its chunk.
 
+mod earlier;
 mod filter;
 mod joint;
 

@@ -28,7 +28,8 @@
 //! A block that is there already is skipped if it is identical. A different one of the same id, or
 //! a gap, is a mistake in the program and stops the node. A certificate that is there already is
 //! skipped, because two certificates of one block may name different signers; the first one stays.
-//! The first block and the first certificate may have any id.
+//! The first block and the first certificate may have any id, and so may those after a
+//! [`Record::Skip`].
 
 mod read;
 
@@ -179,6 +180,9 @@ struct AppendPlan<'a> {
     snapshots: Vec<(u64, &'a State)>,
     /// The blocks before this one are to be removed.
     prune: Option<u64>,
+    /// The ledger goes on with this block.
+    skip: Option<u64>,
+    earlier_ids: Vec<(u64, &'a [Vec<Key>])>,
     ops: Vec<Op>,
 }
 
@@ -379,6 +383,13 @@ impl<D: Disk> GroupStore<D> {
                     plan.prune = Some(before.0);
                 }
                 Record::Prune { .. } => {}
+                Record::Skip { to } => {
+                    assert!(plan.certificates.is_empty(), "a step that skips has applied no block");
+                    plan.skip = Some(to.0);
+                    next_block = next_block.max(plan.skip);
+                    next_certificate = next_certificate.max(plan.skip);
+                }
+                Record::EarlierIds { first, ids } => plan.earlier_ids.push((first.0, ids)),
             }
         }
         Ok(plan)
@@ -396,6 +407,9 @@ impl<D: Disk> GroupStore<D> {
     fn try_append(&mut self, records: &[Record]) -> Result<(), StoreError> {
         let mut plan = self.plan(records)?;
         self.scrub()?;
+        for (first, ids) in &plan.earlier_ids {
+            self.index.add_earlier(&mut self.disk, *first, ids)?;
+        }
         let blocks = self.blocks.stage(&mut self.disk, &plan.blocks)?;
         let certificates = self.certificates.stage(&mut self.disk, &plan.certificates)?;
         let writes = self.writes.stage(&mut self.disk, &plan.writes)?;
@@ -409,8 +423,7 @@ impl<D: Disk> GroupStore<D> {
             self.written.extend(aside.ended());
         }
         // A ledger that begins with a snapshot is nothing without it.
-        let begins_late = plan.blocks.first().is_some_and(|(id, _)| *id > 1);
-        let at_once = self.aside.is_none() || (self.blocks.head().is_none() && begins_late);
+        let at_once = self.aside.is_none() || plan.skip.is_some();
         if at_once {
             for (id, state) in &plan.snapshots {
                 snapshot::write(&mut self.disk, *id, &state.to_bytes())?;
@@ -420,7 +433,8 @@ impl<D: Disk> GroupStore<D> {
         plan.ops.extend(self.written.iter().map(|id| Op::Snapshot { id: *id }));
         let after = |span: Span, entries: &[(u64, &[u8])]| match (entries.first(), entries.last()) {
             (Some((first, _)), Some((last, _))) => {
-                Span { first: span.start().unwrap_or(*first), next: last + 1 }
+                let start = span.start().filter(|_| span.next == *first);
+                Span { first: start.unwrap_or(*first), next: last + 1 }
             }
             _ => span,
         };
@@ -438,6 +452,9 @@ impl<D: Disk> GroupStore<D> {
         }
         if heads != before || !plan.ops.is_empty() {
             self.journal.append(&mut self.disk, heads, plan.ops)?;
+        }
+        if let Some(to) = plan.skip {
+            self.skip_to(to);
         }
         self.blocks.commit(blocks);
         self.certificates.commit(certificates);
@@ -462,6 +479,19 @@ impl<D: Disk> GroupStore<D> {
             self.pruned.extend(self.blocks.forget_before(heads.blocks.first));
         }
         Ok(())
+    }
+
+    /// Forgets the chunks that would leave a gap before block `to`. Housekeeping removes their files.
+    fn skip_to(&mut self, to: u64) {
+        let blocks = self.blocks.skip_to(to);
+        if !blocks.is_empty() {
+            self.index.forget_open();
+            self.unindexed.clear();
+        }
+        // The member has not executed block `to`, so its write sets go on after it.
+        self.pruned.extend(self.writes.skip_to(to + 1));
+        self.pruned.extend(self.certificates.skip_to(to));
+        self.pruned.extend(blocks);
     }
 
     /// Writes new secrets; returns the files that won't count any more.

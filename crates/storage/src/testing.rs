@@ -522,7 +522,9 @@ impl Model {
                         next.snapshots.pop_first();
                     }
                 }
-                Record::Prune { .. } => unreachable!("tests of pruning have no model"),
+                Record::Prune { .. } | Record::Skip { .. } | Record::EarlierIds { .. } => {
+                    unreachable!("tests of pruning have no model")
+                }
             }
         }
         next

@@ -3,10 +3,11 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use quorate_consensus::core::{Durable, Journal, Record, Recovered, Topic};
+use quorate_consensus::core::{BlockTrxIds, Durable, Journal, Record, Recovered, Topic};
 use quorate_ledger::checkpoint::{SEGMENT, Segments};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::BlockId;
@@ -22,6 +23,8 @@ pub struct MemoryDisk {
     only: Option<Topic>,
     /// How many blocks the ledger lacks at its beginning.
     base: u64,
+    /// The blocks whose trxs `trxs` lacks.
+    missing: Range<u64>,
     blocks: Vec<Arc<[u8]>>,
     certificates: Vec<Arc<[u8]>>,
     writes: BTreeMap<BlockId, Arc<[u8]>>,
@@ -125,6 +128,21 @@ impl Durable for MemoryDisk {
                 Record::Snapshot { id, state } => {
                     let last = self.snapshot.replace((id, state.to_bytes().into()));
                     self.older = last;
+                }
+                Record::Skip { to } => {
+                    self.blocks.clear();
+                    self.certificates.clear();
+                    self.writes.clear();
+                    self.trxs.clear();
+                    self.missing = 1..to.0;
+                }
+                Record::EarlierIds { first, ids } => {
+                    assert_eq!(first.0, self.missing.start, "earlier ids come in order");
+                    for ids in ids {
+                        let block =
+                            BlockId(self.missing.next().expect("the block's ids are missing"));
+                        self.trxs.extend(ids.into_iter().map(|id| (id, (block, 0))));
+                    }
                 }
                 Record::Prune { before } => {
                     let gone = before.0 - 1 - self.base;
@@ -261,6 +279,20 @@ impl Journal for MemoryJournal {
     fn find_trx(&self, id: &[u8; 16]) -> Result<Option<(BlockId, u32)>, DiskFull> {
         let disk = self.0.borrow();
         if disk.unreadable { Err(DiskFull) } else { Ok(disk.trxs.get(id).copied()) }
+    }
+
+    fn trx_ids(&self, first: BlockId, last: BlockId) -> Result<Option<BlockTrxIds>, DiskFull> {
+        let disk = self.0.borrow();
+        let of = |block: u64| {
+            let ids = disk.trxs.iter().filter(|(_, (of, _))| of.0 == block).map(|(id, _)| *id);
+            (!disk.missing.contains(&block)).then(|| ids.collect())
+        };
+        Ok((first.0..=last.0).map(of).collect())
+    }
+
+    fn missing_ids(&self) -> Option<(BlockId, BlockId)> {
+        let Range { start, end } = self.0.borrow().missing;
+        (start < end).then(|| (BlockId(start), BlockId(end - 1)))
     }
 
     fn checkpoints(&self) -> Result<Vec<(BlockId, Segments)>, DiskFull> {

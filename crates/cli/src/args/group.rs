@@ -35,8 +35,8 @@ pub enum GroupCommand {
         /// The seed URL (`rum://seed?...`), a file with it, or `-` for standard input. Other users of this machine can
         /// read the arguments of a command.
         seed: String,
-        /// Take the group's state from its producers instead of executing all its blocks. This is quick also if
-        /// the ledger is long, but the node lacks the earlier posts and cannot become a producer.
+        /// Take the group's state from other nodes instead of executing all its blocks. This is quick also if
+        /// the ledger is long, but the node lacks the earlier posts. It can be a producer from block format 4 on.
         #[arg(long)]
         from_checkpoint: bool,
     },
@@ -63,6 +63,14 @@ pub enum GroupCommand {
     Upgrade {
         /// Group id.
         group: String,
+    },
+    /// Write the latest stored state of a `poa` or `bft` group to a file for `quorate verify state`.
+    Checkpoint {
+        /// Group id.
+        group: String,
+        /// The file.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
     },
     /// Remove the old blocks of a `poa` or `bft` group that this node no longer needs. Other nodes
     /// keep theirs.

@@ -57,6 +57,14 @@ pub enum VerifyCommand {
         #[arg(long, value_name = "FILE")]
         service_cert: Option<PathBuf>,
     },
+    /// Check a whole state: a file written by `group checkpoint`, or `GROUP/states/*.proof` of an archive.
+    State {
+        /// The file.
+        file: PathBuf,
+        /// Seed URL of the group: the trust anchor.
+        #[arg(long, value_name = "URL")]
+        seed: String,
+    },
     /// Check a view chain: the whole history of committees.
     Chain(VerifyArgs),
 }

@@ -3,11 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use quorate_crypto::bls::BlsGeneration;
+use quorate_ledger::checkpoint::StateError;
+use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::ids::BlockId;
 use quorate_node::clocks::{self, Comparison};
 use quorate_node::config::{NodeConfig, Overrides};
-use quorate_node::node::lock;
-use quorate_storage::check::{Problem, check_entries, check_with, repair};
-use quorate_storage::disk::RealDisk;
+use quorate_node::node::{lock, stored_groups};
+use quorate_replica::{AuditError, audit_state};
+use quorate_storage::check::{
+    Problem, StoredStates, check_entries, check_with, put_state_aside, repair,
+};
+use quorate_storage::disk::{DiskError, RealDisk};
 use serde_json::{Value, json};
 
 use crate::args::DoctorArgs;
@@ -19,6 +26,11 @@ const GROUPS: &str = "groups";
 /// How far a file's time may lie in the future without a warning. File systems store times
 /// coarsely.
 const AHEAD: Duration = Duration::from_secs(10);
+
+/// Advice for a state that differs from its block.
+const WRONG_STATE: &str = "repair puts it aside; recovery starts from an earlier one";
+/// Advice for a state whose block is not proved.
+const WRONG_PROOF: &str = "leave the group, clear its data, and join it again";
 
 /// Checks every group of a data directory.
 ///
@@ -38,8 +50,12 @@ pub fn run(args: &DoctorArgs) -> Result<Report> {
     let mut found = Vec::new();
     let mut rows = table(["group", "file", "what is wrong"]);
     let mut broken = 0;
+    let known = stored_groups(&args.data_dir);
     for (name, dir) in groups {
-        let group = examine(&name, &dir, read_only, args.repair)?;
+        let descriptor = known
+            .iter()
+            .find(|group| group.id.to_string() == name && !group.consensus.is_service());
+        let group = examine(&name, &dir, descriptor, read_only, args.repair)?;
         for problem in &group.problems {
             rows.add_row([name.clone(), problem.file.clone(), problem.to_string()]);
         }
@@ -123,6 +139,8 @@ struct GroupDiagnosis {
     name: String,
     files: usize,
     entries: u64,
+    /// The blocks whose certified headers prove a stored state.
+    proved_states: Vec<u64>,
     problems: Vec<Problem>,
     actions: Vec<String>,
     amnesia: bool,
@@ -137,6 +155,7 @@ impl GroupDiagnosis {
             "group_id": self.name,
             "files": self.files,
             "entries": self.entries,
+            "proved_states": self.proved_states,
             "problems": self.problems.iter().map(problem).collect::<Vec<_>>(),
             "actions": self.actions,
             "amnesia": self.amnesia,
@@ -144,8 +163,43 @@ impl GroupDiagnosis {
     }
 }
 
-fn examine(name: &str, dir: &Path, read_only: &[PathBuf], mend: bool) -> Result<GroupDiagnosis> {
-    let failed = |e: quorate_storage::disk::DiskError| {
+/// Checks the stored states against their certified blocks. Returns the blocks of those that are proved.
+fn check_states(
+    disk: &RealDisk,
+    group: &GroupDescriptor,
+    problems: &mut Vec<Problem>,
+) -> std::result::Result<Vec<u64>, DiskError> {
+    let stored = StoredStates::read(disk)?;
+    let mut proved = Vec::new();
+    for &id in &stored.blocks {
+        let read = |id: BlockId| stored.certified(id.0);
+        let audited = stored.state(id).map(|state| {
+            audit_state::<BlsGeneration>(group, &stored.notes, BlockId(id), &state, read)
+        });
+        let (what, hint) = match audited {
+            Ok(Ok(is_proved)) => {
+                proved.extend(is_proved.then_some(id));
+                continue;
+            }
+            Ok(Err(error @ AuditError::State(StateError::Wrong(_)))) => {
+                (error.to_string(), WRONG_STATE)
+            }
+            Ok(Err(error)) => (error.to_string(), WRONG_PROOF),
+            Err(error) => (error.to_string(), "look at the disk and its permissions"),
+        };
+        problems.push(Problem::of_state(id, what, hint));
+    }
+    Ok(proved)
+}
+
+fn examine(
+    name: &str,
+    dir: &Path,
+    descriptor: Option<&GroupDescriptor>,
+    read_only: &[PathBuf],
+    mend: bool,
+) -> Result<GroupDiagnosis> {
+    let failed = |e: DiskError| {
         CliError::failed(format!("group {name}: {e}")).hint("look at the disk and its permissions")
     };
     let mut disk = RealDisk::open(dir).map_err(failed)?;
@@ -155,23 +209,38 @@ fn examine(name: &str, dir: &Path, read_only: &[PathBuf], mend: bool) -> Result<
         if report.problems.is_empty() {
             report.problems.extend(check_entries(disk, places())?);
         }
-        Ok(report)
+        let proved = match descriptor {
+            Some(group) if report.problems.is_empty() => {
+                check_states(disk, group, &mut report.problems)?
+            }
+            _ => Vec::new(),
+        };
+        Ok((report, proved))
     };
-    let report = check(&disk).map_err(failed)?;
+    let (report, proved_states) = check(&disk).map_err(failed)?;
     let mut group = GroupDiagnosis {
         name: name.to_owned(),
         files: report.files,
         entries: report.entries,
+        proved_states,
         left: report.problems.len(),
         problems: report.problems,
         actions: Vec::new(),
         amnesia: false,
     };
     if mend && group.left > 0 {
+        for id in group
+            .problems
+            .iter()
+            .filter(|problem| problem.hint == WRONG_STATE)
+            .filter_map(|problem| problem.id)
+        {
+            group.actions.extend(put_state_aside(&mut disk, id).map_err(failed)?);
+        }
         let repaired = repair(&mut disk).map_err(failed)?;
-        group.actions = repaired.actions;
+        group.actions.extend(repaired.actions);
         group.amnesia = repaired.amnesia;
-        group.left = check(&disk).map_err(failed)?.problems.len();
+        group.left = check(&disk).map_err(failed)?.0.problems.len();
     }
     Ok(group)
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::api::Api;
 use crate::args::GroupCommand;
-use crate::commands::{consensus, join, leave, standing, users};
+use crate::commands::{checkpoint, consensus, join, leave, standing, users};
 use crate::error::Result;
 use crate::output::{Report, show, table, text};
 
@@ -51,6 +51,7 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
         }
         GroupCommand::User(command) => users::run(api, command).await,
         GroupCommand::Upgrade { group } => consensus::upgrade(api, &group).await,
+        GroupCommand::Checkpoint { group, out } => checkpoint::download(api, &group, &out).await,
         GroupCommand::Prune { group } => {
             let pruned = api.prune_group(&group).await?;
             let first = show(&pruned, "first");

@@ -130,6 +130,7 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
             GroupCommand::Seed { group, .. }
             | GroupCommand::Status { group }
             | GroupCommand::Prune { group }
+            | GroupCommand::Checkpoint { group, .. }
             | GroupCommand::Upgrade { group }
             | GroupCommand::User(
                 UserCommand::Add(UserArgs { group, .. })

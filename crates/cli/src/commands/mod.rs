@@ -6,6 +6,7 @@ mod archive;
 mod backup;
 mod block;
 mod changes;
+mod checkpoint;
 mod committee;
 mod consensus;
 mod doctor;

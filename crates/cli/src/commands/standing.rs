@@ -143,6 +143,12 @@ pub fn status(status: &Value) -> String {
     };
     let peers = show(status, "peers");
     let mut lines = format!("{head}\n{role}; peers: {peers}");
+    if let Some(blocks @ 1..) = status["lacks_ids"].as_u64() {
+        lines.push_str(&format!(
+            "\nthis node cannot order until the producers have sent it the trx ids of {blocks} earlier blocks, \
+             which they do from block format 4 on"
+        ));
+    }
     let leader = text(status, "leader");
     // Only `bft` needs this line: the role of a `cft` node already names the leader.
     if !leader.is_empty() && status.get("regency").is_some() {

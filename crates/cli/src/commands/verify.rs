@@ -70,6 +70,9 @@ pub fn run(command: VerifyCommand) -> Result<Report> {
             return value::run(&args, service_cert.as_deref(), &written);
         }
         VerifyCommand::Chain(args) => (args, chain),
+        VerifyCommand::State { file, seed } => {
+            return super::checkpoint::verify(&file, &anchor(&seed)?);
+        }
         VerifyCommand::Final { args, service_cert } => {
             let file = read(&args.file)?;
             if file.get("entry").is_some() {

@@ -45,7 +45,7 @@ fn trx_id_of(text: &str) -> Result<TrxId, ApiError> {
     TrxId::from_canonical(&text.to_ascii_lowercase()).ok_or_else(ApiError::no_trx)
 }
 
-fn block_id_of(text: &str) -> Result<BlockId, ApiError> {
+pub(super) fn block_id_of(text: &str) -> Result<BlockId, ApiError> {
     text.parse().map(BlockId).map_err(|_| ApiError::invalid("block_id must be a number from 0"))
 }
 
@@ -207,6 +207,7 @@ pub async fn status(State(ctx): State<Context>, Path(gid): Path<String>) -> Hand
                 "block_format": view.map(|view| view.format),
                 "clock": clocks::status(status.last_update),
                 "first": status.first,
+                "lacks_ids": status.lacks_ids,
                 "head": status.head,
                 "head_hash": status.head_hash,
                 "epoch": status.epoch,

@@ -16,6 +16,7 @@ mod acts;
 mod announce;
 mod backup;
 mod boxed;
+mod checkpoint;
 mod committee;
 mod config;
 mod connections;

@@ -6,9 +6,9 @@ use axum::routing::MethodRouter;
 
 use super::access::Access;
 use super::{
-    Context, announce, backup, committee, config, consensus, content, groups, health, keystore,
-    ledger, light, network, older_light, parallel, peers, producers, pubqueue, refused, stream,
-    tokens, users, watch, writers,
+    Context, announce, backup, checkpoint, committee, config, consensus, content, groups, health,
+    keystore, ledger, light, network, older_light, parallel, peers, producers, pubqueue, refused,
+    stream, tokens, users, watch, writers,
 };
 use crate::node::NodeKind;
 
@@ -201,6 +201,10 @@ fn of_ledgers() -> Vec<Endpoint> {
             "One block in canonical bytes", [], "block, certificate (base64)"),
         endpoint!(GET "/api/v1/group/{gid}/written/{block_id}", Read, ledger::written,
             "What a block has written, with proof", [], "encoded (base64), block_id, writes"),
+        endpoint!(GET "/api/v1/group/{gid}/checkpoint", Read, checkpoint::latest,
+            "The proof of the latest stored state", [], "encoded (base64), block_id, size, segments"),
+        endpoint!(GET "/api/v1/group/{gid}/checkpoint/{block_id}", Read, checkpoint::segment,
+            "A segment of a stored state", [may("segment", "integer")], "encoded (base64)"),
         endpoint!(GET "/api/v1/group/{gid}/views", GroupKey, ledger::views, "The view chain", [],
             "encoded (base64), count, current"),
         endpoint!(GET "/api/v1/group/{gid}/receipt/{trx_id}", Read, ledger::receipt,

@@ -3,12 +3,14 @@
 //! ```text
 //! <group>/states/<block>_<hash>              which parts a state has, with their hashes
 //! <group>/states/<block>_<hash>_<number>     a part of the state
+//! <group>/states/<block>_<hash>.proof        from block format 4 on: the certified header, and the views
 //! <group>/restore/<node>                     the states that the last two backups of a node name
 //! ```
 //! The backup of a node names the state by a hash that covers everything a restored node takes over without
 //! verifying it: the genesis documents, the state, and the hash of the block before it. The password of the
 //! keystore protects the backup. So a program that can only write to the archive cannot give a restored node another state
 //! or other blocks. The hash does not cover the certificates: other nodes check those that they fetch.
+//! From block format 4 on a restore also checks the state against the root in its certified block.
 
 use std::path::Path;
 
@@ -97,6 +99,12 @@ pub async fn send(
                 bytes.extend_from_slice(&segment);
             }
             place.put(&part(id, &name, number), bytes).await?;
+        }
+        let block = checkpoint.block;
+        if let Some(proof) =
+            group.read(move |ledger| ledger.state_proof(block)).await.map_err(failed)?
+        {
+            place.put(&format!("{file}.proof"), proof.file_head()).await?;
         }
         place.put(&file, checkpoint.to_bytes()).await?;
     }
@@ -187,6 +195,7 @@ pub async fn bring_back(
     if previous != checkpoint.hash {
         return Err(wrong(&file).into());
     }
+    ledger.check(&state).map_err(|why| ArchiveError::Damaged { file, why })?;
     ledger.end(state)?;
     Ok(checkpoint.block.0)
 }

@@ -10,12 +10,14 @@ use std::io::{BufReader, Write as _};
 use std::path::{Component, Path, PathBuf};
 
 use quorate_consensus::core::{Durable as _, Record};
-use quorate_ledger::block::Block;
+use quorate_ledger::block::{Block, BlockHeader};
+use quorate_ledger::certificate::Certificate;
 use quorate_ledger::codec::{Canonical as _, Reader};
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_ledger::receipt::certified_among;
 use quorate_ledger::seed::Seed;
-use quorate_ledger::state::State;
+use quorate_ledger::state::{State, StateTree};
 use quorate_replica::{Replay, genesis_note, returned};
 use quorate_storage::disk::RealDisk;
 use quorate_storage::store::{GroupStore, Options};
@@ -224,6 +226,8 @@ pub(crate) struct LedgerWriter {
     group: GroupId,
     store: GroupStore<RealDisk>,
     next: u64,
+    /// The header and the encoded certificate of the last block.
+    last: Option<(BlockHeader, Vec<u8>)>,
     /// Derives what each block has written, which neither backups nor archives hold. `None` after a block that
     /// cannot be executed: that must not keep the keys and the other groups from being restored.
     replay: Option<Replay<Ordering>>,
@@ -248,7 +252,8 @@ impl LedgerWriter {
         if let Some(keys) = keystore.producer_keys(group)? {
             records.extend(returned(keys.view(), keys.secret.clone(), keys.last_word()));
         }
-        let mut this = Self { group, store, next: 1, replay: replay(half, group, documents) };
+        let mut this =
+            Self { group, store, next: 1, last: None, replay: replay(half, group, documents) };
         this.append(&records)?;
         Ok(this)
     }
@@ -280,8 +285,21 @@ impl LedgerWriter {
                 None => self.replay = None,
             }
             records.push(Record::Certificate { id, bytes: certificate.into() });
+            self.last = Some((block.header, certificate.to_vec()));
         }
         self.append(&records)
+    }
+
+    /// Checks a state against the root in the last block, and that block's certificate against the views. Blocks
+    /// before format 4 have no root, so any state passes.
+    pub(crate) fn check(&self, state: &State) -> Result<(), String> {
+        let last = self.last.as_ref().filter(|(header, _)| header.state_root().is_some());
+        let Some((header, certificate)) = last else { return Ok(()) };
+        let views = self.replay.as_ref().ok_or("the blocks before it cannot be executed")?.views();
+        let certificate =
+            Certificate::from_bytes(certificate).map_err(|error| error.to_string())?;
+        certified_among(header, &certificate, &views).map_err(|error| error.to_string())?;
+        StateTree::checked(state, header).map(drop).map_err(|error| error.to_string())
     }
 
     /// Adds the state after the last block, so that the node need not execute the blocks again.

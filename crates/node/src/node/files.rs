@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 use quorate_ledger::format::Format;
+use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
+use quorate_ledger::seed::Seed;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
@@ -70,6 +72,15 @@ pub fn lock(root: &Path) -> Result<File, NodeError> {
         Err(rustix::io::Errno::WOULDBLOCK) => Err(NodeError::Locked(root.to_owned())),
         Err(errno) => Err(NodeError::Io { path, source: errno.into() }),
     }
+}
+
+/// The groups of a data directory whose seeds can be read and verified.
+#[must_use]
+pub fn stored_groups(root: &Path) -> Vec<GroupDescriptor> {
+    let records = Files::records(root).unwrap_or_default().into_iter();
+    records
+        .filter_map(|(_, record)| Some(Seed::parse_verified(&record.ok()?.seed).ok()?.group))
+        .collect()
 }
 
 /// Makes a directory if there is none, and takes all rights to it from other users.

@@ -9,6 +9,7 @@
 //! | TRX-5 | only the owner sends CONSENSUS, USER, CHAIN_CONFIG, APP_CONFIG |
 //! | TRX-6 | its payload opens with the group's key, decodes in its canonical form and is of this group. A post of a private group is an age file instead |
 //! | TRX-7 | the signatures inside it are right: an ANNOUNCE by its announcer, who is the sender; settings by the owner; a CONSENSUS result by all who took part |
+//! | TRX-8 | from format 4 on: its id, if [dated](TrxId::dated), has not expired on the day of the block's timestamp |
 //!
 //! All rules are applied to the state at the parent of the block. So no trx of a block influences
 //! whether another one is allowed, and every node decides alike.
@@ -22,7 +23,7 @@ use quorate_ledger::announce;
 use quorate_ledger::codec::decode_message;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::ids::{GroupId, TrxId};
+use quorate_ledger::ids::{Day, GroupId, TrxId};
 use quorate_ledger::parallel;
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AppConfigItem, AppConfigType, ChainConfigItem, ChainConfigType,
@@ -45,7 +46,7 @@ pub enum Refusal {
     /// The bytes are not the canonical encoding of a trx.
     #[error("trx is malformed")]
     Malformed,
-    /// TRX-2.
+    /// TRX-2 and TRX-8.
     #[error("trx has expired")]
     Expired,
     /// TRX-3.
@@ -242,6 +243,15 @@ pub(crate) fn admit_signature(trx: &Trx, format: Format) -> Result<(), TrxError>
     } else {
         Ok(())
     }
+}
+
+/// TRX-8, for a block of this format and timestamp (nanoseconds).
+///
+/// # Errors
+/// [`Refusal::Expired`].
+pub fn admit_id(format: Format, id: &TrxId, timestamp: i64) -> Result<(), Refusal> {
+    let expired = format.expires_ids() && id.is_expired(Day::of(timestamp));
+    if expired { Err(Refusal::Expired) } else { Ok(()) }
 }
 
 /// TRX-4 and TRX-5.

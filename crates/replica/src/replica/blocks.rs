@@ -62,6 +62,10 @@ impl<C: Core> Replica<C> {
         journal: &J,
         out: &mut Out,
     ) -> bool {
+        // IDS-4: a producer that was restored from a backup has its seat before it has the ids.
+        if self.ledger.missing_ids().is_some() {
+            return false;
+        }
         let Some(decision) = self.ordering.take_decision() else { return false };
         match self.plan(journal, &decision) {
             Ok(planned) => {

@@ -122,8 +122,8 @@ impl<C: Core> Replica<C> {
 
     /// Handles a consensus-change message. The signature of its frame was checked.
     pub(super) fn member_frame(&mut self, env: &mut Env, frame: MemberFrame, out: &mut Out) {
-        // BST-6: such a node does not answer a consensus change that would make it a producer.
-        if frame.to != self.config.member.public() || self.ledger.began_with().is_some() {
+        // IDS-4: a node that lacks ids does not answer a consensus change that would make it a producer.
+        if frame.to != self.config.member.public() || self.ledger.missing_ids().is_some() {
             return;
         }
         let Some((change, ctx)) = self.change() else { return };

@@ -82,12 +82,15 @@ impl<C: Core> Replica<C> {
             }
             Command::Announce { action, kind, memo } => {
                 if (kind, action) == (AnnounceType::AsProducer, ActionType::Add)
-                    && let Some(begins) = self.ledger.began_with()
+                    && self.ledger.missing_ids().is_some()
+                    && self.view().is_some_and(|view| !view.format.expires_ids())
                 {
                     return Err(CommandError::Invalid(format!(
-                        "the ledger of this node begins with block {begins}: it cannot tell \
-                         whether a trx is new, and so cannot be a producer; join from another \
-                         node without a checkpoint"
+                        "the ledger of this node begins with block {}, so it can be a producer only \
+                         from block format 4 on; the owner can raise the format with `quorate group \
+                         upgrade {}`",
+                        self.ledger.first(),
+                        self.group()
                     )));
                 }
                 let encrypt_pubkey = self.config.encrypt.public().to_string();

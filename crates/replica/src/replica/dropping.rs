@@ -50,6 +50,11 @@ impl<C: Core> Replica<C> {
         admitted: &Admitted,
     ) -> Result<(), Refusal> {
         executor::admit_signature(trx, chain.view().format)?;
+        executor::admit_id(
+            chain.view().format,
+            &admitted.id,
+            self.pool.expiry_time(self.now, &self.ledger),
+        )?;
         // With the trx's own time all nodes judge alike, and a vote that came too late does not
         // become a call for a new election by waiting.
         let time = trx.time_stamp.clamp(chain.head.timestamp, self.time(self.now));
@@ -92,7 +97,11 @@ impl<C: Core> Replica<C> {
                 _ => None,
             }
         };
-        self.pool.of_kind(own).filter_map(|(id, trx)| Some((*id, refusal(trx)?))).collect()
+        let expired = |id| executor::admit_id(chain.view().format, id, time).err();
+        self.pool
+            .of_kind(own)
+            .filter_map(|(id, trx)| Some((*id, expired(id).or_else(|| refusal(trx))?)))
+            .collect()
     }
 
     /// DRP-2: drops gossiped trxs, and notes that own ones are due.

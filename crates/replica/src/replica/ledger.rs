@@ -3,13 +3,14 @@
 //! [`Ledger`] changes them only together with the records from which [`Ledger::recover`] derives the
 //! same values after a restart.
 
+pub(super) mod audit;
 mod before;
 mod rebuild;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorate_consensus::core::{Journal, Record};
+use quorate_consensus::core::{BlockTrxIds, Journal, Record};
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::{Block, BlockHeader};
@@ -143,6 +144,8 @@ pub(crate) struct Ledger {
     /// `None` until the genesis documents are known.
     chain: Option<Chain>,
     before: LedgerPrefix,
+    missing_ids: Option<(BlockId, BlockId)>,
+    unstored_ids: bool,
     /// Trxs of blocks that this turn has recorded. The journal does not know them yet.
     fresh: BTreeSet<TrxId>,
     /// The last block that the journal has durably with its certificate.
@@ -170,9 +173,27 @@ impl Ledger {
         self.chain.as_ref().map_or(0, |chain| chain.head.timestamp)
     }
 
-    /// The block with whose state this node has begun, if it has not executed all blocks (BST-6).
-    pub(super) fn began_with(&self) -> Option<BlockId> {
-        (self.before.begins > BlockId(0)).then_some(self.before.begins)
+    /// The first and last of the next blocks whose trx ids this node lacks, because it has begun with a state.
+    pub(super) const fn missing_ids(&self) -> Option<(BlockId, BlockId)> {
+        self.missing_ids
+    }
+
+    /// Whether this turn has recorded something that changes [`Self::missing_ids`].
+    pub(super) const fn has_unstored_ids(&self) -> bool {
+        self.unstored_ids
+    }
+
+    /// Asks the journal which ids are missing, if the last turn has changed that.
+    pub(super) fn update_missing_ids<J: Journal>(&mut self, journal: &J) {
+        if std::mem::take(&mut self.unstored_ids) {
+            self.missing_ids = journal.missing_ids();
+        }
+    }
+
+    /// IDS-3: records the trx ids of the blocks from `first` on.
+    pub(super) fn add_earlier_ids(&mut self, first: BlockId, ids: BlockTrxIds, out: &mut Out) {
+        out.record(Record::EarlierIds { first, ids });
+        self.unstored_ids = true;
     }
 
     /// The link that makes a view, if this node keeps it in place of its block.
@@ -268,6 +289,8 @@ impl Ledger {
         let (group, id) = (block.header.group, block.header.id);
         let ids = block.trxs.iter().filter_map(|trx| trx.id());
         let trx_ids = ids.map(|id| *id.0.as_bytes()).collect();
+        (self.missing_ids, self.unstored_ids) = (Some((BlockId(1), BlockId(id.0 - 1))), true);
+        out.record(Record::Skip { to: id });
         out.record(Record::Block { id, bytes: block.to_bytes().into(), trx_ids });
         out.record(Record::Certificate { id, bytes: certificate.to_bytes().into() });
         out.record(Record::Snapshot { id, state: state.clone() });

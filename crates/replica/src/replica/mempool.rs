@@ -163,6 +163,14 @@ impl Mempool {
         self.pool.note_block(now, block.header.timestamp);
     }
 
+    /// Removes a trx that is in a block which this node has skipped, and its note.
+    pub(super) fn remove_earlier(&mut self, id: &TrxId, out: &mut Out) {
+        if self.pool.is_own(id) {
+            out.record(note_trx(id, Arc::from([])));
+        }
+        self.pool.discard(id);
+    }
+
     /// DRP-3: replaces an own trx by the record of why it was dropped.
     pub(super) fn drop_own(
         &mut self,

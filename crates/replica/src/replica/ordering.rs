@@ -24,6 +24,7 @@ use quorate_consensus::trace::Trace;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::threshold::NodeIndex;
+use quorate_crypto::view::ViewKey;
 use quorate_ledger::certificate::{BlockVote, Certificate};
 use quorate_ledger::codec::{Canonical as _, Reader, Writer};
 use quorate_ledger::ids::{BlockId, Epoch, GroupId, ViewNumber};
@@ -128,6 +129,7 @@ impl<C: Core> Ordering<C> {
     /// Continues after the head of a chain that this member has opened or downloaded.
     pub(super) fn follow(&mut self, chain: &Chain) {
         self.next_epoch = chain.next_epoch();
+        self.pending.take_if(|pending| pending.id() <= chain.head.id);
     }
 
     /// Continues where this member was in the view in force before a restart. Returns the oldest
@@ -156,6 +158,11 @@ impl<C: Core> Ordering<C> {
     /// The view in which this member is a producer, and its position there.
     pub(super) fn seat(&self) -> Option<(&View, NodeIndex)> {
         self.producing.as_ref().map(|producing| (&*producing.view, producing.me))
+    }
+
+    /// This member's key of the view in which it is a producer.
+    pub(super) fn view_key(&self) -> Option<&ViewKey> {
+        self.producing.as_ref().map(|producing| &producing.key)
     }
 
     /// The core, while it runs.

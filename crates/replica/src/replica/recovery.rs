@@ -21,6 +21,7 @@ use quorate_ledger::view::View;
 use super::blocks::{VIEW_SECRET, view_secret};
 use super::changing::Changing;
 use super::dropping::Scope;
+use super::earlier_ids::IdFetch;
 use super::genesis::{self, GENESIS_NOTE, genesis_note};
 use super::ledger::{Chain, Ledger};
 use super::mempool::Mempool;
@@ -278,6 +279,7 @@ impl<C: Core> Replica<C> {
             ordering: Ordering::new(&config, pending),
             sync: Syncer::new(now, &config, ledger.chain()),
             author: Arc::new(Author::new(&config)),
+            id_fetch: IdFetch::default(),
             changing: Changing::new(),
             succession: Succession::default(),
             unreached: None,

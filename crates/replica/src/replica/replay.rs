@@ -6,6 +6,7 @@ use quorate_consensus::core::Core;
 use quorate_ledger::block::Block;
 use quorate_ledger::changes::BlockWrites;
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
+use quorate_ledger::view::View;
 
 use super::ledger::Chain;
 use super::recovery::OpenError;
@@ -30,6 +31,12 @@ impl<C: Core> Replay<C> {
         let chain = Chain::new::<C::Generation>(&descriptor, documents)
             .map_err(|error| OpenError::Documents(error.to_string()))?;
         Ok(Self { descriptor, chain, core: PhantomData })
+    }
+
+    /// The views that the blocks so far have made, from the genesis view on.
+    #[must_use]
+    pub fn views(&self) -> Vec<View> {
+        self.chain.views.iter().map(|view| View::clone(view)).collect()
     }
 
     /// Executes the next block, and returns what it writes.

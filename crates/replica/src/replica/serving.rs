@@ -8,7 +8,8 @@ use quorate_consensus::core::{Core, Journal};
 use quorate_consensus::trace::Trace;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::block::Block;
-use quorate_ledger::checkpoint::Checkpoint;
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::checkpoint::{CertifiedCheckpoint, Checkpoint};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::trx::{Sender, TrxType};
@@ -90,6 +91,10 @@ impl<C: Core> Replica<C> {
             let packet = wire::encode_blocks(&self.group(), &blocks);
             send(Address::Peer(peer.clone()), packet, out);
         }
+        // BST-7: the peer may do with a state instead of the blocks that this node has removed.
+        if blocks.is_empty() && id < self.ledger.first() && self.may_fetch(by) {
+            self.serve_states(journal, peer, out);
+        }
         // The peer learns from the head whether more blocks follow.
         if blocks.is_empty() || id <= chain.head.id {
             self.send_head(peer, out);
@@ -125,13 +130,38 @@ impl<C: Core> Replica<C> {
         Ok(checkpoints)
     }
 
-    /// Answers a node that asks which states this producer has stored.
+    /// The stored states that a certified header proves, oldest first.
+    pub(crate) fn certified_states<J: Journal>(
+        journal: &J,
+    ) -> Result<Vec<CertifiedCheckpoint>, J::Error> {
+        let mut states = Vec::new();
+        for (id, segments) in journal.checkpoints()? {
+            if let Some((block, certificate)) = journal.block(id)?.zip(journal.certificate(id)?)
+                && let (Ok(header), Ok(certificate)) =
+                    (Block::peek(&block), Certificate::from_bytes(&certificate))
+                && header.state_root().is_some()
+            {
+                states.push(CertifiedCheckpoint { header, certificate, segments });
+            }
+        }
+        Ok(states)
+    }
+
+    fn serve_states<J: Journal>(&self, journal: &J, peer: &PeerRef, out: &mut Out) {
+        let states = Self::certified_states(journal).unwrap_or_default();
+        if !states.is_empty() {
+            send(Address::Peer(peer.clone()), wire::encode_states(&self.group(), &states), out);
+        }
+    }
+
+    /// Answers a node that asks which states this node has stored.
     pub(super) fn serve_offer<J: Journal<Error: Display>>(
         &self,
         journal: &J,
         peer: &PeerRef,
         out: &mut Out,
     ) {
+        self.serve_states(journal, peer, out);
         if let Ok(checkpoints) = Self::stored_states(journal)
             && let Some(packet) = self.ordering.sign_offer(checkpoints)
         {

@@ -96,7 +96,7 @@ impl<C: Core> Replica<C> {
     ) {
         let Some(chain) = self.ledger.chain() else { return };
         let head = chain.head.id;
-        if !chain.view().protocol.elects_committees() || self.ledger.began_with().is_some() {
+        if !chain.view().protocol.elects_committees() || self.ledger.missing_ids().is_some() {
             // An expired time would wake this replica again and again.
             self.succession.wake = None;
             return;

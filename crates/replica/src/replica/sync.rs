@@ -4,12 +4,12 @@
 //! the ledger.
 
 mod bootstrap;
-
-use std::sync::Arc;
+mod offers;
 
 use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::trace::Trace;
+use quorate_ledger::checkpoint::CertifiedCheckpoint;
 use quorate_ledger::ids::{BlockId, GroupId};
 
 use super::ledger::{Chain, Downloaded};
@@ -26,15 +26,25 @@ enum Phase {
     Genesis { ask_at: Time },
     /// A state, instead of the blocks that have led to it.
     State(Box<Bootstrap>),
-    /// Blocks. If it has none by `state_at`, it asks for a state again (BST-5).
+    /// Blocks. If none arrives by `state_at`, it asks for a state again (BST-5, BST-7).
     Blocks { state_at: Option<Time> },
 }
 
 impl Phase {
     /// The phase of a node that has this chain.
     fn of(now: Time, config: &GroupConfig, chain: &Chain) -> Self {
-        if config.from_checkpoint && !config.is_owner() && chain.head.id == BlockId(0) {
-            Self::State(Box::new(Bootstrap::new(now, Arc::clone(&chain.views[0]))))
+        if chain.head.id == BlockId(0) {
+            Self::seek_state(now, config, chain)
+        } else {
+            Self::Blocks { state_at: None }
+        }
+    }
+
+    /// Looks for a state after the head, if this node may skip blocks.
+    fn seek_state(now: Time, config: &GroupConfig, chain: &Chain) -> Self {
+        let has_seat = chain.view().index_of(&config.member.public()).is_some();
+        if config.from_checkpoint && !config.is_owner() && !has_seat {
+            Self::State(Box::new(Bootstrap::new(now, chain)))
         } else {
             Self::Blocks { state_at: None }
         }
@@ -74,6 +84,36 @@ impl Syncer {
         }
     }
 
+    /// Whether this node takes the blocks after its head. Only one without blocks waits for a state instead.
+    pub(super) fn follows_blocks(&self) -> bool {
+        match &self.phase {
+            Phase::Genesis { .. } => false,
+            Phase::State(bootstrap) => bootstrap.skips_ahead(),
+            Phase::Blocks { .. } => true,
+        }
+    }
+
+    /// BST-6, BST-7: a peer offers states, because this node has asked for them or for removed blocks.
+    pub(super) fn states(
+        &mut self,
+        now: Time,
+        chain: &Chain,
+        peer: &PeerRef,
+        states: &[CertifiedCheckpoint],
+        out: &mut Out,
+    ) {
+        let Some(latest) = states.last().filter(|state| state.header.id > chain.head.id) else {
+            return;
+        };
+        match &mut self.phase {
+            Phase::Genesis { .. } => {}
+            Phase::State(bootstrap) => bootstrap.offered_by_peer(peer, latest, out),
+            Phase::Blocks { state_at } => {
+                *state_at = state_at.or(Some(now.after(OFFER_PATIENCE_MS)))
+            }
+        }
+    }
+
     /// CUP-3: a peer has connected, and may have what this node lacks.
     pub(super) fn met(&mut self, peer: &PeerRef, head: BlockId, out: &mut Out) {
         match self.phase {
@@ -103,9 +143,10 @@ impl Syncer {
         asked
     }
 
-    /// Notes a new head, which settles the claims up to it.
+    /// Notes a new head, which settles the claims up to it and ends the search for a state.
     pub(super) fn progress(&mut self, now: Time, head: BlockId) {
         self.catchup.progress(now, head);
+        self.phase = Phase::Blocks { state_at: None };
     }
 
     /// Asks for the genesis documents again and again until they have arrived.
@@ -127,28 +168,32 @@ impl Syncer {
         out: &mut Out,
     ) -> Option<Downloaded> {
         if matches!(self.phase, Phase::Blocks { state_at: Some(at) } if at <= now) {
-            self.phase = Phase::of(now, config, chain);
+            self.phase = Phase::seek_state(now, config, chain);
         }
         let Phase::State(bootstrap) = &mut self.phase else { return None };
         let is_late = bootstrap.is_late(now);
-        if is_late || bootstrap.is_in_vain() {
-            let text = "no producer offers a state: begins with the first block";
+        if is_late || bootstrap.is_in_vain(&config.member.public()) {
+            let text = "no peer offers a usable state: goes on with blocks";
             out.trace(Trace::said("BST-5", text.to_owned()));
-            self.phase = Phase::Blocks { state_at: is_late.then(|| now.after(OFFER_PATIENCE_MS)) };
+            let again = is_late && !bootstrap.skips_ahead();
+            self.phase = Phase::Blocks { state_at: again.then(|| now.after(OFFER_PATIENCE_MS)) };
             return None;
         }
         bootstrap.ask(now, self.group, out);
         let finished = bootstrap.finished()?;
+        if finished.is_err() && bootstrap.reject_peers(out) {
+            return None;
+        }
         self.phase = Phase::Blocks { state_at: None };
         if finished.is_err() {
-            tracing::error!(group = %self.group, "the producers agree on a state that cannot be read");
+            tracing::error!(group = %self.group, "the producers agree on a state that is wrong");
         }
         finished.ok()
     }
 
     /// CUP-1: asks for the blocks after `head` if that is due.
     pub(super) fn fetch_blocks(&mut self, now: Time, head: BlockId, out: &mut Out) {
-        if matches!(self.phase, Phase::Blocks { .. })
+        if self.follows_blocks()
             && let Some(question) = self.catchup.tick(now, head)
         {
             let text = format!("asks for {} blocks from {} on", question.max, question.from);
@@ -162,7 +207,9 @@ impl Syncer {
     pub(super) fn wake(&self, now: Time) -> Option<Time> {
         match &self.phase {
             Phase::Genesis { ask_at } => Some(*ask_at),
-            Phase::State(bootstrap) => bootstrap.wake(),
+            Phase::State(bootstrap) => {
+                earliest([bootstrap.wake(), self.follows_blocks().then(|| self.catchup.wake(now))])
+            }
             Phase::Blocks { state_at } => earliest([Some(self.catchup.wake(now)), *state_at]),
         }
     }

@@ -4,6 +4,7 @@ mod batches;
 mod clocks;
 mod committee;
 mod dropping;
+mod earlier_ids;
 mod formats;
 mod intervals;
 mod late;

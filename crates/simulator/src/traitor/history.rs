@@ -1,5 +1,5 @@
-//! Byzantine member that sends false blocks, certificates, genesis documents, heads and statuses to
-//! nodes that catch up.
+//! Byzantine member that sends false blocks, certificates, genesis documents, heads, statuses, states
+//! and trx ids to nodes that catch up.
 
 use std::sync::Arc;
 
@@ -7,13 +7,14 @@ use quorate_consensus::core::Message;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::{Block, trx_tree};
 use quorate_ledger::certificate::{BlockVote, Certificate};
+use quorate_ledger::checkpoint::Segments;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, Epoch};
 use quorate_ledger::result::{TrxResult, result_tree};
 use quorate_replica::api::{Address, GroupStatus};
 use quorate_replica::wire::{
-    self, CertifiedBytes, CommitteeMessage, Inbound, Packet, Spoken, Status,
+    self, CertifiedBytes, CommitteeMessage, IdPage, Inbound, Packet, Spoken, Status,
 };
 use rand::seq::SliceRandom;
 use rand::{Rng, RngExt};
@@ -22,6 +23,9 @@ use rand_chacha::ChaCha8Rng;
 use super::noise;
 use super::packets::{Addressed, AttackContext};
 use super::purse::{TraitorKeys, ViewCredentials};
+
+/// What the member offers and sends in place of a state.
+const FALSE_STATE: &[u8] = b"no state";
 
 /// Falsifies an outgoing packet that describes the ledger.
 pub(super) fn rewrite<M: Message>(
@@ -37,6 +41,20 @@ pub(super) fn rewrite<M: Message>(
             Some(vec![wire::encode_blocks(group, &blocks)])
         }
         Inbound::Head { .. } => Some(vec![false_head(from, rng)]),
+        Inbound::States(mut states) => {
+            states.last_mut()?.segments = Segments::of(FALSE_STATE);
+            Some(vec![wire::encode_states(group, &states)])
+        }
+        Inbound::Segment { block, index, .. } => {
+            Some(vec![wire::encode_segment(group, block, index, FALSE_STATE)])
+        }
+        Inbound::Ids(page) => {
+            let mut page = page.into_inner();
+            let seat = from.purse.seats.iter().find(|seat| seat.view.number == page.view)?;
+            page.ids.iter_mut().for_each(Vec::clear);
+            page.digest = IdPage::digest_of(&page.ids);
+            Some(vec![wire::encode_ids(group, &page, &seat.key)])
+        }
         Inbound::Genesis(documents) => {
             Some(vec![wire::encode_genesis(group, &false_documents(from, rng, *documents))])
         }

@@ -20,6 +20,7 @@ mod bursts;
 mod churn;
 mod conflicts;
 mod harm;
+mod late;
 mod main_group;
 mod members;
 mod set_back;

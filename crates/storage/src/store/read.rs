@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorate_consensus::core::Journal;
+use quorate_consensus::core::{BlockTrxIds, Journal};
 use quorate_ledger::checkpoint::Segments;
 use quorate_ledger::ids::BlockId;
 
@@ -65,6 +65,19 @@ impl<D: Disk> Journal for GroupStore<D> {
         let place = self.index.find(&self.disk, id, |chunk| self.scan(id, chunk));
         let place = self.counted(place)?;
         Ok(place.map(|(block, position)| (BlockId(block), position)))
+    }
+
+    fn trx_ids(&self, first: BlockId, last: BlockId) -> Result<Option<BlockTrxIds>, StoreError> {
+        let span = self.blocks.span();
+        if last.0 >= span.next || self.index.gap(first.0, span.first.min(last.0 + 1)).is_some() {
+            return Ok(None);
+        }
+        self.counted(self.index.ids(&self.disk, first.0, last.0)).map(Some)
+    }
+
+    fn missing_ids(&self) -> Option<(BlockId, BlockId)> {
+        let (first, last) = self.index.gap(1, self.blocks.span().first)?;
+        Some((BlockId(first), BlockId(last)))
     }
 
     fn checkpoints(&self) -> Result<Vec<(BlockId, Segments)>, StoreError> {

@@ -605,3 +605,54 @@ fn a_late_ledger_without_its_journal_is_put_aside() {
     assert_eq!((recovered.last_block, recovered.snapshot), (BlockId(0), None));
     store.append(&[block(1, 1, 9)]).expect("it begins anew");
 }
+
+#[test]
+fn a_ledger_skips_to_a_later_block_also_if_a_crash_cuts_it_short() {
+    let state = Record::Snapshot { id: BlockId(500), state: Model::state(500) };
+    let skip = [Record::Skip { to: BlockId(500) }, block(500, 1, 9), certificate(500), state];
+    for n in 0..200 {
+        let disk = MemDisk::default();
+        let mut store = long(&disk);
+        store.append(&[block(40, 2, 9), writes(40)]).expect("a block without a certificate");
+        disk.fault(n, Fault::Crash);
+        let done = store.append(&skip).is_ok() && disk.no_fault();
+        let (mut store, recovered) = reopen(&disk, &mut rng(n));
+        let found = (recovered.last_block.0, recovered.snapshot.expect("a state").0.0);
+        assert!(found == (500, 500) || (found == (40, 30) && !done), "call {n}: {found:?}");
+        store.append(&skip).expect("appends");
+        store.append(&[block(501, 1, 9), writes(501)]).expect("goes on");
+        assert!(store.writes(BlockId(501)).expect("reads").is_some(), "call {n}");
+        assert_eq!(store.block(BlockId(40)), Ok(None), "call {n}");
+        assert_eq!(store.missing_ids().map(|(_, last)| last), Some(BlockId(499)), "call {n}");
+        assert_eq!(check(&disk).expect("reads").problems, [], "call {n}");
+        if done {
+            return;
+        }
+    }
+    panic!("it never came to its end");
+}
+
+#[test]
+fn a_late_ledger_takes_the_ids_that_a_pruned_one_has_kept() {
+    let mut pruned = long(&MemDisk::default());
+    pruned.append(&[Record::Prune { before: BlockId(20) }]).expect("appends");
+    let disk = MemDisk::default();
+    let (mut late, _) = open(&disk);
+    late.append(&[Record::Skip { to: BlockId(40) }, block(40, 2, 9), certificate(40)])
+        .expect("appends");
+    for (first, last) in [(1, 7), (8, 39)].map(|(first, last)| (BlockId(first), BlockId(last))) {
+        assert_eq!(late.missing_ids(), Some((first, BlockId(39))));
+        assert_eq!(late.trx_ids(BlockId(1), last), Ok(None));
+        let ids = pruned.trx_ids(first, last).expect("reads").expect("it has them");
+        let records = [Record::EarlierIds { first, ids }];
+        late.append(&records).and_then(|()| late.append(&records)).expect("appends");
+        assert_eq!(late.stats().trxs, 2 * last.0 + 2);
+        late = open(&disk).0;
+    }
+    assert_eq!((late.missing_ids(), pruned.missing_ids()), (None, None));
+    for id in 1..=40 {
+        let found = late.find_trx(&trx_id(id, 1)).expect("reads");
+        assert_eq!(found.map(|(block, _)| block), Some(BlockId(id)));
+    }
+    assert_eq!(repair(&mut disk.clone()).expect("repairs").actions, Vec::<String>::new());
+}

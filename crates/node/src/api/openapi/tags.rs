@@ -43,7 +43,7 @@ pub fn of(endpoint: &Endpoint) -> &'static str {
         || has(&["announce", "producer", "producers"])
     {
         "consensus"
-    } else if has(&["trx", "block", "certified", "written", "views", "genesis"]) {
+    } else if has(&["trx", "block", "certified", "checkpoint", "written", "views", "genesis"]) {
         "ledger"
     } else if has(&["group", "groups"]) {
         "groups"

@@ -21,8 +21,7 @@ const FIRST_NOTE: &[u8] = b"first";
 /// What this node knows of the ledger before the first block that it has stored.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LedgerPrefix {
-    /// The node has begun with the state after this block, and does not know which trxs are in
-    /// the blocks up to there. 0 if it has begun with the first block.
+    /// The node has begun with the state after this block. 0 if it has begun with the first block.
     pub(super) begins: BlockId,
     /// The first block that the node has. 0 if it has all.
     pub(super) first: BlockId,

@@ -136,6 +136,9 @@ impl Ledger {
             chain.replay_to::<G, J>(descriptor, journal, last)?
         };
         self.durable = chain.head.id;
+        if self.before.begins > BlockId(0) {
+            self.missing_ids = journal.missing_ids();
+        }
         self.chain = Some(chain);
         Ok(())
     }

@@ -7,7 +7,10 @@
 //! | BST-3 | The node collects the segments of the latest such state from these producers, and checks each alone ([`crate::download`]). It asks a producer that sends a wrong segment for no more. |
 //! | BST-4 | The node fetches the last block in the state with its certificate, and stores block, state and links in one step. From there on it follows the ledger like any other member. |
 //! | BST-5 | If the producers have stored no state, the node begins with the first block. If they do not answer, it also tries that for a while, and then asks for a state again. |
-//! | BST-6 | Such a node does not know which trxs are in the blocks before. So it cannot tell whether a trx is new, and does not become a producer. |
+//! | BST-6 | From block format 4 on the node compares the state with the root in the block's certified header. So while no state counts by BST-2, it tries those that single peers offer ([`super::offers`]). |
+//! | BST-7 | A peer that has removed the blocks which the node asks for offers its states instead. If no block arrives for a while, a node that has joined with a state and has no seat takes a later one. So a peer cannot strand it with an old state. |
+//!
+//! Before the node can order, it needs the ids of the earlier trxs (`earlier_ids.rs`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,29 +18,34 @@ use std::sync::Arc;
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::Time;
 use quorate_consensus::trace::Trace;
+use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
-use quorate_ledger::checkpoint::Checkpoint;
+use quorate_ledger::checkpoint::{CertifiedCheckpoint, Checkpoint};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
 use quorate_ledger::state::{State, StateTree};
 use quorate_ledger::view::{Link, View};
 
+use super::offers::PeerOffers;
 use crate::api::{Address, Notice, Output, PeerRef};
 use crate::download::{Download, Received};
 use crate::executor;
 use crate::limits::{OFFER_MS, OFFER_PATIENCE_MS};
-use crate::replica::ledger::Downloaded;
+use crate::replica::ledger::{Chain, Downloaded};
 use crate::replica::{Out, earliest, send};
 use crate::wire::{self, InboundBlock, Offer};
 
-/// A state that enough producers have named, while it arrives.
+/// A state, while it arrives.
 struct TargetState {
     checkpoint: Checkpoint,
     download: Download,
+    /// The peers that have offered it (BST-6). Empty if enough producers have named it.
+    untrusted: Vec<PeerRef>,
     block: Option<(Arc<Block>, Certificate)>,
     /// If nothing arrives until then, the producers may have replaced the state by a later one.
     until: Time,
@@ -49,8 +57,7 @@ impl TargetState {
     }
 }
 
-/// A downloaded state does not decode or has other views. `f + 1` producers have named it, so this
-/// cannot happen while at most `f` of them are faulty.
+/// A downloaded state does not decode, has other views, or has another root than its block.
 pub(super) struct Unreadable;
 
 /// How far this node is in taking over a state.
@@ -60,21 +67,34 @@ pub(in crate::replica) struct Bootstrap {
     links: BTreeMap<ViewNumber, Arc<[u8]>>,
     /// What producers of the last view have said, and through which peers.
     offers: BTreeMap<NodeIndex, (PeerRef, Vec<Checkpoint>)>,
+    peer_offers: PeerOffers,
+    /// The head of this node. Only later states are of use.
+    head: BlockId,
+    /// The view in force at that head.
+    in_force: ViewNumber,
     target: Option<TargetState>,
     ask_at: Time,
     give_up_at: Time,
 }
 
 impl Bootstrap {
-    pub(super) fn new(now: Time, genesis: Arc<View>) -> Self {
+    pub(super) fn new(now: Time, chain: &Chain) -> Self {
         Self {
-            views: vec![genesis],
+            views: vec![Arc::clone(&chain.views[0])],
+            peer_offers: PeerOffers::default(),
+            head: chain.head.id,
+            in_force: chain.view().number,
             links: BTreeMap::new(),
             offers: BTreeMap::new(),
             target: None,
             ask_at: now,
             give_up_at: now.after(OFFER_PATIENCE_MS),
         }
+    }
+
+    /// BST-7: whether this node has blocks already.
+    pub(super) fn skips_ahead(&self) -> bool {
+        self.head > BlockId(0)
     }
 
     fn view(&self) -> &Arc<View> {
@@ -98,51 +118,86 @@ impl Bootstrap {
         let (checkpoint, peers) = named.into_iter().rfind(|(_, peers)| peers.len() >= needed)?;
         let download = Download::new(checkpoint.segments.clone(), peers.into_iter().cloned());
         let until = now.after(OFFER_PATIENCE_MS);
-        Some(TargetState { checkpoint: checkpoint.clone(), download, block: None, until })
+        Some(TargetState {
+            checkpoint: checkpoint.clone(),
+            download,
+            untrusted: Vec::new(),
+            block: None,
+            until,
+        })
     }
 
-    /// BST-5: whether a correct producer says that it has stored no state.
-    pub(super) fn is_in_vain(&self) -> bool {
+    /// BST-5: whether a correct producer says that it has stored no state, or `me` is the only producer, which
+    /// no other could tell the earlier ids.
+    pub(super) fn is_in_vain(&self, me: &MemberPublicKey) -> bool {
+        if matches!(&self.view().producers[..], [only] if only.member == *me) {
+            return true;
+        }
         let committee = Committee::new(self.view().producers.len());
         let empty = self.offers.values().filter(|(_, checkpoints)| checkpoints.is_empty()).count();
         self.target.is_none() && empty >= committee.one_correct()
     }
 
-    /// BST-5: whether the producers have not agreed on a state in time.
+    /// BST-5: whether the time is over, and no offer is left to try.
     pub(super) fn is_late(&self, now: Time) -> bool {
-        self.target.is_none() && now >= self.give_up_at
+        self.target.is_none() && now >= self.give_up_at && self.peer_offers.best().is_none()
     }
 
-    /// Asks for whatever is missing.
-    pub(super) fn ask(&mut self, now: Time, group: GroupId, out: &mut Out) {
-        if self.target.as_ref().is_some_and(|target| target.is_lost(now)) {
+    fn has_agreed_target(&self) -> bool {
+        self.target.as_ref().is_some_and(|target| target.untrusted.is_empty())
+    }
+
+    /// Gives up a state that does not arrive, and chooses the best one on offer.
+    fn retarget(&mut self, now: Time, out: &mut Out) {
+        if self.target.as_ref().is_some_and(|target| target.is_lost(now)) && !self.reject_peers(out)
+        {
             self.target = None;
             self.offers.clear();
             (self.ask_at, self.give_up_at) = (now, now.after(OFFER_PATIENCE_MS));
         }
-        if self.target.is_none() {
-            self.target = self.choose(now);
+        if self.has_agreed_target() {
+            return;
         }
+        if let Some(agreed) = self.choose(now) {
+            self.target = Some(agreed);
+        } else if self.ask_at <= now
+            && self
+                .target
+                .as_ref()
+                .is_none_or(|target| !self.peer_offers.is_plausible(&target.checkpoint))
+        {
+            // All peers have had the time since the last question to answer it.
+            self.target = self.peer_offers.best().map(|(checkpoint, untrusted)| {
+                let download = Download::new(checkpoint.segments.clone(), untrusted.clone());
+                TargetState {
+                    checkpoint,
+                    download,
+                    untrusted,
+                    block: None,
+                    until: now.after(OFFER_PATIENCE_MS),
+                }
+            });
+        }
+    }
+
+    /// Asks for whatever is missing.
+    pub(super) fn ask(&mut self, now: Time, group: GroupId, out: &mut Out) {
+        self.retarget(now, out);
         let mut packets = Vec::new();
         if self.ask_at <= now {
             self.ask_at = now.after(OFFER_MS);
-            match &self.target {
-                None => {
-                    let view = self.view();
-                    packets
-                        .push((Address::Somebody, wire::encode_fetch_links(&group, view.number)));
-                    for producer in &view.producers {
-                        let packet = wire::encode_fetch_offer(&group);
-                        packets.push((Address::Member(producer.member), packet));
-                    }
-                }
-                Some(target) if target.block.is_none() => {
-                    let packet = wire::encode_fetch_blocks(&group, target.checkpoint.block, 1);
-                    let sources = target.download.sources();
-                    packets
-                        .extend(sources.map(|peer| (Address::Peer(peer.clone()), packet.clone())));
-                }
-                Some(_) => {}
+            if !self.has_agreed_target() {
+                let view = self.view();
+                packets.push((Address::Somebody, wire::encode_fetch_links(&group, view.number)));
+                let producers =
+                    view.producers.iter().map(|producer| Address::Member(producer.member));
+                let asked = producers.chain([Address::Somebody]);
+                packets.extend(asked.map(|to| (to, wire::encode_fetch_offer(&group))));
+            }
+            if let Some(target) = self.target.as_ref().filter(|target| target.block.is_none()) {
+                let packet = wire::encode_fetch_blocks(&group, target.checkpoint.block, 1);
+                let sources = target.download.sources();
+                packets.extend(sources.map(|peer| (Address::Peer(peer.clone()), packet.clone())));
             }
         }
         if let Some(target) = &mut self.target {
@@ -192,16 +247,59 @@ impl Bootstrap {
         if self.views.len() > known {
             self.offers.clear();
             self.ask_at = now;
+        }
+        if self.views.len() > known && self.view().number > self.in_force {
             let recent = self.views[self.views.len().saturating_sub(2)..].to_vec();
             out.output(Output::Notice(Notice::Views(recent)));
         }
     }
 
     /// BST-2: notes what a producer has stored.
-    pub(in crate::replica) fn offered(&mut self, peer: &PeerRef, offer: Offer) {
-        if offer.view == self.view().number && self.target.is_none() {
+    pub(in crate::replica) fn offered(&mut self, peer: &PeerRef, mut offer: Offer) {
+        let may_take = !self.skips_ahead() || self.view().format.has_state_root();
+        if offer.view == self.view().number && !self.has_agreed_target() {
+            offer.checkpoints.retain(|checkpoint| may_take && checkpoint.block > self.head);
             self.offers.insert(offer.sender, (peer.clone(), offer.checkpoints));
         }
+    }
+
+    /// BST-6: notes the latest state of any peer, or asks the peer for the views that it needs.
+    pub(super) fn offered_by_peer(
+        &mut self,
+        peer: &PeerRef,
+        state: &CertifiedCheckpoint,
+        out: &mut Out,
+    ) {
+        let (header, last) = (&state.header, self.view());
+        let ends_view = header.roots.and_then(|roots| roots.next_view) != Some(Digest::default());
+        if header.view > last.number || (header.view == last.number && ends_view) {
+            send(
+                Address::Peer(peer.clone()),
+                wire::encode_fetch_links(&last.group, last.number),
+                out,
+            );
+            return;
+        }
+        let views: Vec<View> = self.views.iter().map(|view| View::clone(view)).collect();
+        match state.verify_among(&views) {
+            Ok(checkpoint) => self.peer_offers.add(peer, checkpoint),
+            Err(error) => {
+                out.trace(Trace::said("BST-6", format!("an offer of a peer is wrong: {error}")));
+            }
+        }
+    }
+
+    /// BST-6: gives up a state of single peers, and these peers. Returns `false` if the producers have named it.
+    pub(super) fn reject_peers(&mut self, out: &mut Out) -> bool {
+        let Some(target) = self.target.take_if(|target| !target.untrusted.is_empty()) else {
+            return false;
+        };
+        self.peer_offers.exclude(&target.untrusted);
+        let text =
+            format!("peers have not sent the certified state of block {}", target.checkpoint.block);
+        tracing::warn!(group = %self.view().group, "{text}");
+        out.trace(Trace::said("BST-6", text));
+        true
     }
 
     /// BST-3: takes a segment.
@@ -222,7 +320,7 @@ impl Bootstrap {
         if received == Received::Wrong {
             let group = self.view().group;
             let peer = hex::encode(&peer.0);
-            tracing::warn!(%group, peer, "a producer has sent a wrong part of the state it offers");
+            tracing::warn!(%group, peer, "a peer has sent a wrong part of the state it offers");
             let text = format!("segment {index} of a peer is wrong: it is asked for no more");
             out.trace(Trace::said("BST-3", text));
         }
@@ -280,7 +378,6 @@ impl Bootstrap {
 
 #[cfg(test)]
 mod tests {
-    use quorate_crypto::hash::Digest;
     use quorate_ledger::checkpoint::Segments;
 
     use super::*;
@@ -291,7 +388,13 @@ mod tests {
         let peer = PeerRef(Arc::from([1]));
         let download = Download::new(segments.clone(), [peer.clone()]);
         let checkpoint = Checkpoint { block: BlockId(9), hash, segments };
-        let mut target = TargetState { checkpoint, download, block: None, until: Time(100) };
+        let mut target = TargetState {
+            checkpoint,
+            download,
+            untrusted: Vec::new(),
+            block: None,
+            until: Time(100),
+        };
         assert!(!target.is_lost(Time(99)) && target.is_lost(Time(100)));
         target.download.drop_source(&peer);
         assert!(target.is_lost(Time(0)));

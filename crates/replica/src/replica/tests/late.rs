@@ -1,18 +1,24 @@
 //! Nodes that begin with a state of the producers instead of all blocks.
 
+use quorate_consensus::core::{Durable as _, Record};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::checkpoint::{Checkpoint, Segments};
 use quorate_ledger::ids::ViewNumber;
 use quorate_ledger::proto::ActionType;
+use quorate_ledger::state::WriteSet;
 
 use super::*;
 use crate::wire::Offer;
 
 /// Four producers that store their state every four blocks, and have made some more blocks.
 pub(super) fn group(seed: u64) -> Net {
-    let mut net = Net::with_committee(4, 4, seed);
-    for index in 0..4 {
+    with_states(Net::with_committee(4, 4, seed))
+}
+
+/// Lets all nodes store their state every four blocks, and makes ten blocks.
+pub(super) fn with_states(mut net: Net) -> Net {
+    for index in 0..net.nodes.len() {
         net.nodes[index].config.snapshot_blocks = 4;
         net.kill(index);
         net.start(index);
@@ -58,10 +64,9 @@ fn a_late_node_takes_the_state_and_follows_from_there() {
     assert_eq!(chain.verify::<BlsGeneration>().expect("the chain holds").len(), 2);
 }
 
-/// It does not know which trxs are in the earlier blocks.
 #[test]
-fn a_late_node_cannot_become_a_producer() {
-    let mut net = group(62);
+fn a_late_node_becomes_a_producer_only_from_format_4_on() {
+    let mut net = with_states(Net::with_committee(2, 1, 62));
     let late = net.join_late();
     follows(&mut net, late);
     let announce = Command::Announce {
@@ -72,6 +77,9 @@ fn a_late_node_cannot_become_a_producer() {
     let ticket = net.command(late, announce);
     let refused = net.nodes[late].replies[&ticket].clone().expect_err("it is refused");
     assert!(refused.to_string().contains("begins with block"), "{refused}");
+    net.change(vec![0], 1);
+    net.run_until("it has the ids", |net| net.nodes[late].driver().status().lacks_ids == 0);
+    super::earlier_ids::make_only_producer(&mut net, late);
 }
 
 #[test]
@@ -136,4 +144,71 @@ fn a_producer_removes_old_blocks_and_still_proves_views_and_refuses_old_trxs() {
     net.run_until("ordered", |net| posts.iter().all(|id| net.nodes[0].has(id)));
     let late = net.join_late();
     follows(&mut net, late);
+}
+
+#[test]
+fn one_follower_is_enough_also_beside_a_peer_that_sends_a_false_state() {
+    let mut net = with_states(Net::with_committee(4, 2, 66));
+    let posts = post_all(&mut net, 0, 10..11);
+    ordered(&mut net, &posts);
+    // Node 3 offers the latest state of all, with a true header and one more key.
+    let id = net.nodes[3].driver().status().head;
+    let honest = net.nodes[2].ledger().checkpoints().expect("readable")[1].block;
+    assert!(honest < id);
+    let mut state = net.nodes[3].ledger().state().expect("readable").clone();
+    let mut writes = WriteSet::new();
+    writes.put("m", b"forged", b"1".to_vec()).expect("small");
+    state.apply(&writes);
+    net.nodes[3].journal.append(&[Record::Snapshot { id, state }]).expect("stored");
+    for index in 0..3 {
+        net.kill(index);
+    }
+    let late = net.join_late();
+    net.run_until("it finds the lie", |net| {
+        net.nodes[late].trace.iter().any(|line| line.contains("not sent the certified state"))
+    });
+    net.start(2);
+    net.run_until("it follows", |net| net.nodes[late].driver().status().head == id);
+    assert_eq!(net.nodes[late].driver().status().first, honest);
+    assert_eq!(net.nodes[late].ledger().state(), net.nodes[2].ledger().state());
+}
+
+#[test]
+fn a_node_that_took_an_old_state_takes_a_later_one_if_no_peer_has_the_blocks_between() {
+    let mut net = with_states(Net::with_committee(3, 2, 67));
+    let old = net.nodes[2].driver().status().head;
+    net.kill(2);
+    for number in 10..22 {
+        let posts = post_all(&mut net, 0, number..number + 1);
+        ordered(&mut net, &posts);
+    }
+    for index in 0..2 {
+        net.command(index, Command::Prune { up_to: BlockId(u64::MAX) });
+        net.kill(index);
+    }
+    net.start(2);
+    let late = net.join_late();
+    net.run_until("it has the old state", |net| net.nodes[late].driver().status().head == old);
+    net.nodes[late].committed.clear();
+    net.start(0);
+    follows(&mut net, late);
+    assert!(net.nodes[late].driver().status().first > old);
+    net.run_until("it has the ids", |net| net.nodes[late].driver().status().lacks_ids == 0);
+    assert_eq!(net.nodes[2].driver().status().head, old, "a node with all blocks keeps them");
+}
+
+#[test]
+fn a_state_replaces_a_first_block_without_a_certificate() {
+    let mut net = with_states(Net::with_committee(2, 2, 68));
+    let late = net.join_late();
+    net.run_until("ready", |net| net.nodes[late].driver().status().ready);
+    net.kill(late);
+    let bytes = net.nodes[0].committed[0].1.to_bytes().into();
+    let block = Record::Block { id: BlockId(1), bytes, trx_ids: Vec::new() };
+    net.nodes[late].journal.append(&[block]).expect("stored");
+    net.start(late);
+    follows(&mut net, late);
+    assert!(net.nodes[late].driver().status().first > BlockId(1));
+    let posts = post_all(&mut net, late, 10..11);
+    ordered(&mut net, &posts);
 }

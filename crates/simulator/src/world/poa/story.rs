@@ -25,6 +25,9 @@ impl<C: ObservedCore> PoaWorld<C> {
     #[must_use]
     pub fn run(mut self) -> SeedResult {
         let recovery_ms = self.phases();
+        if recovery_ms.is_some() && self.plan.late {
+            self.check_earlier_ids();
+        }
         if recovery_ms.is_some() && self.plan.conflicts {
             self.conflicts();
         }

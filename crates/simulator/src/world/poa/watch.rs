@@ -156,6 +156,11 @@ impl<C: ObservedCore> PoaWorld<C> {
                 }
             }
             Notice::Dropped(_) => self.counts.add("trx_dropped"),
+            Notice::Decided(_)
+                if place.node >= self.plan.founders() && self.seat(place).record.lacks_first =>
+            {
+                self.counts.add("late_node_decided");
+            }
             Notice::Checked(_)
             | Notice::EpochEnded(_)
             | Notice::Decided(_)

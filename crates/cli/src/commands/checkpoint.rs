@@ -1,0 +1,116 @@
+//! `quorate group checkpoint` and `quorate verify state`: a stored state in a file, after its proof.
+
+use std::fs::File;
+use std::io::{Read as _, Write as _};
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_crypto::bls::BlsGeneration;
+use quorate_ledger::checkpoint::{StateError, StateProof};
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::seed::Seed;
+use serde_json::{Value, json};
+
+use crate::api::Api;
+use crate::error::{CliError, Result};
+use crate::output::{Report, progress, text};
+
+/// Writes the node's latest stored state to `out`.
+pub async fn download(api: &Api, group: &str, out: &Path) -> Result<Report> {
+    let damaged = || {
+        CliError::failed("the node has sent a damaged state")
+            .hint("ask another node, and run `quorate doctor` on this one")
+    };
+    let bytes = |answer: Value| STANDARD.decode(text(&answer, "encoded")).map_err(|_| damaged());
+    let proof = bytes(api.own(group, "checkpoint").await?)?;
+    let proof = StateProof::from_bytes(&proof).map_err(|_| damaged())?;
+    let (block, segments) = (proof.checkpoint.header.id, &proof.checkpoint.segments);
+    let unwritten = |error| CliError::file("write", out, &error);
+    let mut file = File::create(out).map_err(unwritten)?;
+    file.write_all(&proof.file_head()).map_err(unwritten)?;
+    let bar = progress(segments.count() as u64, "MiB");
+    for index in 0..segments.count() {
+        let path = format!(
+            "/api/v1/group/{}/checkpoint/{block}?segment={index}",
+            proof.checkpoint.header.group
+        );
+        let segment = bytes(api.get(&path).await?)?;
+        if !segments.holds(index, &segment) {
+            return Err(damaged());
+        }
+        file.write_all(&segment).map_err(unwritten)?;
+        bar.inc(1);
+    }
+    bar.finish_and_clear();
+    let (size, out) = (segments.size(), out.display().to_string());
+    let human = format!(
+        "wrote the state after block {block} ({size} bytes); check it with\n  quorate verify state {out} --seed SEED"
+    );
+    Ok(Report::new(
+        json!({ "group_id": group, "block_id": block, "size": size, "file": out }),
+        human,
+    ))
+}
+
+/// Appends at most `most` bytes of a file to `bytes`.
+fn read(file: &File, path: &Path, most: u64, bytes: &mut Vec<u8>) -> Result<()> {
+    file.take(most)
+        .read_to_end(bytes)
+        .map(drop)
+        .map_err(|error| CliError::file("read", path, &error))
+}
+
+fn open(path: &Path) -> Result<File> {
+    File::open(path).map_err(|error| CliError::file("read", path, &error))
+}
+
+fn read_proof(file: &File, path: &Path) -> Result<StateProof> {
+    let (mut length, mut proof) = (Vec::new(), Vec::new());
+    read(file, path, 4, &mut length)?;
+    let length = length.first_chunk().map_or(0, |length| u32::from_be_bytes(*length));
+    if length as usize <= StateProof::MAX_BYTES {
+        read(file, path, length.into(), &mut proof)?;
+    }
+    StateProof::from_bytes(&proof).map_err(|_| {
+        CliError::failed(format!("{} does not begin with the proof of a state", path.display()))
+            .hint("write it with `quorate group checkpoint`, or name a file GROUP/states/*.proof of an archive")
+    })
+}
+
+/// Checks the state in a file, or in the parts beside the proof in an archive.
+pub fn verify(path: &Path, seed: &Seed) -> Result<Report> {
+    let failed = |error: StateError| CliError::failed(error.to_string());
+    let file = open(path)?;
+    let checkpoint =
+        read_proof(&file, path)?.verify::<BlsGeneration>(&seed.group).map_err(failed)?;
+    let (size, mut bytes) = (checkpoint.segments.size(), Vec::new());
+    // One more byte shows a file that is too long.
+    read(&file, path, size + 1, &mut bytes)?;
+    if bytes.is_empty() && path.extension().is_some_and(|extension| extension == "proof") {
+        for number in 0..checkpoint.segments.count() {
+            let left @ 1.. = size.saturating_sub(bytes.len() as u64) else { break };
+            let mut part = path.with_extension("").into_os_string();
+            part.push(format!("_{number:04}"));
+            read(&open(part.as_ref())?, part.as_ref(), left + 1, &mut bytes)?;
+        }
+    }
+    let entries = checkpoint.decode(&bytes).map_err(failed)?.entries();
+    let (header, signatures) = (&checkpoint.header, checkpoint.certificate.signatures.len());
+    let value = json!({
+        "ok": true,
+        "kind": "state",
+        "group_id": header.group,
+        "block_id": header.id,
+        "block_hash": header.hash(),
+        "state_root": header.state_root(),
+        "view": header.view,
+        "entries": entries,
+        "signatures": signatures,
+    });
+    let human = format!(
+        "this is the state of group {} after block {}\n  {entries} keys; {signatures} producers of view {} signed its root",
+        header.group, header.id, header.view,
+    );
+    Ok(Report::new(value, human))
+}
