@@ -160,6 +160,7 @@ fn bad_requests_order_nothing() {
         for line in ["kv writers set m --read-only", "kv get m k --prove /dev/null"] {
             assert!(db.exits(4, "p1", line).to_string().contains("quorate group upgrade GROUP"));
         }
+        assert!(db.exits(4, "p1", "tx receipt 1 --out /dev/null").to_string().contains("trx get"));
         assert_eq!(db.ask("p1", "GET commit").await.json["block"], 0);
         db.ask("p1", &format!("PUT kv/m/k {}", "x".repeat(299 * 1024))).await.is(200);
     });

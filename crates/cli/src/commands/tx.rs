@@ -110,6 +110,9 @@ async fn receipt(
     bar.finish_and_clear();
     let error_hint = format!("`quorate tx status {id}` shows whether it is committed");
     let found = found?.map_err(|error| match error {
+        ApiError::Refused { ref code, .. } if code == "wrong_protocol" => {
+            CliError::from(error).hint(format!("use `quorate trx get GROUP {id} --receipt FILE`"))
+        }
         ApiError::Refused { .. } => CliError::from(error).hint(error_hint),
         other => other.into(),
     });
