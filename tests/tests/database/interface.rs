@@ -150,6 +150,7 @@ fn bad_requests_order_nothing() {
             ("PUT kv/quorate.writers/k v".into(), 403),
             ("GET kv/m?value_bytes=x".into(), 400),
             ("GET kv/m/k?prove=maybe".into(), 400),
+            ("GET kv?map=m&prove=true".into(), 400),
             ("GET tx?transaction_id=2.18".into(), 400),
         ] {
             db.ask("p1", &line).await.is(status);

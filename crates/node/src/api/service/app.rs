@@ -86,6 +86,9 @@ pub async fn range(store: Store, path: RawPathParams, params: Params, parts: Par
 
 async fn list(store: &Store, map: &str, params: &Params, parts: &Parts) -> Served {
     let query = parts.uri.query().unwrap_or_default();
+    if params.get("prove").is_some_and(|prove| prove != "false") {
+        return Err(Refusal::parameter("a list has no proof: prove=true needs one key"));
+    }
     let (op, form) = range_of(map, params, query)?;
     let (mode, session) = (Mode::Read(consistency(query)?), store.session(&parts.headers)?);
     let found = store.call(Call { ops: vec![op], mode, session }).await?;
