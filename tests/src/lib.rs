@@ -18,6 +18,7 @@
 //! | `peers` | `quorate peer`, and joining by nothing but a seed |
 //! | `private` | private groups: who reads which posts, also after restarts and restores |
 //! | `reference_cli` | start scripts of quorum start nodes that find each other |
+//! | `release` | the version names the commit |
 //! | `scale` | one node with hundreds of groups, and with a thousand listeners |
 //! | `service_life` | signed-Raft groups when nodes move, die, are refused or run out of disk |
 //! | `services` | copies into PostgreSQL and NATS while everything crashes (`make test-services`) |

@@ -7,7 +7,8 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 use quorate_tests::root;
 
 /// What each crate of ours may name. Everything else is forbidden.
-const ARROWS: [(&str, &[&str]); 11] = [
+const ARROWS: [(&str, &[&str]); 12] = [
+    ("commit", &[]),
     ("crypto", &[]),
     ("ledger", &["crypto"]),
     ("consensus", &["crypto", "ledger"]),
@@ -16,8 +17,21 @@ const ARROWS: [(&str, &[&str]); 11] = [
     ("testbed", &["crypto", "ledger", "consensus"]),
     ("simulator", &["crypto", "ledger", "consensus", "replica", "storage", "testbed"]),
     ("node", &["crypto", "ledger", "consensus", "replica", "storage"]),
-    ("cli", &["crypto", "ledger", "consensus", "replica", "storage", "node"]),
-    ("lab", &["crypto", "ledger", "consensus", "replica", "storage", "simulator", "node", "cli"]),
+    ("cli", &["commit", "crypto", "ledger", "consensus", "replica", "storage", "node"]),
+    (
+        "lab",
+        &[
+            "commit",
+            "crypto",
+            "ledger",
+            "consensus",
+            "replica",
+            "storage",
+            "simulator",
+            "node",
+            "cli",
+        ],
+    ),
     (
         "tests",
         &["crypto", "ledger", "consensus", "replica", "storage", "simulator", "node", "cli", "lab"],

@@ -78,6 +78,8 @@ fn the_debian_package_holds_a_service_and_settings_that_a_node_reads() {
     let package = String::from_utf8(output.stdout).expect("a path");
     let here = dir.path().join("root");
     done(Command::new("dpkg-deb").arg("--extract").arg(package.trim()).arg(&here));
+    let version = done(Command::new("dpkg-deb").args(["--field", package.trim(), "Version"]));
+    assert_eq!(quorate(&["--version"]).stdout, [&b"quorate "[..], &version.stdout].concat());
     done(Command::new(here.join("usr/bin/quorate-lab")).arg("--version"));
     let unit = std::fs::read_to_string(here.join("usr/lib/systemd/system/quorate.service"));
     let unit = unit.expect("the package has a service");

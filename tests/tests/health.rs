@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorate_cli::api::{Api, ConsensusChange};
 use quorate_cli::cluster::{Cluster, Group, Role, ServiceGroup};
+use quorate_cli::output::text;
 use quorate_cli::wait::{Polled, until};
 use quorate_tests::{binary, json_of, network, quorate, run};
 use serde_json::{Value, json};
@@ -48,6 +49,7 @@ fn change(group: &Group, names: &[&str]) -> ConsensusChange {
 
 async fn two_producers() -> (Cluster, Group) {
     let mut cluster = network();
+    cluster.set_settings(&[("disk.warn_below", "0B")]);
     cluster.start(2, 0).await.expect("the network starts");
     let mut group = Group::create(cluster.node("p1"), "health").await.expect("a group");
     group.join(cluster.node("p2")).await.expect("a node joins");
@@ -65,6 +67,10 @@ fn one_of_two_producers_gone_is_named_everywhere() {
         assert_eq!(get(&owner, "/readyz").await, (200, "ok\n".to_owned()));
         assert_eq!(get(&owner, "/livez").await, (200, "ok\n".to_owned()));
 
+        let check =
+            ["group", "status", &group.id, "--check", "--api", owner.url(), "--output", "json"];
+        assert_eq!(quorate(&check).status.code(), Some(0));
+
         cluster.node_mut("p2").kill();
         let found = waits(&owner, &group.id, true).await;
         assert_eq!((&found["what"], &found["there"]), (&json!("epoch"), &json!(1)), "{found}");
@@ -74,6 +80,8 @@ fn one_of_two_producers_gone_is_named_everywhere() {
         assert_eq!(members[0]["key"], gone.as_str());
         assert!(members[0]["peer"].is_string() && members[0]["since"].is_string(), "{found}");
         assert_eq!(members[0]["reason_code"], "refused", "{found}");
+        let checked = quorate(&check);
+        assert_eq!((checked.status.code(), &json_of(&checked)["works"]), (Some(1), &json!(false)));
 
         let (code, text) = get(&owner, "/readyz").await;
         assert_eq!(code, 503, "{text}");
@@ -94,6 +102,7 @@ fn one_of_two_producers_gone_is_named_everywhere() {
         let text = String::from_utf8_lossy(&shown.stdout);
         assert!(text.contains("stands still") && text.contains(&gone), "{text}");
         assert!(text.contains("quorate consensus change"), "{text}");
+        assert_eq!(shown.status.code(), Some(0), "only --check changes the exit code");
         let shown =
             quorate(&["consensus", "show", &group.id, "--api", owner.url(), "--output", "json"]);
         assert_eq!(json_of(&shown)["waiting_for"]["members"][0]["key"], gone.as_str());
@@ -189,6 +198,17 @@ fn a_service_without_its_quorum_is_not_ready() {
         named.sort();
         gone.sort();
         assert_eq!(named, gone);
+        until("the address that was dialed", LIMIT, || async {
+            let member = status(&left, &group.id).await["waiting_for"]["members"][0].clone();
+            let tried = format!("{}/p2p/{}", text(&member, "address"), text(&member, "peer"));
+            if cluster.nodes().iter().any(|node| node.info().listen.contains(&tried)) {
+                Polled::Done(())
+            } else {
+                Polled::NotYet(member.to_string())
+            }
+        })
+        .await
+        .expect("it is not the address of the API");
         assert_eq!(get(&left, "/node/ready/app").await.0, 503);
         assert_eq!(get(&left, "/readyz").await.0, 503);
         let (_, metrics) = get(&left, "/metrics").await;
@@ -248,5 +268,42 @@ fn leaving_a_group_that_counts_on_the_node_is_asked_about_on_a_terminal_and_anno
         assert_eq!(left.status.code(), Some(0));
         assert_eq!(json_of(&left)["group_id"], group.id.as_str());
         cluster.stop().await.expect("every node stops well");
+    });
+}
+
+#[test]
+fn a_node_reports_its_resources_and_warns_of_little_space_while_it_stays_ready() {
+    run(async {
+        let mut cluster = network();
+        cluster.set_settings(&[("disk.warn_below", "9000TB")]);
+        cluster.start_peers(1).await.expect("a node starts");
+        let api = cluster.node("p1").api();
+        let group = Group::create_of("bft", cluster.node("p1"), "health").await.expect("a group");
+        let gauge = async |name: &str| {
+            let (_, metrics) = get(&api, "/metrics").await;
+            metrics.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok())
+        };
+        let ledger = format!("quorate_ledger_bytes{{group=\"{}\"}}", group.id);
+        let before = gauge(&ledger).await.expect("a size");
+        let trx = api.post_content(&group.id, &json!({ "a": "x".repeat(200_000) })).await;
+        group.packaged(&api, &[trx.expect("accepted")], LIMIT).await.expect("ordered");
+        assert!(gauge(&ledger).await > Some(before + 200_000));
+        let free = gauge("quorate_disk_free_bytes").await;
+        assert!(Some(0) < free && free < gauge("quorate_disk_size_bytes").await);
+        assert!(gauge("process_resident_memory_bytes").await > Some(1 << 20));
+        assert_eq!(gauge("quorate_disk_low").await, Some(1));
+
+        let (code, answer) = get(&api, "/readyz").await;
+        assert!(
+            code == 200 && answer.starts_with("ok\nwarning: the disk is nearly full"),
+            "{answer}"
+        );
+        let shown = quorate(&["node", "status", "--api", api.url()]);
+        assert!(String::from_utf8_lossy(&shown.stdout).contains("nearly full"), "{shown:?}");
+        api.leave_group(&group.id).await.expect("it leaves");
+        assert_eq!(gauge(&ledger).await, None);
+        cluster.stop().await.expect("it stops well");
+        let log = std::fs::read_to_string(cluster.node("p1").log_path()).expect("a log");
+        assert!(log.lines().any(|l| l.contains("WARN") && l.contains("nearly full")), "{log}");
     });
 }

@@ -25,6 +25,7 @@ mod parallel;
 mod peers;
 mod private;
 mod reference_cli;
+mod release;
 mod scale;
 mod service_life;
 mod services;

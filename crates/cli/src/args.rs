@@ -52,7 +52,7 @@ pub use self::writers::{RuleArgs, WritersCommand};
 
 /// A ledger that several parties share and no single party controls.
 #[derive(Debug, Parser)]
-#[command(name = "quorate", version, propagate_version = true, max_term_width = 100)]
+#[command(name = "quorate", version = quorate_node::release::version(), propagate_version = true, max_term_width = 100)]
 pub struct Cli {
     /// Flags of every command.
     #[command(flatten)]

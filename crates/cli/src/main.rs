@@ -9,5 +9,6 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    quorate_node::release::set_commit(quorate_commit::describe!());
     quorate_cli::main()
 }

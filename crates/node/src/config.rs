@@ -40,6 +40,9 @@ pub struct NodeConfig {
     pub max_ledger: u64,
     /// Whether posts that wait at the same time share one signature. Clients of quorum cannot verify it.
     pub batch_signatures: bool,
+    /// Free space of the data directory's disk, in bytes, below which the node warns. Default: a tenth of
+    /// the disk, at most 5 GiB.
+    pub disk_warn_below: Option<u64>,
     /// Where the node sends copies of its ledgers.
     pub archive: ArchiveConfig,
     /// How the node takes part in `cft` groups.
@@ -235,8 +238,9 @@ pub enum ConfigError {
 }
 
 /// All keys but those of the sections that have modules of their own.
-const KEYS: [&str; 22] = [
+const KEYS: &[&str] = &[
     "data_dir",
+    "disk.warn_below",
     "keystore.dir",
     "keystore.password",
     "keystore.password_file",
@@ -261,7 +265,7 @@ const KEYS: [&str; 22] = [
 ];
 
 fn keys() -> impl Iterator<Item = &'static str> {
-    KEYS.into_iter().chain(archive::KEYS).chain(parallel::KEYS).chain(service::KEYS)
+    KEYS.iter().copied().chain(archive::KEYS).chain(parallel::KEYS).chain(service::KEYS)
 }
 
 /// Prefix of the environment variables.
@@ -299,6 +303,7 @@ impl Default for NodeConfig {
             },
             max_ledger: 0,
             batch_signatures: false,
+            disk_warn_below: None,
             archive: ArchiveConfig::default(),
             service: ServiceConfig::default(),
             parallel: ParallelConfig::default(),
@@ -443,6 +448,7 @@ impl NodeConfig {
         let at = SettingLocation { place, key };
         match key {
             "data_dir" => self.data_dir = PathBuf::from(at.text(value)?),
+            "disk.warn_below" => self.disk_warn_below = Some(at.size(value)?),
             "keystore.dir" => self.keystore.dir = Some(PathBuf::from(at.text(value)?)),
             "keystore.password" => self.keystore.password = Some(password(&at.text(value)?)),
             "keystore.password_file" => {

@@ -19,6 +19,8 @@
 //! | `bootstrap` | what differs in a bootstrap node |
 //! | [`waiting`] | reports what a group waits for while it makes no progress, and which members are missing |
 //! | [`memory`] | how the process uses the system's memory |
+//! | `resources` | measures disk and memory, and warns before the disk is full |
+//! | [`release`] | the version of the program |
 //! | [`clocks`] | compares the machine's clock with those of peers |
 //! | [`open_files`] | how many files the process may have open |
 mod api;
@@ -39,6 +41,8 @@ pub mod p2p;
 mod page;
 pub mod post;
 mod private_file;
+pub mod release;
+mod resources;
 pub mod stream;
 pub mod telemetry;
 pub mod verify;

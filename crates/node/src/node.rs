@@ -46,6 +46,7 @@ use crate::groups::cft::{Service, ServiceError};
 use crate::groups::parallel::Followers;
 use crate::keystore::{Keystore, KeystoreError, password_of};
 use crate::p2p::{Network, NetworkError, Settings};
+use crate::resources::DiskMonitor;
 use crate::telemetry;
 use crate::verify::Verifier;
 pub use address::address_of;
@@ -203,6 +204,7 @@ pub struct Inner {
     pub(crate) keystore: Arc<Keystore>,
     pub(crate) parallel: Arc<Followers>,
     pub(crate) archive: Arc<Archive>,
+    pub(crate) disk: Arc<DiskMonitor>,
     verifier: Verifier,
     files: Files,
     groups: RwLock<BTreeMap<GroupId, Hosted>>,
@@ -265,6 +267,7 @@ impl Node {
         let archive = Arc::new(Archive::new(config.archive.clone(), &config.data_dir));
         let inner = Arc::new(Inner {
             kind,
+            disk: DiskMonitor::start(&config),
             config,
             network,
             tokens,
@@ -303,7 +306,8 @@ impl Node {
         }
         let server = api::serve(node.clone(), listener);
         *node.inner.server.lock() = Some(tokio::spawn(server));
-        tracing::info!(api = %api_addr, peer = %node.peer_id(), "node started");
+        let version = crate::release::version();
+        tracing::info!(api = %api_addr, peer = %node.peer_id(), version, "node started");
         Ok(node)
     }
 

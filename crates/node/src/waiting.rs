@@ -21,8 +21,10 @@ pub struct Missing {
     pub key: String,
     /// The peer that has the member, if known.
     pub peer: Option<String>,
-    /// The address at which clients find it, or else one at which it listens, if known.
+    /// The address at which this node has tried to reach it, if any.
     pub address: Option<String>,
+    /// For a node of a `cft` group: the address of its API, as the ledger has it.
+    pub api_address: Option<String>,
     /// When it was last heard, milliseconds since the Unix epoch.
     pub since_ms: u64,
     /// Why it cannot be reached, if known: an identifier for programs, and a text.
@@ -32,7 +34,7 @@ pub struct Missing {
 impl Missing {
     fn new(
         key: &impl Display,
-        address: Option<String>,
+        api_address: Option<String>,
         since_ms: u64,
         found: Reachability,
     ) -> Self {
@@ -41,7 +43,8 @@ impl Missing {
         Self {
             key: key.to_string(),
             peer: found.peer.map(|peer| peer.to_string()),
-            address,
+            address: found.address.as_ref().map(ToString::to_string),
+            api_address,
             since_ms,
             reason: reason.or_else(|| found.connected.then(silent)),
         }
@@ -73,9 +76,7 @@ impl Standstill {
                 let waiting = live.status.waiting_for.as_ref()?;
                 let missing = |member: &MissingMember| {
                     let found = network.reachability(group.id(), &member.member);
-                    let address = network.address_of(group.id(), &member.member);
-                    let address = address.map(|address| address.to_string());
-                    Missing::new(&member.member, address, member.since.0, found)
+                    Missing::new(&member.member, None, member.since.0, found)
                 };
                 Some(Self::new(waiting, missing))
             }
@@ -114,6 +115,7 @@ impl Standstill {
                 "key": member.key,
                 "peer": member.peer,
                 "address": member.address,
+                "api_address": member.api_address,
                 "since": utc(member.since_ms),
                 "seconds": seconds(member.since_ms),
                 "reason": member.reason.as_ref().map(|(_, text)| text),

@@ -54,6 +54,9 @@ pub enum GroupCommand {
     Status {
         /// Group id.
         group: String,
+        /// Exit with code 1 unless the group works on this node.
+        #[arg(long)]
+        check: bool,
     },
     /// Show and change who can read the posts of a private group.
     #[command(subcommand)]

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::api::Api;
 use crate::args::GroupCommand;
 use crate::commands::{checkpoint, consensus, join, leave, standing, users};
-use crate::error::Result;
+use crate::error::{CliError, Result};
 use crate::output::{Report, show, table, text};
 
 pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
@@ -44,9 +44,13 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
             Ok(Report::new(seed, human))
         }
         GroupCommand::List => list(api).await,
-        GroupCommand::Status { group } => {
-            let status = api.own(&group, "status").await?;
-            let human = standing::status(&status);
+        GroupCommand::Status { group, check } => {
+            let mut status = api.own(&group, "status").await?;
+            let (human, works) = (standing::status(&status), standing::fault(&status).is_none());
+            status["works"] = works.into();
+            if check && !works {
+                return Err(CliError::failed(human).with(status));
+            }
             Ok(Report::new(status, human))
         }
         GroupCommand::User(command) => users::run(api, command).await,

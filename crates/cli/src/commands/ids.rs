@@ -128,7 +128,7 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
     match command {
         Command::Group(
             GroupCommand::Seed { group, .. }
-            | GroupCommand::Status { group }
+            | GroupCommand::Status { group, .. }
             | GroupCommand::Prune { group }
             | GroupCommand::Checkpoint { group, .. }
             | GroupCommand::Upgrade { group }

@@ -23,13 +23,16 @@ pub async fn run(api: &Api, command: NodeCommand, format: Format) -> Result<Opti
         NodeCommand::Run(args) => serve(*args, NodeKind::Full, format).await,
         NodeCommand::Status => {
             let node = api.node().await?;
-            let human = format!(
+            let mut human = format!(
                 "{} {} ({}), {}",
                 show(&node, "node_type"),
                 show(&node, "node_id"),
                 show(&node, "node_status"),
                 show(&node, "node_version"),
             );
+            if let Some(warning) = node["disk_warning"].as_str() {
+                human += &format!("\nwarning: {warning}");
+            }
             Ok(Some(Report::new(node, human)))
         }
     }

@@ -101,20 +101,19 @@ pub fn waiting(status: &Value) -> Option<String> {
     Some(lines)
 }
 
-/// The text of `group status`.
-pub fn status(status: &Value) -> String {
+/// Why the group does not work on this node; `None` if it works.
+pub fn fault(status: &Value) -> Option<String> {
     let group = show(status, "group_id");
     let stopped = text(status, "stopped");
     let stalled = text(status, "stalled");
     let silent = text(status, "silent");
     let refused = text(status, "refused");
-    let waiting = waiting(status);
     let goes_on = text(&status["waiting_for"], "what") == "consensus_change";
-    let head = if !stopped.is_empty() {
+    Some(if !stopped.is_empty() {
         format!("group {group} has stopped on this node: {}", plain(stopped))
     } else if !stalled.is_empty() {
         format!("group {group} cannot write on this node: {}", plain(stalled))
-    } else if waiting.is_some() && !goes_on {
+    } else if status["waiting_for"].is_object() && !goes_on {
         format!("group {group} stands still")
     } else if !refused.is_empty() {
         format!("group {group}: this node lacks blocks")
@@ -123,8 +122,13 @@ pub fn status(status: &Value) -> String {
     } else if !silent.is_empty() {
         format!("group {group}: this node orders nothing")
     } else {
-        format!("group {group} works")
-    };
+        return None;
+    })
+}
+
+/// The text of `group status`.
+pub fn status(status: &Value) -> String {
+    let head = fault(status).unwrap_or_else(|| format!("group {} works", show(status, "group_id")));
     let role = match status.get("role") {
         Some(_) => {
             format!(
@@ -155,12 +159,12 @@ pub fn status(status: &Value) -> String {
         write!(lines, "\nleader: {}, regency {}", plain(leader), status["regency"])
             .expect("a text");
     }
-    for what in [silent, refused, text(&status["clock"], "wrong")] {
+    for what in [text(status, "silent"), text(status, "refused"), text(&status["clock"], "wrong")] {
         if !what.is_empty() {
             write!(lines, "\n{}", plain(what)).expect("a text");
         }
     }
-    if let Some(waiting) = waiting {
+    if let Some(waiting) = waiting(status) {
         write!(lines, "\n\n{waiting}").expect("a text");
     }
     lines

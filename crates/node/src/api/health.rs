@@ -37,16 +37,22 @@ pub fn endpoints() -> Vec<Endpoint> {
 struct HealthCheck {
     name: String,
     holds: bool,
+    /// Whether the operator should act although the check holds.
+    warns: bool,
     says: String,
 }
 
 impl HealthCheck {
     fn good(name: impl Into<String>, says: impl Into<String>) -> Self {
-        Self { name: name.into(), holds: true, says: says.into() }
+        Self { name: name.into(), holds: true, warns: false, says: says.into() }
+    }
+
+    fn warning(name: &str, says: &str) -> Self {
+        Self { warns: true, ..Self::good(name, format!("warning: {says}")) }
     }
 
     fn bad(name: impl Into<String>, says: impl Into<String>) -> Self {
-        Self { name: name.into(), holds: false, says: says.into() }
+        Self { name: name.into(), holds: false, warns: false, says: says.into() }
     }
 }
 
@@ -68,7 +74,12 @@ async fn ready(
     let mut checks = vec![HealthCheck::good("ping", "ok")];
     let stalled = groups.iter().filter(|group| is_stalled(group)).count();
     checks.push(match stalled {
-        0 => HealthCheck::good("disk", "ok"),
+        // The disks of a group's nodes fill together, so a failure would take all of them out of service.
+        0 => match ctx.node.inner().disk.warning() {
+            Some(warning) if monitors => HealthCheck::warning("disk", &warning),
+            Some(_) => HealthCheck::warning("disk", "the disk is nearly full"),
+            None => HealthCheck::good("disk", "ok"),
+        },
         _ if !monitors => HealthCheck::bad("disk", "cannot be written"),
         count => HealthCheck::bad("disk", format!("cannot be written: {count} groups are stalled")),
     });
@@ -158,7 +169,7 @@ fn check(group: &Hosted, waiting: Option<&Standstill>) -> HealthCheck {
     }
 }
 
-/// The answer is `ok`. It has a line for each check if one fails or if the caller wants them.
+/// The answer is `ok`, followed by any warnings. It has a line for each check if one fails or if the caller wants them.
 fn answer(name: &str, mut checks: Vec<HealthCheck>, uri: &Uri) -> Response {
     let query = uri.query().unwrap_or_default();
     let params = Params::parse(query);
@@ -169,10 +180,13 @@ fn answer(name: &str, mut checks: Vec<HealthCheck>, uri: &Uri) -> Response {
     let bare = query.split('&').any(|part| matches!(part, "verbose" | "verbose="));
     let verbose = bare || params.flag("verbose", false).unwrap_or(true);
     if good && !verbose {
-        return "ok\n".into_response();
+        let warnings = checks.iter().filter(|check| check.warns);
+        return warnings
+            .fold("ok\n".to_owned(), |text, check| text + &check.says + "\n")
+            .into_response();
     }
     let mut text = String::new();
-    for HealthCheck { name, holds, says } in &checks {
+    for HealthCheck { name, holds, says, .. } in &checks {
         let sign = if *holds { '+' } else { '-' };
         writeln!(text, "[{sign}]{name} {says}").expect("a text takes everything");
     }

@@ -21,7 +21,7 @@ use super::{ApiError, Context, HandlerResult, peers};
 use crate::api::limits::{MAX_DIALED_ADDRESSES, MAX_RELAYS};
 use crate::node::NodeError;
 use crate::p2p::relay_of;
-use crate::telemetry;
+use crate::{release, resources, telemetry};
 
 /// The version of quorum whose API this one follows.
 const REFERENCE_VERSION: &str = "2.0.0";
@@ -45,7 +45,10 @@ pub async fn node(
         "node_publickey": STANDARD.encode(inner.network.public_key()),
         "node_status": "NODE_ONLINE",
         "node_type": inner.kind.name(),
-        "node_version": format!("{REFERENCE_VERSION} - quorate {}", env!("CARGO_PKG_VERSION")),
+        "node_version": format!("{REFERENCE_VERSION} - quorate {}", release::version()),
+        "release": release::version(),
+        "commit": release::commit(),
+        "disk_warning": inner.disk.warning(),
         "peers": peers,
         "listen_addrs": ctx.node.listen_addrs(),
         "uptime_seconds": inner.started.elapsed().as_secs(),
@@ -144,11 +147,13 @@ pub async fn reserve(State(ctx): State<Context>, Raw(body): Raw) -> HandlerResul
 }
 
 /// `GET /metrics`
-pub async fn metrics() -> Response {
+pub async fn metrics(State(ctx): State<Context>) -> Response {
+    let node = ctx.node.clone();
+    let measured = tokio::task::spawn_blocking(move || resources::gauges(&node)).await;
     match telemetry::metrics() {
         Some(metrics) => {
             let kind = [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")];
-            (kind, metrics.render()).into_response()
+            (kind, metrics.render() + &measured.unwrap_or_default()).into_response()
         }
         None => ApiError::internal("metrics are kept by somebody else").into_response(),
     }

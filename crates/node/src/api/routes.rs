@@ -125,7 +125,7 @@ pub fn endpoints(kind: NodeKind) -> Vec<Endpoint> {
 fn of_the_node() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/node", Overview, network::node, "The node", [],
-            "node_id, node_publickey, node_status, node_type, node_version, peers {protocol: [id]}"),
+            "node_id, node_publickey, node_status, node_type, node_version, release, commit, disk_warning, peers {protocol: [id]}"),
         endpoint!(GET "/api/v1/network", Operate, network::network, "Its place in the network", [],
             "peer_id, eth_addr, nat_type, nat_enabled, addrs, groups [{GroupId, GroupName, Peers}], node"),
         endpoint!(POST "/api/v1/network/peers", Operate, network::add_peers,

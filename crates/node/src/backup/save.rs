@@ -278,7 +278,7 @@ fn write(
         });
         open.extend(ledger.map(|ledger| (*id, ledger)));
     }
-    let release = env!("CARGO_PKG_VERSION").to_owned();
+    let release = crate::release::version().to_owned();
     let left_out = from.left_out();
     let contents = Contents {
         format: FORMAT,

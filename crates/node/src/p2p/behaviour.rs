@@ -119,7 +119,7 @@ impl Behaviour {
         };
         let identify =
             identify::Config::new(protocol(&settings.name, "id/1").to_string(), key.public())
-                .with_agent_version(format!("quorate/{}", env!("CARGO_PKG_VERSION")))
+                .with_agent_version(format!("quorate/{}", crate::release::version()))
                 .with_push_listen_addr_updates(true)
                 // No cache, because the swarm task has better addresses: a peer also names some at which only
                 // its own machine reaches it, and one wrong answer ends a dial.

@@ -36,7 +36,6 @@ mod seed;
 mod swarm;
 mod traffic;
 mod transport;
-mod whereabouts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

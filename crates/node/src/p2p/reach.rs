@@ -7,7 +7,7 @@ use std::fmt;
 use std::io::ErrorKind;
 
 use libp2p::swarm::DialError;
-use libp2p::{PeerId, TransportError};
+use libp2p::{Multiaddr, PeerId, TransportError};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::GroupId;
 use quorate_replica::api::PeerRef;
@@ -76,6 +76,25 @@ impl Unreachable {
                 .min_by_key(Self::rank)
                 .unwrap_or(Self::NoAddress),
             other => Self::other(&other.to_string()),
+        }
+    }
+
+    /// The most informative failure of a dial among the addresses that `counts` accepts, with its
+    /// address. `None` if only other addresses have failed.
+    pub(crate) fn at_address(
+        error: &DialError,
+        counts: impl Fn(&Multiaddr) -> bool,
+    ) -> Option<(Self, Option<Multiaddr>)> {
+        match error {
+            DialError::Transport(errors) => errors
+                .iter()
+                .filter(|(address, _)| counts(address))
+                .map(|(address, error)| (Self::of_transport(error), Some(address.clone())))
+                .min_by_key(|(reason, _)| reason.rank()),
+            DialError::WrongPeerId { address, .. } => {
+                counts(address).then(|| (Self::of_dial(error), Some(address.clone())))
+            }
+            _ => Some((Self::of_dial(error), None)),
         }
     }
 
@@ -150,6 +169,9 @@ pub struct Reachability {
     pub last_seen: Option<u64>,
     /// Why it is not connected; `None` if it is, or if nothing has failed yet.
     pub reason: Option<Unreachable>,
+    /// The address at which the last dial failed; before any has, that of the last connection that
+    /// this node dialed.
+    pub address: Option<Multiaddr>,
 }
 
 /// What this node remembers of a peer.
@@ -157,6 +179,8 @@ pub struct Reachability {
 pub(crate) struct Contact {
     pub last_seen: Option<u64>,
     pub reason: Option<Unreachable>,
+    /// The address at which the last dial failed.
+    pub tried: Option<Multiaddr>,
 }
 
 /// The last contact with each peer that is not connected.
@@ -181,6 +205,7 @@ impl Contacts {
     /// again. So that reason stays until [`Contacts::admitted`].
     pub fn connected(&mut self, peer: &PeerId) {
         if let Some(contact) = self.0.get_mut(peer) {
+            contact.tried = None;
             contact.reason.take_if(|reason| !matches!(reason, Unreachable::OtherNetwork(_)));
         }
     }
@@ -201,10 +226,16 @@ impl Contacts {
 
     /// Records why a peer cannot be reached.
     pub fn failed(&mut self, peer: PeerId, reason: Unreachable) {
+        self.failed_at(peer, reason, None);
+    }
+
+    /// Records why a peer cannot be reached, and at which address if one was tried.
+    pub fn failed_at(&mut self, peer: PeerId, reason: Unreachable, address: Option<Multiaddr>) {
         let entry = self.entry(peer);
         // The error at the last address is more useful than the message that no address is left.
         if reason != Unreachable::NoAddress || entry.reason.is_none() {
             entry.reason = Some(reason);
+            entry.tried = address;
         }
     }
 
@@ -290,12 +321,20 @@ impl Network {
 
     pub(crate) fn peer_reachability(&self, peer: PeerId) -> Reachability {
         let connected = peer == self.local || self.shared.peers.read().contains_key(&peer);
+        let worked =
+            self.shared.book.lock().get(&peer).and_then(|entry| entry.addresses.first().cloned());
         if connected {
             let last_seen = Some(now_ms());
-            return Reachability { connected, peer: Some(peer), last_seen, reason: None };
+            return Reachability {
+                connected,
+                peer: Some(peer),
+                last_seen,
+                reason: None,
+                address: worked,
+            };
         }
-        let Contact { last_seen, reason } = self.shared.contacts.lock().get(&peer);
-        Reachability { connected, peer: Some(peer), last_seen, reason }
+        let Contact { last_seen, reason, tried } = self.shared.contacts.lock().get(&peer);
+        Reachability { connected, peer: Some(peer), last_seen, reason, address: tried.or(worked) }
     }
 }
 
@@ -331,6 +370,23 @@ mod tests {
         let (obtained, address) = (PeerId::random(), Multiaddr::empty());
         let wrong = Unreachable::of_dial(&DialError::WrongPeerId { obtained, address });
         assert_eq!(wrong, Unreachable::WrongPeer(obtained));
+    }
+
+    #[test]
+    fn a_failure_at_an_address_that_does_not_count_hides_no_other() {
+        let address =
+            |ip: &str| format!("/ip4/{ip}/tcp/7002").parse::<Multiaddr>().expect("an address");
+        let failure =
+            |ip, number| (address(ip), TransportError::Other(io::Error::from_raw_os_error(number)));
+        let remote = |address: &Multiaddr| !crate::p2p::is_loopback(address);
+        let both = DialError::Transport(vec![failure("127.0.0.1", 111), failure("192.0.2.7", 110)]);
+        assert_eq!(
+            Unreachable::at_address(&both, remote),
+            Some((Unreachable::TimedOut, Some(address("192.0.2.7"))))
+        );
+        let own =
+            DialError::WrongPeerId { obtained: PeerId::random(), address: address("127.0.0.1") };
+        assert_eq!(Unreachable::at_address(&own, remote), None);
     }
 
     #[test]

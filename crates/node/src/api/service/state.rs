@@ -225,7 +225,7 @@ pub async fn ready(target: ServiceTarget) -> Served {
 
 /// `GET /node/version`
 pub async fn version(_target: ServiceTarget) -> Served {
-    let version = env!("CARGO_PKG_VERSION");
+    let version = crate::release::version();
     let shown = json!({ "ccf_version": format!("quorate-{version}"), "version": version });
     Ok(to_json(&shown))
 }

@@ -19,7 +19,7 @@ use crate::p2p::book::{self, Book, MAX_ITEMS, PeerKind};
 use crate::p2p::limits::{MAX_AVOIDED_ADDRESSES, MAX_BOOTSTRAP, MAX_DIALS, MAX_REDIALS};
 use crate::p2p::presence::Presence;
 use crate::p2p::reach::Unreachable;
-use crate::p2p::{Shared, now_ms};
+use crate::p2p::{Shared, is_loopback, now_ms};
 
 /// First pause between attempts to reach a peer; each is twice the one before.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
@@ -252,7 +252,18 @@ impl Task {
                 redial.next = Instant::now();
             }
         }
-        self.shared.contacts.lock().failed(peer, Unreachable::of_dial(error));
+        // A peer that listens on all interfaces also names its loopback address. That leads to this
+        // machine, so a failure there says nothing about the peer, unless the address has worked.
+        let only_local = self.addresses_of(&peer).iter().all(is_loopback);
+        let worked =
+            self.shared.book.lock().get(&peer).and_then(|entry| entry.addresses.first().cloned());
+        let counts = |address: &Multiaddr| {
+            only_local || !is_loopback(address) || worked == Some(split_peer(address).0)
+        };
+        if let Some((reason, address)) = Unreachable::at_address(error, counts) {
+            let address = address.map(|address| split_peer(&address).0);
+            self.shared.contacts.lock().failed_at(peer, reason, address);
+        }
     }
 
     /// Records the address of a connected member in the address book.

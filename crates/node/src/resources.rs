@@ -1,0 +1,163 @@
+//! Measures the node's disk and memory, and warns before the disk is full.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::config::NodeConfig;
+use crate::node::Node;
+use crate::release;
+
+/// Interval between two measurements of the free space.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// Upper bound of the default threshold, in bytes. A tenth of a large disk may last for years.
+const DEFAULT_THRESHOLD: u64 = 5 << 30;
+
+/// The size of a file system and the part of it that the node's user may still fill, in bytes.
+#[derive(Clone, Copy, Debug)]
+struct Space {
+    free: u64,
+    size: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct DiskState {
+    /// `None` if the file system reports no size.
+    space: Option<Space>,
+    /// While space is low: the free bytes at the log's last warning.
+    warned_at: Option<u64>,
+}
+
+impl DiskState {
+    /// Takes a measurement. Returns whether the log should report it: when space becomes low, each
+    /// time that it has halved, and when it is sufficient again.
+    fn update(&mut self, space: Space, warn_below: Option<u64>) -> bool {
+        let threshold = warn_below.unwrap_or((space.size / 10).min(DEFAULT_THRESHOLD));
+        let before = self.warned_at;
+        self.space = Some(space);
+        self.warned_at = match before {
+            None => (space.free < threshold).then_some(space.free),
+            // The margin keeps temporary files from turning the warning on and off.
+            Some(_) if space.free >= threshold.saturating_add(threshold / 10) => None,
+            Some(last) if space.free <= last / 2 => Some(space.free),
+            unchanged => unchanged,
+        };
+        self.warned_at != before
+    }
+}
+
+/// Watches the file system of the data directory.
+#[derive(Debug)]
+pub struct DiskMonitor {
+    dir: PathBuf,
+    warn_below: Option<u64>,
+    state: Mutex<DiskState>,
+}
+
+impl DiskMonitor {
+    /// Measures now, and then periodically until the monitor is dropped.
+    pub fn start(config: &NodeConfig) -> Arc<Self> {
+        let (dir, warn_below) = (config.data_dir.clone(), config.disk_warn_below);
+        let monitor = Arc::new(Self { dir, warn_below, state: Mutex::default() });
+        monitor.measure();
+        let weak = Arc::downgrade(&monitor);
+        tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(INTERVAL).await;
+                let Some(monitor) = weak.upgrade() else { return };
+                // The thread has already reported any panic.
+                let _ = tokio::task::spawn_blocking(move || monitor.measure()).await;
+            }
+        });
+        monitor
+    }
+
+    fn measure(&self) {
+        let Some(stat) = rustix::fs::statvfs(&self.dir).ok().filter(|stat| stat.f_blocks > 0)
+        else {
+            return;
+        };
+        let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
+        let space = Space { free: bytes(stat.f_bavail), size: bytes(stat.f_blocks) };
+        if !self.state.lock().update(space, self.warn_below) {
+            return;
+        }
+        let dir = self.dir.display();
+        match self.warning() {
+            Some(warning) => tracing::warn!(%dir, "{warning}"),
+            None => tracing::info!(%dir, "the disk has enough free space again"),
+        }
+    }
+
+    /// A sentence for the operator while little space is free.
+    pub fn warning(&self) -> Option<String> {
+        let state = *self.state.lock();
+        let Space { free, size } = state.warned_at.and(state.space)?;
+        Some(format!(
+            "the disk is nearly full: {} of {} MiB are free; enlarge it, or remove old blocks with `quorate group prune`",
+            free >> 20,
+            size >> 20
+        ))
+    }
+}
+
+/// The gauges of release, disk, ledgers and memory in the text format of Prometheus. Reads directories.
+///
+/// They bypass the process's recorder, which would keep the series of a group that the node has left.
+pub fn gauges(node: &Node) -> String {
+    let mut text = String::new();
+    let mut gauge = |name: &str, series: Vec<(String, u64)>| {
+        writeln!(text, "# TYPE {name} gauge").expect("a text takes everything");
+        for (labels, value) in series {
+            writeln!(text, "{name}{labels} {value}").expect("a text takes everything");
+        }
+    };
+    let single = |value: Option<u64>| Vec::from_iter(value.map(|value| (String::new(), value)));
+    let (version, commit) = (release::version(), release::commit().unwrap_or_default());
+    gauge("quorate_build_info", vec![(format!("{{version={version:?},commit={commit:?}}}"), 1)]);
+    let disk = *node.inner().disk.state.lock();
+    gauge("quorate_disk_free_bytes", single(disk.space.map(|space| space.free)));
+    gauge("quorate_disk_size_bytes", single(disk.space.map(|space| space.size)));
+    gauge("quorate_disk_low", single(Some(disk.warned_at.is_some().into())));
+    gauge("process_resident_memory_bytes", single(resident_bytes()));
+    let groups = node.groups().into_iter();
+    let sizes =
+        groups.map(|group| (format!("{{group=\"{}\"}}", group.id()), bytes_in(group.dir())));
+    gauge("quorate_ledger_bytes", sizes.collect());
+    text
+}
+
+/// The length of all files below a directory. It follows no links, and skips files that vanish meanwhile.
+fn bytes_in(dir: &Path) -> u64 {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    let sizes = entries.map(|entry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => bytes_in(&entry.path()),
+        Ok(metadata) => metadata.len(),
+        Err(_) => 0,
+    });
+    sizes.sum()
+}
+
+fn resident_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    Some(line.strip_suffix("kB")?.trim().parse::<u64>().ok()? * 1024)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{DiskState, Space};
+
+    #[test]
+    fn the_log_hears_of_a_filling_disk_at_each_halving_and_of_the_end_once() {
+        let mut state = DiskState::default();
+        let mut free = vec![500, 100, 99, 101, 98, 49, 30, 0, 0, 109, 110, 500];
+        free.retain(|&free| state.update(Space { free, size: 1000 }, None));
+        assert_eq!((free, state.warned_at), (vec![99, 49, 0, 110], None));
+        assert!(!state.update(Space { free: 6 << 30, size: 1 << 40 }, None));
+        assert!(!state.update(Space { free: 0, size: 1000 }, Some(0)), "0 turns it off");
+    }
+}
