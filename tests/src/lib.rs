@@ -9,6 +9,7 @@
 //! | `bad_input` | what must be refused, and that refusing costs nothing |
 //! | `dev_run` | `quorate dev`, and that it leaves nothing behind |
 //! | `access` | which callers a node admits: tokens, proxies, many and silent connections |
+//! | `auditor` | what verified proofs, lists of posts and the history of producers show |
 //! | `backup` | nodes whose disk is lost or set back: backup, restore, and no second history |
 //! | `clocks` | nodes whose clocks are wrong |
 //! | `health` | groups that stand still are reported: health checks, `waiting_for`, metrics |

@@ -39,6 +39,7 @@ fn completes(protocol: &str, nodes: &str) {
     let value = json_of(&output);
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{value}\n{errors}");
+    assert!(errors.starts_with("Dashboard: http://127.0.0.1:"), "{errors}");
     let steps = value["steps"].as_array().expect("steps");
     let names: Vec<&str> = steps.iter().filter_map(|s| s["name"].as_str()).collect();
     assert_eq!(names[..STEPS.len()], STEPS);

@@ -94,6 +94,8 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
         "docs/use/parallel-chains.md",
         "docs/use/producers.md",
         "docs/use/proxy.md",
+        "docs/use/choosing.md",
+        "docs/use/receipts.md",
         "docs/use/running-nodes.md",
         "docs/use/tokens.md",
         "docs/use/two-machines.md",

@@ -156,6 +156,8 @@ fn a_change_that_timed_out_names_who_did_not_answer() {
         .expect("every node names the same");
         let history = quorate(&["consensus", "history", &group.id, "--api", api.url()]);
         let text = String::from_utf8_lossy(&history.stdout);
+        assert!(text.lines().any(|line| line.contains("TIMEOUT") && line.contains("Z ")), "{text}");
+        assert_eq!(text.matches("  came  ").count(), 1, "only the owner has come: {text}");
         assert!(text.contains(&format!("no answer of {}", key("p3"))), "{text}");
         assert_eq!(status(&api, &group.id).await["waiting_for"], Value::Null, "it is over");
         // Meanwhile the log has named the member as well, with the reason.

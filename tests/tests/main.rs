@@ -4,6 +4,7 @@
 mod access;
 mod architecture;
 mod archive;
+mod auditor;
 mod backup;
 mod bad_input;
 mod checkpoints;

@@ -576,7 +576,9 @@ impl Api {
         start: Option<&str>,
     ) -> Result<Vec<Value>, ApiError> {
         let start = start.map(|trx| format!("&start_trx={trx}")).unwrap_or_default();
-        let path = format!("/app/api/v1/group/{group}/content?num={num}&reverse={reverse}{start}");
+        let path = format!(
+            "/app/api/v1/group/{group}/content?with_block=true&num={num}&reverse={reverse}{start}"
+        );
         self.get(&path).await
     }
 

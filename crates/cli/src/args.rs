@@ -26,7 +26,7 @@ pub use self::bench::{BenchCommand, KvArgs, KvSystem, KvWire, LedgerArgs, LoadAr
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};
 pub use self::group::{
     AnnounceArgs, AnnounceAs, BlockCommand, ChangeArgs, ConsensusCommand, GroupCommand,
-    SeedCommand, TrxCommand, UserArgs, UserCommand,
+    SeedCommand, TrxCommand, TrxListArgs, UserArgs, UserCommand,
 };
 pub use self::ledger::{LedgerCommand, ShowArgs};
 pub use self::node::{

@@ -192,6 +192,12 @@ pub fn is_age_file(bytes: &[u8]) -> bool {
     bytes.starts_with(age::VERSION.as_bytes())
 }
 
+/// To how many members' keys an age file is encrypted; the format does not name them. `None` for other bytes.
+#[must_use]
+pub fn recipient_count(file: &[u8]) -> Option<usize> {
+    age::recipient_count(file)
+}
+
 /// Writes an age file that each of `recipients` can read.
 ///
 /// # Errors

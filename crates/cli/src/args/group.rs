@@ -160,20 +160,27 @@ pub enum TrxCommand {
         #[arg(long, default_value_t = 60)]
         timeout: u64,
     },
-    /// List the posts of a group, oldest first, with their contents.
-    List {
-        /// Group id.
-        group: String,
-        /// Maximum number of posts.
-        #[arg(long, default_value_t = 20)]
-        num: usize,
-        /// Newest first.
-        #[arg(long)]
-        reverse: bool,
-        /// Start after this trx.
-        #[arg(long, value_name = "TRX")]
-        start: Option<String>,
-    },
+    /// List the latest posts of a group, with time, block and content.
+    List(TrxListArgs),
+}
+
+/// Flags of `trx list`.
+#[derive(Args, Clone, Debug)]
+pub struct TrxListArgs {
+    /// Group id.
+    pub group: String,
+    /// Maximum number of posts, up to 1000.
+    #[arg(long, default_value_t = 20)]
+    pub num: usize,
+    /// Newest first.
+    #[arg(long)]
+    pub reverse: bool,
+    /// Start after this trx.
+    #[arg(long, value_name = "TRX")]
+    pub start: Option<String>,
+    /// Start with the group's first post. This is the default with `--output json`.
+    #[arg(long, conflicts_with_all = ["reverse", "start"])]
+    pub oldest: bool,
 }
 
 /// `quorate block`.
@@ -201,7 +208,7 @@ pub enum ConsensusCommand {
     },
     /// Change the producers, protocol or epoch length of a group (only on the owner's node).
     Change(ChangeArgs),
-    /// List all consensus changes, ordered by nonce.
+    /// List all consensus changes, with their dates and the producers that came and went.
     History {
         /// Group id.
         group: String,

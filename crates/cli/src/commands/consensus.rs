@@ -1,5 +1,7 @@
 //! `quorate consensus`.
 
+mod history;
+
 use std::time::Duration;
 
 use quorate_ledger::format::Format;
@@ -23,7 +25,7 @@ pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
     match command {
         ConsensusCommand::Show { group } => show_current(api, &group).await,
         ConsensusCommand::Change(args) => change(api, args).await,
-        ConsensusCommand::History { group } => history(api, &group).await,
+        ConsensusCommand::History { group } => history::run(api, &group).await,
         ConsensusCommand::Proof { group, req_id, out } => {
             let which = req_id.as_deref().unwrap_or("last");
             let proof = api.proof(&group, which).await?;
@@ -300,32 +302,6 @@ fn unfinished(late: TimedOut, group: &str, status: &Value, mut started: Value) -
         ))
     };
     error.with(started)
-}
-
-async fn history(api: &Api, group: &str) -> Result<Report> {
-    let value = api.proof(group, "history").await?;
-    let mut rows =
-        table(["nonce", "result", "request", "producers", "answered"]).with_ids(&["request"]);
-    let proofs = value.get("proofs").and_then(Value::as_array);
-    let mut silent = String::new();
-    for proof in proofs.into_iter().flatten() {
-        let req = &proof["req"];
-        let count = |v: &Value| v.as_array().map_or(0, Vec::len).to_string();
-        let nonce = show(req, "Nonce");
-        let missing = unanswered(proof);
-        if !missing.is_empty() {
-            silent.push_str(&format!("\nchange {nonce}{missing}"));
-        }
-        rows.add_row([
-            if nonce.is_empty() { "0".to_owned() } else { nonce },
-            show(proof, "result"),
-            show(req, "ReqId"),
-            count(&req["ProducerPubkeyList"]),
-            count(&proof["repononsed_producer"]),
-        ]);
-    }
-    let human = format!("{rows}{silent}");
-    Ok(Report::new(value, human))
 }
 
 #[cfg(test)]

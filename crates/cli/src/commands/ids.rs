@@ -12,7 +12,8 @@ use crate::args::{
     LedgerCommand, MemberCommand, NatsArgs, ParaAmount, ParaAsset, ParaCommand, ParaCreate,
     ParaMember, ParaProposed, ParaStream, ParaSubject, PeerCommand, PostgresArgs, RestoreArgs,
     RevokeTokenArgs, RuleArgs, ShowArgs, SinkArgs, SinkCommand, StreamArgs, TokenCommand,
-    TrxCommand, TxCommand, UserArgs, UserCommand, WatchArgs, WriteFlags, WritersCommand,
+    TrxCommand, TrxListArgs, TxCommand, UserArgs, UserCommand, WatchArgs, WriteFlags,
+    WritersCommand,
 };
 use crate::error::{CliError, Result};
 
@@ -56,9 +57,9 @@ pub async fn complete(api: &Api, command: &mut Command) -> Result<()> {
         }
     }
     match command {
-        Command::Trx(TrxCommand::Get { trx, .. } | TrxCommand::List { start: Some(trx), .. })
-            if is_beginning_of_uuid(trx) =>
-        {
+        Command::Trx(
+            TrxCommand::Get { trx, .. } | TrxCommand::List(TrxListArgs { start: Some(trx), .. }),
+        ) if is_beginning_of_uuid(trx) => {
             let posts = Value::from(api.content(&group, NEWEST_POSTS, true, None).await?);
             one_of("trxs", trx, texts(&posts, "TrxId"))?;
             if trx.len() < UUID {
@@ -142,7 +143,7 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
         | Command::Trx(
             TrxCommand::Post { group, .. }
             | TrxCommand::Get { group, .. }
-            | TrxCommand::List { group, .. },
+            | TrxCommand::List(TrxListArgs { group, .. }),
         )
         | Command::Block(BlockCommand::Get { group, .. })
         | Command::Restore(RestoreArgs { resume: Some(group), .. })

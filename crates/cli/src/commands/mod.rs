@@ -64,7 +64,7 @@ pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
         }
         Command::Peer(command) => peer::run(&api, command).await?,
         Command::Group(command) => group::run(&api, command).await?,
-        Command::Trx(command) => trx::run(&api, command).await?,
+        Command::Trx(command) => trx::run(&api, command, global.output).await?,
         Command::Block(command) => block::run(&api, command).await?,
         Command::Committee(command) => committee::run(&api, command).await?,
         Command::Stream(args) => {

@@ -1,6 +1,5 @@
 //! `quorate trx`.
 
-use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::path::Path;
 use std::time::Duration;
@@ -16,12 +15,12 @@ use serde_json::{Map, Value, json};
 use super::block::first_block;
 use super::verify::receipt_bundle;
 use crate::api::Api;
-use crate::args::TrxCommand;
+use crate::args::{Format, TrxCommand, TrxListArgs};
 use crate::error::{CliError, Result};
-use crate::output::{Report, one_line, show, spinner, table, text};
+use crate::output::{Report, one_line, show, spinner, table, text, utc};
 use crate::wait::{Polled, look, until};
 
-pub async fn run(api: &Api, command: TrxCommand) -> Result<Report> {
+pub async fn run(api: &Api, command: TrxCommand, format: Format) -> Result<Report> {
     match command {
         TrxCommand::Post { group, data, wait, timeout } => {
             post(api, &group, &data, wait.then(|| Duration::from_secs(timeout))).await
@@ -32,9 +31,7 @@ pub async fn run(api: &Api, command: TrxCommand) -> Result<Report> {
             }
             get(api, &group, &trx, receipt.as_deref()).await
         }
-        TrxCommand::List { group, num, reverse, start } => {
-            list(api, &group, num, reverse, start.as_deref()).await
-        }
+        TrxCommand::List(args) => list(api, &args, format).await,
     }
 }
 
@@ -172,23 +169,48 @@ async fn get(api: &Api, group: &str, trx: &str, receipt: Option<&Path>) -> Resul
     Ok(Report::exact(&Post { trx, content }, None))
 }
 
-async fn list(
-    api: &Api,
-    group: &str,
-    num: usize,
-    reverse: bool,
-    start: Option<&str>,
-) -> Result<Report> {
-    let mut rows = table(["trx", "sender", "content"]).with_ids(&["trx", "sender"]);
+/// The JSON of `trx list`.
+#[derive(Serialize)]
+struct Page {
+    trxs: Vec<Post>,
+    /// The value of `--start` for the next page, if there is one.
+    next: Option<String>,
+}
+
+async fn list(api: &Api, args: &TrxListArgs, format: Format) -> Result<Report> {
+    let TrxListArgs { group, num, reverse, start, oldest } = args;
+    // Scripts read a group page by page from its first post on.
+    let latest = format == Format::Human && !reverse && !oldest && start.is_none();
+    let backwards = latest || *reverse;
+    let mut found = api.content(group, *num, backwards, start.as_deref()).await?;
+    let mut next = found.last().map(|trx| show(trx, "TrxId"));
+    if next.is_some() && api.content(group, 1, backwards, next.as_deref()).await?.is_empty() {
+        next = None;
+    }
+    if latest {
+        found.reverse();
+    }
+    let mut rows = table(["trx", "sent", "block", "sender", "content"])
+        .with_ids(&["trx", "sender"])
+        .with_times(&["sent", "block"]);
     let mut trxs = Vec::new();
-    for trx in api.content(group, num, reverse, start).await? {
-        let (id, sender) = (show(&trx, "TrxId"), show(&trx, "SenderPubkey"));
+    for trx in found {
+        let time = text(&trx, "TimeStamp").parse().map(utc).unwrap_or_default();
+        let (id, block, sender) =
+            (show(&trx, "TrxId"), show(&trx, "BlockId"), show(&trx, "SenderPubkey"));
         let (post, text) = Post::read(trx);
-        rows.add_row([id, sender, text]);
+        rows.add_row([id, time, block, sender, text]);
         trxs.push(post);
     }
-    let human = if rows.is_empty() { "no posts".to_owned() } else { rows.to_string() };
-    Ok(Report::exact(&BTreeMap::from([("trxs", trxs)]), Some(human)))
+    let mut human = if rows.is_empty() { "no posts".to_owned() } else { rows.to_string() };
+    if let Some(next) = &next {
+        let (which, flag) = if backwards { ("older", " --reverse") } else { ("newer", "") };
+        human += &format!(
+            "\nthere are more posts: --num N shows up to 1000, and this shows the {which} ones:\n  \
+             quorate trx list {group}{flag} --start {next}"
+        );
+    }
+    Ok(Report::exact(&Page { trxs, next }, Some(human)))
 }
 
 /// Writes a JSON file for `quorate verify`.

@@ -1,6 +1,7 @@
 //! `quorate verify`: verifies files from a node offline, using only the ledger crate. The trust
 //! anchor is the seed, which names the group's owner.
 
+mod contents;
 mod value;
 mod write;
 
@@ -30,6 +31,7 @@ use quorate_ledger::written::Written;
 use quorate_node::config::text;
 use serde_json::{Value, json};
 
+use self::contents::Contents;
 use super::seed::anchor;
 use super::signed;
 use crate::api::Api;
@@ -267,9 +269,17 @@ pub fn block(file: &Value, seed: Option<&Seed>) -> Result<Report> {
             return Err(wrong(&format!("trx {} is not signed by its sender", trx.trx_id)));
         }
     }
+    let (contents, time) = (Contents::new(file, seed)?, output::utc(header.timestamp));
+    let described = block.trxs.iter().enumerate().map(|(place, trx)| {
+        let (value, lines) = contents.describe(trx, block.results.get(place).copied());
+        (value, format!("\n\ntrx {} of {}\n{lines}", trx.trx_id, trx.sender_pubkey))
+    });
+    let (transactions, lines): (Vec<Value>, String) = described.unzip();
     let value = json!({
         "ok": true,
         "kind": "block",
+        "block_time": time,
+        "transactions": transactions,
         "group_id": header.group,
         "block_id": header.id,
         "block_hash": hex::encode(block.hash().0),
@@ -280,8 +290,8 @@ pub fn block(file: &Value, seed: Option<&Seed>) -> Result<Report> {
         "anchor": shown(&genesis, seed.is_some()),
     });
     let human = format!(
-        "block {} of group {} holds\n  hash {}\n  {} of {} producers of view {number} signed it\n  \
-         {} trxs, each signed by its sender\n{}",
+        "block {} of group {} holds\n  hash {}\n  the block's time is {time}\n  {} of {} producers of view {number} signed it\n  \
+         {} trxs, each signed by its sender\n{}{lines}",
         header.id,
         header.group,
         block.hash(),
@@ -320,9 +330,13 @@ pub fn receipt(file: &Value, seed: Option<&Seed>) -> Result<Report> {
     }
     let header = &receipt.header;
     let result = receipt.result.as_ref().map(|proven| proven.result);
+    let (transaction, lines) = Contents::new(file, seed)?.describe(&receipt.trx, result);
+    let time = output::utc(header.timestamp);
     let value = json!({
         "ok": true,
         "kind": "receipt",
+        "block_time": time,
+        "transaction": transaction,
         "group_id": header.group,
         "trx_id": receipt.trx.trx_id,
         "sender": receipt.trx.sender_pubkey,
@@ -334,12 +348,11 @@ pub fn receipt(file: &Value, seed: Option<&Seed>) -> Result<Report> {
         "anchor": shown(&genesis, seed.is_some()),
     });
     let human = format!(
-        "trx {} of {} is in block {} of group {}\n  {}\n  {} producers of view {} signed the block\n{}",
+        "trx {} of {} is in block {} of group {}\n{lines}\n  the block's time is {time}\n  {} producers of view {} signed the block\n{}",
         receipt.trx.trx_id,
         receipt.trx.sender_pubkey,
         header.id,
         header.group,
-        became(result),
         receipt.certificate.signatures.len(),
         header.view,
         anchored(&genesis, seed.is_some()),
@@ -577,7 +590,8 @@ fn verified_views(file: &Value, seed: Option<&Seed>) -> Result<(GenesisBlock, Ve
     Ok((genesis, views))
 }
 
-fn decode<T: Canonical>(file: &Value, key: &str) -> Result<T> {
+/// Decodes a field that holds a canonical encoding in base64.
+pub(super) fn decode<T: Canonical>(file: &Value, key: &str) -> Result<T> {
     let encoded = file.get(key).and_then(Value::as_str).ok_or_else(|| {
         CliError::usage(format!("the file has no `{key}`")).hint("is it a file of another kind?")
     })?;

@@ -92,7 +92,8 @@ async fn play<O>(
 async fn stay(cluster: &Cluster, steps: &Steps, next_commands: &str) {
     steps.say(&nodes_table(cluster));
     steps.say(next_commands);
-    steps.say("\nThe network is up. Ctrl-C ends it and removes everything.");
+    steps.say(&format!("\n{}", dashboard(cluster)));
+    steps.say("The network is up. Ctrl-C ends it and removes everything.");
     signals::stop().await;
     steps.say("\nending");
 }
@@ -109,6 +110,12 @@ fn by_name(binary: &Path) -> String {
         ),
         _ => String::new(),
     }
+}
+
+/// The line with the address of the first running member's dashboard.
+fn dashboard(cluster: &Cluster) -> String {
+    let node = cluster.members().find(|node| node.pid().is_some());
+    node.map(|node| format!("Dashboard: {}/", node.info().api)).unwrap_or_default()
 }
 
 /// The table of nodes.

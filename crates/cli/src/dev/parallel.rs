@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::scenario::{announce, change, join};
-use super::{Demo, Steps, nodes_table};
+use super::{Demo, Steps};
 use crate::args::DevArgs;
 use crate::cluster::{Cluster, Group, Role};
 use crate::commands::{para, seed, verify};
@@ -57,8 +57,7 @@ pub async fn run(
     steps: &mut Steps,
     outcome: &mut ChainResults,
 ) -> Result<()> {
-    steps.run("start", start(cluster)).await?;
-    steps.say(&nodes_table(cluster));
+    steps.start(cluster, start).await?;
     let mut group = steps.run("create-group", create(cluster)).await?;
     steps.run("join", join(cluster, &mut group)).await?;
     outcome.group = Some(group.clone());

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{Demo, Steps, nodes_table};
+use super::{Demo, Steps};
 use crate::api::ConsensusChange;
 use crate::args::DevArgs;
 use crate::cluster::{Cluster, Group, Poster, note, same_blocks};
@@ -87,8 +87,7 @@ pub async fn run(
     outcome: &mut GroupResults,
 ) -> Result<()> {
     let producers = usize::from(args.nodes);
-    steps.run("start", start(cluster, producers)).await?;
-    steps.say(&nodes_table(cluster));
+    steps.start(cluster, async |cluster| start(cluster, producers).await).await?;
     let mut group = steps.run("create-group", create(args, cluster)).await?;
     steps.run("first-commit", first_commit(&group)).await?;
     outcome.first_commit_ms = u64::try_from(steps.elapsed().as_millis()).ok();

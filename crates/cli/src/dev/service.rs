@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{Demo, Steps, nodes_table};
+use super::{Demo, Steps};
 use crate::args::{DevArgs, WrittenArgs};
 use crate::cluster::{Cluster, ServiceGroup};
 use crate::commands::{seed, signed};
@@ -66,8 +66,7 @@ pub async fn run(
     steps: &mut Steps,
     outcome: &mut ServiceResults,
 ) -> Result<()> {
-    steps.run("start", start(cluster, usize::from(args.nodes))).await?;
-    steps.say(&nodes_table(cluster));
+    steps.start(cluster, async |cluster| start(cluster, usize::from(args.nodes)).await).await?;
     let mut group = steps.run("create-service", create(cluster)).await?;
     steps.run("first-commit", write(&group, "p1", outcome)).await?;
     outcome.first_commit_ms = u64::try_from(steps.elapsed().as_millis()).ok();

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
+use super::{dashboard, nodes_table};
 use crate::args::Format;
+use crate::cluster::Cluster;
 use crate::error::{CliError, Result};
 use crate::output::{print_line, print_note};
 
@@ -76,6 +78,26 @@ impl Steps {
             Format::Human => print_line(text),
             Format::Json => print_note(text),
         }
+    }
+
+    /// Runs the first step, which starts the nodes. It prints the dashboard's address before anything else.
+    ///
+    /// # Errors
+    /// The step's error.
+    pub async fn start(
+        &mut self,
+        cluster: &mut Cluster,
+        nodes: impl AsyncFnOnce(&mut Cluster) -> Result<((), String)>,
+    ) -> Result<()> {
+        let printer = Self::new(self.format);
+        let step = async {
+            let started = nodes(cluster).await?;
+            printer.say(&format!("{}\n", dashboard(cluster)));
+            Ok(started)
+        };
+        self.run("start", step).await?;
+        self.say(&nodes_table(cluster));
+        Ok(())
     }
 
     /// The steps that ended.

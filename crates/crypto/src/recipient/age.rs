@@ -81,6 +81,11 @@ pub(super) fn decrypt_with(identity: &EncryptKey, file: &[u8]) -> Result<Vec<u8>
     Err(Unreadable::NoMatch.into())
 }
 
+/// The number of X25519 stanzas; `None` if the header is malformed.
+pub(super) fn recipient_count(file: &[u8]) -> Option<usize> {
+    Some(File::parse(file)?.stanzas.iter().filter(|stanza| stanza.kind == "X25519").count())
+}
+
 /// Reads a file that has a scrypt stanza.
 pub(super) fn decrypt_by_password(password: &str, file: &[u8]) -> Result<Vec<u8>> {
     let file = File::parse(file).ok_or(Unreadable::Header)?;

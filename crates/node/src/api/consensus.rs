@@ -11,6 +11,7 @@ use quorate_ledger::proto::{AnnounceType, ChangeConsensusResult, ChangeConsensus
 use quorate_ledger::view::Protocol;
 use quorate_replica::api::{Command, CommandError};
 use quorate_replica::change::answers::{Answers, answers};
+use quorate_replica::executor;
 use serde_json::{Value, json};
 
 use super::announce::{announced, key_of};
@@ -182,9 +183,19 @@ pub async fn last(State(ctx): State<Context>, Path(gid): Path<String>) -> Handle
 
 /// `GET /api/v1/group/:gid/consensus/proof/history`
 pub async fn history(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let proofs = proofs(&ctx, &gid).await?;
-    let list: Result<Vec<Value>, ApiError> = proofs.iter().map(proof_json).collect();
-    Ok(Json(json!({ "proofs": list? })))
+    let group = ctx.group(&gid)?;
+    let proofs: Vec<_> =
+        group.read(|ledger| Ok(executor::proofs(ledger.state()?).collect())).await?;
+    let mut list = Vec::new();
+    for (_, proof) in proofs {
+        let mut shown = proof_json(&proof.bundle)?;
+        // The view chain has the trxs of the successful changes.
+        if result_of(&proof.bundle) != ChangeResult::Success.as_str() {
+            shown["trx_id"] = json!(proof.trx_id);
+        }
+        list.push(shown);
+    }
+    Ok(Json(json!({ "proofs": list })))
 }
 
 /// `GET /api/v1/group/:gid/consensus/proof/:req_id`

@@ -100,9 +100,17 @@ pub async fn list(
     params: Params,
 ) -> HandlerResult {
     let group = ctx.group(&gid)?;
-    let list = ctx.searches.posts(&group, &params).await?;
-    let list: Result<Vec<Value>, ApiError> = list.into_iter().map(plain).collect();
-    Ok(Json(Value::Array(list?)))
+    // Clients of quorum may parse a post as a protobuf message, which has no such field.
+    let with_block = params.flag("with_block", false)?;
+    let mut list = Vec::new();
+    for (block, post) in ctx.searches.with_blocks(&group, &params).await? {
+        let mut post = plain(post)?;
+        if with_block {
+            post["BlockId"] = json!(block);
+        }
+        list.push(post);
+    }
+    Ok(Json(Value::Array(list)))
 }
 
 /// A post with its content. Clients read `Data` as a JSON object, so a post that this node cannot

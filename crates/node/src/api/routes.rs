@@ -171,7 +171,7 @@ fn of_groups() -> Vec<Endpoint> {
         endpoint!(GET "/app/api/v1/group/{gid}/content", Read, content::list,
             "Posts, decrypted",
             [may("num", "integer"), may("start_trx", "string"), may("reverse", "boolean"),
-             may("include_start_trx", "boolean"), may("senders", "array")],
+             may("include_start_trx", "boolean"), may("senders", "array"), may("with_block", "boolean")],
             "trxs; Data is base64 of the posted JSON, of {} with Unreadable if this node cannot read the post"),
         endpoint!(GET "/api/v1/ws/trx", Chain, watch::trxs,
             "Websocket: every trx as it becomes final", [may("dropped", "boolean")],

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use quorate_ledger::ids::BlockId;
 use quorate_ledger::stored::posts;
 use quorate_replica::api::QueryError;
 use quorate_replica::query::search::{FoundPost, Search};
@@ -27,6 +28,15 @@ impl Searches {
 
     /// The posts that a content query asks for, with their plain content if this node can read it.
     pub async fn posts(&self, group: &Group, params: &Params) -> Result<Vec<FoundPost>, ApiError> {
+        Ok(self.with_blocks(group, params).await?.into_iter().map(|(_, post)| post).collect())
+    }
+
+    /// As [`Self::posts`], with the block of each post.
+    pub async fn with_blocks(
+        &self,
+        group: &Group,
+        params: &Params,
+    ) -> Result<Vec<(BlockId, FoundPost)>, ApiError> {
         let wanted = query(params)?;
         let search = group.read(|ledger| ledger.search(wanted)).await?;
         let turn = Arc::clone(&self.0).acquire_owned().await;
@@ -41,7 +51,11 @@ impl Searches {
     }
 }
 
-fn run(search: &Search, disk: RealDisk, tail: &Tail) -> Result<Vec<FoundPost>, QueryError> {
+fn run(
+    search: &Search,
+    disk: RealDisk,
+    tail: &Tail,
+) -> Result<Vec<(BlockId, FoundPost)>, QueryError> {
     let mut finder = PostFinder::new(disk, tail, senders_of, search.head(), search.senders());
     search.posts(|id| finder.next(id, search.reverse()))
 }

@@ -120,7 +120,7 @@ impl Search {
         self.head
     }
 
-    /// Finds the posts, with their decrypted content. `next` takes a block id and returns the first
+    /// Finds the posts, with their blocks and content. `next` takes a block id and returns the first
     /// block from there on, in the direction of the search, that may have a wanted post. It returns
     /// `None` if there is no such block.
     ///
@@ -129,7 +129,7 @@ impl Search {
     pub fn posts<E: Display>(
         &self,
         mut next: impl FnMut(BlockId) -> Result<Option<StoredBlock>, E>,
-    ) -> Result<Vec<FoundPost>, QueryError> {
+    ) -> Result<Vec<(BlockId, FoundPost)>, QueryError> {
         let SearchCriteria { num, include_start, reverse, ref senders, .. } = self.wanted;
         let end = if reverse { self.head } else { self.first };
         let mut id = self.start.map_or(end, |(block, _)| block);
@@ -159,7 +159,7 @@ impl Search {
                 // Posts for others count, too. Otherwise a member who can read none would search the
                 // whole ledger for each page.
                 let content = self.opener.open(&trx.data);
-                found.push((trx, content));
+                found.push((at, (trx, content)));
             }
             id = if reverse { BlockId(at.0 - 1) } else { at.next() };
         }
@@ -174,6 +174,8 @@ impl Search {
         &self,
         journal: &J,
     ) -> Result<Vec<FoundPost>, QueryError> {
-        self.posts(|id| journal.block(id).map(|block| block.map(|block| (id, block))))
+        let found =
+            self.posts(|id| journal.block(id).map(|block| block.map(|block| (id, block))))?;
+        Ok(found.into_iter().map(|(_, post)| post).collect())
     }
 }

@@ -1,0 +1,149 @@
+//! Shows what a verified trx holds. Everything here comes from bytes that its sender has signed.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_crypto::recipient::recipient_count;
+use quorate_ledger::codec::decode_message;
+use quorate_ledger::proto::{
+    AnnounceItem, AppConfigItem, ChainConfigItem, ChangeConsensusResultBundle, CommitteeItem,
+    MapWrite, MapWriteOp, ParallelItem, Trx, TrxType, UpdGroupUserItem, WritersItem,
+};
+use quorate_ledger::result::TrxResult;
+use quorate_ledger::seed::Seed;
+use quorate_ledger::view::ViewChain;
+use quorate_ledger::{sealed, trx};
+use serde_json::{Value, json};
+
+use super::{became, decode, name_of};
+use crate::error::Result;
+use crate::output::{one_line, utc};
+
+/// Decrypts and describes the trxs of one group.
+pub struct Contents {
+    key: SymmetricKey,
+    owner: MemberPublicKey,
+}
+
+impl Contents {
+    /// Takes the group's key from the seed, and only without one from the file.
+    pub fn new(file: &Value, seed: Option<&Seed>) -> Result<Self> {
+        if let Some(Seed { group, .. }) = seed {
+            return Ok(Self { key: group.cipher_key.clone(), owner: group.owner });
+        }
+        let chain: ViewChain = decode(file, "views")?;
+        Ok(Self { key: chain.cipher_key, owner: chain.genesis.genesis.owner })
+    }
+
+    /// A trx as a JSON object, and as indented lines for the terminal.
+    pub fn describe(&self, trx: &Trx, result: Option<TrxResult>) -> (Value, String) {
+        let kind = trx.trx_type();
+        let (name, time) = (kind.map_or("UNKNOWN", |kind| kind.as_str_name()), utc(trx.time_stamp));
+        let mut value = json!({
+            "trx_id": trx.trx_id,
+            "type": name,
+            "sender": trx.sender_pubkey,
+            "sender_time": time,
+            "result": result,
+        });
+        let mut lines = vec![format!("{name}, sent at {time} by its sender's clock")];
+        match (trx::decrypt_payload(&self.key, &trx.data), kind) {
+            (Ok(post), Some(TrxType::Post)) => {
+                // A string keeps the numbers and escapes that a JSON value would change.
+                value["content"] = json!(std::str::from_utf8(&post).ok());
+                value["content_base64"] = json!(STANDARD.encode(&post));
+                // Both forms take one line, so a post cannot imitate the lines of the report.
+                lines.push(match quorate_node::post::json(&post) {
+                    Some(json) => format!("content: {}", one_line(json.get())),
+                    None => format!("content: {:?}", name_of(&post)),
+                });
+            }
+            (Ok(payload), kind) => {
+                let item = kind.and_then(|kind| self.item(kind, &payload));
+                value["payload"] = item.unwrap_or_else(|| json!(name_of(&payload)));
+                lines.push(format!("payload: {}", one_line(&value["payload"].to_string())));
+            }
+            (Err(_), _) => {
+                value["unreadable"] = json!(true);
+                if let Some(keys) = recipient_count(&trx.data) {
+                    value["recipients"] = json!(keys);
+                    lines.extend(self.readers(trx, keys));
+                } else {
+                    lines.push(
+                        "the group's key does not open it: give the owner's seed with --seed"
+                            .to_owned(),
+                    );
+                }
+            }
+        }
+        lines.push(became(result));
+        (value, format!("  {}", lines.join("\n  ")))
+    }
+
+    /// Who could read a private post that is encrypted to this many keys.
+    fn readers(&self, trx: &Trx, keys: usize) -> [String; 3] {
+        let by_owner = trx.sender().is_some_and(|sender| sender.is(&self.owner));
+        let (sender, known) = if by_owner { ("", 1) } else { (", the sender", 2) };
+        [
+            format!("the content is private; keys that open it: {keys}"),
+            format!(
+                "readers: the owner {}{sender}, and the other users who were approved then ({})",
+                self.owner,
+                keys.saturating_sub(known)
+            ),
+            "nodes encrypt to these readers; the post itself proves only their number".to_owned(),
+        ]
+    }
+
+    /// The decoded payload of a trx that is no post.
+    fn item(&self, kind: TrxType, payload: &[u8]) -> Option<Value> {
+        macro_rules! decoded {
+            ($message:ty) => {
+                json!(decode_message::<$message>("item", payload, payload.len()).ok()?)
+            };
+        }
+        Some(match kind {
+            TrxType::MapWrite => trx::read_map_writes(payload)
+                .ok()?
+                .entries
+                .iter()
+                .map(|write| self.write(write))
+                .collect(),
+            TrxType::Consensus => {
+                let bundle = ChangeConsensusResultBundle::read(payload).ok()?;
+                let (result, req) = (bundle.result().as_str_name(), bundle.req?);
+                json!({ "result": result, "nonce": req.nonce, "producers": req.producer_pubkey_list })
+            }
+            TrxType::Announce => decoded!(AnnounceItem)["Content"].take(),
+            TrxType::User => decoded!(UpdGroupUserItem),
+            TrxType::ChainConfig => decoded!(ChainConfigItem),
+            TrxType::AppConfig => decoded!(AppConfigItem),
+            TrxType::Committee => decoded!(CommitteeItem),
+            TrxType::Parallel => decoded!(ParallelItem),
+            TrxType::Writers => {
+                let rule: WritersItem = decode_message("item", payload, payload.len()).ok()?;
+                json!({
+                    "map": rule.map,
+                    "prefix": rule.prefix,
+                    "writers": Value::from_iter(rule.writers.iter().map(|key| URL_SAFE_NO_PAD.encode(key))),
+                    "everyone": rule.everyone,
+                    "remove": rule.remove,
+                })
+            }
+            TrxType::Post | TrxType::ReqBlock | TrxType::ReqBlockResp => return None,
+        })
+    }
+
+    fn write(&self, write: &MapWrite) -> Value {
+        let mut shown =
+            json!({ "op": write.op().as_str_name(), "map": write.map, "key": name_of(&write.key) });
+        if write.op() != MapWriteOp::Delete {
+            match sealed::open(&self.key, None, &write.map, &write.key, &write.value) {
+                Some(value) => shown["value"] = json!(name_of(&value)),
+                None => shown["unreadable"] = json!(true),
+            }
+        }
+        shown
+    }
+}
