@@ -13,6 +13,7 @@
 //! | `backup` | nodes whose disk is lost or set back: backup, restore, and no second history |
 //! | `clocks` | nodes whose clocks are wrong |
 //! | `health` | groups that stand still are reported: health checks, `waiting_for`, metrics |
+//! | `import` | keys, groups and posts of quorum move over |
 //! | `members` | signed-Raft groups: members that die while they join, and data directories that are old copies |
 //! | `network` | nodes find each other again: real processes in network namespaces (`make test-network`) |
 //! | `operations` | logs that cannot be written, passwords and settings as people write them |

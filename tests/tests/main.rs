@@ -18,6 +18,7 @@ mod dropped;
 mod durability;
 mod first_minutes;
 mod health;
+mod import;
 mod late;
 mod members;
 mod network;

@@ -4,6 +4,7 @@ mod backup;
 mod bench;
 mod committee;
 mod group;
+mod import;
 mod ledger;
 mod node;
 mod para;
@@ -28,6 +29,7 @@ pub use self::group::{
     AnnounceArgs, AnnounceAs, BlockCommand, ChangeArgs, ConsensusCommand, GroupCommand,
     SeedCommand, TrxCommand, TrxListArgs, UserArgs, UserCommand,
 };
+pub use self::import::{ImportCommand, ImportKeysArgs, ImportPostsArgs};
 pub use self::ledger::{LedgerCommand, ShowArgs};
 pub use self::node::{
     BootstrapCommand, DoctorArgs, KeysCommand, KeystoreArgs, NodeCommand, RunArgs,
@@ -177,6 +179,9 @@ pub enum Command {
     /// Run benchmarks on this machine.
     #[command(subcommand)]
     Bench(BenchCommand),
+    /// Bring keys, groups and posts over from quorum, the Go program.
+    #[command(subcommand)]
+    Import(ImportCommand),
     /// Run a node with the flags of quorum, the Go program.
     Fullnode(Box<QuorumArgs>),
     /// Same as `fullnode`, because every quorate node can be a producer.

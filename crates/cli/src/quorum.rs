@@ -111,6 +111,11 @@ pub fn adapt(arguments: Vec<OsString>) -> Result<(Vec<OsString>, Vec<String>)> {
     let Some([program, first, rest @ ..]) = texts.as_deref() else {
         return Ok((arguments, Vec::new()));
     };
+    if *first == "jwt" {
+        return Err(CliError::usage("quorum's command `jwt` is `quorate token` here").hint(
+            "`quorate token create --help` shows how to make a token, `quorate token list` shows those that exist",
+        ));
+    }
     let begins_with_flag = flag(first).is_some_and(|(name, _)| FIRST.contains(&name));
     if !begins_with_flag && !COMMANDS.contains(first) {
         return Ok((arguments, Vec::new()));

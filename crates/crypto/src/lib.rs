@@ -6,6 +6,7 @@
 //! | [`mac`] | HMAC-SHA-256 |
 //! | [`member`] | secp256k1 keys of group members: signatures of trxs, requests, announces; Ethereum addresses |
 //! | [`ethereum`] | Ethereum transactions signed with these keys |
+//! | [`key_file`] | reads such keys from Ethereum key files |
 //! | `made` | cheap stand-ins for signatures; only with the feature `simulation` |
 //! | [`ec`] | ECDSA keys of the nodes and services of `cft` groups |
 //! | [`x509`] | their certificates |
@@ -24,6 +25,7 @@ pub mod ec;
 pub mod erasure;
 pub mod ethereum;
 pub mod hash;
+pub mod key_file;
 pub mod keygen;
 pub mod limits;
 pub mod mac;

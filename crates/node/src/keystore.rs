@@ -31,6 +31,7 @@ use crate::config::{NodeConfig, Secret, text};
 use crate::private_file;
 
 mod backup;
+mod import;
 mod producer;
 
 pub use backup::open_backup_key;
@@ -82,6 +83,15 @@ pub enum KeystoreError {
     NoMaster {
         /// The keystore.
         dir: PathBuf,
+    },
+    /// An import would replace the keys of a group.
+    #[error(
+        "{path} holds other keys for this group; if the node no longer needs them, run `quorate group leave \
+         GROUP --clear`, move that file away, and import again"
+    )]
+    OtherKeys {
+        /// The file.
+        path: PathBuf,
     },
     /// A file or directory cannot be used.
     #[error("keystore {path}: {source}")]
@@ -156,6 +166,16 @@ mod hexadecimal {
 struct GroupKeysFile {
     member: String,
     encrypt: String,
+}
+
+impl GroupKeys {
+    fn encode(&self) -> Vec<u8> {
+        let file = GroupKeysFile {
+            member: hex::encode(self.member.to_bytes()),
+            encrypt: self.encrypt.to_secret_text().to_string(),
+        };
+        serde_json::to_vec(&file).expect("two texts are JSON")
+    }
 }
 
 /// An open keystore.
@@ -286,11 +306,9 @@ impl Keystore {
     pub fn group_keys(&self, group: GroupId) -> Result<GroupKeys, KeystoreError> {
         let name = group_file(group);
         let bytes = self.read_or_make(&name, || {
-            let file = GroupKeysFile {
-                member: hex::encode(MemberKey::generate(&mut rand::rng()).to_bytes()),
-                encrypt: EncryptKey::generate(&mut rand::rng()).to_secret_text().to_string(),
-            };
-            serde_json::to_vec(&file).expect("two texts are JSON")
+            let rng = &mut rand::rng();
+            GroupKeys { member: MemberKey::generate(rng), encrypt: EncryptKey::generate(rng) }
+                .encode()
         })?;
         self.decode_group(&name, &bytes).ok_or_else(|| self.damaged(&name))
     }

@@ -157,6 +157,9 @@ pub enum NodeError {
     /// This release does not support it.
     #[error("{0}")]
     Unsupported(String),
+    /// A group of quorum cannot be continued on this node.
+    #[error("the group cannot be taken over: {0}")]
+    TakeOver(&'static str),
     /// A `cft` group cannot be private.
     #[error(
         "cft groups have no users who could be approved: choose consensus_type poa or bft for a \

@@ -8,12 +8,12 @@ use serde_json::Value;
 use crate::api::Api;
 use crate::args::{
     AnnounceArgs, BlockCommand, ChangeArgs, ChangeFlags, Command, CommitteeCommand,
-    CommitteeSettings, ConsensusCommand, CreateTokenArgs, GroupCommand, HistoryArgs, KvCommand,
-    LedgerCommand, MemberCommand, NatsArgs, ParaAmount, ParaAsset, ParaCommand, ParaCreate,
-    ParaMember, ParaProposed, ParaStream, ParaSubject, PeerCommand, PostgresArgs, RestoreArgs,
-    RevokeTokenArgs, RuleArgs, ShowArgs, SinkArgs, SinkCommand, StreamArgs, TokenCommand,
-    TrxCommand, TrxListArgs, TxCommand, UserArgs, UserCommand, WatchArgs, WriteFlags,
-    WritersCommand,
+    CommitteeSettings, ConsensusCommand, CreateTokenArgs, GroupCommand, HistoryArgs, ImportCommand,
+    ImportPostsArgs, KvCommand, LedgerCommand, MemberCommand, NatsArgs, ParaAmount, ParaAsset,
+    ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject, PeerCommand,
+    PostgresArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, ShowArgs, SinkArgs, SinkCommand,
+    StreamArgs, TokenCommand, TrxCommand, TrxListArgs, TxCommand, UserArgs, UserCommand, WatchArgs,
+    WriteFlags, WritersCommand,
 };
 use crate::error::{CliError, Result};
 
@@ -145,6 +145,7 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
             | TrxCommand::Get { group, .. }
             | TrxCommand::List(TrxListArgs { group, .. }),
         )
+        | Command::Import(ImportCommand::Posts(ImportPostsArgs { group, .. }))
         | Command::Block(BlockCommand::Get { group, .. })
         | Command::Restore(RestoreArgs { resume: Some(group), .. })
         | Command::Ledger(LedgerCommand::Show(ShowArgs { group, .. }))

@@ -49,7 +49,8 @@ pub fn password(config: &NodeConfig) -> Result<Secret> {
     }
 }
 
-fn has_terminal() -> bool {
+/// Whether the command can ask the user.
+pub fn has_terminal() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
 
@@ -64,7 +65,8 @@ fn ask_for_new(dir: &str) -> Result<String> {
     Err(CliError::usage("no password was given twice alike; nothing was made"))
 }
 
-fn ask(question: &str) -> Result<String> {
+/// Asks for a password on the terminal, without echo.
+pub fn ask(question: &str) -> Result<String> {
     let terminal = Term::stderr();
     let answer = terminal.write_str(question).and_then(|()| terminal.read_secure_line());
     let answer =
@@ -75,14 +77,19 @@ fn ask(question: &str) -> Result<String> {
     Ok(answer)
 }
 
-fn open(args: &KeystoreArgs) -> Result<(NodeConfig, Keystore)> {
+/// The settings of the node with this keystore.
+pub fn config(args: &KeystoreArgs) -> Result<NodeConfig> {
     let overrides = Overrides {
         data_dir: Some(args.data_dir.clone()),
         keystore_password_file: args.password_file.clone(),
         ..Overrides::default()
     };
-    let config = NodeConfig::load(args.config.as_deref(), std::env::vars(), overrides)
-        .map_err(|e| CliError::usage(e.to_string()))?;
+    NodeConfig::load(args.config.as_deref(), std::env::vars(), overrides)
+        .map_err(|e| CliError::usage(e.to_string()))
+}
+
+fn open(args: &KeystoreArgs) -> Result<(NodeConfig, Keystore)> {
+    let config = config(args)?;
     let dir = config.keystore_dir();
     // Opening would make a keystore where there is none.
     if !dir.is_dir() {

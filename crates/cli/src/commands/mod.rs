@@ -12,6 +12,7 @@ mod consensus;
 mod doctor;
 mod group;
 mod ids;
+mod import;
 mod join;
 mod keys;
 mod kv;
@@ -83,6 +84,7 @@ pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
         Command::Kv(command) => return kv::run(&api, command, global.output).await,
         Command::Tx(command) => tx::run(&api, command).await?,
         Command::Recover(args) => recover::run(&args, global.output)?,
+        Command::Import(command) => import::run(&api, command).await?,
         Command::Keys(command) => keys::run(command)?,
         Command::Token(command) => token::run(&api, command).await?,
         Command::Seed(command) => seed::run(command)?,

@@ -400,6 +400,7 @@ impl From<NodeError> for ApiError {
             NodeError::Joined => {
                 Self::new(StatusCode::BAD_REQUEST, "still_joined", message).hint("leave it first")
             }
+            NodeError::TakeOver(_) => Self::invalid(message),
             NodeError::Unsupported(_) => {
                 Self::new(StatusCode::BAD_REQUEST, "not_supported", message)
             }

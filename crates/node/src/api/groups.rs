@@ -74,7 +74,12 @@ fn genesis_format(input: &JsonInput, protocol: Protocol) -> Result<Option<Format
 /// `POST /api/v2/group/join`
 pub async fn join(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let seed = input.required_text("seed")?;
-    let group = ctx.node.join_group(&seed, input.flag("from_checkpoint", false)?).await?;
+    let from_checkpoint = input.flag("from_checkpoint", false)?;
+    let group = if input.flag("take_over", false)? {
+        ctx.node.take_over_group(&seed).await?
+    } else {
+        ctx.node.join_group(&seed, from_checkpoint).await?
+    };
     let descriptor = group.descriptor();
     let keys = group.keys();
     let user = keys.member.public();

@@ -150,7 +150,7 @@ fn of_groups() -> Vec<Endpoint> {
              must("encryption_type", "string"), must("app_key", "string"),
              may("include_chain_url", "boolean"), may("block_format", "integer")], "seed, group_id"),
         endpoint!(POST "/api/v2/group/join", Operate, groups::join, "Joins a group by its seed URL",
-            [must("seed", "string"), may("from_checkpoint", "boolean")],
+            [must("seed", "string"), may("from_checkpoint", "boolean"), may("take_over", "boolean")],
             "group_id, group_name, owner_pubkey, user_pubkey, user_encryptpubkey, consensus_type, encryption_type, cipher_key, app_key, signature"),
         endpoint!(POST "/api/v1/group/leave", Operate, groups::leave, "Leaves a group; data stay",
             [must("group_id", "string")], "group_id"),

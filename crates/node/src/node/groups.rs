@@ -60,13 +60,52 @@ impl Node {
     /// [`NodeError`]. Then no data of the group are left.
     pub async fn create_group(&self, new: NewGroup) -> Result<Hosted, NodeError> {
         let node = self.clone();
-        self.change(async move { node.create_alone(new).await }).await
+        let (id, key) = (GroupId(Uuid::new_v4()), SymmetricKey::generate(&mut rand::rng()));
+        self.change(async move { node.create_alone(new, id, key).await }).await
     }
 
-    async fn create_alone(&self, new: NewGroup) -> Result<Hosted, NodeError> {
+    /// Begins a new ledger for a group of quorum whose owner's keys are in the keystore. The group
+    /// keeps its id and cipher key, on which the signatures of its posts depend.
+    ///
+    /// The genesis block is new, so that no node can mix the ledgers of two such calls. The old one
+    /// is not verified: most releases of quorum sign a field `Sudo` that ours lacks.
+    ///
+    /// # Errors
+    /// [`NodeError::TakeOver`] if the seed is not quorum's or this node is not the owner's.
+    pub async fn take_over_group(&self, url: &str) -> Result<Hosted, NodeError> {
+        let Seed { group, owner_sign, .. } = Seed::parse(url)?;
+        if owner_sign.is_some() {
+            return Err(NodeError::TakeOver(
+                "quorate has made this seed; use `quorate group join`",
+            ));
+        }
+        let GroupDescriptor { id, name, owner, encryption, cipher_key, app_key, .. } = group;
+        let node = self.clone();
+        self.change(async move {
+            let keystore = &node.inner.keystore;
+            if node.inner.files.read(id)?.is_some() || node.inner.files.store(id).exists() {
+                return Err(NodeError::AlreadyExists(id));
+            }
+            // Asking for missing keys would make new ones.
+            if !keystore.groups()?.contains(&id) || keystore.group_keys(id)?.member.public() != owner {
+                return Err(NodeError::TakeOver(
+                    "this node lacks the owner's key; run `quorate import keys` with the owner's keystore",
+                ));
+            }
+            let new = NewGroup { name, app_key, encryption, consensus: Protocol::Poa, format: None };
+            node.create_alone(new, id, cipher_key).await
+        })
+        .await
+    }
+
+    async fn create_alone(
+        &self,
+        new: NewGroup,
+        id: GroupId,
+        cipher_key: SymmetricKey,
+    ) -> Result<Hosted, NodeError> {
         supported(new.consensus, new.encryption)?;
         self.room()?;
-        let id = GroupId(Uuid::new_v4());
         let keys = self.inner.keystore.group_keys(id)?;
         let genesis = GenesisBlock::build(&keys.member, id, now_ns());
         let descriptor = GroupDescriptor {
@@ -75,7 +114,7 @@ impl Node {
             owner: keys.member.public(),
             consensus: new.consensus,
             encryption: new.encryption,
-            cipher_key: SymmetricKey::generate(&mut rand::rng()),
+            cipher_key,
             app_key: new.app_key,
             genesis,
         };

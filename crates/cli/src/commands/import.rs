@@ -1,0 +1,40 @@
+//! `quorate import`: moves a group from quorum. The group keeps its id and cipher key and the members
+//! keep their keys, so the new ledger takes the old posts exactly as their authors have signed them.
+
+mod keys;
+mod posts;
+
+use serde_json::{Value, json};
+
+use super::seed::url_of;
+use crate::api::Api;
+use crate::args::ImportCommand;
+use crate::error::{CliError, Result};
+use crate::output::{Report, text};
+
+pub async fn run(api: &Api, command: ImportCommand) -> Result<Report> {
+    match command {
+        ImportCommand::Keys(args) => keys::run(&args),
+        ImportCommand::Group { seed } => group(api, &seed).await,
+        ImportCommand::Posts(args) => posts::run(api, &args).await,
+    }
+}
+
+async fn group(api: &Api, seed: &str) -> Result<Report> {
+    let body = json!({ "seed": url_of(seed)?, "take_over": true });
+    // Quorum and earlier releases would ignore `take_over`, and join.
+    if api.node().await?.get("release").is_none() {
+        return Err(CliError::usage(format!("the node at {} cannot import groups", api.url()))
+            .hint("name a quorate node of this release with --api URL"));
+    }
+    let joined: Value = api.post("/api/v2/group/join", &body).await?;
+    let group = text(&joined, "group_id");
+    let seed = api.seed(group, true).await?;
+    let seed = text(&seed, "seed");
+    let human = format!(
+        "imported group {group}\nits ledger is empty, and every member may post\n\n\
+         copy its posts with\n  quorate import posts {group} --from URL\n\
+         members import their keys, and then join with the new seed\n  quorate group join '{seed}'"
+    );
+    Ok(Report::new(json!({ "group_id": group, "seed": seed }), human))
+}

@@ -1,0 +1,138 @@
+//! `quorate import keys`: reads the keystore of quorum, whose files share one password.
+//!
+//! | file | holds | format |
+//! |---|---|---|
+//! | `sign_default` | the node's identity | Ethereum key file |
+//! | `sign_GROUP` | the member's key in a group | Ethereum key file |
+//! | `encrypt_GROUP` | its age identity | age file |
+
+use std::fmt::Display;
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
+use quorate_crypto::key_file::KeyFile;
+use quorate_crypto::member::MemberKey;
+use quorate_crypto::recipient::{EncryptKey, open_with_password};
+use quorate_ledger::ids::GroupId;
+use quorate_node::config::Secret;
+use quorate_node::keystore::{GroupKeys, Keystore, KeystoreError, password_in};
+use serde_json::json;
+
+use crate::args::ImportKeysArgs;
+use crate::commands::keys;
+use crate::error::{CliError, Result};
+use crate::output::{Report, progress, table};
+
+/// Maximum number of bytes read from a key file. Quorum's have about 500.
+const MAX_KEY_FILE: u64 = 64 * 1024;
+
+pub fn run(args: &ImportKeysArgs) -> Result<Report> {
+    let config = keys::config(&args.keystore)?;
+    let names = key_names(&args.from)?;
+    let (old_password, new_password) = (password(args)?, keys::password(&config)?);
+    // Read all keys first, so that a wrong password leaves nothing behind.
+    let (mut node, mut groups, mut skipped) = (None, Vec::new(), Vec::new());
+    let bar = progress(names.len() as u64, "decrypting keys");
+    for name in bar.wrap_iter(names.into_iter()) {
+        let member = || member_key(&args.from.join(format!("sign_{name}")), &old_password);
+        if name == "default" {
+            node = Some(member()?);
+        } else if let Ok(group) = name.parse::<GroupId>() {
+            let member = member()?;
+            let encrypt = encrypt_key(&args.from.join(format!("encrypt_{name}")), &old_password)?;
+            groups.push((group, GroupKeys { member, encrypt }));
+        } else {
+            skipped.push(format!("sign_{name}"));
+        }
+    }
+    bar.finish_and_clear();
+
+    let failed = |error: KeystoreError| CliError::failed(error.to_string());
+    let dir = &config.data_dir;
+    std::fs::create_dir_all(dir).map_err(|e| CliError::file("create", dir, &e))?;
+    let keystore =
+        Keystore::open(config.keystore_dir(), &new_password, config.keystore.work_factor)
+            .map_err(failed)?;
+    let same_peer = node.map_or(Ok(false), |key| keystore.import_node_key(&key)).map_err(failed)?;
+    let mut rows = table(["group", "member key"]).with_ids(&["group", "member key"]);
+    let (mut imported, mut errors) = (Vec::new(), Vec::new());
+    for (group, keys) in &groups {
+        if let Err(error) = keystore.import_group_keys(*group, keys) {
+            errors.push(error.to_string());
+            continue;
+        }
+        let (member, encrypt) = (keys.member.public().to_string(), keys.encrypt.public());
+        imported
+            .push(json!({ "group_id": group, "member_pubkey": member, "encrypt_pubkey": encrypt }));
+        rows.add_row([group.to_string(), member]);
+    }
+    let count = imported.len();
+    keys::record(dir, "import keys", json!({ "groups": count }));
+    let value = json!({ "groups": imported, "node_key_imported": same_peer, "skipped": skipped });
+    if !errors.is_empty() {
+        let message = format!(
+            "imported the keys of {count} of {} groups:\n{}",
+            groups.len(),
+            errors.join("\n")
+        );
+        return Err(CliError::failed(message).with(value));
+    }
+    let peer = if same_peer { "the peer id that it had in quorum" } else { "a peer id of its own" };
+    let mut human =
+        format!("{rows}\nthe node joins these groups as the same member, and has {peer}");
+    if !skipped.is_empty() {
+        human += &format!("\nskipped, because they name no group: {}", skipped.join(", "));
+    }
+    Ok(Report::new(value, human))
+}
+
+/// The names of the signing keys in a directory, sorted.
+fn key_names(dir: &Path) -> Result<Vec<String>> {
+    let unreadable = |error| CliError::file("read", dir, &error);
+    let mut names = Vec::new();
+    for entry in std::fs::read_dir(dir).map_err(unreadable)? {
+        let file = entry.map_err(unreadable)?.file_name();
+        names.extend(file.to_string_lossy().strip_prefix("sign_").map(str::to_owned));
+    }
+    if names.is_empty() {
+        return Err(CliError::usage(format!("{} has no keys of quorum", dir.display()))
+            .hint("name the directory with the file sign_default: quorum's --keystoredir"));
+    }
+    names.sort();
+    Ok(names)
+}
+
+fn password(args: &ImportKeysArgs) -> Result<Secret> {
+    match (&args.from_password_file, std::env::var("RUM_KSPASSWD")) {
+        (Some(file), _) => password_in(file).map_err(|e| CliError::usage(e.to_string())),
+        (None, Ok(password)) => Ok(Secret::new(password)),
+        _ if keys::has_terminal() => keys::ask("password of quorum's keystore: ").map(Secret::new),
+        _ => Err(CliError::usage("the password of quorum's keystore is missing")
+            .hint("set RUM_KSPASSWD, or name a file with --from-password-file")),
+    }
+}
+
+fn read(path: &Path) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(MAX_KEY_FILE).read_to_end(&mut bytes));
+    read.map_err(|e| unusable(path, e))?;
+    Ok(bytes)
+}
+
+fn unusable(path: &Path, why: impl Display) -> CliError {
+    CliError::usage(format!("{}: {why}; no key was imported", path.display())).hint(
+        "give quorum's password in RUM_KSPASSWD; to leave a group out, import a copy of the directory without its files",
+    )
+}
+
+fn member_key(path: &Path, password: &Secret) -> Result<MemberKey> {
+    let file: KeyFile = serde_json::from_slice(&read(path)?).map_err(|e| unusable(path, e))?;
+    file.open(password.expose()).map_err(|e| unusable(path, e))
+}
+
+fn encrypt_key(path: &Path, password: &Secret) -> Result<EncryptKey> {
+    open_with_password(password.expose(), &read(path)?)
+        .and_then(|text| EncryptKey::from_secret_text(String::from_utf8_lossy(&text).trim()))
+        .map_err(|e| unusable(path, e))
+}

@@ -1,0 +1,186 @@
+//! `quorate import posts`: reads the signed posts from a quorum node and submits them unchanged, as a
+//! light client would. A ledger takes each trx id once, so the command can be repeated.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_ledger::ids::GroupId;
+use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::trx::{self, Limits};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::api::{Api, ApiError};
+use crate::args::ImportPostsArgs;
+use crate::error::{CliError, Result};
+use crate::output::{Report, print_note, spinner};
+use crate::wait::{Polled, look, until};
+
+/// Number of posts in one answer of quorum: at most 40 MB of JSON.
+const PAGE: usize = 100;
+
+/// Numbers of posts by what has become of them.
+#[derive(Default, Serialize)]
+struct Counts {
+    imported: u64,
+    present: u64,
+    left_out: u64,
+}
+
+struct Importer<'a> {
+    api: &'a Api,
+    group: GroupId,
+    timeout: Duration,
+    counts: Counts,
+}
+
+pub async fn run(api: &Api, args: &ImportPostsArgs) -> Result<Report> {
+    let status = api.own(&args.group, "status").await?;
+    let group = args.group.parse().map_err(|_| CliError::usage("the group's id is no UUID"))?;
+    if status["protocol"] == "poa" {
+        print_note(&format!(
+            "a poa group takes an epoch for each change of author; for many posts, first run\n  \
+             quorate consensus change {group} --protocol bft --wait"
+        ));
+    }
+    let timeout = Duration::from_secs(args.timeout);
+    let mut importer = Importer { api, group, timeout, counts: Counts::default() };
+    let ended = importer.copy(&Api::new(&args.from, args.from_token.clone())).await;
+    let value = json!(importer.counts);
+    ended.map_err(|error| error.with(value.clone()))?;
+    let Counts { imported, present, left_out } = importer.counts;
+    let human = format!(
+        "imported {imported} posts with their authors' signatures; {present} were there already"
+    );
+    if left_out > 0 {
+        return Err(CliError::failed(format!("left out {left_out} posts; {human}"))
+            .with(value)
+            .hint(
+                "standard error names each with the reason; keep quorum's data if you need them",
+            ));
+    }
+    Ok(Report::new(value, human))
+}
+
+impl Importer<'_> {
+    async fn copy(&mut self, source: &Api) -> Result<()> {
+        let bar = spinner("importing posts");
+        let mut start = String::new();
+        loop {
+            let path = format!("/api/v1/node/{}/groupctn?num={PAGE}{start}", self.group);
+            let page: Option<Vec<Trx>> = source.get(&path).await.map_err(|error| {
+                CliError::from(error).hint(
+                    "--from must name a quorum full node that has the group; one on another machine needs --from-token",
+                )
+            })?;
+            let page = page.unwrap_or_default();
+            // A short page is not the end: quorum omits the posts that it cannot read.
+            let Some(last) = page.last() else { break };
+            let next =
+                format!("&start_trx={}", utf8_percent_encode(&last.trx_id, NON_ALPHANUMERIC));
+            if next == start {
+                return Err(CliError::failed(format!("{} repeats a page of posts", source.url()))
+                    .hint("a proxy in front of it must pass the query on"));
+            }
+            start = next;
+            // A block sorts its trxs by sender and time, so only such a run keeps its order in one block.
+            for run in page
+                .chunk_by(|a, b| a.sender_pubkey == b.sender_pubkey && a.time_stamp < b.time_stamp)
+            {
+                self.order(run).await?;
+                bar.set_message(format!("imported {} posts", self.counts.imported));
+            }
+        }
+        bar.finish_and_clear();
+        Ok(())
+    }
+
+    /// Submits the posts that the ledger lacks, and waits until they are in blocks.
+    async fn order(&mut self, posts: &[Trx]) -> Result<()> {
+        let (api, group) = (self.api, self.group.to_string());
+        let mut sent = Vec::new();
+        for post in posts {
+            if let Err(why) = check(post, self.group) {
+                self.leave_out(post, &why);
+                continue;
+            }
+            match api.trx(&group, &post.trx_id).await {
+                Ok(Some(found)) if is_same(found.clone(), post) => self.counts.present += 1,
+                Ok(Some(_)) => self.leave_out(post, OTHER_TRX),
+                Err(error) if !error.is_dropped() => return Err(error.into()),
+                _ => match self.submit(post).await? {
+                    Ok(_) => sent.push(post),
+                    Err(ApiError::Refused { status: 400 | 403, message, .. }) => {
+                        self.leave_out(post, &message)
+                    }
+                    Err(error) => return Err(error.into()),
+                },
+            }
+        }
+        for post in sent {
+            let ended = until("the next block", self.timeout, || async {
+                match api.trx(&group, &post.trx_id).await {
+                    Err(error) if error.is_dropped() => Polled::Done(Err(error)),
+                    other => look(other.map(|found| found.map(|found| Ok(is_same(found, post))))),
+                }
+            });
+            match ended.await.map_err(|late| CliError::from(late).hint(AGAIN))? {
+                Ok(true) => self.counts.imported += 1,
+                Ok(false) => self.leave_out(post, OTHER_TRX),
+                Err(dropped) => self.leave_out(post, &dropped.to_string()),
+            }
+        }
+        Ok(())
+    }
+
+    /// The node's answer to a post. Fails if the node stays overloaded.
+    async fn submit(&self, post: &Trx) -> Result<Result<Value, ApiError>> {
+        let path = format!("/api/v1/node/{}/trx", self.group);
+        let body = json!({
+            "trx_id": post.trx_id,
+            "data": STANDARD.encode(&post.data),
+            "timestamp": post.time_stamp.to_string(),
+            "version": post.version,
+            "sender_pubkey": post.sender_pubkey,
+            "sender_sign": STANDARD.encode(&post.sender_sign),
+        });
+        let answer = until("the acceptance of a post", self.timeout, || async {
+            match self.api.post::<Value>(&path, &body).await {
+                Err(error) if matches!(error.status(), Some(429 | 503)) => {
+                    Polled::NotYet(error.to_string())
+                }
+                other => Polled::Done(other),
+            }
+        });
+        answer.await.map_err(|late| CliError::from(late).hint(AGAIN))
+    }
+
+    fn leave_out(&mut self, post: &Trx, why: &str) {
+        self.counts.left_out += 1;
+        print_note(&format!("left out {}: {why}", post.trx_id.escape_debug()));
+    }
+}
+
+const OTHER_TRX: &str = "the ledger has another trx with this id";
+const AGAIN: &str = "when `quorate group status` says that the group works, run the command again";
+
+fn is_same(found: Value, post: &Trx) -> bool {
+    serde_json::from_value::<Trx>(found).is_ok_and(|found| found.digest() == post.digest())
+}
+
+/// Checks that a post can enter the ledger with its signature.
+fn check(post: &Trx, group: GroupId) -> Result<(), String> {
+    if post.trx_type() != Some(TrxType::Post) {
+        return Err("it is no post".to_owned());
+    }
+    if post.expired != 0 || post.nonce != 0 {
+        return Err(
+            "its signature covers an expiry or a nonce, as in quorum before April 2023".to_owned()
+        );
+    }
+    // Quorum changes these two fields after the author has signed.
+    let signed = Trx { resend_count: 0, storage_type: 0, ..post.clone() };
+    trx::check(&signed, group, Limits::REFERENCE).map(drop).map_err(|error| error.to_string())
+}

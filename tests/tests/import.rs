@@ -1,0 +1,155 @@
+//! Moves groups from quorum. Other implementations have made the keys and posts: see `vectors/import`.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::Output;
+
+use quorate_cli::cluster::Role;
+use quorate_cli::output::text;
+use quorate_tests::{json_of, network, quorate, quorate_with, root, run};
+use serde_json::{Value, json};
+
+use crate::auditor::{object, shown};
+
+/// Serves posts as quorum's `groupctn` does, in short pages. Returns the URL.
+fn serve(posts: Vec<Value>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().map_while(Result::ok) {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: String = lines.take_while(|line| !line.is_empty()).collect();
+            let head = head.replace("%2D", "-");
+            let start = posts
+                .iter()
+                .position(|post| head.contains(&format!("start_trx={}", text(post, "TrxId"))));
+            let page: Value =
+                posts.iter().skip(start.map_or(0, |at| at + 1)).take(4).cloned().collect();
+            let answer = format!("HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{page}");
+            stream.write_all(answer.as_bytes()).expect("the command reads");
+        }
+    });
+    url
+}
+
+fn import_keys(from: &Path, to: &Path, old_password: &str, new_password: &str) -> Output {
+    let [from, to] = [from, to].map(|path| path.to_str().expect("a path"));
+    quorate_with(
+        &["import", "keys", "--from", from, "--data-dir", to, "--output", "json"],
+        &[
+            ("RUM_KSPASSWD", old_password),
+            ("QUORATE_KEYSTORE_PASSWORD", new_password),
+            ("QUORATE_KEYSTORE_WORK_FACTOR", "4"),
+        ],
+    )
+}
+
+fn fails(output: &Output, code: i32, part: &str) {
+    let said =
+        [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes)).concat();
+    assert!(output.status.code() == Some(code) && said.contains(part), "no {part} in {output:?}");
+}
+
+#[test]
+fn groups_move_with_their_keys_and_signed_posts_in_order() {
+    run(async {
+        let dir = root().join("vectors/import");
+        let old = std::fs::read(dir.join("groups.json")).expect("the vectors");
+        let old: Value = serde_json::from_slice(&old).expect("JSON");
+        let mut cluster = network();
+        let (place, password) = (cluster.dir().to_owned(), cluster.password().to_owned());
+        let keys =
+            |node| import_keys(&dir.join("keystore"), &place.join(node), "secret", &password);
+        assert_eq!(json_of(&keys("owner"))["node_key_imported"], true);
+        for name in ["owner", "reader"] {
+            cluster.spawn(name, Role::Producer).expect("a node starts");
+            cluster.ready().await.expect("it is ready");
+        }
+        let (api, reader) = (cluster.node("owner").api(), cluster.node("reader").api());
+        assert_eq!(old["peer_id"], cluster.node("owner").info().peer_id);
+
+        for group in old["groups"].as_array().expect("groups") {
+            let (id, old_seed) = (text(group, "group_id"), text(group, "seed"));
+            let take = |seed: &str, url: &str| quorate(&["import", "group", seed, "--api", url]);
+            fails(&take(old_seed, reader.url()), 4, "lacks the owner's key");
+            let moved = object(&api, &format!("import group {old_seed}"));
+            let seed = text(&moved, "seed");
+            fails(&take(old_seed, api.url()), 4, "already exist");
+            fails(&take(seed, reader.url()), 4, "quorate group join");
+            shown(&api, &format!("consensus change {id} --protocol bft --wait"));
+
+            let good = group["posts"].as_array().expect("posts");
+            let copy = |posts: Vec<Value>| {
+                quorate(&[
+                    "import",
+                    "posts",
+                    id,
+                    "--from",
+                    &serve(posts),
+                    "--api",
+                    api.url(),
+                    "--output",
+                    "json",
+                ])
+            };
+            assert!(copy(good[..2].to_vec()).status.success());
+            let output = copy([&group["refused"].as_array().expect("posts")[..], good].concat());
+            for reason in
+                ["an expiry", "signature is not valid", "left out 3 posts; imported 4 posts"]
+            {
+                fails(&output, 1, reason);
+            }
+            assert_eq!(
+                json_of(&copy(good.clone())),
+                json!({ "imported": 0, "present": 6, "left_out": 0 })
+            );
+            let listed = object(&api, &format!("trx list {id}"));
+            assert_eq!(listed["trxs"].as_array().map(Vec::len), Some(good.len()));
+            for (n, post) in good.iter().enumerate() {
+                assert_eq!(listed["trxs"][n]["Content"]["n"], n, "{listed}");
+                for field in ["TrxId", "SenderPubkey", "SenderSign", "TimeStamp"] {
+                    assert_eq!(listed["trxs"][n][field], post[field]);
+                }
+            }
+
+            // Another node executes the blocks, and proves who wrote a post and when.
+            shown(&reader, &format!("group join {seed}"));
+            let (trx, file) =
+                (text(&good[5], "TrxId"), place.join("receipt").display().to_string());
+            shown(&reader, &format!("trx get {id} {trx} --wait --receipt {file}"));
+            let report = object(&reader, &format!("verify receipt {file} --seed {seed}"));
+            assert_eq!(report["sender"], good[5]["SenderPubkey"]);
+            assert!(text(&report["transaction"], "sender_time").starts_with("2023-"), "{report}");
+        }
+        fails(&keys("reader"), 1, "holds other keys");
+        cluster.stop().await.expect("the nodes stop well");
+    });
+}
+
+#[test]
+fn a_wrong_password_or_a_damaged_key_file_imports_nothing() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (from, to) = (dir.path(), dir.path().join("node"));
+    fails(&import_keys(from, &to, "secret", "new"), 2, "has no keys of quorum");
+    let good = std::fs::read(root().join("vectors/import/keystore/sign_default")).expect("a key");
+    for (password, field, value, error) in [
+        ("other", "/version", json!(3), "password is wrong"),
+        ("secret", "/version", json!(1), "`version`"),
+        ("secret", "/crypto/kdfparams/n", json!(1 << 30), "`kdfparams`"),
+        ("secret", "/crypto/kdfparams/r", json!(0), "`kdfparams`"),
+        ("secret", "/crypto/cipherparams/iv", json!("00".repeat(16)), "`address`"),
+        ("secret", "/crypto", json!({}), "missing field"),
+    ] {
+        let mut file: Value = serde_json::from_slice(&good).expect("JSON");
+        *file.pointer_mut(field).expect("a field") = value;
+        std::fs::write(from.join("sign_default"), file.to_string()).expect("written");
+        fails(&import_keys(from, &to, password, "new"), 2, error);
+        assert!(!to.exists());
+    }
+}
+
+#[test]
+fn quorums_command_for_tokens_names_ours() {
+    fails(&quorate(&["jwt", "create", "chain", "--name", "a"]), 2, "quorate token create");
+}
