@@ -396,3 +396,24 @@ fn a_service_of_two_goes_on_after_a_cut() {
 fn a_service_of_three_goes_on_after_a_cut() {
     service_after_a_cut(3);
 }
+
+#[test]
+#[ignore = "needs root and network namespaces: make test-network"]
+fn a_missing_member_that_listened_on_all_interfaces_is_shown_at_its_machines_address() {
+    lab::on(|mut lab| async move {
+        for name in ["p1", "p2"] {
+            lab.start(name, Role::Producer).await;
+        }
+        let group = form(&lab, &["p1", "p2"]).await;
+        lab.kill(&["p2"]);
+        let missing = until("an address of the missing member", LIMIT, || async {
+            let status = group.owner().api.own(&group.id, "status").await;
+            let member = status.map(|status| status["waiting_for"]["members"][0].clone());
+            look(member.map(|member| member["address"].is_string().then_some(member)))
+        });
+        let missing = missing.await.expect("the group stands still");
+        assert!(missing["address"].to_string().contains("/ip4/10.77.0.2/"), "{missing}");
+        assert_eq!(missing["reason_code"], "refused");
+        lab.stop().await;
+    });
+}
