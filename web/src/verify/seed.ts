@@ -3,7 +3,7 @@ import { fromBase64Url, fromUuid, same, toBase64Url, toUuid, utf8ToBytes } from 
 import { hashFields } from "./hash";
 import { isMemberKey, memberKey, signedBy } from "./keys";
 import { refuse } from "./refused";
-import { checkGenesis, genesisOf, protocolOf, type Genesis } from "./view";
+import { checkGenesis, genesisOf, protocolOf, type Genesis, type Protocol } from "./view";
 
 const PREFIX = "rum://seed?";
 const MAX_SEED = 16 * 1024;
@@ -13,6 +13,9 @@ export interface Seed {
   groupName: string;
   /** The key that encrypts the group's transactions. */
   cipher: Uint8Array;
+  /** The protocol with which the group began. */
+  protocol: Protocol | undefined;
+  isPrivate: boolean;
 }
 
 function fieldsOf(text: string): Map<string, string> {
@@ -59,7 +62,13 @@ export function readSeed(input: string): Seed {
     );
   }
   if (fields.has("x")) checkWhole(field, bytes, genesis);
-  return { genesis, groupName: field("a"), cipher: bytes("c", 32) };
+  return {
+    genesis,
+    groupName: field("a"),
+    cipher: bytes("c", 32),
+    protocol: protocolOf(Number(field("n"))),
+    isPrivate: field("e") === "1",
+  };
 }
 
 /** The owner's signature over everything but the URLs. */

@@ -12,6 +12,7 @@ import {
 
 import { concatBytes, fromBase64, fromHex, same, toHex, utf8ToBytes } from "./bytes";
 import { sha256 } from "./hash";
+import { senderSigned } from "./keys";
 import { refuse } from "./refused";
 
 const CURVES = { "1.2.840.10045.3.1.7": p256, "1.3.132.0.34": p384 };
@@ -96,10 +97,25 @@ const octets = (value: OctetString): Uint8Array => new Uint8Array(value.buffer);
 /** Whether a text is a certificate, and not a seed. */
 export const isCertificate = (text: string): boolean => text.includes("-----BEGIN CERTIFICATE-----");
 
+/** Whether the owner of a group, named by its key, has signed this service certificate. */
+export function isFounded(owner: string, certificate: string, statement: Uint8Array): boolean {
+  const { authority } = parse(certificate, "the service certificate");
+  return authority && senderSigned(owner, sha256(utf8ToBytes(certificate)), statement);
+}
+
+/** Whether a service has signed the certificate that has replaced its own in a recovery. */
+export function handsOver(earlier: string, later: string, signature: Uint8Array): boolean {
+  return parse(earlier, "the service certificate").signed(sha256(utf8ToBytes(later)), signature, true);
+}
+
 export interface ServiceReceipt {
   transaction: string;
   node: string;
   root: string;
+  /** Absent in the receipt of a signature, which proves only that a node has signed `root`. */
+  leaf?: Uint8Array;
+  /** The roots of the full subtrees left of the leaf, the smallest first. */
+  before: Uint8Array[];
   writeSet: string | undefined;
   claims: string | undefined;
 }
@@ -114,14 +130,14 @@ function digest(value: unknown, what: string): Uint8Array {
 }
 
 /** The root that the leaf and the path lead to, and the transaction that the leaf is of. */
-function rootOf(file: Json): { root: Uint8Array; transaction: string } {
+function rootOf(file: Json): { root: Uint8Array } & Pick<ServiceReceipt, "transaction" | "leaf" | "before"> {
   const steps = Array.isArray(file["proof"])
     ? (file["proof"] as unknown[])
     : refuse("the receipt has no path");
   const parts = file["leaf_components"];
   if (file["is_signature_transaction"] === true) {
     if (steps.length > 0 || parts !== undefined) refuse("the receipt is of no known kind");
-    return { root: digest(file["leaf"], "leaf"), transaction: "a signature" };
+    return { root: digest(file["leaf"], "leaf"), transaction: "a signature", before: [] };
   }
   if (!isObject(parts) || file["leaf"] !== undefined || steps.length > MOST_STEPS) {
     return refuse("the receipt is of no known kind");
@@ -136,14 +152,16 @@ function rootOf(file: Json): { root: Uint8Array; transaction: string } {
       digest(parts["claims_digest"], "digest of the claims"),
     ),
   );
+  const before: Uint8Array[] = [];
   const root = steps.reduce((hash: Uint8Array, step) => {
     const { left, right } = isObject(step) ? step : {};
     if ((left === undefined) === (right === undefined)) refuse("the path of the receipt is damaged");
+    if (left !== undefined) before.push(digest(left, "path"));
     return sha256(
       left === undefined ? concatBytes(hash, digest(right, "path")) : concatBytes(digest(left, "path"), hash),
     );
   }, leaf);
-  return { root, transaction };
+  return { root, transaction, leaf, before };
 }
 
 /** Whether a file is a receipt of this kind. */
@@ -151,7 +169,7 @@ export const isServiceReceipt = (file: Json): boolean => "is_signature_transacti
 
 /** Checks a receipt by the certificate of the service. */
 export function checkServiceReceipt(file: Json, service: string): ServiceReceipt {
-  const { root, transaction } = rootOf(file);
+  const { root, ...path } = rootOf(file);
   const text = (value: unknown, what: string): string =>
     typeof value === "string" ? value : refuse(`the receipt has no ${what}`);
   const node = parse(text(file["cert"], "certificate"), "the node's certificate");
@@ -184,7 +202,7 @@ export function checkServiceReceipt(file: Json, service: string): ServiceReceipt
   const shown = (name: string): string | undefined =>
     typeof parts[name] === "string" ? parts[name] : undefined;
   return {
-    ...{ transaction, node: node.id, root: toHex(root) },
+    ...{ ...path, node: node.id, root: toHex(root) },
     ...{ writeSet: shown("write_set_digest"), claims: shown("claims_digest") },
   };
 }

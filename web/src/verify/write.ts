@@ -1,5 +1,6 @@
 /** Values of `cft` groups. The entry that has written a key proves its value, together with its receipt. */
-import { fromBase64, fromHex, same, toHex, utf8ToBytes } from "./bytes";
+import { fromBase64, fromHex, same, toHex } from "./bytes";
+import { readEntry } from "./entry";
 import { sha256 } from "./hash";
 import { refuse } from "./refused";
 import { checkServiceReceipt, type ServiceReceipt } from "./service";
@@ -8,10 +9,6 @@ type Json = Record<string, unknown>;
 
 /** The map with a token's name that does not fit into the stamp. */
 const TOKEN = "public:ccf.internal.quorate_token";
-/** Where an entry has the length of its public part, which follows. */
-const PUBLIC_LENGTH = 36;
-/** The type of an entry with claims and commit evidence, and the bytes of its public part before the maps. */
-const [FULL, PREAMBLE] = [4, 81];
 
 /** The leader's statement about a transaction. */
 export interface Stamp {
@@ -34,29 +31,7 @@ export interface ServiceWrite extends ServiceReceipt {
 
 /** What an entry has written to a key of a public map; undefined if nothing. */
 function written(entry: Uint8Array, map: string, key: Uint8Array): Uint8Array | null | undefined {
-  let rest = entry;
-  const take = (length: number): Uint8Array => {
-    if (length > rest.length) refuse("the entry ends early");
-    const taken = rest.subarray(0, length);
-    rest = rest.subarray(length);
-    return taken;
-  };
-  const number = (): number => take(8).reduceRight((sum, byte) => sum * 256 + byte, 0);
-  const string = (): Uint8Array => take(number());
-  take(PUBLIC_LENGTH);
-  rest = string();
-  if (take(PREAMBLE)[0] !== FULL) refuse("the entry is of no known type");
-  while (rest.length > 0) {
-    const isMap = same(string(), utf8ToBytes(map));
-    take(16);
-    for (const removes of [false, true]) {
-      for (let left = number(); left > 0; left--) {
-        const [found, value] = [string(), removes ? null : string()];
-        if (isMap && same(found, key)) return value;
-      }
-    }
-  }
-  return undefined;
+  return readEntry(entry).rows.find((row) => row.map === map && same(row.key, key))?.value;
 }
 
 /** The stamp in a claims digest, if it is one. Without the checked entry a long token name ends with `…`. */

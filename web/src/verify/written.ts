@@ -32,9 +32,7 @@ export interface Written {
   writes: Write[];
 }
 
-export function readWritten(bytes: Uint8Array): Written {
-  const reader = Reader.versioned(bytes, "the proof", VERSION.formats);
-  const [header, certificate] = [readHeader(reader), readCertificate(reader)];
+function readWrites(reader: Reader): Write[] {
   const maps = reader.list("maps", MAX_WRITES, () => {
     const map = toText(reader.string("map", 128), "the name of a map");
     const rows = reader.list("writes", MAX_WRITES, (): Write => {
@@ -50,15 +48,27 @@ export function readWritten(bytes: Uint8Array): Written {
   if (names.some((name, at) => at > 0 && compare(names[at - 1] ?? name, name) >= 0)) {
     reader.wrong("its maps are not in order");
   }
-  reader.finish(versionOf(header));
-  return { header, certificate, writes: maps.flat() };
+  return maps.flat();
 }
 
-export function checkWritten(
-  { header, certificate, writes }: Written,
-  view: View,
-  next: View | undefined,
-): void {
+export function readWritten(bytes: Uint8Array): Written {
+  const reader = Reader.versioned(bytes, "the proof", VERSION.formats);
+  const [header, certificate] = [readHeader(reader), readCertificate(reader)];
+  const writes = readWrites(reader);
+  reader.finish(versionOf(header));
+  return { header, certificate, writes };
+}
+
+/** Reads a write set alone, as streams have it, and checks that it is that of a header. */
+export function readWriteSet(bytes: Uint8Array, header: Header): Write[] {
+  const reader = Reader.versioned(bytes, "the write set", VERSION.first);
+  const writes = readWrites(reader);
+  reader.finish();
+  checkWrites(writes, header);
+  return writes;
+}
+
+function checkWrites(writes: readonly Write[], header: Header): void {
   const fields = writes.flatMap(({ map, key, value }) => [
     utf8ToBytes(map),
     key,
@@ -67,6 +77,14 @@ export function checkWritten(
   if (!same(hashFields("quorate.write-set.v1", [writes.length, ...fields]), header.writeSet)) {
     refuse(`block ${header.id} has written something else`);
   }
+}
+
+export function checkWritten(
+  { header, certificate, writes }: Written,
+  view: View,
+  next: View | undefined,
+): void {
+  checkWrites(writes, header);
   certifies(certificate, header, view);
   withinView(header, view, next);
 }
