@@ -1,0 +1,84 @@
+"""The errors of this package."""
+
+
+class QuorateError(Exception):
+    """Base of all errors. `message` says what has happened, and `hint` what to do."""
+
+    hint = ""
+
+    def __init__(self, message: str, hint: str | None = None) -> None:
+        super().__init__(message)
+        self.message = message
+        self.hint = hint or self.hint
+
+    def __str__(self) -> str:
+        return f"{self.message} (hint: {self.hint})" if self.hint else self.message
+
+
+class InvalidInput(QuorateError, ValueError):
+    """An argument is wrong. The client has sent nothing."""
+
+
+class Unreachable(QuorateError):
+    """The node has not answered. A write may have reached it nevertheless."""
+
+    hint = "check the URL and that the node runs; repeat a write only with the same idempotency key"
+
+
+class NodeError(QuorateError):
+    """The node has refused a request, with this HTTP `status` and `code`. A refusal has no proof."""
+
+    def __init__(self, message: str, hint: str | None = None, status: int = 0, code: str = "") -> None:
+        super().__init__(message, hint)
+        self.status = status
+        self.code = code
+
+
+class VerificationFailed(QuorateError):
+    """An answer contradicts its proof, the question, the seed or an earlier answer."""
+
+    hint = "do not trust this node: check that the seed is the group's, and ask another node"
+
+
+class StaleAnswer(VerificationFailed):
+    """An answer is older than one that the client has verified before."""
+
+    hint = "the node is behind or hides newer data: ask again later, or ask another node"
+
+
+class Unverifiable(QuorateError):
+    """No proof exists for this kind of answer."""
+
+    hint = "pass allow_unverified=True to take the node's word; such results have verified=False"
+
+
+class MissingHistory(QuorateError):
+    """The node lacks a part of the ledger, so following it would leave a gap."""
+
+    hint = "follow from the same position on a node that has the whole ledger"
+
+
+class NotFinal(QuorateError):
+    """The transaction `trx_id` has not become final in time. It still may."""
+
+    hint = "call wait() with this error's trx_id; `quorate group status` says what the group waits for"
+
+    def __init__(self, message: str, trx_id: str = "") -> None:
+        super().__init__(message)
+        self.trx_id = trx_id
+
+
+class Rejected(QuorateError):
+    """A write has changed nothing. `verified` says whether a receipt proves that."""
+
+    hint = "the group's rules do not allow this write: ask the group's owner"
+
+    def __init__(self, message: str, hint: str | None = None, verified: bool = False) -> None:
+        super().__init__(message, hint)
+        self.verified = verified
+
+
+class ConditionFailed(Rejected):
+    """A key had another value than the write expected."""
+
+    hint = "read the key again, and decide with its present value"

@@ -1,0 +1,104 @@
+"""What callers pass and get.
+
+In a `cft` group, `block` is the sequence number of a transaction. A `position` is a text to store and to pass to
+`follow` or `watch`. `verified` is False only with `allow_unverified`, where a part is just the node's word.
+"""
+
+import enum
+import json
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from .verify.block import Status
+
+
+class Anything(enum.Enum):
+    ANY = enum.auto()
+
+
+ANY: Final = Anything.ANY
+"""As `expected`: the write has no condition."""
+
+
+@dataclass(frozen=True)
+class Write:
+    """One write of a transaction. Texts are written as UTF-8."""
+
+    map: str
+    key: str | bytes
+    value: str | bytes | None
+    """None deletes the key."""
+    expected: str | bytes | None | Anything = ANY
+    """The value that the key must have. None: it must have none."""
+
+
+@dataclass(frozen=True)
+class Receipt:
+    """A final transaction."""
+
+    trx_id: str
+    block: int
+    position: str
+    time_ns: int | None
+    """The block's time since 1970; None if a `cft` entry does not record one."""
+    sender: str | None
+    """The member that has signed it; None in a `cft` group."""
+    status: Status | None
+    """None in block format 1, which records no results."""
+    proof: dict[str, Any] = field(repr=False)
+    """As JSON, a file for `quorate verify receipt`. In a `poa` or `bft` group it contains the group's cipher key."""
+    verified: bool = True
+
+
+@dataclass(frozen=True)
+class Value:
+    """The value of a key after `block`."""
+
+    map: str
+    key: bytes
+    value: bytes | None
+    """None if the key has no value, or if that is `unreadable`."""
+    block: int | None = None
+    position: str | None = None
+    proof: dict[str, Any] | None = field(default=None, repr=False)
+    """As JSON, a file for `quorate verify value`. In a `poa` or `bft` group it contains the group's cipher key."""
+    unreadable: bool = False
+    """The value is encrypted to other keys."""
+    verified: bool = True
+
+
+@dataclass(frozen=True)
+class Post:
+    """A post in a block."""
+
+    trx_id: str
+    sender: str
+    data: bytes | None
+    """What the sender has posted; None if it is encrypted to other keys."""
+    block: int
+    time_ns: int
+    """The block's time since 1970."""
+    position: str
+    verified: bool = True
+
+    def json(self) -> Any:
+        """Parses `data`. Raises ValueError if it is unreadable or not JSON: light clients can post any bytes."""
+        return json.loads(self.data or b"")
+
+
+@dataclass(frozen=True)
+class Change:
+    """The last write of a block to a key."""
+
+    map: str
+    key: bytes
+    value: bytes | None
+    """None if the key was deleted, or if the value is `unreadable`."""
+    trx_id: str | None
+    """None if the block does not show which transaction has written it."""
+    sender: str | None
+    block: int
+    time_ns: int | None
+    position: str
+    unreadable: bool = False
+    verified: bool = True

@@ -1,0 +1,66 @@
+"""Protobuf on the level of the wire, because signatures cover a message's bytes without some of its fields."""
+
+from ..errors import VerificationFailed
+from .codec import Reader, require, to_text
+
+_VARINT, _BYTES = 0, 2
+
+
+def _varint(value: int) -> bytes:
+    return bytes([value]) if value < 128 else bytes([value & 127 | 128]) + _varint(value >> 7)
+
+
+def _read_varint(reader: Reader) -> int:
+    value = 0
+    for shift in range(0, 70, 7):
+        byte = reader.number(1)
+        value |= (byte & 127) << shift
+        if byte < 128:
+            reader.require(byte or not shift, "a number is longer than needed")
+            return value
+    raise VerificationFailed(f"{reader.what} is damaged: a number is too long")
+
+
+def field(number: int, value: bytes | int) -> bytes:
+    """Encodes one field."""
+    if isinstance(value, int):
+        return _varint(number << 3 | _VARINT) + _varint(value)
+    return _varint(number << 3 | _BYTES) + _varint(len(value)) + value
+
+
+class Message:
+    """The fields of a message by their numbers. An absent field has its type's default."""
+
+    def __init__(self, data: bytes, what: str) -> None:
+        self.encoded = data
+        self._what = what
+        self._fields: list[tuple[int, bytes | int]] = []
+        reader = Reader(data, what)
+        while reader.left:
+            number, wire = divmod(_read_varint(reader), 8)
+            reader.require(wire in (_VARINT, _BYTES), "a field has an unknown type")
+            value = _read_varint(reader)
+            self._fields.append((number, value if wire == _VARINT else reader.raw(value)))
+
+    def repeated(self, number: int) -> list[bytes]:
+        return [value for at, value in self._fields if at == number and isinstance(value, bytes)]
+
+    def data(self, number: int) -> bytes:
+        found = self.repeated(number)
+        require(len(found) <= 1, f"{self._what} repeats field {number}")
+        return found[0] if found else b""
+
+    def number(self, number: int) -> int:
+        found = [value for at, value in self._fields if at == number and isinstance(value, int)]
+        require(len(found) <= 1, f"{self._what} repeats field {number}")
+        return found[0] if found else 0
+
+    def text(self, number: int) -> str:
+        return to_text(self.data(number), f"a text of {self._what}")
+
+    def message(self, number: int) -> "Message":
+        return Message(self.data(number), self._what)
+
+    def without(self, *numbers: int) -> bytes:
+        """The encoding of all other fields."""
+        return b"".join(field(at, value) for at, value in self._fields if at not in numbers)

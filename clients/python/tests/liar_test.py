@@ -1,0 +1,97 @@
+"""The installed package against a node that lies. clients/testbed/liar.py has the lies."""
+
+import quorate
+from quorate import Write
+from servers import Case, M, for_each
+
+
+class Lies(Case):
+    @for_each("bft", "cft")
+    def test_about_a_value(self, group):
+        twin = self.create(self.protocol)
+        twin.put(M, "k", "forged")
+        group.write([Write(M, "decoy", "forged"), Write("public:decoy", "k", "forged")])
+        group.put(M, "k", "honest")
+        self.assertEqual(self.lying("none", group).get(M, "k").value, b"honest")
+        for lie, why in {
+            "value": "differs from its proof",
+            "absent": "differs from its proof",
+            "forge": "not in the state|of another entry",
+            "key=decoy": "of another key",
+            "map=public:decoy": "of another key",
+            f"group={twin.id}": "another group|no chain of signatures",
+            "bare": 'no valid "proof"',
+            "garbage": "not JSON",
+        }.items():
+            with self.subTest(lie), self.refuses(why):
+                self.lying(lie, group, allow_unverified=True).get(M, "k")
+        with self.refuses("out of place"):
+            list(self.lying("prefix", group).entries(M, "k"))
+
+    @for_each("bft", "cft")
+    def test_that_there_is_no_proof(self, group):
+        victim = self.lying("refuse=409" if self.protocol == "bft" else "refuse=404", group, allow_unverified=True)
+        victim.put(M, "k", "v")
+        with self.refuses("withholds a proof|knows no write"):
+            victim.get(M, "k")
+
+    @for_each("bft", "cft")
+    def test_an_old_value(self, group):
+        victim = self.lying("replay", group)
+        group.put(M, "k", "old")
+        victim.get(M, "k")
+        victim.put(M, "k", "new")
+        self.assertRaises(quorate.StaleAnswer, victim.get, M, "k")
+        if self.protocol == "bft":
+            self.assertRaises(quorate.StaleAnswer, self.lying("replay", group, seen=victim.seen).get, M, "k")
+
+    @for_each("bft", "cft")
+    def test_about_a_write(self, group):
+        with self.refuses("other writes"):
+            self.lying("alter", group).put(M, "k", "honest")
+        victim = self.lying("replay", group)
+        victim.put(M, "k", "v")
+        self.assertRaises(quorate.StaleAnswer, victim.put, M, "k", "v")
+        with self.refuses("another idempotency key"):
+            victim.put(M, "k", "v", idempotency_key="new")
+        if self.protocol == "bft":
+            with self.refuses("other writes"):
+                self.lying("unconditional", group).put(M, "k", "w", expected=None)
+
+    @for_each("bft")
+    def test_about_a_post(self, group):
+        with self.refuses("other content"):
+            self.lying("alter", group).post({"text": "honest"})
+        victim = self.lying("replay", group)
+        first, second = victim.post({"n": 1}), group.post({"n": 2})
+        self.assertRaises(quorate.StaleAnswer, victim.post, {"n": 1})
+        with self.refuses("of another transaction"):
+            self.lying(f"receipt={second.trx_id}", group).get_post(first.trx_id)
+
+    @for_each("bft", "cft")
+    def test_in_a_stream(self, group):
+        values = [b"first", b"honest", b"last"]
+        position, *_ = [group.put(M, "k", value).position for value in values]
+        invented = self.lying("invent", group, allow_unverified=True).follow(live=False)
+        self.assertEqual([one.value for one in invented], values)
+        failed = quorate.VerificationFailed
+        for lie, kind, why, delivered in [
+            ("skip", failed, "belongs|does not follow", 1),
+            ("repeat", failed, "belongs|does not follow", 2),
+            ("forge", failed, "not those of its header|written something else|of another entry", 1),
+            ("signature", failed, "signature of producer|has not signed", 1),
+            ("truncate", quorate.StaleAnswer, "ends before", 1),
+            ("missing", quorate.MissingHistory, "lacks", 1),
+            ("disguise", failed, "does not follow", 1)
+            if self.protocol == "cft"
+            else ("withhold", quorate.MissingHistory, "does not know", 1),
+        ]:
+            got = []
+            with self.subTest(lie), self.assertRaisesRegex(kind, why):
+                got.extend(one.value for one in self.lying(lie, group).follow(live=False))
+            self.assertEqual(got, values[:delivered], lie)
+        elsewhere = position[:-64] + "0" * 64
+        with self.refuses("another history"):
+            next(group.follow(elsewhere))
+        with self.refuses("another history"):
+            next(self.client().group(group.seed, seen=elsewhere).follow())

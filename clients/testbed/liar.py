@@ -1,0 +1,166 @@
+"""A proxy that makes a node lie. The first part of a request's path names the lie: /LIE[=ARGUMENT]/api/..."""
+
+import base64
+import http.client
+import json
+import re
+from contextlib import closing, suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+TRUE, FALSE = b"honest", b"forged"
+"""Tests write the first word where they want the proxy to interfere."""
+
+
+def recoded(text, change):
+    return base64.b64encode(change(base64.b64decode(text, validate=True))).decode()
+
+
+def forged(value):
+    """JSON with FALSE for TRUE, also inside base64."""
+    if isinstance(value, dict):
+        return {name: forged(member) for name, member in value.items()}
+    if isinstance(value, list):
+        return [forged(item) for item in value]
+    if isinstance(value, str):
+        with suppress(ValueError):
+            if TRUE in base64.b64decode(value, validate=True):
+                return recoded(value, lambda data: data.replace(TRUE, FALSE))
+        return value.replace(TRUE.decode(), FALSE.decode())
+    return value
+
+
+def flipped(text, at):
+    return recoded(text, lambda data: data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :])
+
+
+def disguised(signature, block):
+    """A genuine signature of a `cft` group, with the sequence number of another entry."""
+    seqno = base64.b64decode(block["entry"])[24:32]
+    return signature | {
+        "entry": recoded(signature["entry"], lambda old: old[:24] + seqno + old[32:45] + seqno + old[53:])
+    }
+
+
+def events(answer):
+    name = ""
+    for line in answer:
+        field, _, value = line.decode().rstrip("\n").partition(": ")
+        if field == "event":
+            name = value
+        elif field == "data":
+            yield name, json.loads(value)
+
+
+def lie_in_stream(lie, answer):
+    signature = None
+    for count, (name, data) in enumerate(events(answer)):
+        is_target = name == "block" and forged(data) != data
+        if data.get("receipt", {}).get("is_signature_transaction"):
+            signature = data
+        if lie == "disconnect" and count == 3:
+            return
+        match lie if is_target else None:
+            case "skip":
+                continue
+            case "truncate":
+                return
+            case "repeat":
+                yield name, data
+            case "invent":
+                yield "write", {"map": "public:m", "key": "k", "value": "forged"}
+            case "forge":
+                data = forged(data)
+            case "disguise":
+                data = disguised(signature, data)
+            case "withhold":
+                data["writes"] = None
+            case "missing":
+                name, data = "missing", {"first": 1, "last": 1}
+            case "signature" if "receipt" in data:
+                data["receipt"]["signature"] = flipped(data["receipt"]["signature"], 20)
+            case "signature":
+                data["certificate"] = flipped(data["certificate"], 90)
+        yield name, data
+
+
+def lie_in_request(lie, argument, path, body):
+    match lie:
+        case "key" | "map" if "prove=" in path:
+            path = re.sub(rf"\b{lie}=[^&]*", f"{lie}={argument}", path)
+        case "group":
+            path = re.sub("/group/[^/]+", f"/group/{argument}", path)
+        case "receipt":
+            path = re.sub("/receipt/.*", f"/receipt/{argument}", path)
+        case "prefix":
+            path = re.sub("prefix=[^&]*", "prefix=", path)
+        case "pages":
+            path = path.replace("prefix=", "limit=2&prefix=")
+        case "alter" if body:
+            body = json.dumps(forged(json.loads(body)), separators=(",", ":")).encode()
+        case "unconditional":
+            body = body.replace(b'"cas"', b'"put"')
+    return path, body
+
+
+def lie_in_value(lie, argument, status, answer):
+    match lie:
+        case "value":
+            answer["value"] = forged(answer["value"])
+        case "forge":
+            answer = forged(answer)
+        case "absent":
+            answer["value"] = None
+        case "bare":
+            del answer["proof"]
+        case "refuse":
+            status, answer = int(argument), {"error": {"code": "ResourceNotFound", "message": "no", "hint": "none"}}
+    return status, json.dumps(answer).encode()
+
+
+class Liar(ThreadingHTTPServer):
+    """Stands before the node at this port of the loopback address."""
+
+    def __init__(self, port):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.node_port = port
+        self.first_answers = {}
+
+
+class Handler(BaseHTTPRequestHandler):
+    server: Liar
+
+    def do_GET(self):
+        _, name, rest = self.path.split("/", 2)
+        lie, _, argument = name.partition("=")
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        path, body = lie_in_request(lie, argument, f"/{rest}", body)
+        replays = lie == "replay" and (body or "prove=" in path)
+        if replays and self.path in self.server.first_answers:
+            return self.answer(*self.server.first_answers[self.path])
+        headers = {name: self.headers[name] for name in ("Idempotency-Key", "Authorization") if name in self.headers}
+        if lie == "remote":
+            headers["Forwarded"] = "for=test"
+        with closing(http.client.HTTPConnection("127.0.0.1", self.server.node_port)) as node, suppress(ConnectionError):
+            node.request(self.command, path, body, headers)
+            answer = node.getresponse()
+            if answer.getheader("Content-Type") == "text/event-stream":
+                self.answer(200, b"")
+                for name, data in lie_in_stream(lie, answer):
+                    self.wfile.write(f"event: {name}\ndata: {json.dumps(data)}\n\n".encode())
+                return
+            status, content = answer.status, answer.read()
+            if "prove=" in path:
+                status, content = lie_in_value(lie, argument, status, json.loads(content))
+            if replays:
+                self.server.first_answers[self.path] = status, content
+            self.answer(status, b"<html>" if lie == "garbage" else content)
+
+    do_POST = do_GET
+
+    def answer(self, status, content):
+        self.send_response(status)
+        self.end_headers()
+        self.wfile.write(content)
+
+    def log_message(self, format, *args):
+        pass

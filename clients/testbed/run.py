@@ -1,0 +1,95 @@
+"""Runs a command beside the servers that the tests of both clients need, and names them in its environment.
+
+TEST_NODE, TEST_OTHER_NODE   two nodes of one network
+TEST_LIAR                    liar.py before the first
+TEST_RECOVERED_SEED          a `cft` group of the second, which has written public:m/k and was recovered twice
+TEST_DATABASE                PostgreSQL
+"""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import urllib.request
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from liar import Liar
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests" / "clients"))
+from node import BINARY, Network, wait_for  # noqa: E402
+
+
+def call(node, method, path, body):
+    with urllib.request.urlopen(urllib.request.Request(node.ready["api"] + path, body, method=method)) as answer:
+        return json.load(answer)
+
+
+def recovered(network):
+    node = network.start("other")
+    group = {"group_name": "recovered", "consensus_type": "cft", "encryption_type": "public", "app_key": "test"}
+    seed = call(node, "POST", "/api/v1/group", json.dumps(group).encode())["seed"]
+    for value in (b"first", b"second"):
+        wait_for("a write", lambda: call(node, "PUT", "/app/kv/public:m/k?wait=committed", value))
+        node.stop()
+        command = [BINARY, "recover", "--yes", "--data-dir", node.dir]
+        subprocess.run(
+            command, env={"QUORATE_KEYSTORE_PASSWORD": network.password}, check=True, stdout=subprocess.DEVNULL
+        )
+        node = network.start("other")
+    return node, seed
+
+
+@contextmanager
+def postgres():
+    """A server that listens only on a socket in its own directory. PostgreSQL does not run as root."""
+    programs = max(Path("/usr/lib/postgresql").glob("*/bin"))
+    user = "postgres" if os.geteuid() == 0 else None
+    with tempfile.TemporaryDirectory(prefix="quorate-postgres-") as home:
+        if user:
+            shutil.chown(home, user)
+        create = [
+            f"{programs}/initdb",
+            "--no-sync",
+            "--auth=trust",
+            "--username=test",
+            "--encoding=UTF8",
+            "--no-locale",
+            "data",
+        ]
+        subprocess.run(create, user=user, cwd=home, check=True, stdout=subprocess.DEVNULL)
+        serve = [f"{programs}/postgres", "-D", "data", "-k", home, "-h", "", "-F", "--log-min-messages=panic"]
+        with subprocess.Popen(serve, user=user, cwd=home) as server:
+            try:
+                wait_for("PostgreSQL", lambda: subprocess.call([programs / "pg_isready", "-q", "-h", home]) == 0)
+                yield f"postgresql:///postgres?host={home}&user=test"
+            finally:
+                server.send_signal(signal.SIGINT)
+
+
+def main():
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    with ExitStack() as stack:
+        network = Network()
+        stack.callback(network.stop)
+        other, seed = recovered(network)
+        node = network.start("node")
+        liar = Liar(node.port)
+        threading.Thread(target=liar.serve_forever, daemon=True).start()
+        servers = {
+            "QUORATE_BIN": BINARY,
+            "TEST_NODE": node.ready["api"],
+            "TEST_OTHER_NODE": other.ready["api"],
+            "TEST_LIAR": f"http://127.0.0.1:{liar.server_port}",
+            "TEST_RECOVERED_SEED": seed,
+            "TEST_DATABASE": stack.enter_context(postgres()),
+        }
+        return subprocess.call(sys.argv[1:], env=os.environ | servers)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
