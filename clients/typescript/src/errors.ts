@@ -1,0 +1,95 @@
+/** The errors of this package. */
+
+/** Base of all errors. `hint` says what to do, and is also the end of the message. */
+export class QuorateError extends Error {
+  constructor(
+    message: string,
+    readonly hint: string,
+    options?: ErrorOptions,
+  ) {
+    super(`${message} (hint: ${hint})`, options);
+    this.name = new.target.name;
+  }
+}
+
+/** An argument is wrong. The client has sent nothing. */
+export class InvalidInput extends QuorateError {}
+
+/** The node has not answered. A write may have reached it nevertheless. */
+export class Unreachable extends QuorateError {
+  constructor(message: string, options?: ErrorOptions) {
+    super(message, "check the URL and that the node runs; repeat a write only with the same idempotency key", options);
+  }
+}
+
+/** The node has refused a request, with this HTTP `status` and `code`. A refusal has no proof. */
+export class NodeError extends QuorateError {
+  constructor(
+    message: string,
+    hint: string,
+    readonly status: number,
+    readonly code = "",
+  ) {
+    super(message, hint);
+  }
+}
+
+/** An answer contradicts its proof, the question, the seed or an earlier answer. */
+export class VerificationFailed extends QuorateError {
+  constructor(
+    message: string,
+    hint = "do not trust this node: check that the seed is the group's, and ask another node",
+  ) {
+    super(message, hint);
+  }
+}
+
+/** An answer is older than one that the client has verified before. */
+export class StaleAnswer extends VerificationFailed {
+  constructor(message: string) {
+    super(message, "the node is behind or hides newer data: ask again later, or ask another node");
+  }
+}
+
+/** No proof exists for this kind of answer. */
+export class Unverifiable extends QuorateError {
+  constructor(message: string, remedy?: string) {
+    const accept = "set allowUnverified to take the node's word; such results have verified: false";
+    super(message, remedy ? `${remedy}, or ${accept}` : accept);
+  }
+}
+
+/** The node lacks a part of the ledger, so following it would leave a gap. */
+export class MissingHistory extends QuorateError {
+  constructor(message: string) {
+    super(message, "follow from the same position on a node that has the whole ledger");
+  }
+}
+
+/** The transaction `trxId` has not become final in time. It still may. */
+export class NotFinal extends QuorateError {
+  constructor(readonly trxId: string) {
+    super(
+      `transaction ${trxId} is not final on this node`,
+      "call wait() with this error's trxId; `quorate group status` says what the group waits for",
+    );
+  }
+}
+
+/** A write has changed nothing. `verified` says whether a receipt proves that. */
+export class Rejected extends QuorateError {
+  constructor(
+    message: string,
+    hint: string,
+    readonly verified: boolean,
+  ) {
+    super(message, hint);
+  }
+}
+
+/** A key had another value than the write expected. */
+export class ConditionFailed extends Rejected {
+  constructor(verified: boolean) {
+    super("a key had another value than expected", "read the key again, and decide with its present value", verified);
+  }
+}

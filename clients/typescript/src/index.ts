@@ -1,0 +1,12 @@
+/** A client for quorate that verifies a node's answers down to the group's seed. */
+export { Client } from "./client.js";
+export * from "./errors.js";
+export type { Group } from "./group.js";
+export type * from "./types.js";
+
+/** A key, value or post as text. Bytes that are not UTF-8 become U+FFFD. */
+export function text(bytes: Uint8Array): string;
+export function text(bytes: Uint8Array | null): string | null;
+export function text(bytes: Uint8Array | null): string | null {
+  return bytes && new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
+}

@@ -1,0 +1,124 @@
+/**
+ * What callers pass and get. In a `cft` group, `block` is the sequence number of a transaction. A `position` is a text
+ * to store and to pass as `after`. `verified` is false only with `allowUnverified`, where a part is just the node's word.
+ */
+
+/** A key or value. Texts are written as UTF-8. */
+export type Bytes = string | Uint8Array;
+
+export interface ClientOptions {
+  token?: string | undefined;
+  /** Bounds a request, the wait for a block, and the attempts to reopen a stream. Default: 30,000. */
+  timeoutMs?: number;
+}
+
+export interface GroupOptions {
+  /** `Group.seen` of an earlier run. */
+  seen?: string | undefined;
+  /** Accepts answers for which no proof exists. All others are still verified. */
+  allowUnverified?: boolean;
+  /** A certificate in PEM to trust for a `cft` group, in place of the seed. */
+  serviceCertificate?: string;
+}
+
+export interface CreateOptions {
+  /** Default: `bft`. */
+  protocol?: "poa" | "bft" | "cft";
+  private?: boolean;
+  /** A label by which applications find their groups, 4 to 20 characters. */
+  appKey?: string;
+  allowUnverified?: boolean;
+}
+
+export interface Condition {
+  /** The value that the key must have. `null`: it must have none. */
+  expected?: Bytes | null | undefined;
+}
+
+/** One write of a transaction. */
+export interface Write extends Condition {
+  map: string;
+  key: Bytes;
+  /** `null` deletes the key. */
+  value: Bytes | null;
+}
+
+export interface WriteOptions {
+  /** 1 to 64 visible ASCII characters. A repetition with the same key writes nothing. */
+  idempotencyKey?: string;
+}
+
+export interface FollowOptions {
+  /** A position. Default: the beginning of the ledger. */
+  after?: string | undefined;
+  /** `false`: end at the node's last block. */
+  live?: boolean;
+  /** Ends the stream, which then throws the signal's reason. */
+  signal?: AbortSignal;
+}
+
+/** A final transaction. */
+export interface Receipt {
+  trxId: string;
+  block: number;
+  position: string;
+  /** The block's time; `null` if a `cft` entry does not record one. */
+  time: Date | null;
+  /** The member that has signed it; `null` in a `cft` group. */
+  sender: string | null;
+  /** `null` in block format 1, which records no results. */
+  status: "done" | "condition_failed" | "refused" | null;
+  /** As JSON, a file for `quorate verify receipt`. In a `poa` or `bft` group it contains the group's cipher key. */
+  proof: Record<string, unknown>;
+  verified: boolean;
+}
+
+/** A post that the node says it has accepted. Nothing about it is verified before `wait` returns. */
+export interface PendingPost {
+  trxId: string;
+  /** Waits until a new block has exactly this post. Throws `NotFinal` when the time is over. */
+  wait(timeoutMs?: number): Promise<Receipt>;
+}
+
+export interface KeyValue {
+  map: string;
+  key: Uint8Array;
+  /** `null` if the key has no value, or if that is `unreadable`. */
+  value: Uint8Array | null;
+  /** The value is encrypted to other keys. */
+  unreadable: boolean;
+  verified: boolean;
+}
+
+/** The value of a key after `block`. */
+export interface Value extends KeyValue {
+  block?: number;
+  position?: string;
+  /** As JSON, a file for `quorate verify value`. In a `poa` or `bft` group it contains the group's cipher key. */
+  proof?: Record<string, unknown>;
+}
+
+/** A post in a block. */
+export interface Post {
+  kind: "post";
+  trxId: string;
+  sender: string;
+  /** What the sender has posted; `null` if it is encrypted to other keys. Light clients can post any bytes. */
+  data: Uint8Array | null;
+  block: number;
+  /** The block's time. */
+  time: Date;
+  position: string;
+  verified: boolean;
+}
+
+/** The last write of a block to a key. */
+export interface Change extends KeyValue {
+  kind: "change";
+  /** `null` if the block does not show which transaction has written it. */
+  trxId: string | null;
+  sender: string | null;
+  block: number;
+  time: Date | null;
+  position: string;
+}

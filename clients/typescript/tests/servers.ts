@@ -1,0 +1,40 @@
+/** The servers of clients/testbed/run.py. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { test } from "node:test";
+
+import { Client, text, type Group, type GroupOptions, type KeyValue } from "quorate";
+
+export const setting = (name: string): string => process.env[name] ?? assert.fail(`${name} is not set`);
+export const [node, otherNode] = [new Client(setting("TEST_NODE")), new Client(setting("TEST_OTHER_NODE"))];
+export const M = "public:m";
+export const ONCE = { live: false };
+export const LENIENT = { allowUnverified: true };
+
+/** Runs the program against the first node, and returns its JSON. */
+export function command(...words: string[]): Record<string, unknown> {
+  const env = { QUORATE_API: setting("TEST_NODE") };
+  const output = execFileSync(setting("QUORATE_BIN"), ["--output", "json", ...words], { env, encoding: "utf8" });
+  return JSON.parse(output) as Record<string, unknown>;
+}
+
+export const lying = (lie: string, { seed }: Group, options?: GroupOptions): Group =>
+  new Client(`${setting("TEST_LIAR")}/${lie}`).group(seed, options);
+
+/** Runs a test with a new group of each protocol. */
+export function forEach<P extends "poa" | "bft" | "cft">(
+  protocols: P[],
+  name: string,
+  run: (group: Group, protocol: P) => Promise<void>,
+): void {
+  for (const protocol of protocols) {
+    test(`${protocol}: ${name}`, async () => run(await node.createGroup("a test", { protocol }), protocol));
+  }
+}
+
+export async function all<T>(items: AsyncIterable<T>, into: T[] = []): Promise<T[]> {
+  for await (const item of items) into.push(item);
+  return into;
+}
+
+export const values = (items: KeyValue[]): (string | null)[] => items.map(({ value }) => text(value));
