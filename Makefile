@@ -10,6 +10,12 @@ CLIENTS := $(VENV)/.installed
 LINTERS := target/linters
 # npm writes this file when it has installed everything.
 JS_CLIENTS := tests/clients/js/node_modules/.package-lock.json
+WEB_MODULES := web/node_modules/.package-lock.json
+TS_MODULES := clients/typescript/node_modules/.package-lock.json
+# Our own clients: their packages, and the two applications into which the tests install them.
+PACKAGES := target/packages
+PY_APP := target/python-app
+TS_APP := target/typescript-app
 
 # Where `install` puts everything. Packagers set DESTDIR, too: a folder that stands for the root.
 PREFIX := /usr/local
@@ -24,10 +30,10 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo install deb lab program test-build test test-clients test-web test-network test-services lint bench sim-long fmt
+.PHONY: help demo install deb lab wheel npm-package program test-build test test-clients test-python test-typescript test-web test-network test-services lint bench sim-long fmt
 
 help: ## Show this list.
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
 
 demo: ## Build, and run a whole network on this machine (Ctrl-C ends it).
 	.ci/setup build
@@ -84,6 +90,37 @@ $(JS_CLIENTS): tests/clients/js/package-lock.json
 	.ci/setup node
 	cd tests/clients/js && npm ci
 
+wheel: $(PY_APP)/.installed ## Make the Python client's wheel, in target/packages.
+	rm -f $(PACKAGES)/*.whl
+	cd clients/python && $(CURDIR)/$(PY_APP)/bin/hatchling build --target wheel --directory $(CURDIR)/$(PACKAGES)
+
+$(PY_APP)/.installed: clients/python/requirements-dev.txt
+	.ci/setup python
+	python3 -m venv $(PY_APP)
+	$(PY_APP)/bin/pip install --quiet --disable-pip-version-check --no-compile -r $<
+	touch $@
+
+test-python: test-build wheel $(LINTERS)/.installed ## The installed Python client: types, honest and lying nodes, its example.
+	.ci/setup postgres
+	$(PY_APP)/bin/pip install --quiet --disable-pip-version-check --no-compile --force-reinstall $(PACKAGES)/*.whl
+	$(LINTERS)/bin/mypy --strict --python-executable $(PY_APP)/bin/python clients/python/src clients/python/examples
+	QUORATE_BIN=$(TESTED) python3 clients/testbed/run.py $(PY_APP)/bin/python -m unittest discover \
+	    --start-directory clients/python/tests --pattern '*_test.py' --verbose
+
+npm-package: $(WEB_MODULES) $(TS_MODULES) ## Make the TypeScript client's package, in target/packages.
+	mkdir -p $(PACKAGES) && rm -f $(PACKAGES)/*.tgz
+	cd clients/typescript && npm pack --loglevel warn --pack-destination $(CURDIR)/$(PACKAGES)
+
+$(WEB_MODULES) $(TS_MODULES): %/node_modules/.package-lock.json: %/package-lock.json
+	.ci/setup node
+	cd $* && npm ci
+
+test-typescript: test-build npm-package ## The installed TypeScript client: lints, honest and lying nodes, its example.
+	.ci/setup python postgres
+	cd clients/typescript && npm run lint
+	clients/typescript/scripts/install-tests $(CURDIR)/$(PACKAGES)/*.tgz $(TS_APP)
+	QUORATE_BIN=$(TESTED) python3 clients/testbed/run.py node --test --test-reporter spec $(TS_APP)/tests/*.test.js
+
 test-web: test-build ## The dashboard: lints, its checks of proofs, and a browser on real networks.
 	.ci/setup build web
 	cd web && npm ci && npm run lint && npm run check-build && \
@@ -117,7 +154,7 @@ lint: $(LINTERS)/.installed ## Format and lints of Rust and Python, warnings are
 	.ci/setup build
 	$(LINTERS)/bin/ruff format --check
 	$(LINTERS)/bin/ruff check
-	$(LINTERS)/bin/mypy tests/clients
+	$(LINTERS)/bin/mypy tests/clients clients/testbed
 	$(LINTERS)/bin/mypy tests/compat
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
