@@ -127,6 +127,9 @@ pub enum KvCommand {
         /// Also write a proof of the value, or of its absence, for `quorate verify value`.
         #[arg(long, value_name = "FILE")]
         prove: Option<PathBuf>,
+        /// Also write the certificate of a cft group's service (PEM), which checks the proof.
+        #[arg(long, value_name = "FILE", requires = "prove")]
+        service_cert: Option<PathBuf>,
         /// Consistency level of the read. Default: linearizable in a cft group, else committed.
         #[arg(long, value_enum)]
         consistency: Option<Consistency>,

@@ -49,14 +49,16 @@ pub async fn watch(api: &Api, args: &WatchArgs, format: Format) -> Result<()> {
     follow(api, args, false, format).await
 }
 
-/// Repeats a GET request while the node builds its index of keys.
+/// Repeats a request while the node builds its index of keys.
 ///
 /// # Errors
 /// If the node refuses for another reason.
-pub async fn get_indexed(api: &Api, path: &str) -> Result<Value, ApiError> {
+pub async fn indexed<F: Future<Output = Result<Value, ApiError>>>(
+    request: impl Fn() -> F,
+) -> Result<Value, ApiError> {
     let mut has_said = false;
     loop {
-        match api.get(path).await {
+        match request().await {
             Err(ApiError::Refused { code, message, .. }) if code == "Indexing" => {
                 if !std::mem::replace(&mut has_said, true) {
                     print_note(&format!("{message}; waiting"));
@@ -88,9 +90,8 @@ pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()
             print_note(&format!("more: --from {next}"));
             return Ok(());
         }
-        let page = match get_indexed(api, &format!("{path}&limit={left}&from={}", escape(&next)))
-            .await
-        {
+        let path = format!("{path}&limit={left}&from={}", escape(&next));
+        let page = match indexed(|| api.get(&path)).await {
             // A node of a release without this path has the history in its stream.
             Err(ApiError::Refused { status: 404, .. })
                 if next.is_empty() && !reverse && limit.is_none() =>

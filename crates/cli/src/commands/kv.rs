@@ -21,9 +21,20 @@ use crate::service::{Condition, Consistency, KeyRange, Service, TxStatus, WriteO
 pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option<Report>> {
     let service = |group: &Option<String>| Service::new(api.clone(), group.as_deref());
     let report = match command {
-        KvCommand::Get { map, key, prove: Some(file), consistency, service: args } => {
-            let answer =
-                service(&args.group).prove(&map, &key, consistency).await.map_err(explain)?;
+        KvCommand::Get {
+            map,
+            key,
+            prove: Some(file),
+            service_cert,
+            consistency,
+            service: args,
+        } => {
+            let service = service(&args.group);
+            let answer = super::changes::indexed(|| service.prove(&map, &key, consistency));
+            let answer = answer.await.map_err(explain)?;
+            if let Some(path) = service_cert {
+                super::tx::write_certificate(&service, &path).await?;
+            }
             return proven(&map, &key, &answer, &file, format);
         }
         KvCommand::Batch { ops, flags } => {
@@ -31,7 +42,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
         }
         KvCommand::Maps { system, service: args } => maps(&service(&args.group), system).await?,
         KvCommand::Writers(command) => super::writers::run(api, command).await?,
-        KvCommand::Get { map, key, prove: None, consistency, service: args } => {
+        KvCommand::Get { map, key, prove: None, consistency, service: args, .. } => {
             return get(&service(&args.group), &map, &key, consistency, format).await;
         }
         KvCommand::Put { map, key, value, absent, flags } => {
@@ -234,7 +245,12 @@ fn proven(
             None if unreadable => eprintln!("the node cannot decrypt the value"),
             None => eprintln!("there is no key {key:?} in map {map:?}"),
         }
-        eprintln!("wrote {0}; check it with `quorate verify value {0}`", file.display());
+        let is_write = answer["proof"]["receipt"].is_object();
+        let anchor = if is_write { " --service-cert FILE" } else { "" };
+        eprintln!("wrote {0}; check it with `quorate verify value {0}{anchor}`", file.display());
+        if is_write {
+            eprintln!("it proves this write to the key, but not that no later one exists");
+        }
         return Ok(None);
     }
     let shown = json!({

@@ -128,9 +128,7 @@ async fn receipt(
         }
     }
     if let Some(path) = certificate {
-        let network = service.network().await?;
-        let pem = text(&network, "service_certificate");
-        std::fs::write(path, pem).map_err(|e| CliError::file("write", path, &e))?;
+        write_certificate(service, path).await?;
     }
     let value = json!({ "transaction_id": id, "file": out, "cose": cose });
     let human = format!(
@@ -139,6 +137,13 @@ async fn receipt(
         out.display()
     );
     Ok(Report::new(value, human))
+}
+
+/// Writes the present certificate of a service to a file.
+pub(super) async fn write_certificate(service: &Service, path: &Path) -> Result<()> {
+    let network = service.network().await?;
+    let pem = text(&network, "service_certificate");
+    std::fs::write(path, pem).map_err(|e| CliError::file("write", path, &e))
 }
 
 enum FetchedReceipt {

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_ledger::block::Block;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::result::TrxResult;
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::trx::{MARKERS, TrxType};
 pub use quorate_replica::query::search::Opener;
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -21,7 +21,7 @@ const INTERNAL: &str = "public:ccf.internal.";
 /// Whether a map changes only for the protocol's sake. Streams leave it out unless a client names it.
 #[must_use]
 pub fn is_hidden(map: &str) -> bool {
-    map.starts_with(INTERNAL) || map == "public:quorate.markers"
+    map.starts_with(INTERNAL) || map == MARKERS
 }
 
 /// A place between two events of a ledger. Its text is `BLOCK:EVENT`: the number of a block or

@@ -63,3 +63,18 @@ pub(super) fn check(
     let limit = "the proof does not show that this is the latest write to the key";
     Ok(Report::new(report.value, format!("{says}\n  {limit}\n  {}", report.human)))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_golden_file_of_the_browser_holds() {
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../web/tests/files/cft");
+        let file = super::super::read(&dir.join("write.json")).expect("JSON");
+        let by = |pem: &str| check(&file, Some(&dir.join(pem)), &WrittenArgs::default());
+        let report = by("write.pem").expect("it holds").value;
+        assert_eq!([&report["value"], &report["caller"]], ["100", "token:billing-of-the-north"]);
+        assert!(by("service.pem").is_err());
+    }
+}
