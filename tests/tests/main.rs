@@ -7,6 +7,7 @@ mod archive;
 mod auditor;
 mod backup;
 mod bad_input;
+mod changes;
 mod checkpoints;
 mod clocks;
 mod commands;

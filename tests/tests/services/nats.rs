@@ -247,3 +247,36 @@ fn accounts_and_certificates_work_or_the_error_says_what_helps() {
         succeeds(&source.copy(&format!("{} {files}", server.sink(""))), "copied 0 events");
     });
 }
+
+#[test]
+#[ignore = "needs nats-server: make test-services"]
+fn each_write_arrives_with_its_value_before_if_the_server_takes_that() {
+    run(async {
+        let server = Server::start(&format!("{JETSTREAM}\nmax_payload: 64KB")).await;
+        let (source, sink) = (SourceNode::start("poa").await, server.sink("") + " --map m");
+        let count = source.overwrite_in_one_block();
+        succeeds(&source.copy(&sink), &format!("copied {count} events"));
+        for _ in 0..2 {
+            succeeds(
+                &source.command(&format!(
+                    "kv put m k {} --group {}",
+                    "x".repeat(40_000),
+                    source.id
+                )),
+                "",
+            );
+        }
+        succeeds(&source.copy(&sink), "copied 2 events");
+        let stream = server.context().await.get_stream("events").await.expect("a stream");
+        let (mut before, last) = (Value::Null, count as u64 + 2);
+        for sequence in 1..=last {
+            let message = stream.get_raw_message(sequence).await.expect("a message");
+            let event: Value = serde_json::from_slice(&message.payload).expect("JSON");
+            let data = &event["data"];
+            assert!(["trx_id", "sender", "time"].iter().all(|name| data[name].is_string()));
+            assert_eq!(data.get("before"), (sequence < last).then_some(&before));
+            assert_eq!(data["before_unknown"] == true, sequence == last);
+            before = data["value"].clone();
+        }
+    });
+}

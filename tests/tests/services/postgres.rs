@@ -344,3 +344,42 @@ fn certificates_of_openssl_work_or_the_error_says_what_helps() {
         );
     });
 }
+
+#[test]
+#[ignore = "needs PostgreSQL: make test-services"]
+fn rows_have_their_transaction_and_the_value_before_also_in_migrated_tables() {
+    run(async {
+        let (server, source) = (Server::start().await, SourceNode::start("cft").await);
+        let [owner, writer] =
+            ["postgres", "writer"].map(|role| server.sink(role, "postgres --map m"));
+        let write = |line: &str| succeeds(&source.command(&format!("kv {line}")), "");
+        write("put m k 1");
+        succeeds(&source.copy(&owner), "copied 1 events");
+        server.execute(
+            "alter table quorate.writes drop step, drop trx_id, drop sender, drop caller, drop time, drop before, \
+             drop before_known, add primary key (group_id, block, event); create role writer login; \
+             grant usage on schema quorate to writer; \
+             grant select, insert, update, delete on all tables in schema quorate to writer",
+        );
+        write("put m k 2");
+        succeeds(&source.copy(&writer), "add column before");
+        write("delete m k");
+        write("put m k 3");
+        succeeds(&source.copy(&owner), "copied 2 events");
+        let rows = server.ask(
+            "select encode(value, 'escape'), encode(before, 'escape'), before_known, caller, length(sender), \
+             trx_id like '%.' || block and time between now() - interval '1 hour' and now() \
+             from quorate.writes order by block",
+        );
+        assert_eq!(rows, "1||f||| 2||f||| |2|t|local|12|t 3||t|local|12|t");
+
+        let blocks = SourceNode::start("poa").await;
+        let count = blocks.overwrite_in_one_block();
+        succeeds(&blocks.copy(&format!("{owner} --schema blocks")), "copied");
+        let chained = server.ask(
+            "select count(distinct trx_id), min(step) < 0, bool_and(before_known and before is not distinct from last) \
+             from (select *, lag(value) over (order by block, event, step) as last from blocks.writes) as rows",
+        );
+        assert_eq!(chained, format!("{count}|t|t"));
+    });
+}

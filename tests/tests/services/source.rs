@@ -54,6 +54,18 @@ impl SourceNode {
         quorate(&line.split_whitespace().chain(["--api", &self.api]).collect::<Vec<_>>())
     }
 
+    /// Writes the key `k` of the map `m` until one block has two of the writes. Returns their number.
+    pub fn overwrite_in_one_block(&self) -> usize {
+        let kv = |line: &str| self.command(&format!("kv {line} --group {}", self.id));
+        let count = (3..60).step_by(3).find(|_| {
+            ["put m k 1 --early", "put m k 2 --early", "put m k 3"]
+                .into_iter()
+                .for_each(|line| succeeds(&kv(line), ""));
+            String::from_utf8_lossy(&kv("history m k").stdout).contains("-1  k = ")
+        });
+        count.expect("a block has two writes")
+    }
+
     /// Runs `quorate sink` with `--once`.
     pub fn copy(&self, line: &str) -> Output {
         self.command(&format!("sink {line} {} --once", self.id))
