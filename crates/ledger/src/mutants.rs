@@ -72,6 +72,8 @@ pub enum Mutant {
     ProofOwnLeafIsOther,
     /// Proofs of values: the verifier does not check the certificate.
     ProofUncertified,
+    /// Maps: a trx whose condition fails keeps its earlier writes.
+    MapsHalfWritten,
     /// Mod-SMaRt: a vote in regency 0 is reported and read as no vote.
     BftFirstRegencyIsNone,
     /// Mod-SMaRt: a report from after the epoch of a SYNC is taken for an empty one.
@@ -185,8 +187,8 @@ impl Mutant {
         Self::BftBackoffStays,
     ];
 
-    /// Those of the state tree and of the proofs of values.
-    pub const STATE: [Self; 7] = [
+    /// Those of maps, of the state tree and of the proofs of values.
+    pub const STATE: [Self; 8] = [
         Self::StateKeepsDeleted,
         Self::StateKeepsOldValue,
         Self::StateNamesJoined,
@@ -194,6 +196,7 @@ impl Mutant {
         Self::ProofOmitsOtherLeaf,
         Self::ProofOwnLeafIsOther,
         Self::ProofUncertified,
+        Self::MapsHalfWritten,
     ];
 
     /// Those of signed Raft.

@@ -88,7 +88,7 @@ pub struct Plan {
     pub late: bool,
     /// Number of random consensus changes and committee votes during the fault phase.
     pub changes: usize,
-    /// Whether clients send conflicting trxs after the recovery. `cft` ignores it.
+    /// Whether clients send conflicting trxs, and use maps, after the recovery. `cft` ignores it.
     pub conflicts: bool,
     /// Whether clients also send bursts of long posts under one signature.
     pub bursts: bool,

@@ -122,6 +122,15 @@ fn nodes_that_join_late_hold() {
 }
 
 #[test]
+fn clients_write_read_and_prove_maps() {
+    for report in [hold(4, 1, 10_001, 4), hold_led(4, 1, 10_001, 4)] {
+        for kind in ["map_written", "map_condition_failed", "value_proved", "absence_proved"] {
+            assert!(report.faults.contains_key(kind), "no {kind} in {:?}", report.faults);
+        }
+    }
+}
+
+#[test]
 fn seeds_of_bugs_hold() {
     // Each of these seeds has found a bug.
     //

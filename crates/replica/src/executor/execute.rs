@@ -5,6 +5,7 @@ use quorate_ledger::changes::WriteLog;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, ViewNumber};
+use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AnnounceType, AppConfigItem, ChangeConsensusResultBundle, MapWrite,
     MapWriteBatch, MapWriteOp, Trx,
@@ -193,7 +194,7 @@ pub(crate) fn maps(
 ) -> Result<TrxResult, WriteError> {
     let mut own = WriteSet::new();
     let result = evaluate(state, batch, &mut own)?;
-    if result == TrxResult::Done {
+    if result == TrxResult::Done || mutated(Mutant::MapsHalfWritten) {
         own.iter().try_for_each(|(map, key, value)| set(state, map, key, value))?;
     }
     Ok(result)

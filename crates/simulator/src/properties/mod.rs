@@ -5,6 +5,7 @@
 //! | [`ledger`] | one ledger: agreement, order, validity, certificates, nothing lost | every final block |
 //! | [`origin`] | the holder of the sender's key has submitted each ordered trx | every new block |
 //! | [`state`] | equal states after equal blocks, also after a restart | every restart, final blocks, ends of phases |
+//! | [`maps`] | state roots, values and their proofs, against a model | every new block, every read of a map |
 //! | [`chain`] | the offline verifier, from the genesis block to the head | new views, the end |
 //! | [`limits`] | buffers against their limits | every turn |
 //! | [`history`] | clients' reads and posts match the ledger's order | every read, every final block |
@@ -17,6 +18,7 @@ pub mod history;
 pub mod ledger;
 pub mod limits;
 pub mod linearizability;
+pub mod maps;
 pub mod origin;
 pub mod state;
 #[cfg(test)]
@@ -98,6 +100,30 @@ pub const PROPERTIES: &[Property] = &[
         text: "after the same block all correct nodes have the same state, also one rebuilt \
                after a crash from snapshot and blocks",
         checker: "States::same",
+    },
+    Property {
+        name: "state_root",
+        source: "docs/reference/ledger-format.md, The state tree",
+        text: "a header of format 4 has the root of the whole state after its block",
+        checker: "States::ordered",
+    },
+    Property {
+        name: "map_values",
+        source: "docs/reference/ledger-format.md, Block",
+        text: "results, reads and proofs match a model that executes the ledger's writes in order",
+        checker: "MapModel::ordered, MapModel::read",
+    },
+    Property {
+        name: "proofs_hold",
+        source: "docs/reference/ledger-format.md, Proof of a value",
+        text: "a correct node proves each value or absence at its head, and the verifier agrees",
+        checker: "MapModel::proven",
+    },
+    Property {
+        name: "proofs_bind",
+        source: "docs/reference/ledger-format.md, Proof of a value",
+        text: "the verifier refuses each proof that contradicts the state after its block",
+        checker: "MapModel::proven",
     },
     Property {
         name: "durability",

@@ -11,6 +11,7 @@ use quorate_ledger::view::View;
 use quorate_replica::executor::{self, RuleContext};
 
 use super::Violation;
+use super::maps::defined_root;
 
 /// A reference state computed from the blocks alone, and its digest after each block.
 #[derive(Debug)]
@@ -48,7 +49,7 @@ impl States {
     /// Executes a newly final block of `view` on the reference state.
     ///
     /// # Errors
-    /// If its writes do not match its header.
+    /// If its writes or the resulting state do not match its header.
     pub fn ordered(&mut self, view: &View, block: &Block) -> Result<(), Violation> {
         let id = block.header.id;
         let ground = RuleContext { descriptor: &self.descriptor, state: &self.state };
@@ -56,6 +57,9 @@ impl States {
             .map_err(|error| Violation::new("state_digest", format!("block {id}: {error}")))?;
         self.state.apply(&writes);
         self.digests.insert(id, self.state.digest());
+        if block.header.state_root().is_some_and(|root| root != defined_root(&self.state)) {
+            return Err(Violation::new("state_root", format!("block {id} has another root")));
+        }
         Ok(())
     }
 

@@ -9,6 +9,7 @@
 //! | `conflicts` | clients whose trxs exclude each other, and how those trxs end |
 //! | `harm` | disk damage, and the guarantees that remain |
 //! | `main_group` | the group as the main group of a parallel chain |
+//! | `maps` | clients that write, read and prove maps |
 //! | `members` | opens replicas and handles their inputs and outputs |
 //! | `set_back` | restarts a producer from an old copy of its disk |
 //! | `story` | the phases of a seed; scenarios that remove a producer or renew keys |
@@ -22,6 +23,7 @@ mod conflicts;
 mod harm;
 mod late;
 mod main_group;
+mod maps;
 mod members;
 mod set_back;
 mod story;

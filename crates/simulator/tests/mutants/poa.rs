@@ -1,5 +1,6 @@
-//! Mutation tests of `poa` and `bft`. The simulator must catch each bug of [`Mutant::ALL`] and
-//! [`Mutant::BFT`] under the faults that expose it. The catching seed must pass without the bug.
+//! Mutation tests of `poa` and `bft`. The simulator must catch each bug of [`Mutant::ALL`],
+//! [`Mutant::STATE`] and [`Mutant::BFT`] under the faults that expose it.
+//! The catching seed must pass without the bug.
 //!
 //! `cargo nextest run --workspace --test simulation mutants:: --no-capture`
 
@@ -41,6 +42,8 @@ enum Scenario {
     Renewal,
     /// The fault phase and healing, then conflicting trxs.
     Conflicts,
+    /// The same in the newest block format, where clients can prove values.
+    Proofs,
 }
 
 /// The conditions under which a mutant runs, and the properties that may catch it.
@@ -85,6 +88,10 @@ impl MutantTest {
         self.told(Scenario::Conflicts).under(Faults::none())
     }
 
+    fn with_proofs(self) -> Self {
+        self.told(Scenario::Proofs).under(Faults::none())
+    }
+
     fn plan(&self, seed: u64) -> Plan {
         let options = Options {
             protocol: self.protocol,
@@ -98,8 +105,8 @@ impl MutantTest {
             trace: std::env::var_os("QUORATE_TRACE").is_some(),
         };
         let mut plan = plan(&options, seed);
-        plan.conflicts = matches!(self.story, Scenario::Conflicts);
-        if plan.conflicts {
+        plan.conflicts = matches!(self.story, Scenario::Conflicts | Scenario::Proofs);
+        if matches!(self.story, Scenario::Conflicts) {
             // Nodes drop refused payments only where blocks cannot hold them.
             plan.format = Some(quorate_ledger::format::Format::WITH_NEXT_VIEW);
         }
@@ -123,7 +130,7 @@ impl MutantTest {
     fn play<C: ObservedCore>(&self, seed: u64) -> SeedResult {
         let world = PoaWorld::<C>::new(seed, self.plan(seed));
         match self.story {
-            Scenario::Usual | Scenario::Conflicts => world.run(),
+            Scenario::Usual | Scenario::Conflicts | Scenario::Proofs => world.run(),
             Scenario::Renewal => world.run_renewal(),
         }
     }
@@ -176,7 +183,7 @@ macro_rules! hunts {
             hunted.extend(ELSEWHERE);
             hunted.sort_unstable();
             hunted.dedup();
-            assert_eq!(hunted, [Mutant::ALL.as_slice(), &Mutant::BFT].concat());
+            assert_eq!(hunted, [Mutant::ALL.as_slice(), &Mutant::STATE, &Mutant::BFT].concat());
         }
     };
 }
@@ -221,6 +228,14 @@ hunts! {
     producer_keeps_refused: ProducerKeepsRefused => led(4, &["idle_stays_idle"]).with_conflicts();
     refused_payment_is_made_later: ProducerKeepsRefused =>
         among(4, &["dropped_stays_dropped"]).with_conflicts();
+    state_keeps_deleted: StateKeepsDeleted => among(1, &["state_root"]).with_proofs();
+    state_keeps_old_value: StateKeepsOldValue => led(4, &["state_root"]).with_proofs();
+    state_names_joined: StateNamesJoined => among(1, &["state_root"]).with_proofs();
+    state_root_before_block: StateRootBeforeBlock => among(1, &["state_root"]).with_proofs();
+    proof_omits_other_leaf: ProofOmitsOtherLeaf => among(1, &["proofs_hold"]).with_proofs();
+    proof_own_leaf_is_other: ProofOwnLeafIsOther => led(1, &["proofs_bind"]).with_proofs();
+    proof_uncertified: ProofUncertified => among(1, &["proofs_bind"]).with_proofs();
+    maps_half_written: MapsHalfWritten => led(1, &["map_values"]).with_proofs();
     awaits_refused: BftAwaitsRefused => led(4, &["leader_stays"]).with_conflicts();
     backoff_stays: BftBackoffStays => led(4, &["timeouts_recover"]).told(Scenario::Conflicts);
     led_by_a_quorum_off_by_one: QuorumOffByOne => led(4, SAFETY).with(&[Attack::Equivocator]);

@@ -79,6 +79,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             self.check_calm(payer);
         }
         self.churn(&correct);
+        self.use_maps(&correct);
     }
 
     pub(super) fn pass(&mut self, ms: u64) {
@@ -142,12 +143,16 @@ impl<C: ObservedCore> PoaWorld<C> {
 
     /// The accepted trxs of correct nodes that no block has, each with whether its node says why.
     pub(super) fn unordered(&self) -> impl Iterator<Item = (TrxId, bool)> {
-        let RefusableTrxs { accepted, ordered, .. } = &self.play.groups[GROUP].ends;
+        self.unordered_in(GROUP)
+    }
+
+    fn unordered_in(&self, group: usize) -> impl Iterator<Item = (TrxId, bool)> {
+        let RefusableTrxs { accepted, ordered, .. } = &self.play.groups[group].ends;
         let open = accepted
             .iter()
             .filter(|(id, node)| !ordered.contains(id) && !self.nodes[**node].traitor);
-        open.map(|(id, node)| {
-            let driver = self.nodes[*node].seats[GROUP].member.as_ref();
+        open.map(move |(id, node)| {
+            let driver = self.nodes[*node].seats[group].member.as_ref();
             let answer = driver.map(|driver| driver.ledger().dropped(Some(*id)));
             (*id, matches!(answer, Some(Ok(found)) if !found.is_empty()))
         })
@@ -155,8 +160,12 @@ impl<C: ObservedCore> PoaWorld<C> {
 
     /// Runs until each accepted trx has ended and all correct nodes have the same head.
     pub(super) fn await_ends(&mut self) {
+        self.await_ends_in(GROUP);
+    }
+
+    pub(super) fn await_ends_in(&mut self, group: usize) {
         let end = self.now + self.plan.heal_ms * MS;
-        let open = |world: &Self| world.unordered().find(|(_, dropped)| !dropped);
+        let open = |world: &Self| world.unordered_in(group).find(|(_, dropped)| !dropped);
         while self.violation.is_none() {
             // Long enough for a node to answer the last command.
             self.pass(100);

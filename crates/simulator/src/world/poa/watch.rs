@@ -18,6 +18,7 @@ use super::{MemberId, PoaEvent, PoaWorld};
 use crate::properties::Violation;
 use crate::properties::chain::{ChainVerifier, NodeUnderTest};
 use crate::properties::history::{History, Read};
+use crate::properties::maps::MapModel;
 use crate::properties::origin::Origins;
 use crate::properties::state::States;
 use crate::traitor::ObservedCore;
@@ -37,6 +38,7 @@ const DAMAGE: [&str; 3] = ["bit_flip", "truncated_tail", "misdirected_write"];
 pub(super) struct Checks {
     pub(super) origins: Origins,
     states: States,
+    pub(super) maps: MapModel,
     pub(super) history: History,
     verifier: ChainVerifier,
 }
@@ -46,6 +48,7 @@ impl Checks {
         Self {
             origins: Origins::new(descriptor.cipher_key.clone()),
             states: States::new(descriptor.clone()),
+            maps: MapModel::new(descriptor.clone()),
             history: History::new(descriptor.genesis.hash()),
             verifier: ChainVerifier::new(descriptor.genesis.clone()),
         }
@@ -55,6 +58,7 @@ impl Checks {
     fn ordered(&mut self, view: &View, block: &Block) -> Result<(), Violation> {
         let submitted = self.origins.ordered(block)?;
         self.states.ordered(view, block)?;
+        self.maps.ordered(block)?;
         self.history.ordered(block, &submitted)
     }
 }

@@ -1,0 +1,177 @@
+//! Checks state roots, reads and proofs of values against a model that shares no code with the
+//! executor or the state tree.
+
+use std::collections::BTreeMap;
+
+use prost::Message as _;
+use quorate_crypto::hash::{Digest, sha256};
+use quorate_ledger::block::Block;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::ids::BlockId;
+use quorate_ledger::proto::{MapWriteBatch, MapWriteOp, TrxType};
+use quorate_ledger::result::TrxResult;
+use quorate_ledger::state::{Leaf, PathEnd, State};
+use quorate_ledger::trx;
+use quorate_ledger::value_proof::ValueProof;
+use quorate_ledger::view::View;
+
+use super::Violation;
+
+/// The maps that the model follows. Only the clients of `world::poa::maps` write them.
+pub const MAPS: [&str; 2] = ["public:a", "public:aa"];
+
+type Entries = BTreeMap<(String, Vec<u8>), Vec<u8>>;
+
+/// The root of a state, as docs/reference/ledger-format.md defines it.
+#[must_use]
+pub fn defined_root(state: &State) -> Digest {
+    fn subtree(leaves: Vec<[Digest; 2]>, depth: usize) -> Digest {
+        let (domain, [first, second]) = match leaves[..] {
+            [] => return Digest(*b"SPARSE_MERKLE_PLACEHOLDER_HASH__"),
+            [leaf] => ("JMT::LeafNode", leaf),
+            _ => {
+                let is_left = |[key, _]: &[Digest; 2]| (key.0[depth / 8] << (depth % 8)) < 0x80;
+                let (left, right) = leaves.into_iter().partition(is_left);
+                ("JMT::IntrnalNode", [subtree(left, depth + 1), subtree(right, depth + 1)])
+            }
+        };
+        sha256(&[domain.as_bytes(), &first.0, &second.0].concat())
+    }
+    let mut leaves = Vec::new();
+    for map in state.maps() {
+        for (key, value) in state.iter(map) {
+            let name = [&(map.len() as u32).to_be_bytes()[..], map.as_bytes(), key].concat();
+            leaves.push([sha256(&name), sha256(value)]);
+        }
+    }
+    subtree(leaves, 0)
+}
+
+/// The entries of [`MAPS`] after each block.
+#[derive(Debug)]
+pub struct MapModel {
+    descriptor: GroupDescriptor,
+    entries: Entries,
+    after: BTreeMap<BlockId, Entries>,
+    /// The results of the clients' writes, in the order of the ledger.
+    pub results: Vec<TrxResult>,
+}
+
+impl MapModel {
+    /// The model of a group without blocks.
+    #[must_use]
+    pub fn new(descriptor: GroupDescriptor) -> Self {
+        Self {
+            descriptor,
+            entries: Entries::new(),
+            after: BTreeMap::from([(BlockId(0), Entries::new())]),
+            results: Vec::new(),
+        }
+    }
+
+    /// Executes a newly final block.
+    ///
+    /// # Errors
+    /// If the block records another result for a write.
+    pub fn ordered(&mut self, block: &Block) -> Result<(), Violation> {
+        for (place, trx) in block.trxs.iter().enumerate() {
+            let payload =
+                || trx::decrypt_payload(&self.descriptor.cipher_key, &trx.data).unwrap_or_default();
+            if trx.trx_type() != Some(TrxType::MapWrite) {
+                continue;
+            }
+            let batch = MapWriteBatch::decode(payload().as_slice()).unwrap_or_default();
+            if !batch.entries.iter().any(|write| MAPS.contains(&write.map.as_str())) {
+                continue;
+            }
+            let result = self.execute(batch);
+            self.results.push(result);
+            if let Some(found) = block.results.get(place).filter(|found| **found != result) {
+                let text = format!("trx {} ends as {found:?}, not {result:?}", trx.trx_id);
+                return Err(Violation::new("map_values", text));
+            }
+        }
+        self.after.insert(block.header.id, self.entries.clone());
+        Ok(())
+    }
+
+    fn execute(&mut self, batch: MapWriteBatch) -> TrxResult {
+        let mut entries = self.entries.clone();
+        for (place, write) in (0..).zip(batch.entries) {
+            let name = (write.map, write.key);
+            let before = entries.remove(&name);
+            if write.op == MapWriteOp::CompareAndSet as i32 && before != write.expected {
+                return TrxResult::ConditionFailed { write: place };
+            }
+            if write.op != MapWriteOp::Delete as i32 {
+                entries.insert(name, write.value);
+            }
+        }
+        self.entries = entries;
+        TrxResult::Done
+    }
+
+    /// Checks the value that a node shows or proves after block `head`.
+    ///
+    /// # Errors
+    /// If the model has another value, or the block is not final.
+    pub fn read(
+        &self,
+        head: BlockId,
+        map: &str,
+        key: &[u8],
+        found: Option<&[u8]>,
+    ) -> Result<(), Violation> {
+        let name = (map.to_owned(), key.to_vec());
+        let known = self.after.get(&head).map(|entries| entries.get(&name).map(Vec::as_slice));
+        if known == Some(found) {
+            return Ok(());
+        }
+        let text = format!("{name:?} after block {head} is {found:?}, in the model {known:?}");
+        Err(Violation::new("map_values", text))
+    }
+
+    /// Checks a node's proof, and the forgeries that a faulty node could make of it.
+    ///
+    /// # Errors
+    /// If the proof differs from the model, or the verifier refuses it or accepts a forgery.
+    pub fn proven(&self, proof: &ValueProof, views: &[View]) -> Result<(), Violation> {
+        self.read(proof.header.id, &proof.map, &proof.key, proof.value().map(|value| &**value))?;
+        let holds = |proof: &ValueProof| {
+            ValueProof::from_bytes(&proof.to_bytes())
+                .is_ok_and(|read| read.verify_among(views).is_ok())
+        };
+        if !holds(proof) {
+            return Err(Violation::new("proofs_hold", format!("the verifier refuses {proof:?}")));
+        }
+        match forgeries(proof).into_iter().find(holds) {
+            None => Ok(()),
+            Some(forged) => {
+                Err(Violation::new("proofs_bind", format!("the verifier accepts {forged:?}")))
+            }
+        }
+    }
+}
+
+/// Proofs that contradict a true one: each once under the true root, and once under the root that fits it.
+fn forgeries(proof: &ValueProof) -> Vec<ValueProof> {
+    let mut ends = vec![PathEnd::Value(b"forged".as_slice().into())];
+    if let Some(value) = proof.value() {
+        ends.extend([PathEnd::Empty, PathEnd::Other(Leaf::of(&proof.map, &proof.key, value))]);
+    }
+    let mut all = Vec::new();
+    for end in ends {
+        let mut forged = proof.clone();
+        forged.path.end = end;
+        all.push(forged.clone());
+        if let Some(root) = forged.path.root(&proof.map, &proof.key)
+            && let Some(roots) = &mut forged.header.roots
+        {
+            roots.checkpoint_root = root;
+            forged.certificate.hash = forged.header.hash();
+            all.push(forged);
+        }
+    }
+    all
+}

@@ -1,0 +1,115 @@
+//! Clients that write, read and prove maps in all groups, under the seed's network faults, crashes
+//! and a consensus change.
+//!
+//! This phase is the last of a seed, so the earlier ones do not depend on it.
+
+use prost::Message as _;
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
+use quorate_ledger::result::TrxResult;
+use quorate_ledger::view::View;
+use quorate_replica::api::{Command, QueryError};
+use rand::RngExt;
+
+use super::story::FIRST_EPOCH;
+use super::{MemberId, PoaWorld};
+use crate::faults::{DiskDamage, Outage};
+use crate::properties::maps::MAPS;
+use crate::traitor::ObservedCore;
+
+/// Number of steps in a seed, most of them writes. A read and a proof follow each.
+const STEPS: usize = 24;
+/// Few keys, so that clients overwrite and delete them. Some are equal when joined with their map's name.
+const KEYS: [&[u8]; 5] = [b"", b"a", b"aa", b"ab", b"\xff\0"];
+/// Few values, so that some conditions hold.
+const VALUES: [&[u8]; 3] = [b"", b"1", b"2"];
+
+impl<C: ObservedCore> PoaWorld<C> {
+    /// `correct` has the nodes that are no traitors and have lost nothing.
+    pub(super) fn use_maps(&mut self, correct: &[usize]) {
+        let groups = self.play.groups.len();
+        self.play.groups.iter_mut().for_each(|group| group.ends.accepted.clear());
+        self.faulty = true;
+        for step in 0..STEPS {
+            let (node, group) = (self.pick(correct), step % groups);
+            match self.clients.random_range(0..2 * STEPS) {
+                0 => self.change_to(self.plan.producers, FIRST_EPOCH, None),
+                1..=3 if self.is_up(node) => {
+                    self.crash(
+                        node,
+                        Outage { fuse: None, back_after_ms: 300, harm: DiskDamage::None },
+                    );
+                }
+                _ => self.write_maps(MemberId { node, group }),
+            }
+            let pause = self.clients.random_range(0..200);
+            self.pass(pause);
+            let node = self.clients.random_range(0..self.nodes.len());
+            let (map, key) = (self.pick(&MAPS), self.pick(&KEYS));
+            self.read_and_prove(MemberId { node, group }, map, key);
+        }
+        self.heal();
+        for group in 0..groups {
+            self.await_ends_in(group);
+            for (map, key) in MAPS.into_iter().flat_map(|map| KEYS.map(|key| (map, key))) {
+                let node = self.pick(correct);
+                self.read_and_prove(MemberId { node, group }, map, key);
+            }
+            for result in &self.play.groups[group].checks.maps.results {
+                self.counts.add(match result {
+                    TrxResult::Done => "map_written",
+                    TrxResult::ConditionFailed { .. } => "map_condition_failed",
+                    TrxResult::Refused { .. } => "map_write_refused",
+                });
+            }
+        }
+    }
+
+    fn pick<T: Copy>(&mut self, items: &[T]) -> T {
+        items[self.clients.random_range(0..items.len())]
+    }
+
+    fn write_maps(&mut self, place: MemberId) {
+        use MapWriteOp::{CompareAndSet, Delete, Put};
+        let entries = (0..self.clients.random_range(1..5)).map(|_| {
+            let op = self.pick(&[Put, Put, Delete, CompareAndSet]);
+            let expects_value = op == CompareAndSet && self.clients.random_bool(0.5);
+            MapWrite {
+                map: self.pick(&MAPS).to_owned(),
+                key: self.pick(&KEYS).to_vec(),
+                op: op as i32,
+                value: if op == Delete { Vec::new() } else { self.pick(&VALUES).to_vec() },
+                expected: expects_value.then(|| self.pick(&VALUES).to_vec()),
+            }
+        });
+        let payload = MapWriteBatch { entries: entries.collect() }.encode_to_vec();
+        self.command(place, Command::Submit { kind: TrxType::MapWrite, payload });
+    }
+
+    /// Compares the value and the proof of a key with the model, if the node is correct and idle.
+    fn read_and_prove(&mut self, place: MemberId, map: &str, key: &[u8]) {
+        let (machine, seat) = (&self.nodes[place.node], self.seat(place));
+        // A turn that ends at this instant may not have shown its blocks to the model yet.
+        let serves = seat.busy_until < self.now && !machine.traitor;
+        let Some(driver) = seat.member.as_ref().filter(|_| serves) else { return };
+        let (ledger, group) = (driver.ledger(), &self.play.groups[place.group]);
+        let (Ok(head), Ok(state)) = (ledger.head(), ledger.state()) else { return };
+        let model = &group.checks.maps;
+        let mut result = model.read(head, map, key, state.get(map, key).map(|value| &**value));
+        let has_root = || ledger.block(head).is_ok_and(|last| last.view.format.has_state_root());
+        let kind = match ledger.prove(map, key) {
+            Ok(proof)
+                if (proof.header.id, proof.map.as_str(), proof.key.as_slice())
+                    == (head, map, key) =>
+            {
+                let views: Vec<View> = group.views.iter().map(|view| View::clone(view)).collect();
+                result = result.and_then(|()| model.proven(&proof, &views));
+                if proof.value().is_some() { "value_proved" } else { "absence_proved" }
+            }
+            Err(QueryError::NoStateRoot { .. }) if !has_root() => "value_unproved",
+            Err(QueryError::Storage(_)) if !machine.health.is_whole() => "value_unproved",
+            other => return self.fail("proofs_hold", format!("{place} answers {other:?}")),
+        };
+        self.counts.add(kind);
+        self.check(result);
+    }
+}
