@@ -4,8 +4,9 @@
 //! this project defines itself is hashed with [`Hasher`], which names its domain and writes the
 //! length of every field. [`sha256`] and [`sha256_concat`] are for formats defined elsewhere.
 //!
-//! AWS-LC does the hashing: on processors without instructions for SHA-256 it is nearly twice as fast as
-//! portable code.
+//! AWS-LC hashes long inputs: on processors without instructions for SHA-256 it is nearly twice as fast
+//! as portable code. With these instructions, a call of it costs more than hashing a Merkle node, so the
+//! crate `sha2` hashes short inputs.
 
 use std::fmt;
 use std::str::FromStr;
@@ -113,6 +114,9 @@ impl<'de> Deserialize<'de> for Digest {
 /// SHA-256 of `data`.
 #[must_use]
 pub fn sha256(data: &[u8]) -> Digest {
+    if data.len() <= COPIED {
+        return Digest(sha2::Sha256::digest(data).into());
+    }
     digest::digest(&SHA256, data).into()
 }
 

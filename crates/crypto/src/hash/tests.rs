@@ -20,6 +20,7 @@ fn parts_hash_as_one_text_however_long() {
     for end in [COPIED - 1, COPIED, COPIED + 1, 256] {
         let (first, rest) = text[..end].split_at(33);
         assert_eq!(sha256_concat(&[first, rest]), sha256(&text[..end]), "{end} bytes");
+        assert_eq!(sha256_long(&[first, rest]), sha256(&text[..end]), "{end} bytes");
     }
 }
 
