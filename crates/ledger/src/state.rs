@@ -210,22 +210,23 @@ impl Canonical for State {
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
-        let mut maps = BTreeMap::new();
+        let (mut maps, mut size) = (BTreeMap::new(), 0);
         for _ in 0..reader.count("maps", MAX_ENTRIES)? {
             let map = read_name(reader)?;
             require_ascending("map order", maps.last_key_value().map(|(last, _)| last), &map)?;
-            let mut entries = Entries::new();
+            let (mut entries, mut last) = (Entries::new(), None);
             for _ in 0..reader.count("entries", MAX_ENTRIES)? {
-                let key = Key::from(reader.bytes("key", MAX_KEY)?);
-                require_ascending("key order", entries.get_max().map(|(k, _)| k), &key)?;
-                entries.insert(key, reader.bytes("value", MAX_VALUE)?.into());
+                let key = reader.bytes("key", MAX_KEY)?;
+                require_ascending("key order", last.replace(key).as_ref(), &key)?;
+                let value = reader.bytes("value", MAX_VALUE)?;
+                size += size_of(key, value);
+                entries.insert(key.into(), value.into());
             }
             if entries.is_empty() {
                 return Err(CodecError::Invalid("empty map"));
             }
             maps.insert(map, entries);
         }
-        let size = maps.values().map(size_of_all).sum();
         Ok(Self { maps, size })
     }
 }

@@ -5,6 +5,7 @@
 //! each changed node once, however many writes lie below it.
 
 use std::fmt;
+use std::hint::black_box;
 use std::sync::Arc;
 
 use quorate_crypto::hash::{Digest, sha256};
@@ -19,6 +20,9 @@ use crate::mutants::{Mutant, mutated};
 /// A subtree with at most this many leaves stores no inner nodes. Four saves three quarters of all
 /// nodes, and costs a write about two more hashes. The root does not depend on this number.
 const BUCKET: usize = 4;
+
+/// Number of paths that an update loads together. Their nodes fit the processor's first cache.
+const PRELOADED: usize = 32;
 
 /// The hash of a key, and that of its new value or `None` for a delete.
 type Change = (Digest, Option<Digest>);
@@ -77,7 +81,7 @@ impl StateTree {
         // Nearly all comparisons end at the first word, which is faster than comparing bytes.
         let word = |key: &Digest| key.0.first_chunk().copied().map(u64::from_be_bytes);
         changes.sort_unstable_by(|(a, _), (b, _)| word(a).cmp(&word(b)).then_with(|| a.cmp(b)));
-        Self(self.0.changed(&changes, 0))
+        Self(self.0.changed(&changes, 0, false))
     }
 
     /// The root.
@@ -136,8 +140,9 @@ impl Subtree {
         Self { hash, content: Content::Halves(Arc::new(halves)) }
     }
 
-    /// This subtree after sorted changes of different keys.
-    fn changed(&self, changes: &[Change], depth: usize) -> Self {
+    /// This subtree after sorted changes of different keys. `loaded` says whether a caller has preloaded
+    /// their paths.
+    fn changed(&self, changes: &[Change], depth: usize, mut loaded: bool) -> Self {
         if changes.is_empty() {
             return self.clone();
         }
@@ -145,9 +150,13 @@ impl Subtree {
             Content::Leaves(leaves) => return Self::of(&merge(leaves, changes), depth),
             Content::Halves(halves) => &**halves,
         };
+        if !loaded && changes.len() <= PRELOADED {
+            self.preload(changes, depth);
+            loaded = true;
+        }
         let middle = changes.partition_point(|(key, _)| !turns_right(key, depth));
-        let left = left.changed(&changes[..middle], depth + 1);
-        let right = right.changed(&changes[middle..], depth + 1);
+        let left = left.changed(&changes[..middle], depth + 1, loaded);
+        let right = right.changed(&changes[middle..], depth + 1, loaded);
         match (&left.content, &right.content) {
             (Content::Leaves(left), Content::Leaves(right))
                 if left.len() + right.len() <= BUCKET =>
@@ -155,6 +164,30 @@ impl Subtree {
                 Self::of(&[&**left, &**right].concat(), depth)
             }
             _ => Self::join([left, right]),
+        }
+    }
+
+    /// Reads the nodes on and beside the paths of the changes, level by level. The processor then waits
+    /// for many cache misses at once, while the update itself would meet them one after the other.
+    fn preload(&self, changes: &[Change], depth: usize) {
+        let mut reached = [self; PRELOADED];
+        for depth in depth.. {
+            let mut descends = false;
+            for (subtree, (key, _)) in reached.iter_mut().zip(changes) {
+                if let Content::Halves(halves) = &subtree.content {
+                    *subtree = &halves[usize::from(turns_right(key, depth))];
+                    descends = true;
+                    for half in halves.iter() {
+                        black_box(match &half.content {
+                            Content::Leaves(leaves) => Arc::strong_count(leaves),
+                            Content::Halves(halves) => Arc::strong_count(halves),
+                        });
+                    }
+                }
+            }
+            if !descends {
+                break;
+            }
         }
     }
 
