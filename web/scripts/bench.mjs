@@ -45,12 +45,14 @@ try {
   const page = await browser.newPage();
   await page.addScriptTag({ content: output[0].code });
   const [first, ...later] = await page.evaluate(measure, [file, values.seed, 1 + CHECKS]);
+  const second = later[0];
   const median = later.sort((a, b) => a - b)[CHECKS >> 1];
   const table = [
     `| check in Chromium ${browser.version()} | ms |`,
     "|---|---|",
     `| the first proof, with the group's view chain | ${first.toFixed(0)} |`,
-    `| each further proof (path and certificate), median of ${CHECKS} | ${median.toFixed(1)} |`,
+    `| the second proof: path and certificate | ${second.toFixed(1)} |`,
+    `| later proofs, when the producers' keys have tables: median of ${CHECKS} | ${median.toFixed(1)} |`,
   ].join("\n");
   console.log(table);
   if (values.write) {

@@ -4,6 +4,7 @@ import { secp256k1 } from "@noble/curves/secp256k1.js";
 import { keccak_256 } from "@noble/hashes/sha3.js";
 
 import { concatBytes, fromBase64Url, toHex, utf8ToBytes } from "./bytes";
+import { verifyEcdsa, verifyEd25519 } from "./frequent";
 import { Refused } from "./refused";
 
 /** Length of a member's signature: R, S, V. */
@@ -28,7 +29,7 @@ export function isMemberKey(bytes: Uint8Array): boolean {
 export function signedBy(key: Uint8Array, digest: Uint8Array, signature: Uint8Array): boolean {
   if (signature.length !== SIGNATURE) return false;
   try {
-    return secp256k1.verify(signature.subarray(0, 64), digest, key, { prehash: false, lowS: true });
+    return verifyEcdsa(signature.subarray(0, 64), digest, key);
   } catch {
     return false;
   }
@@ -81,11 +82,8 @@ export function viewSigned(
   signature: Uint8Array,
 ): boolean {
   const name = utf8ToBytes(domain);
-  if (!isViewKey(key)) return false;
   try {
-    return ed25519.verify(signature, concatBytes(Uint8Array.of(name.length), name, message), key, {
-      zip215: true,
-    });
+    return verifyEd25519(signature, concatBytes(Uint8Array.of(name.length), name, message), key);
   } catch {
     return false;
   }
