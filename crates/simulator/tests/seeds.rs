@@ -123,7 +123,9 @@ fn nodes_that_join_late_hold() {
 
 #[test]
 fn clients_write_read_and_prove_maps() {
-    for report in [hold(4, 1, 10_001, 4), hold_led(4, 1, 10_001, 4)] {
+    let reports = [hold(4, 1, 10_001, 4), hold_led(4, 1, 10_001, 4)];
+    assert!(reports.iter().any(|report| report.faults.contains_key("map_write_refused")));
+    for report in reports {
         for kind in ["map_written", "map_condition_failed", "value_proved", "absence_proved"] {
             assert!(report.faults.contains_key(kind), "no {kind} in {:?}", report.faults);
         }

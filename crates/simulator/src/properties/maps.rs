@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 
 use prost::Message as _;
 use quorate_crypto::hash::{Digest, sha256};
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::BlockId;
-use quorate_ledger::proto::{MapWriteBatch, MapWriteOp, TrxType};
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType, WritersItem};
+use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::{Leaf, PathEnd, State};
 use quorate_ledger::trx;
 use quorate_ledger::value_proof::ValueProof;
@@ -53,6 +54,8 @@ pub fn defined_root(state: &State) -> Digest {
 pub struct MapModel {
     descriptor: GroupDescriptor,
     entries: Entries,
+    /// The owner's rules about the writers of maps.
+    rules: Vec<WritersItem>,
     after: BTreeMap<BlockId, Entries>,
     /// The results of the clients' writes, in the order of the ledger.
     pub results: Vec<TrxResult>,
@@ -65,6 +68,7 @@ impl MapModel {
         Self {
             descriptor,
             entries: Entries::new(),
+            rules: Vec::new(),
             after: BTreeMap::from([(BlockId(0), Entries::new())]),
             results: Vec::new(),
         }
@@ -75,17 +79,33 @@ impl MapModel {
     /// # Errors
     /// If the block records another result for a write.
     pub fn ordered(&mut self, block: &Block) -> Result<(), Violation> {
+        let rules_before = self.rules.clone();
         for (place, trx) in block.trxs.iter().enumerate() {
             let payload =
                 || trx::decrypt_payload(&self.descriptor.cipher_key, &trx.data).unwrap_or_default();
-            if trx.trx_type() != Some(TrxType::MapWrite) {
+            let kind = trx.trx_type();
+            let sender = || trx.sender_pubkey.parse::<MemberPublicKey>().ok();
+            if kind == Some(TrxType::Writers) && sender() == Some(self.descriptor.owner) {
+                let rule = WritersItem::decode(payload().as_slice()).unwrap_or_default();
+                self.rules.retain(|known| known.map != rule.map || known.prefix != rule.prefix);
+                self.rules.extend((!rule.remove).then_some(rule));
+            }
+            if kind != Some(TrxType::MapWrite) {
                 continue;
             }
             let batch = MapWriteBatch::decode(payload().as_slice()).unwrap_or_default();
             if !batch.entries.iter().any(|write| MAPS.contains(&write.map.as_str())) {
                 continue;
             }
-            let result = self.execute(batch);
+            // EXE-9: the rules before the block must allow the writes, and so must those at their place.
+            let allowed = |rules: &[WritersItem]| {
+                batch.entries.iter().all(|write| allows(rules, sender(), write))
+            };
+            let result = if allowed(&rules_before) && allowed(&self.rules) {
+                self.execute(batch)
+            } else {
+                TrxResult::Refused { reason: Reason::NotAWriter }
+            };
             self.results.push(result);
             if let Some(found) = block.results.get(place).filter(|found| **found != result) {
                 let text = format!("trx {} ends as {found:?}, not {result:?}", trx.trx_id);
@@ -152,6 +172,16 @@ impl MapModel {
             }
         }
     }
+}
+
+/// WRT-1: whether the most specific rule for a key lets the sender write it.
+fn allows(rules: &[WritersItem], sender: Option<MemberPublicKey>, write: &MapWrite) -> bool {
+    let covering = rules.iter().filter(|rule| {
+        rule.map == "*" || (rule.map == write.map && write.key.starts_with(rule.prefix.as_bytes()))
+    });
+    covering.max_by_key(|rule| (rule.map != "*", rule.prefix.len())).is_none_or(|rule| {
+        rule.everyone || sender.is_some_and(|key| rule.writers.contains(&key.as_bytes().to_vec()))
+    })
 }
 
 /// Proofs that contradict a true one: each once under the true root, and once under the root that fits it.

@@ -24,7 +24,7 @@ use crate::world::{MS, WorldEvent};
 /// The group in which the clients pay.
 pub(super) const GROUP: usize = 0;
 /// The node of the group's owner.
-const OWNER: usize = 0;
+pub(super) const OWNER: usize = 0;
 /// Decisions of one leader after which all timeouts must be normal.
 const FEW_DECISIONS: usize = 8;
 /// Time in which a calm group orders what its producers have, in virtual ms: three epochs of `poa`.

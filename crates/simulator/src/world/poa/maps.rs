@@ -1,15 +1,16 @@
 //! Clients that write, read and prove maps in all groups, under the seed's network faults, crashes
-//! and a consensus change.
+//! and a consensus change. The owner changes meanwhile who may write.
 //!
 //! This phase is the last of a seed, so the earlier ones do not depend on it.
 
 use prost::Message as _;
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType, WritersItem};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::view::View;
 use quorate_replica::api::{Command, QueryError};
 use rand::RngExt;
 
+use super::conflicts::OWNER;
 use super::story::FIRST_EPOCH;
 use super::{MemberId, PoaWorld};
 use crate::faults::{DiskDamage, Outage};
@@ -39,6 +40,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                         Outage { fuse: None, back_after_ms: 300, harm: DiskDamage::None },
                     );
                 }
+                4..=9 => self.name_writer(group, node),
                 _ => self.write_maps(MemberId { node, group }),
             }
             let pause = self.clients.random_range(0..200);
@@ -83,6 +85,23 @@ impl<C: ObservedCore> PoaWorld<C> {
         });
         let payload = MapWriteBatch { entries: entries.collect() }.encode_to_vec();
         self.command(place, Command::Submit { kind: TrxType::MapWrite, payload });
+    }
+
+    /// The owner reserves some keys for the member of `node`, opens them to all, or removes their rule.
+    fn name_writer(&mut self, group: usize, node: usize) {
+        let (map, prefix) = self.pick(&[("*", ""), (MAPS[0], ""), (MAPS[0], "a"), (MAPS[1], "aa")]);
+        let mut rule = WritersItem {
+            map: map.to_owned(),
+            prefix: prefix.to_owned(),
+            ..WritersItem::default()
+        };
+        match self.clients.random_range(0..4) {
+            0 => rule.remove = true,
+            1 => rule.everyone = true,
+            _ => rule.writers.push(self.nodes[node].member.public().as_bytes().to_vec()),
+        }
+        let command = Command::Submit { kind: TrxType::Writers, payload: rule.encode_to_vec() };
+        self.command(MemberId { node: OWNER, group }, command);
     }
 
     /// Compares the value and the proof of a key with the model, if the node is correct and idle.

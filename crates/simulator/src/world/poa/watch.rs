@@ -236,7 +236,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         let checks = &mut self.play.groups[place.group].checks;
         checks.origins.commanded(ticket, member, command);
         if let Command::Submit {
-            kind: TrxType::Committee | TrxType::Parallel | TrxType::MapWrite,
+            kind: TrxType::Committee | TrxType::Parallel | TrxType::MapWrite | TrxType::Writers,
             ..
         }
         | Command::SubmitSigned(_) = command
