@@ -165,10 +165,12 @@ fmt: $(LINTERS)/.installed ## Format the code.
 	cargo fmt --all
 
 bench: program ## The figures of docs/develop/benchmarks.md.
-	.ci/setup build etcd
+	.ci/setup build etcd web
 	$(PROGRAM) bench load --seconds 60 --clients 2400 --write docs/develop/benchmarks.md
 	$(PROGRAM) bench load --protocol bft --seconds 30 --half-load --kill --write docs/develop/benchmarks.md
 	$(PROGRAM) bench kv --kill-leader --retire-leader --write docs/develop/benchmarks.md
+	$(PROGRAM) bench state --proof target/proof.json --write docs/develop/benchmarks.md
+	cd web && npm ci && npm run bench -- ../target/proof.json --write ../docs/develop/benchmarks.md
 
 sim-long: program ## Ten thousand seeds of the simulator for each protocol, and the long forms of tests.
 	$(PROGRAM) sim --protocol poa --nodes 4 --faulty 1 --seeds 5000 --seed 10000

@@ -34,6 +34,7 @@ mod service_life;
 mod services;
 mod signed;
 mod stream;
+mod value_proofs;
 mod walkthrough;
 
 /// A file that is no module would be compiled by nobody, and its tests would pass for ever.

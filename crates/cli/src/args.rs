@@ -23,7 +23,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 pub use self::backup::{BackupArgs, BackupLedgers, RestoreArgs};
-pub use self::bench::{BenchCommand, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs};
+pub use self::bench::{BenchCommand, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs, StateArgs};
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};
 pub use self::group::{
     AnnounceArgs, AnnounceAs, BlockCommand, ChangeArgs, ConsensusCommand, GroupCommand,

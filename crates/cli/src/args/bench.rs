@@ -15,6 +15,35 @@ pub enum BenchCommand {
     /// Measure how long a node takes to open a long ledger, to store a large state, and to join
     /// with that state.
     Ledger(LedgerArgs),
+    /// Measure what the root of the state costs in throughput, memory and start time, and how long a
+    /// proof of a value takes.
+    State(StateArgs),
+}
+
+/// Flags of `bench state`.
+#[derive(Args, Clone, Debug)]
+pub struct StateArgs {
+    /// Number of keys. The benchmark writes each before it measures.
+    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    pub keys: u64,
+    /// Number of producers in each of the two groups.
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=16))]
+    pub nodes: u16,
+    /// Number of clients, each with one request in flight.
+    #[arg(long, default_value_t = 400, value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    pub clients: u64,
+    /// How often each group takes each load.
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=100))]
+    pub rounds: u16,
+    /// Length of each load in seconds.
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    pub seconds: u64,
+    /// Write one of the proofs to this file.
+    #[arg(long, value_name = "FILE")]
+    pub proof: Option<PathBuf>,
+    /// Write the result into the section `state` of this Markdown file.
+    #[arg(long, value_name = "FILE")]
+    pub write: Option<PathBuf>,
 }
 
 /// Flags of `bench ledger`.

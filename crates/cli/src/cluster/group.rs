@@ -7,7 +7,7 @@ use quorate_replica::change::limits::MAX_ATTEMPT_TICKS;
 use serde_json::Value;
 
 use super::NodeProcess;
-use crate::api::{Api, ConsensusChange, ConsensusInfo};
+use crate::api::{Api, ChangeOptions, ConsensusChange, ConsensusInfo};
 use crate::error::{CliError, Result};
 use crate::output::text;
 use crate::wait::{Polled, look, until};
@@ -178,7 +178,19 @@ impl Group {
     /// # Errors
     /// If the owner's node refuses, or the change is not made in time.
     pub async fn change(&self, change: &ConsensusChange) -> Result<CompletedChange> {
-        let started = self.owner().api.change_consensus(&self.id, change).await?;
+        self.change_on(change, &ChangeOptions::default()).await
+    }
+
+    /// As [`Self::change`], with a protocol or a block format.
+    ///
+    /// # Errors
+    /// As [`Self::change`].
+    pub async fn change_on(
+        &self,
+        change: &ConsensusChange,
+        options: &ChangeOptions,
+    ) -> Result<CompletedChange> {
+        let started = self.owner().api.change_consensus_on(&self.id, change, options).await?;
         let trx_id = text(&started, "trx_id").to_owned();
         let ticks = change.agreement_count * MAX_ATTEMPT_TICKS;
         let limit = LIMIT + Duration::from_millis(change.agreement_tick * ticks);

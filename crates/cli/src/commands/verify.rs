@@ -2,7 +2,7 @@
 //! anchor is the seed, which names the group's owner.
 
 mod contents;
-mod value;
+pub mod value;
 mod write;
 
 use std::path::Path;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use quorate_cli::api::{Api, ConsensusChange};
+use quorate_cli::api::{Api, ChangeOptions, ConsensusChange};
 use quorate_cli::args::LoadArgs;
 use quorate_cli::cluster::{Cluster, Group, NodeProcess};
 use quorate_cli::error::Result;
@@ -45,7 +45,9 @@ pub async fn run(args: &LoadArgs) -> Result<Report> {
     }
     let bar = spinner("starting producers");
     cluster.start(args.nodes.into(), 0).await?;
-    let forming = |_| form_group(&cluster, &args.protocol, args.nodes.into(), args.interval);
+    let options = ChangeOptions::default();
+    let forming =
+        |_| form_group(&cluster, &args.protocol, args.nodes.into(), args.interval, &options);
     let groups: Vec<Group> =
         stream::iter(0..args.groups).map(forming).buffered(FORMED_AT_ONCE).try_collect().await?;
     let pids: Vec<u32> = cluster.members().filter_map(NodeProcess::pid).collect();
@@ -168,14 +170,16 @@ pub(super) async fn form(
     epoch_tick: u64,
 ) -> Result<Group> {
     cluster.start(producers, 0).await?;
-    form_group(cluster, protocol, producers, epoch_tick).await
+    form_group(cluster, protocol, producers, epoch_tick, &ChangeOptions::default()).await
 }
 
-async fn form_group(
+/// Forms a group whose committee are the running nodes `p1` and following.
+pub(super) async fn form_group(
     cluster: &Cluster,
     protocol: &str,
     producers: usize,
     epoch_tick: u64,
+    options: &ChangeOptions,
 ) -> Result<Group> {
     let mut group = Group::create_of(protocol, cluster.node("p1"), "bench load").await?;
     let names: Vec<String> = (1..=producers).map(|n| format!("p{n}")).collect();
@@ -190,7 +194,7 @@ async fn form_group(
         agreement_tick: 2000,
         agreement_count: 10,
     };
-    group.change(&change).await?;
+    group.change_on(&change, options).await?;
     Ok(group)
 }
 

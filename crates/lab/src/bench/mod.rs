@@ -8,6 +8,7 @@ mod per_post;
 pub(crate) mod process_usage;
 mod signature_limit;
 pub mod signed;
+mod state;
 mod traffic;
 mod wire;
 
@@ -24,6 +25,7 @@ pub async fn run(command: BenchCommand) -> Result<Report> {
     match command {
         BenchCommand::Load(args) => load::run(&args).await,
         BenchCommand::Kv(args) => kv::run(&args).await,
+        BenchCommand::State(args) => state::run(&args).await,
         BenchCommand::Ledger(args) => ledger::run(&args).await,
     }
 }

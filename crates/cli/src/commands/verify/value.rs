@@ -35,7 +35,11 @@ pub(super) fn run(
     check(&file, seed.as_ref(), expected)
 }
 
-fn check(file: &Value, seed: Option<&Seed>, expected: &WrittenArgs) -> Result<Report> {
+/// Checks a file of `kv get --prove` from a `poa` or `bft` group.
+///
+/// # Errors
+/// If the proof or the view chain is invalid, or the file proves something else than `expected`.
+pub fn check(file: &Value, seed: Option<&Seed>, expected: &WrittenArgs) -> Result<Report> {
     let proof: ValueProof = decode(file, "proof")?;
     let (genesis, views) = verified_views(file, seed)?;
     if file["group_id"].as_str().is_some_and(|named| named != genesis.group.to_string()) {

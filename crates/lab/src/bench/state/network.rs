@@ -1,0 +1,266 @@
+//! One group of `quorate bench state`, with its processes and clients.
+
+use std::cell::Cell;
+use std::path::Path;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use quorate_cli::api::{Api, ChangeOptions};
+use quorate_cli::args::{StateArgs, WrittenArgs};
+use quorate_cli::cluster::{Cluster, Group, NodeProcess};
+use quorate_cli::commands::{seed, verify};
+use quorate_cli::error::{CliError, Result};
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use super::{PROOFS, median};
+use crate::bench::load::form_group;
+use crate::bench::process_usage::{cpu_seconds, memory};
+use crate::bench::signed::payload;
+use crate::bench::wire::{Channel, Prepared, Transport, WireError};
+
+/// The map of all keys.
+pub const MAP: &str = "public:bench";
+/// Number of keys in each trx that fills the map.
+const FILLED_AT_ONCE: u64 = 1000;
+/// Most writes in flight: about three full blocks.
+const WRITES_IN_FLIGHT: u64 = 40_000;
+/// Size of a post in bytes, as in `bench load`.
+const POST: usize = 256;
+/// Polling interval.
+const POLL: Duration = Duration::from_millis(10);
+/// Pause before a client repeats a request that a full pool has refused.
+const BACK_OFF: Duration = Duration::from_millis(200);
+/// Time in which a node's allocator returns the memory that the start has freed.
+const SETTLE: Duration = Duration::from_secs(2);
+/// Timeout for a refused request, and for the nodes to reach one head.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// The key with this number: 16 bytes.
+pub fn key(number: u64) -> String {
+    format!("key-{number:012}")
+}
+
+/// A random value of 32 bytes.
+pub fn value() -> String {
+    format!("{:032x}", rand::random::<u128>())
+}
+
+/// What each request of a load asks for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Load {
+    /// A post that the node signs.
+    Posts,
+    /// A trx that writes so many keys.
+    Writes(u64),
+}
+
+/// A load, from its first request until all producers have its last block.
+#[derive(Clone, Copy, Default)]
+pub struct Measured {
+    /// Number of posts or writes.
+    pub done: u64,
+    pub blocks: u64,
+    pub seconds: f64,
+    /// Processor time of all producers.
+    pub cpu_seconds: f64,
+}
+
+impl Measured {
+    pub fn add(&mut self, other: Self) {
+        self.done += other.done;
+        self.blocks += other.blocks;
+        self.seconds += other.seconds;
+        self.cpu_seconds += other.cpu_seconds;
+    }
+}
+
+pub struct Network {
+    cluster: Cluster,
+    group: Group,
+    args: StateArgs,
+}
+
+impl Network {
+    /// Starts the producers of a `bft` group with this block format.
+    pub async fn form(args: &StateArgs, format: u8) -> Result<Self> {
+        let mut cluster = Cluster::new(&quorate_cli::programs::product()?, None)?;
+        cluster.set_log("warn");
+        cluster.start_peers(args.nodes.into()).await?;
+        let options = ChangeOptions { block_format: Some(format), ..ChangeOptions::default() };
+        let group = form_group(&cluster, "bft", args.nodes.into(), 500, &options).await?;
+        Ok(Self { cluster, group, args: args.clone() })
+    }
+
+    /// Writes each key once.
+    pub async fn fill(&self) -> Result<()> {
+        let (next, keys) = (Cell::new(0), self.args.keys);
+        let body = || {
+            let first = next.replace(next.get() + FILLED_AT_ONCE);
+            (first < keys).then(|| batch(first..keys.min(first + FILLED_AT_ONCE)))
+        };
+        self.send(Load::Writes(FILLED_AT_ONCE), &body).await
+    }
+
+    /// Sends requests for `length`. Writes go to random keys, which costs the tree most.
+    pub async fn load(&self, load: Load, length: Duration) -> Result<Measured> {
+        let (head, cpu, began) = (self.idle().await?, self.cpu_seconds()?, Instant::now());
+        let done = Cell::new(0);
+        let body = || {
+            (done.get() == 0 || began.elapsed() < length).then(|| match load {
+                Load::Posts => {
+                    let post = payload(done.replace(done.get() + 1) as usize, POST);
+                    [br#"{"data":"#.as_slice(), &post, b"}"].concat()
+                }
+                Load::Writes(count) => {
+                    done.set(done.get() + count);
+                    batch((0..count).map(|_| rand::random_range(0..self.args.keys)))
+                }
+            })
+        };
+        self.send(load, &body).await?;
+        let blocks = self.idle().await? - head;
+        let (seconds, cpu_seconds) = (began.elapsed().as_secs_f64(), self.cpu_seconds()? - cpu);
+        Ok(Measured { done: done.get(), blocks, seconds, cpu_seconds })
+    }
+
+    /// Lets clients of all producers send the bodies that `next` gives, each until a node accepts it.
+    async fn send(&self, load: Load, next: &impl Fn() -> Option<Vec<u8>>) -> Result<()> {
+        let (path, clients) = match load {
+            Load::Posts => ("content", self.args.clients),
+            Load::Writes(count) => ("app/batch", self.args.clients.min(WRITES_IN_FLIGHT / count)),
+        };
+        let path = &format!("/api/v1/group/{}/{path}", self.group.id);
+        let apis: Vec<Api> = self.cluster.members().map(NodeProcess::api).collect();
+        let clients = apis.iter().cycle().take(clients as usize).map(|api| async move {
+            let (authority, mut channel) = connect(api).await?;
+            while let Some(body) = next() {
+                let headers = [("content-type", "application/json")];
+                let request = Prepared::new("POST", authority, path, &headers, body);
+                let began = Instant::now();
+                while let Err(error) = channel.call(&request).await {
+                    let is_full = matches!(error, WireError::Refused { status: 429 | 503, .. });
+                    if !is_full || began.elapsed() > PATIENCE {
+                        return Err(failed(error));
+                    }
+                    sleep(BACK_OFF).await;
+                }
+            }
+            Ok(())
+        });
+        try_join_all(clients).await.map(drop)
+    }
+
+    /// Waits until all pools are empty and all producers have the same head, and returns that.
+    async fn idle(&self) -> Result<u64> {
+        let began = Instant::now();
+        while began.elapsed() < PATIENCE {
+            let mut heads = Vec::new();
+            for member in &self.group.members {
+                let status = member.api.own(&self.group.id, "status").await.unwrap_or_default();
+                heads.push(status["head"].as_u64().filter(|_| status["pool"] == 0));
+            }
+            heads.dedup();
+            if let [Some(head)] = heads[..] {
+                return Ok(head);
+            }
+            sleep(POLL).await;
+        }
+        Err(CliError::failed("the producers have not ordered all that they have accepted"))
+    }
+
+    fn cpu_seconds(&self) -> Result<f64> {
+        self.cluster.members().filter_map(NodeProcess::pid).map(cpu_seconds).sum()
+    }
+
+    fn last(&mut self) -> &mut NodeProcess {
+        self.cluster.node_mut(&format!("p{}", self.args.nodes))
+    }
+
+    /// Stops and starts the last producer. Returns the milliseconds from its start until it has its head.
+    pub async fn restart(&mut self) -> Result<f64> {
+        self.idle().await?;
+        self.last().stop().await?;
+        let began = Instant::now();
+        self.last().start()?;
+        self.last().ready().await?;
+        self.group.members[usize::from(self.args.nodes) - 1].api = self.last().api();
+        self.idle().await?;
+        Ok(began.elapsed().as_secs_f64() * 1e3)
+    }
+
+    /// Makes small blocks until the last producer begins to store its state, and waits for that file.
+    pub async fn store_state(&mut self) -> Result<()> {
+        let (head, began) = (self.idle().await?, Instant::now());
+        let dir = self.last().dir().join("groups").join(&self.group.id);
+        let (api, path) =
+            (&self.group.owner().api, format!("/api/v1/group/{}/app/batch", self.group.id));
+        let write: Value = serde_json::from_slice(&batch(0..1)).map_err(failed)?;
+        while began.elapsed() < PATIENCE {
+            let files = std::fs::read_dir(&dir).map_err(|e| CliError::file("read", &dir, &e))?;
+            let snapshot = files.flatten().map(|file| file.path()).find(|path| {
+                let id = path.file_stem().and_then(|name| name.to_str()?.strip_prefix("snapshot_"));
+                id.and_then(|id| id.parse::<u64>().ok()) >= Some(head)
+            });
+            match snapshot {
+                Some(file) if file.extension().is_none() => return Ok(()),
+                Some(_) => sleep(POLL).await,
+                None => drop(api.post::<Value>(&path, &write).await?),
+            }
+        }
+        Err(CliError::failed("the last producer has not stored its state"))
+    }
+
+    /// The resident memory of the last producer, in bytes.
+    pub async fn memory(&mut self) -> Result<f64> {
+        sleep(SETTLE).await;
+        Ok(memory(self.last().pid().unwrap_or_default())?.0 as f64)
+    }
+
+    /// The median time of requests for proofs, in milliseconds. Checks the last proof, and writes it to `out`.
+    pub async fn prove(&self, out: Option<&Path>) -> Result<f64> {
+        let (authority, mut channel) = connect(&self.group.owner().api).await?;
+        let (mut times, mut answer) = (Vec::new(), bytes::Bytes::new());
+        for _ in 0..PROOFS {
+            let key = key(rand::random_range(0..self.args.keys));
+            let path = format!("/api/v1/group/{}/app/kv/{MAP}/{key}?prove=true", self.group.id);
+            let request = Prepared::new("GET", authority, &path, &[], Vec::new());
+            let began = Instant::now();
+            answer = channel.call(&request).await.map_err(failed)?;
+            times.push(began.elapsed());
+        }
+        let file = serde_json::from_slice::<Value>(&answer).map_err(failed)?["proof"].take();
+        let seed = seed::anchor(&self.group.seed)?;
+        if verify::value::check(&file, Some(&seed), &WrittenArgs::default())?.value["present"]
+            != true
+        {
+            return Err(CliError::failed("a key that the benchmark has written has no value"));
+        }
+        if let Some(path) = out {
+            std::fs::write(path, file.to_string())
+                .map_err(|e| CliError::file("write", path, &e))?;
+        }
+        Ok(median(times).as_secs_f64() * 1e3)
+    }
+
+    pub async fn stop(&mut self) -> Result<()> {
+        self.cluster.stop().await
+    }
+}
+
+/// The body of a request that writes the keys with these numbers.
+fn batch(numbers: impl Iterator<Item = u64>) -> Vec<u8> {
+    let op =
+        |n| format!(r#"{{"op":"put","map":"{MAP}","key":"{}","value":"{}"}}"#, key(n), value());
+    format!(r#"{{"ops":[{}]}}"#, numbers.map(op).collect::<Vec<_>>().join(",")).into_bytes()
+}
+
+async fn connect(api: &Api) -> Result<(&str, Channel)> {
+    let authority = api.url().trim_start_matches("http://").trim_end_matches('/');
+    let channel = Channel::connect(authority.parse().map_err(failed)?, Transport::Http1).await;
+    Ok((authority, channel.map_err(failed)?))
+}
+
+fn failed(error: impl std::fmt::Display) -> CliError {
+    CliError::failed(error.to_string())
+}

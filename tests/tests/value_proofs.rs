@@ -1,0 +1,94 @@
+//! Proofs of values: from real nodes to `quorate verify value`, and their benchmark.
+
+use std::process::Output;
+
+use quorate_cli::cluster::Group;
+use quorate_tests::{json_of, network, quorate, run};
+use serde_json::{Value, json};
+
+fn verify(file: &Value, seed: &str, flags: &[&str]) -> Output {
+    let stored = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(stored.path(), file.to_string()).expect("written");
+    let path = stored.path().to_str().expect("a path in UTF-8");
+    quorate(&[&["verify", "value", path, "--seed", seed], flags].concat())
+}
+
+#[test]
+fn the_command_accepts_the_valid_vectors_and_no_others() {
+    let vectors: Value =
+        serde_json::from_str(include_str!("../../vectors/value-proofs.json")).expect("JSON");
+    let check = |case: &Value, flags: &[&str]| {
+        let file = json!({ "proof": case["proof"], "views": vectors["views"] });
+        verify(&file, vectors["seed"].as_str().expect("a seed"), flags)
+    };
+    for case in vectors["valid"].as_array().expect("a list") {
+        let said = json_of(&check(case, &["--output", "json"]));
+        assert_eq!(said["present"], !case["stored"].is_null(), "{said}");
+        assert_eq!(
+            [&said["map"], &said["key_base64"], &said["value_base64"]],
+            [&case["map"], &case["key"], &case["value"]]
+        );
+    }
+    for case in vectors["invalid"].as_array().expect("a list") {
+        assert_eq!(check(case, &[]).status.code(), Some(1), "{}", case["name"]);
+    }
+    let expecting = |map, key, value| {
+        check(&vectors["valid"][0], &["--map", map, "--key", key, "--value", value])
+    };
+    let text = String::from_utf8(expecting("public:stock", "bolts", "120").stdout).expect("text");
+    for part in ["\"bolts\"", "\"120\"", "block 2", "2023-11-14T22:13:20Z", "about later blocks"] {
+        assert!(text.contains(part), "{text}");
+    }
+    assert_eq!(expecting("public:other", "bolts", "120").status.code(), Some(1));
+    assert_eq!(expecting("public:stock", "nuts", "120").status.code(), Some(1));
+    assert_eq!(expecting("public:stock", "bolts", "121").status.code(), Some(1));
+}
+
+#[test]
+fn a_follower_proves_values_and_deletions_after_a_crash() {
+    run(async {
+        let mut cluster = network();
+        cluster.start_peers(2).await.expect("started");
+        let mut files = Vec::new();
+        for protocol in ["poa", "bft"] {
+            let mut group = Group::create_newest(protocol, cluster.node("p1"), "proofs")
+                .await
+                .expect("created");
+            group.join(cluster.node("p2")).await.expect("joined");
+            let app = format!("/api/v1/group/{}/app", group.id);
+            let put = |key| json!({ "op": "put", "map": "stock", "key": key, "value": "7" });
+            let delete = json!({ "op": "delete", "map": "stock", "key": "gone" });
+            for ops in [json!([put("kept"), put("gone")]), json!([delete])] {
+                let (path, body) = (format!("{app}/batch"), json!({ "ops": ops }));
+                group.owner().api.post::<Value>(&path, &body).await.expect("written");
+            }
+            group.level().await.expect("one head");
+            let follower = cluster.node_mut("p2");
+            follower.kill();
+            follower.start().expect("started");
+            follower.ready().await.expect("ready");
+            for (key, value) in [("kept", json!("7")), ("gone", Value::Null)] {
+                let path = format!("{app}/kv/stock/{key}?prove=true");
+                let mut answer: Value = follower.api().get(&path).await.expect("a proof");
+                files.push((answer["proof"].take(), group.seed.clone(), value));
+            }
+        }
+        cluster.stop().await.expect("stopped");
+        for (file, seed, value) in &files {
+            let said = json_of(&verify(file, seed, &["--output", "json"]));
+            assert_eq!((&said["present"], &said["value"]), (&json!(!value.is_null()), value));
+        }
+        assert_eq!(verify(&files[0].0, &files[2].1, &[]).status.code(), Some(1), "another seed");
+    });
+}
+
+#[test]
+fn the_cost_of_the_root_is_measured() {
+    let line = "bench state --keys 1500 --nodes 1 --clients 2 --rounds 1 --seconds 1 --output json";
+    let said = json_of(&quorate(&line.split(' ').collect::<Vec<_>>()));
+    let rates = ["posts", "single_writes", "batched_writes"].map(|load| &said[load]["per_second"]);
+    for pair in rates.into_iter().chain([&said["start_ms"], &said["memory_bytes"]]) {
+        assert!(pair[0].as_f64() > Some(0.0) && pair[1].as_f64() > Some(0.0), "{said}");
+    }
+    assert!(said["proof_by_http_ms"].as_f64() > Some(0.0), "{said}");
+}
