@@ -21,6 +21,7 @@ mod first_minutes;
 mod health;
 mod import;
 mod late;
+mod load;
 mod members;
 mod network;
 mod operations;
