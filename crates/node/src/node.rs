@@ -243,7 +243,18 @@ impl Node {
     ///
     /// # Errors
     /// [`NodeError`].
-    pub async fn start(config: NodeConfig, kind: NodeKind) -> Result<Self, NodeError> {
+    // The compiler builds an `async fn` in the crate that awaits it. With the box it builds the HTTP
+    // server and the network once, here, with this crate's optimisation.
+    #[inline(never)]
+    #[must_use]
+    pub fn start(
+        config: NodeConfig,
+        kind: NodeKind,
+    ) -> futures::future::LocalBoxFuture<'static, Result<Self, NodeError>> {
+        Box::pin(Self::start_unboxed(config, kind))
+    }
+
+    async fn start_unboxed(config: NodeConfig, kind: NodeKind) -> Result<Self, NodeError> {
         telemetry::metrics();
         let files = Files::open(&config.data_dir)?;
         // The API's port comes first. If it is taken, the node ends before it has made a keystore
