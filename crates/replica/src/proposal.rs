@@ -31,7 +31,8 @@ impl<B: AsRef<[u8]>> Proposal<B> {
     /// Encodes the proposal as a batch for the ordering protocol.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let mut writer = Writer::new();
+        let trxs: usize = self.trxs.iter().map(|trx| 4 + trx.as_ref().len()).sum();
+        let mut writer = Writer::with_capacity(14 + trxs);
         writer.u8(VERSION);
         writer.u8(if self.trxs.is_empty() { EMPTY } else { TRXS });
         writer.i64(self.time_ns);

@@ -32,6 +32,9 @@ use crate::limits::MAX_CHUNK_FILE;
 pub(crate) const CHUNK_HEADER: u64 = 8;
 /// An open chunk is zeroed ahead to a multiple of at most this; see [`step`].
 const STEP: u64 = 1 << 20;
+/// No zeros follow a write of so many bytes. Further such writes would use them up at once, and the disk
+/// would write everything twice.
+const LONG_WRITE: usize = 128 << 10;
 
 /// How far a file that is to have about `size` bytes is zeroed ahead.
 pub(crate) fn step(size: u64) -> u64 {
@@ -314,7 +317,8 @@ impl ChunkLog {
         }
         for (chunk, (start, bytes)) in staged.iter_mut().zip(&mut writes) {
             if chunk.end > chunk.allocated {
-                chunk.allocated = chunk.end.next_multiple_of(step(self.chunk_size));
+                let ahead = if bytes.len() < LONG_WRITE { step(self.chunk_size) } else { 1 };
+                chunk.allocated = chunk.end.next_multiple_of(ahead);
                 let len = usize::try_from(chunk.allocated - *start).expect("a few steps");
                 bytes.resize(len, 0);
             }

@@ -38,6 +38,8 @@ const SEGMENT_HEADER: u64 = 64;
 /// Each payload begins with the two spans of [`Heads`].
 const FRAMING: Framing =
     Framing { least_payload: 32, alignment: 1, unchecked: Some(Mutant::TornTailTrusted) };
+/// A segment is zeroed ahead by at most so many bytes, because a proposal overwrites them at once.
+const ZEROED: u64 = 128 << 10;
 /// A frame of a compacted segment is cut after about this many bytes.
 const COMPACT_FRAME: usize = 1 << 20;
 
@@ -241,7 +243,8 @@ impl Live {
 }
 
 fn encode_frame(salt: &Salt, sequence: u64, heads: Heads, ops: &[Op]) -> Vec<u8> {
-    let mut frame = Vec::new();
+    let notes = ops.iter().map(|op| if let Op::Note { bytes, .. } = op { bytes.len() } else { 0 });
+    let mut frame = Vec::with_capacity(notes.sum::<usize>() + 64 * (ops.len() + 1));
     FRAMING.encode(&mut frame, salt, sequence, |frame| {
         frame.extend_from_slice(&heads.blocks.encode());
         frame.extend_from_slice(&heads.certificates.encode());
@@ -480,7 +483,7 @@ impl NoteLog {
 
     /// This journal, for segments of about `size` bytes.
     pub fn sized(self, size: u64) -> Self {
-        Self { step: step(size), ..self }
+        Self { step: step(size).min(ZEROED), ..self }
     }
 
     /// Removes, durably, what is left of a failed or torn append or a failed compaction.

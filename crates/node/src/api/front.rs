@@ -1,4 +1,4 @@
-//! Decides how a request is handled: by the fast path of services, or by the router. It also
+//! Decides how a request is handled: by the fast path of keys or of posts, or by the router. It also
 //! reports the requests of each connection to its [`Activity`].
 
 use std::convert::Infallible;
@@ -19,7 +19,7 @@ use tower::Service;
 use super::connections::Activity;
 use super::door::Acceptor;
 use super::limits::Limits;
-use super::{ApiError, Context, context, router, service};
+use super::{ApiError, Context, TIMEOUT, context, is_post_path, posts_router, router, service};
 use crate::node::{Node, NodeKind};
 
 /// Makes a [`ConnectionService`] for each connection.
@@ -27,6 +27,7 @@ use crate::node::{Node, NodeKind};
 pub struct ServiceFactory {
     context: Context,
     router: Router,
+    posts: Router,
     services: bool,
 }
 
@@ -35,7 +36,12 @@ impl ServiceFactory {
     pub fn new(node: Node, limits: Limits) -> Self {
         let services = node.inner().kind == NodeKind::Full;
         let context = context(node, limits);
-        Self { router: router(context.clone()), context, services }
+        Self {
+            posts: posts_router(context.clone()),
+            router: router(context.clone()),
+            context,
+            services,
+        }
     }
 
     /// What all handlers have access to.
@@ -100,6 +106,15 @@ impl Service<Request<Body>> for ConnectionService {
             return Box::pin(ready(Ok(ApiError::too_many_websockets().into_response())));
         }
         request.extensions_mut().insert(ConnectInfo(peer));
+        let from_page = request.headers().contains_key(header::ORIGIN);
+        if request.method() == Method::POST && !from_page && is_post_path(request.uri().path()) {
+            let answer = tokio::time::timeout(TIMEOUT, self.front.posts.call(request));
+            return Box::pin(async move {
+                let answer = answer.await;
+                drop(under_way);
+                answer.unwrap_or_else(|_| Ok(ApiError::timeout().into_response()))
+            });
+        }
         let answer = self.front.router.call(request);
         Box::pin(async move {
             let answer = answer.await;

@@ -193,13 +193,36 @@ fn router(context: Context) -> Router {
     }
     router = router
         .method_not_allowed_fallback(|| async { ApiError::method() })
-        .layer(axum::middleware::from_fn(limit_time))
-        .layer(DefaultBodyLimit::max(MAX_BODY))
-        .layer(CompressionLayer::new())
-        .layer(cors())
-        .layer(axum::middleware::from_fn_with_state(context.clone(), access::hide_from_pages));
+        // Outermost first. Each further call of `layer` would box and clone the route for every request.
+        .layer((
+            axum::middleware::from_fn_with_state(context.clone(), access::hide_from_pages),
+            cors(),
+            CompressionLayer::new(),
+            DefaultBodyLimit::max(MAX_BODY),
+            axum::middleware::from_fn(limit_time),
+        ));
     if kind == NodeKind::Full {
         router = router.merge(services(&context));
+    }
+    router.fallback(no_path).with_state(context)
+}
+
+/// Whether this is the path of a post, with any group in it.
+fn is_post_path(path: &str) -> bool {
+    [("/api/v1/group/", "/content"), ("/api/v1/node/", "/trx")].iter().any(|(before, after)| {
+        let group = path.strip_prefix(before).and_then(|rest| rest.strip_suffix(after));
+        group.is_some_and(|group| !group.is_empty() && !group.contains('/'))
+    })
+}
+
+/// The paths that take posts, with the check of their callers, but without the layers for browsers and for
+/// long answers. Those take as long as the post itself.
+fn posts_router(context: Context) -> Router {
+    let mut router = Router::new();
+    for endpoint in routes::endpoints(context.node.inner().kind) {
+        if is_post_path(&endpoint.path) {
+            router = router.route(&endpoint.path.clone(), access::guard(endpoint, &context));
+        }
     }
     router.fallback(no_path).with_state(context)
 }

@@ -31,6 +31,8 @@ const WATCHED_GROUPS: u16 = 8;
 /// Number of posts signed in advance for each second of load, if one producer checks them. It must
 /// exceed the throughput.
 const SIGNED_PER_SECOND: u64 = 20_000;
+/// Most connections to each producer. A post that waits for one counts that time as latency.
+const CONNECTIONS: usize = 256;
 /// Delay before retrying a post that a full pool has refused: the smallest `Retry-After`.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How long the generator waits before it sends a post to another producer, if one does not answer.
@@ -235,6 +237,7 @@ struct Producer {
     authority: String,
     address: SocketAddr,
     idle: Mutex<Vec<Channel>>,
+    connections: Semaphore,
 }
 
 impl Producer {
@@ -243,10 +246,16 @@ impl Producer {
         let address = authority.parse();
         let address =
             address.map_err(|_| CliError::failed(format!("{authority} is no address")))?;
-        Ok(Self { authority, address, idle: Mutex::default() })
+        Ok(Self {
+            authority,
+            address,
+            idle: Mutex::default(),
+            connections: Semaphore::new(CONNECTIONS),
+        })
     }
 
     async fn post(&self, path: &str, body: Bytes) -> std::result::Result<Uuid, WireError> {
+        let _connection = self.connections.acquire().await;
         let idle = self.idle.lock().expect("no task panics").pop();
         let mut channel = match idle {
             Some(channel) => channel,
