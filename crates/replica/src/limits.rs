@@ -17,6 +17,13 @@ pub const MAX_BUNDLE_TRXS: usize = 4_096;
 /// to 1 MiB.
 pub const BUNDLE_BYTES: usize = 900 * 1024;
 
+/// With so many trxs in the pool, a new one waits much longer for its block than for [`GOSSIP_PAUSE_MS`].
+pub const BUSY_POOL: usize = 64;
+
+/// Shortest time between two gossip bundles of a node with a [`BUSY_POOL`], in milliseconds. A bundle
+/// wakes three threads at every producer, which costs as much as ten trxs.
+pub const GOSSIP_PAUSE_MS: u64 = 10;
+
 /// Largest number of blocks in one answer to a fetch. The node that fetches asks again for the
 /// rest.
 pub const MAX_FETCH_BLOCKS: usize = 256;

@@ -430,6 +430,7 @@ impl<C: Core> Replica<C> {
             self.succession.wake(),
             self.pool.wake(),
             self.id_fetch.wake(),
+            self.pool.gossip_due(),
             self.sync.wake(self.now),
             self.ordering.wake(self.now, &self.pool, self.backlog()),
             // A handover that is overdue waits for another event, not for a time.

@@ -26,7 +26,7 @@ use super::{Out, nanoseconds};
 use crate::api::{Notice, Output};
 use crate::dropped::{self, DropLog, Dropped};
 use crate::executor::Refusal;
-use crate::limits::{EARLY_BYTES, RESEND_MS};
+use crate::limits::{BUSY_POOL, EARLY_BYTES, GOSSIP_PAUSE_MS, MAX_BUNDLE_TRXS, RESEND_MS};
 use crate::pool::{self, Added, Due, Pool, PoolFull, SendRoute};
 use crate::wire::CheckedTrx;
 
@@ -42,8 +42,10 @@ type Early = (Time, TrxId, CheckedTrx);
 pub(crate) struct Mempool {
     pool: Pool,
     dropped: DropLog,
-    /// Own trxs to be gossiped at the end of the turn.
+    /// Own trxs to be gossiped at the end of the turn, or of the pause.
     gossip: Vec<CheckedTrx>,
+    /// When the pause after the last gossip ends.
+    gossip_at: Time,
     /// Own trxs to send to some of the producers at the end of the turn.
     resent: Vec<CheckedTrx>,
     /// Which own trxs have yet to be judged, and since when.
@@ -302,9 +304,31 @@ impl Mempool {
         self.pool.renew(now.after(RESEND_MS), id, trx);
     }
 
-    /// Takes the trxs that this turn has queued to be sent in this way.
-    pub(super) fn take_unsent(&mut self, way: SendRoute) -> Vec<CheckedTrx> {
-        std::mem::take(self.sending(way))
+    /// Takes the trxs that this turn has queued for some of the producers.
+    pub(super) fn take_resent(&mut self) -> Vec<CheckedTrx> {
+        std::mem::take(&mut self.resent)
+    }
+
+    /// Takes the trxs to be gossiped now. While the pool is busy, they collect for [`GOSSIP_PAUSE_MS`].
+    pub(super) fn take_gossip(&mut self, now: Time) -> Vec<CheckedTrx> {
+        let next = now.after(GOSSIP_PAUSE_MS);
+        // A clock that was set back must not prolong the pause.
+        let pauses = now < self.gossip_at && self.gossip_at <= next && self.pool.len() >= BUSY_POOL;
+        if self.gossip.is_empty() || (pauses && self.gossip.len() < MAX_BUNDLE_TRXS) {
+            return Vec::new();
+        }
+        self.gossip_at = next;
+        std::mem::take(&mut self.gossip)
+    }
+
+    /// Ends the pause of the gossip, because a proposal may name its trxs.
+    pub(super) const fn end_gossip_pause(&mut self) {
+        self.gossip_at = Time(0);
+    }
+
+    /// When the collected trxs are gossiped.
+    pub(super) fn gossip_due(&self) -> Option<Time> {
+        (!self.gossip.is_empty()).then_some(self.gossip_at)
     }
 
     /// The queue of the trxs that this turn will send in this way.
@@ -319,7 +343,8 @@ impl Mempool {
         self.pool.footprint(into);
         into.add("early_bytes", self.early_bytes, EARLY_BYTES);
         self.dropped.footprint(into);
-        // These queues must be empty between turns.
-        into.add("gossip_unsent", self.gossip.len() + self.resent.len(), 0);
+        into.add("gossip_collected", self.gossip.len(), MAX_BUNDLE_TRXS);
+        // This queue must be empty between turns.
+        into.add("gossip_unsent", self.resent.len(), 0);
     }
 }

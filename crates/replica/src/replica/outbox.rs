@@ -48,9 +48,9 @@ impl<C: Core> Replica<C> {
 
     /// Sends the own trxs collected in this turn.
     pub(super) fn flush_trxs(&mut self, env: &mut Env, out: &mut Out) {
-        let gossip = self.pool.take_unsent(SendRoute::Gossip);
+        let gossip = self.pool.take_gossip(env.now);
         self.send_trxs(gossip, &[Address::Everybody], out);
-        let resent = self.pool.take_unsent(SendRoute::Producers);
+        let resent = self.pool.take_resent();
         if !resent.is_empty() {
             self.send_trxs(resent, &self.some_producers(env), out);
         }

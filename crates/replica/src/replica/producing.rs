@@ -73,6 +73,7 @@ impl<C: Core> Replica<C> {
             Selection::Leader => self.pool.select_in_turn(over),
             Selection::Share(lot) => self.pool.select(&mut env.rng, lot, over),
         };
+        self.pool.end_gossip_pause();
         self.ordering.propose(env, &Proposal { time_ns, trxs }, out);
     }
 

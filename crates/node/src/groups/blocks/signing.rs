@@ -9,16 +9,15 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_replica::api::{Command, CommandError};
 use quorate_replica::author::{Author, Draft};
+use quorate_replica::limits::BUSY_POOL;
 use tokio::time::{Instant, sleep_until};
 
 use super::{CommandAnswer, LIMITS, Port};
 use crate::groups::Busy;
 
-/// Shortest time from one batch to the next while many trxs wait for blocks. Each batch costs a signature, a
-/// sync and a packet to every producer, together as much as ten trxs.
+/// Shortest time from one batch to the next while many trxs wait for blocks. Each batch costs a sync, a
+/// signature, and its check at every producer.
 const SPACING: Duration = Duration::from_millis(5);
-/// With so many trxs in the pool, a new one waits much longer than [`SPACING`] for its block anyway.
-const BUSY_POOL: usize = 64;
 
 /// The drafts that wait for their signature.
 pub(super) struct BatchSigner {

@@ -126,3 +126,13 @@ fn full_blocks_do_not_wait_for_the_interval() {
     });
     assert!(net.now < from.after(30_000));
 }
+
+#[test]
+fn a_busy_node_gossips_in_few_bundles() {
+    let mut net = led_in(Format::NEWEST, 5, 4, 79);
+    let ids = post_all(&mut net, 4, 0..200);
+    let heard = net.overhear(1, 1_000);
+    let bundles = heard.iter().filter(|(_, packet)| wire::holds_trxs(packet)).count();
+    assert_eq!(bundles, crate::limits::BUSY_POOL);
+    assert!(ids.iter().all(|id| net.everywhere(id)));
+}
