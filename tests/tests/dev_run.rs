@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use quorate_tests::{binary, json_of, network, run};
 use serde_json::{Value, json};
 
-const STEPS: [&str; 12] = [
+const STEPS: [&str; 13] = [
     "start",
     "create-group",
     "first-commit",
@@ -16,6 +16,7 @@ const STEPS: [&str; 12] = [
     "announce",
     "change-consensus",
     "verify-proof",
+    "write-keys",
     "post",
     "kill-producer",
     "restart-producer",

@@ -6,6 +6,7 @@
 //! of the change offline. [`scenario`] has these steps, [`service`] those of `--protocol cft`, and
 //! [`parallel`] those of `--protocol para`.
 
+mod keys;
 mod parallel;
 mod scenario;
 mod service;

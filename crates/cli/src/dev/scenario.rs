@@ -99,6 +99,7 @@ pub async fn run(
     steps.run("change-consensus", change(&group, &names, args.interval, before)).await?;
     steps.run("verify-proof", verify_proof(&group)).await?;
     outcome.proof_verified = true;
+    steps.run("write-keys", super::keys::write(&group)).await?;
     let mut posted = steps.run("post", post(&group)).await?;
     let last = names.last().expect("there is a producer");
     // Kill the leader if there is one, since that is the hardest case.
