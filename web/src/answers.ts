@@ -12,7 +12,9 @@ export interface Unreachable {
 export interface NodeInfo {
   node_id: string;
   node_type: "peer" | "bootstrap";
-  node_version: string;
+  /** The version, with the commit that it was built from. */
+  release: string;
+  disk_warning?: string | null;
   uptime_seconds?: number;
   listen_addrs?: string[];
   unreachable?: Unreachable[];
@@ -103,6 +105,37 @@ export interface Trx {
   SenderPubkey: string;
   /** Of posts as the node lists them: the node cannot read this one. */
   Unreadable?: boolean;
+  /** Of posts that are listed `with_block`. */
+  BlockId?: number;
+}
+
+export interface TxStatus {
+  transaction_id: string;
+  status: "Unknown" | "Pending" | "Committed" | "Invalid";
+  /** Not of `cft` groups. */
+  block?: number | null;
+  reason?: string | null;
+}
+
+export interface MapInfo {
+  name: string;
+  keys: number;
+  encrypted: boolean;
+  system: boolean;
+}
+
+export interface WriterRule {
+  /** `*`: all maps. */
+  map: string;
+  prefix: string;
+  writers: string[];
+  everyone: boolean;
+}
+
+export interface Writers {
+  rules: WriterRule[];
+  votes: (WriterRule & { remove: boolean; voters: string[] })[];
+  votes_needed: number | null;
 }
 
 export interface Block {

@@ -1,4 +1,5 @@
 /** Calls the API of the node that serves the page, and of no other. */
+import { toHex } from "./verify/bytes";
 
 /** Why a call gave no answer, in the API's own words. */
 export class Problem extends Error {
@@ -13,7 +14,17 @@ export class Problem extends Error {
   ) {
     super(message);
   }
+
+  /** Whether the same call may succeed later. */
+  get passing(): boolean {
+    return this.code === "unreachable" || this.status === 429 || this.status >= 500;
+  }
 }
+
+export const problemOf = (error: unknown): Problem =>
+  error instanceof Problem
+    ? error
+    : new Problem(0, "page", error instanceof Error ? error.message : String(error));
 
 /** Whether the node says that it has dropped the transaction that was asked for. */
 export const isDropped = (error: unknown): boolean =>
@@ -53,7 +64,7 @@ async function problem(response: Response): Promise<Problem> {
   const text = await response.text();
   try {
     const body = JSON.parse(text) as { error?: unknown };
-    // Services (`cft` groups) put their errors one level deeper.
+    // The key-value API puts its errors one level deeper.
     const said = (body.error ?? body) as Partial<Record<"code" | "message" | "hint", string>>;
     return new Problem(response.status, said.code ?? "", said.message ?? "the node refused", said.hint);
   } catch {
@@ -75,6 +86,14 @@ async function call(path: string, init: RequestInit): Promise<Response> {
     if (error instanceof DOMException && error.name === "AbortError") throw error;
     throw new Problem(0, "unreachable", "The node does not answer.");
   }
+  if (response.type === "opaqueredirect") {
+    throw new Problem(
+      307,
+      "redirect",
+      "This node redirects writes to the leader.",
+      "Write on the leader's dashboard.",
+    );
+  }
   if (!response.ok) throw await problem(response);
   return response;
 }
@@ -82,6 +101,11 @@ async function call(path: string, init: RequestInit): Promise<Response> {
 /** What a path answers, as text. */
 export async function getText(path: string, signal?: AbortSignal): Promise<string> {
   return (await call(path, signal ? { signal } : {})).text();
+}
+
+/** What a path answers, as bytes. */
+export async function getBytes(path: string, signal: AbortSignal): Promise<Uint8Array> {
+  return new Uint8Array(await (await call(path, { signal })).arrayBuffer());
 }
 
 /** What a path answers, as JSON. */
@@ -93,12 +117,20 @@ export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {
  * Writes. Callers on the node's own machine need no token, but this page is not to write without one. With the header
  * `Forwarded` the node treats the request as one that came from elsewhere, and asks for the token.
  */
-export async function write<T>(method: "POST" | "PUT", path: string, body: string): Promise<T> {
-  const response = await call(path, { method, body, headers: { forwarded: "by=_dashboard" } });
+export async function write<T>(path: string, body: string, headers: Record<string, string> = {}): Promise<T> {
+  const response = await call(path, {
+    method: "POST",
+    body,
+    redirect: "manual",
+    headers: { ...headers, forwarded: "by=_dashboard" },
+  });
   return (await response.json()) as T;
 }
 
 /** A path with what is put into it escaped. */
-export function path(parts: TemplateStringsArray, ...values: (string | number)[]): string {
-  return String.raw({ raw: parts }, ...values.map((value) => encodeURIComponent(value)));
+export function path(parts: TemplateStringsArray, ...values: (string | number | Uint8Array)[]): string {
+  const escaped = values.map((value) =>
+    value instanceof Uint8Array ? toHex(value).replace(/../g, "%$&") : encodeURIComponent(value),
+  );
+  return String.raw({ raw: parts }, ...escaped);
 }

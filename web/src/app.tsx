@@ -10,7 +10,7 @@ import { MetricsPage } from "./pages/metrics";
 import { NetworkPage } from "./pages/network";
 import { SearchPage } from "./pages/search";
 import { VerifyPage } from "./pages/verify";
-import { Trouble } from "./parts/basics";
+import { Prose, Trouble } from "./parts/basics";
 import { TokenButton, TokenForm } from "./parts/token";
 import { useApi, useRoute } from "./use";
 
@@ -27,7 +27,7 @@ function Page({ route, node }: { route: string[]; node: NodeInfo }): JSX.Element
     case "":
       return <Home node={node} />;
     case "group":
-      return <GroupPage id={rest[0] ?? ""} route={rest.slice(1)} />;
+      return <GroupPage key={rest[0]} id={rest[0] ?? ""} route={rest.slice(1)} />;
     case "network":
       return <NetworkPage node={node} />;
     case "metrics":
@@ -58,12 +58,14 @@ function Search(): JSX.Element {
     <form role="search" onSubmit={go}>
       <input
         type="search"
-        aria-label="Search for a transaction, a block or a key"
-        placeholder="Transaction, block or key"
+        aria-label="Search for text, a transaction, a block or a key"
+        placeholder="Text, key, transaction or block"
         value={text}
         onInput={(event) => setText(event.currentTarget.value)}
       />
-      <button type="submit">Search</button>
+      <button type="submit" class="quiet">
+        Search
+      </button>
     </form>
   );
 }
@@ -75,7 +77,8 @@ export function App(): JSX.Element {
   useEffect(sample, []);
   const main = useRef<HTMLElement>(null);
   const first = useRef(true);
-  const address = route.join("/");
+  // The page of maps stays when the reader chooses a key, and moves the focus itself.
+  const address = (route[2] === "maps" ? route.slice(0, 3) : route).join("/");
   useEffect(() => {
     // Keyboard and screen reader begin with the new page, as after any other link.
     if (!first.current) main.current?.focus({ preventScroll: true });
@@ -120,6 +123,11 @@ export function App(): JSX.Element {
             </p>
           </div>
         )}
+        {node?.disk_warning && (
+          <p class="banner warn" role="status">
+            <Prose text={node.disk_warning} />
+          </p>
+        )}
         {refused && (
           <section class="part">
             <h1>This node asks for a token</h1>
@@ -133,7 +141,7 @@ export function App(): JSX.Element {
       <footer>
         {node && (
           <p>
-            {node.node_version} · node <code title={node.node_id}>{node.node_id.slice(-8)}</code>
+            quorate {node.release} · node <code title={node.node_id}>{node.node_id.slice(-8)}</code>
           </p>
         )}
       </footer>

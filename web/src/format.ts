@@ -35,9 +35,9 @@ export function short(text: string): string {
   return text.length <= 16 ? text : `${text.slice(0, 8)}…${text.slice(-4)}`;
 }
 
-/** Names of protocols, as the field has them. */
+/** The protocol of each kind of group. */
 export const PROTOCOLS: Readonly<Record<string, string>> = {
   poa: "HoneyBadgerBFT",
-  bft: "committee with a leader",
+  bft: "Mod-SMaRt",
   cft: "signed Raft",
 };

@@ -26,3 +26,16 @@ export function indented(text: string): string {
   }
   return shown;
 }
+
+/** A text on one line; a JSON text also with letters in place of escapes. */
+export const oneLine = (text: string): string => indented(text).replace(/\n */g, " ");
+
+/** The text of a post that is a note. */
+export function noteOf(text: string): string | undefined {
+  try {
+    const { object } = JSON.parse(text) as { object?: { content?: unknown } };
+    return typeof object?.content === "string" && object.content !== "" ? object.content : undefined;
+  } catch {
+    return undefined;
+  }
+}

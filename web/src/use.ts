@@ -1,7 +1,7 @@
 /** Hooks: what the address bar says, and what the node says now. */
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 
-import { get, Problem, token } from "./api";
+import { get, problemOf, token, type Problem } from "./api";
 
 /** Parts of the address behind `#/`, unescaped. */
 export function useRoute(): string[] {
@@ -61,10 +61,13 @@ export function usePoll<T>(
       asking = true;
       try {
         const data = await latest.current(stop.signal);
-        if (!stop.signal.aborted) setState({ key, data });
+        if (stop.signal.aborted) return;
+        setState((before) =>
+          before.key === key && before.data === data && !before.problem ? before : { key, data },
+        );
       } catch (error) {
         if (stop.signal.aborted) return;
-        const problem = error instanceof Problem ? error : new Problem(0, "page", String(error));
+        const problem = problemOf(error);
         setState((before) => (before.key === key ? { ...before, problem } : { key, problem }));
       }
       asking = false;
@@ -85,6 +88,44 @@ export function usePoll<T>(
   const again = useCallback(() => setRound((value) => value + 1), []);
   const own = state.key === key;
   return { data: own ? state.data : undefined, problem: own ? state.problem : undefined, again };
+}
+
+/** Pause between two comparisons of the version in `useLive`, in milliseconds. */
+const LIVE_EVERY = 500;
+
+/**
+ * Calls `ask` now, whenever `version` has changed, and after a passing failure. A new version does not cancel a call,
+ * so a busy group cannot starve the page. `known` is the last answer for the same `key`.
+ */
+export function useLive<T>(
+  key: string | undefined,
+  version: string | number,
+  ask: (signal: AbortSignal, known: NoInfer<T> | undefined) => Promise<T>,
+): Polled<T> {
+  // `usePoll` has a new signal for each key, token and call of `again`.
+  const last = useRef<{ signal: AbortSignal; version: string | number; answer: Promise<T> } | null>(null);
+  return usePoll(key, LIVE_EVERY, async (signal) => {
+    const before = last.current?.signal === signal ? last.current : undefined;
+    const [ended] = before ? await Promise.allSettled([before.answer]) : [];
+    const passing = ended?.status === "rejected" && problemOf(ended.reason).passing;
+    if (before?.version === version && !passing) return before.answer;
+    last.current = {
+      signal,
+      version,
+      answer: ask(signal, ended?.status === "fulfilled" ? ended.value : undefined),
+    };
+    return last.current.answer;
+  });
+}
+
+/** What the reader has typed, once the reader has paused for a quarter of a second. */
+export function useSettled(typed: string): string {
+  const [settled, setSettled] = useState(typed);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(typed), 250);
+    return () => clearTimeout(timer);
+  }, [typed]);
+  return settled;
 }
 
 /** What a path of the API answers, asked again and again. */

@@ -1,25 +1,34 @@
 /** One block: who agreed to it, and what is in it. */
 import type { JSX } from "preact";
 
-import type { Block, Trx } from "../answers";
-import { Ago, Facts, Key, Part, State, Table, Trouble, Whole } from "../parts/basics";
+import type { Block, Group } from "../answers";
+import { get, path } from "../api";
+import { Asking, Facts, Key, Part, Trouble, When, Whole } from "../parts/basics";
 import { blockPath } from "../parts/blocks";
-import { Payload } from "../parts/payload";
+import { Trxs } from "../parts/payload";
 import { Prove } from "../parts/prove";
 import { milliseconds, number, plural } from "../format";
-import { useApi } from "../use";
-import { fromBase64, toHex } from "../verify/bytes";
-import { TRX_TYPES } from "../verify/trx";
+import { useApi, usePoll } from "../use";
+import { readBlock } from "../verify/block";
+import { fromBase64, fromHex, toHex } from "../verify/bytes";
+import { trxReport } from "../verify/content";
 import type { GroupProps } from "./group";
 
-/** Long blocks are shown up to here. */
-const MOST_TRXS = 200;
+/** Reads the block's canonical bytes, because its JSON lacks the results of the transactions. */
+function Contents({ group, id }: { group: Group; id: number }): JSX.Element {
+  const from = path`api/v1/group/${group.group_id}/certified/${id}`;
+  const { data, problem } = usePoll(from, 0, async (signal) => {
+    const { block } = await get<{ block: string }>(from, signal);
+    const { trxs, results } = readBlock(fromBase64(block, "the block"));
+    const cipher = fromHex(group.cipher_key, "the cipher key");
+    return trxs.map((trx, place) => trxReport(trx, results[place], cipher));
+  });
+  return data ? <Trxs trxs={data} group={group.group_id} /> : <Asking problem={problem} />;
+}
 
 export function BlockPage({ group, status, id }: GroupProps & { id: number }): JSX.Element {
   const { data: block, problem } = useApi<Block>(blockPath(group.group_id, id));
   const to = (other: number): string => `#/group/${group.group_id}/block/${other}`;
-  const trxs = block?.Trxs ?? [];
-  const link = (trx: Trx): string => `#/group/${group.group_id}/trx/${trx.TrxId}`;
   return (
     <>
       <h2 class="title">{id === 0 ? "Genesis block" : `Block ${number(id)}`}</h2>
@@ -33,7 +42,7 @@ export function BlockPage({ group, status, id }: GroupProps & { id: number }): J
           <Facts
             rows={[
               ["Hash", <Whole key="hash" value={toHex(fromBase64(block.BlockHash, "the hash"))} />],
-              ["Made", <Ago key="at" at={milliseconds(block.TimeStamp)} />],
+              ["Made", <When key="at" at={milliseconds(block.TimeStamp)} />],
               block.Epoch !== undefined && ["Epoch", number(block.Epoch)],
               block.Quorate && ["View", number(block.Quorate.header.view)],
               block.Quorate
@@ -44,29 +53,10 @@ export function BlockPage({ group, status, id }: GroupProps & { id: number }): J
                 : ["Signed by", <Key key="owner" value={block.ProducerPubkey} />],
             ]}
           />
-          {id > 0 && <Prove group={group.group_id} what={{ block: id }} />}
+          {id > 0 && <Prove group={group} what={{ block: id }} />}
           {id > 0 && (
-            <Part title="Transactions">
-              {trxs.length > MOST_TRXS && <p class="note">The first {MOST_TRXS} are shown.</p>}
-              <Table
-                caption={plural(trxs.length, "transaction")}
-                columns={["Transaction", "Type", "Sender", "Content"]}
-                rows={trxs.slice(0, MOST_TRXS).map((trx) => ({
-                  key: trx.TrxId,
-                  cells: [
-                    <Key key="id" value={trx.TrxId} to={link(trx)} />,
-                    <State key="type" mood="plain">
-                      {TRX_TYPES[trx.Type ?? 0] ?? `type ${trx.Type}`}
-                    </State>,
-                    <Key
-                      key="sender"
-                      value={trx.SenderPubkey}
-                      own={trx.SenderPubkey === group.user_pubkey}
-                    />,
-                    <Payload key="data" trx={trx} group={group} brief />,
-                  ],
-                }))}
-              />
+            <Part title={plural(block.Trxs?.length ?? 0, "transaction")}>
+              <Contents group={group} id={id} />
             </Part>
           )}
         </>

@@ -3,11 +3,11 @@ import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
 import type { Proof } from "../answers";
-import { get, path, Problem } from "../api";
-import { Ago, Facts, Foreign, Key, Part, State, Trouble } from "../parts/basics";
+import { get, path, problemOf, type Problem } from "../api";
+import { Facts, Foreign, Keys, Kind, Part, State, Trouble, When } from "../parts/basics";
 import { Prove, save } from "../parts/prove";
 import { originText } from "../parts/report";
-import { plural, PROTOCOLS } from "../format";
+import { plural } from "../format";
 import { useApi } from "../use";
 import { verify } from "../verify/ask";
 import type { Report, ViewReport } from "../verify/file";
@@ -49,8 +49,7 @@ function ProofButton({ group, request }: { group: string; request: string }): JS
   const give = (): void => {
     get<object>(path`api/v1/group/${group}/consensus/proof/${request}`).then(
       (proof) => save(`proof-${request}.json`, proof),
-      (error: unknown) =>
-        setProblem(error instanceof Problem ? error : new Problem(0, "page", String(error))),
+      (error: unknown) => setProblem(problemOf(error)),
     );
   };
   return (
@@ -65,15 +64,20 @@ function ProofButton({ group, request }: { group: string; request: string }): JS
 
 function Entry({
   view,
+  before,
   now,
   group,
   own,
 }: {
   view: ViewReport;
+  /** The producers of the view before. */
+  before: readonly string[];
   now: boolean;
   group: string;
   own: string;
 }): JSX.Element {
+  const members = (name: string, keys: string[]): [string, JSX.Element] | false =>
+    keys.length > 0 && [name, <Keys values={keys} own={own} />];
   return (
     <li>
       <h3>
@@ -81,19 +85,34 @@ function Entry({
       </h3>
       <Facts
         rows={[
-          ["Ordered by", PROTOCOLS[view.protocol] ?? view.protocol],
+          ["Since", <When at={view.at} />],
+          [
+            "Ordered by",
+            <>
+              <Kind name={view.protocol} />, {plural(view.producers.length, "producer")}
+            </>,
+          ],
           ["Made by", originText(view)],
           ["From block", String(view.firstBlock)],
-          ["Since", <Ago key="at" at={view.at} />],
           ["Epoch interval", `${view.intervalMs} ms`],
         ]}
       />
-      <p>
-        {plural(view.producers.length, "producer")}:{" "}
-        {view.producers.map((key) => (
-          <Key key={key} value={key} own={key === own} />
-        ))}
-      </p>
+      <Facts
+        rows={[
+          members(
+            "Joined",
+            view.producers.filter((key) => !before.includes(key)),
+          ),
+          members(
+            "Left",
+            before.filter((key) => !view.producers.includes(key)),
+          ),
+          members(
+            "Stayed",
+            view.producers.filter((key) => before.includes(key)),
+          ),
+        ]}
+      />
       {view.origin !== "succession" && <ProofButton group={group} request={view.reqId} />}
     </li>
   );
@@ -111,9 +130,7 @@ function Failed({ proof, group }: { proof: Proof; group: string }): JSX.Element 
         The committee has not changed. {plural(proof.repononsed_producer?.length ?? 0, "participant")}{" "}
         answered.
         {missing.length > 0 && " No answer came from "}
-        {missing.map((key) => (
-          <Key key={key} value={key} />
-        ))}
+        <Keys values={missing} own="" />
       </p>
       <ProofButton group={group} request={proof.req.ReqId} />
     </li>
@@ -150,13 +167,14 @@ export function ChangesPage({ group, status }: GroupProps): JSX.Element {
             <Entry
               key={view.number}
               view={view}
+              before={views[view.number - 1]?.producers ?? []}
               now={view.number === status.view}
               group={id}
               own={group.user_pubkey}
             />
           ))}
         </ol>
-        {report && <Prove group={id} what="views" />}
+        {report && <Prove group={group} what="views" />}
       </Part>
       {unsuccessful.length > 0 && (
         <Part title="Changes that failed">

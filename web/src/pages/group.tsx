@@ -1,22 +1,23 @@
-/** One group: how it is doing now, and the pages about its blocks, members, changes and protocol. */
+/** One group: how it is doing now, and the pages about its posts, maps, blocks, members, changes and protocol. */
 import type { JSX } from "preact";
 
 import type { Group, Status } from "../answers";
 import { path } from "../api";
-import { Facts, Foreign, Key, Part, Trouble, Whole } from "../parts/basics";
+import { Facts, Foreign, Key, Kind, Part, State, Trouble, Whole } from "../parts/basics";
 import { LatestBlocks } from "../parts/blocks";
-import { Health } from "../parts/health";
-import { PostForm, PutForm } from "../parts/write";
+import { Health, summary } from "../parts/health";
 import { number } from "../format";
 import { useApi, useTitle } from "../use";
 import { BlockPage } from "./block";
 import { ChainsPage } from "./chains";
 import { ChangesPage } from "./changes";
+import { FirstMaps, MapsPage } from "./maps/page";
 import { MembersPage } from "./members";
+import { LatestPosts, PostsPage } from "./posts";
 import { BftPage } from "./protocols/bft";
 import { CftPage, ServiceMembersPage } from "./protocols/cft";
 import { PoaPage } from "./protocols/poa";
-import { TrxPage } from "./trx";
+import { ServiceTrxPage, TrxPage } from "./trx";
 
 /** What all pages of a group are given. */
 export interface GroupProps {
@@ -26,50 +27,59 @@ export interface GroupProps {
 
 const TABS = {
   blocks: [
-    ["", "Now"],
+    ["", "Overview"],
+    ["posts", "Posts"],
+    ["maps", "Maps"],
     ["members", "Members"],
-    ["changes", "Changes"],
+    ["changes", "Consensus history"],
     ["ordering", "Ordering"],
     ["chains", "Parallel chains"],
   ],
   service: [
-    ["", "Now"],
+    ["", "Overview"],
+    ["maps", "Maps"],
     ["members", "Members"],
     ["ordering", "Ordering"],
   ],
 } as const;
 
-function Now({ group, status }: GroupProps): JSX.Element {
+function Overview({ group, status }: GroupProps): JSX.Element {
   const service = group.consensus_type === "CFT";
   return (
     <>
-      <Facts
-        rows={[
-          service
-            ? ["Committed", status.committed_transaction_id ?? "nothing"]
-            : ["Block", number(status.head)],
-          status.epoch !== undefined && ["Epoch", number(status.epoch)],
-          [service ? "Term" : "View", number(status.view)],
-          service && ["This node is", status.role ?? "not known"],
-          !service && ["This node", status.producing ? "is a producer" : "only receives blocks"],
-          ["Waiting to be ordered", number(status.pool)],
-          ["Connected members", number(status.peers)],
-        ]}
-      />
-      {service ? (
-        <Part title="Write a key">
-          <PutForm group={group.group_id} />
+      <div class="figures">
+        <Facts
+          rows={[
+            service
+              ? ["Committed", status.committed_transaction_id ?? "nothing"]
+              : ["Block", number(status.head)],
+            status.epoch !== undefined && ["Epoch", number(status.epoch)],
+            [service ? "Term" : "View", number(status.view)],
+            service && ["This node", status.role ?? "not known"],
+            !service && ["This node", status.producing ? "Producer" : "Member"],
+            ["Waiting to be ordered", number(status.pool)],
+            ["Connected members", number(status.peers)],
+          ]}
+        />
+      </div>
+      <div class={service ? undefined : "columns"}>
+        {!service && (
+          <Part title="Latest posts" action={<a href={`#/group/${group.group_id}/posts`}>All posts</a>}>
+            <LatestPosts group={group} status={status} />
+          </Part>
+        )}
+        <Part title="Maps" action={<a href={`#/group/${group.group_id}/maps`}>All maps</a>}>
+          <FirstMaps group={group} status={status} />
         </Part>
-      ) : (
-        <>
-          {/* Above the blocks: a form that new blocks move loses clicks. */}
-          <Part title="Post">
-            <PostForm group={group.group_id} />
-          </Part>
-          <Part title="Blocks">
-            <LatestBlocks group={group.group_id} head={status.head} epoch={status.epoch} />
-          </Part>
-        </>
+      </div>
+      {!service && (
+        <Part title="Blocks">
+          <LatestBlocks
+            group={group.group_id}
+            head={status.head}
+            epoch={status.protocol === "poa" ? status.epoch : undefined}
+          />
+        </Part>
       )}
       <Part title="About this group">
         <Facts
@@ -104,7 +114,11 @@ function Content({ route, ...props }: GroupProps & { route: string[] }): JSX.Ele
   const [first = "", second = ""] = route;
   switch (first) {
     case "":
-      return <Now {...props} />;
+      return <Overview {...props} />;
+    case "posts":
+      return <PostsPage key={route.join("/")} {...props} route={route.slice(1)} />;
+    case "maps":
+      return <MapsPage {...props} route={route.slice(1)} />;
     case "members":
       return props.group.consensus_type === "CFT" ? (
         <ServiceMembersPage {...props} />
@@ -118,9 +132,13 @@ function Content({ route, ...props }: GroupProps & { route: string[] }): JSX.Ele
     case "chains":
       return <ChainsPage {...props} title={second} />;
     case "block":
-      return <BlockPage {...props} id={Number(second)} />;
+      return <BlockPage key={second} {...props} id={Number(second)} />;
     case "trx":
-      return <TrxPage {...props} id={second} />;
+      return props.group.consensus_type === "CFT" ? (
+        <ServiceTrxPage key={second} {...props} id={second} />
+      ) : (
+        <TrxPage key={second} {...props} id={second} />
+      );
     default:
       return <p>There is no such page of this group.</p>;
   }
@@ -141,12 +159,22 @@ export function GroupPage({ id, route }: { id: string; route: string[] }): JSX.E
     );
   }
   if (!group || !status) return <p class="note">Asking the node…</p>;
+  const [mood, word] = summary(status);
   const tabs = group.consensus_type === "CFT" ? TABS.service : TABS.blocks;
   return (
     <>
-      <h1>
-        <Foreign>{group.group_name}</Foreign>
-      </h1>
+      <div class="masthead">
+        <h1>
+          <Foreign>{group.group_name}</Foreign>
+        </h1>
+        <span role="status">
+          <State mood={mood}>{word}</State>
+        </span>
+        <span class="small">
+          <Kind name={status.protocol ?? group.consensus_type} />
+          {group.encryption_type === "PRIVATE" && " · private"}
+        </span>
+      </div>
       <Health status={status} />
       <nav class="tabs" aria-label="Pages of this group">
         {tabs.map(([to, name]) => (

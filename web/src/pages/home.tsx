@@ -3,9 +3,10 @@ import type { JSX } from "preact";
 
 import type { Group, Groups, NodeInfo, Status } from "../answers";
 import { path } from "../api";
-import { Foreign, State, Trouble } from "../parts/basics";
+import { Foreign, Kind, State, Trouble } from "../parts/basics";
 import { summary } from "../parts/health";
-import { duration, number, plural, PROTOCOLS } from "../format";
+import { duration, number, plural } from "../format";
+import { machinesOf } from "../machines";
 import { useApi, useTitle } from "../use";
 
 function Missing({ status }: { status: Status }): JSX.Element | null {
@@ -29,18 +30,26 @@ function Card({ group }: { group: Group }): JSX.Element {
   const [mood, word] = status ? summary(status) : (["plain", "asking"] as const);
   return (
     <li class="card">
-      <h2>
-        <a href={`#/group/${group.group_id}`}>
-          <Foreign>{group.group_name}</Foreign>
-        </a>
-      </h2>
-      <p>{problem && !status ? <Trouble problem={problem} /> : <State mood={mood}>{word}</State>}</p>
+      <div class="heading">
+        <h2>
+          <a href={`#/group/${group.group_id}`}>
+            <Foreign>{group.group_name}</Foreign>
+          </a>
+        </h2>
+        <State mood={mood}>{word}</State>
+      </div>
+      {problem && !status && <Trouble problem={problem} />}
       {status && <Missing status={status} />}
       <p class="small">
-        {PROTOCOLS[status?.protocol ?? protocol] ?? protocol}
+        <Kind name={status?.protocol ?? protocol} />
         {group.encryption_type === "PRIVATE" && " · private"} · {protocol === "cft" ? "transaction" : "block"}{" "}
         {number(status?.head ?? group.currt_top_block)}
         {status?.epoch !== undefined && ` · epoch ${number(status.epoch)}`}
+      </p>
+      <p class="row">
+        {protocol !== "cft" && <a href={`#/group/${group.group_id}/posts`}>Posts</a>}
+        <a href={`#/group/${group.group_id}/maps`}>Maps</a>
+        <a href={`#/group/${group.group_id}/members`}>Members</a>
       </p>
     </li>
   );
@@ -64,7 +73,7 @@ export function Home({ node }: { node: NodeInfo }): JSX.Element {
   const { data, problem } = useApi<Groups>(bootstrap ? undefined : "api/v1/groups", 5000);
   const groups = data?.groups ?? [];
   const unopened = data?.unopened ?? [];
-  const unreachable = node.unreachable ?? [];
+  const unreachable = machinesOf(node.unreachable ?? []);
   return (
     <>
       <h1>Groups</h1>
@@ -74,8 +83,8 @@ export function Home({ node }: { node: NodeInfo }): JSX.Element {
       {problem && !data && <Trouble problem={problem} />}
       {unreachable.length > 0 && (
         <p class="banner warn">
-          {plural(unreachable.length, "member")} of these groups cannot be reached.{" "}
-          <a href="#/network">Who, and why</a>
+          {plural(unreachable.length, "machine")} of these groups cannot be reached.{" "}
+          <a href="#/network">Which, and why</a>
         </p>
       )}
       {unopened.map((group) => (

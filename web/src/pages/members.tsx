@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 
 import type { Consensus, Group, Member, Peers } from "../answers";
 import { get, path } from "../api";
-import { Ago, Foreign, Key, State, Table, Trouble } from "../parts/basics";
+import { Ago, Asking, Foreign, Key, State, Table } from "../parts/basics";
 import { plural } from "../format";
 import { usePoll } from "../use";
 import type { GroupProps } from "./group";
@@ -43,7 +43,8 @@ export function Reach({ member, own }: { member: Member | undefined; own: boolea
   if (member.connected) return <State mood="good">connected</State>;
   return (
     <span>
-      <State mood="bad">not connected</State> <Foreign>{member.message ?? "not known why"}</Foreign>
+      <State mood={member.role === "producer" ? "bad" : "plain"}>not connected</State>{" "}
+      <Foreign>{member.message ?? "not known why"}</Foreign>
     </span>
   );
 }
@@ -67,7 +68,7 @@ export function MembersPage({ group }: GroupProps): JSX.Element {
     const [all, reading] = await Promise.all([everybody(group.group_id, signal), readers(group, signal)]);
     return { ...all, reading };
   });
-  if (!data) return problem ? <Trouble problem={problem} /> : <p class="note">Asking the node…</p>;
+  if (!data) return <Asking problem={problem} />;
   const { producers, announced, known, reading } = data;
   const keys = [
     ...new Set([

@@ -19,6 +19,7 @@ const OF_GROUPS = [
   ["Epochs", "quorate_epochs_total", true, rate],
   ["Waiting to be ordered", "quorate_pool_trxs", false, rounded],
   ["Missing members", "quorate_members_missing", false, rounded],
+  ["Size of the ledger", "quorate_ledger_bytes", false, bytes],
 ] as const;
 
 /** Plots of the whole node. */
@@ -36,6 +37,8 @@ const OF_NODE = [
     (value: number) => `${bytes(value)}/s`,
   ],
   ["Waiting to be sent", [["bytes", "quorate_queued_bytes"]], false, bytes],
+  ["Disk", [["free", "quorate_disk_free_bytes"]], false, bytes],
+  ["Memory", [["resident", "process_resident_memory_bytes"]], false, bytes],
 ] as const;
 
 function useSamples(): readonly Sample[] {

@@ -1,15 +1,18 @@
-/** The peers of the node, and the members that it cannot reach. */
+/** The peers of the node, and the machines that it cannot reach. */
 import type { JSX } from "preact";
 
-import type { NodeInfo, Peers } from "../answers";
+import type { Groups, NodeInfo, Peers } from "../answers";
 import { Ago, Facts, Foreign, Key, Part, Prose, Short, State, Table, Trouble, Whole } from "../parts/basics";
 import { duration, plural } from "../format";
+import { machinesOf } from "../machines";
 import { useApi, useTitle } from "../use";
 
 export function NetworkPage({ node }: { node: NodeInfo }): JSX.Element {
   useTitle("Network");
   const { data, problem } = useApi<Peers>("api/v1/peers", 3000);
-  const away = data?.members.filter((member) => !member.connected) ?? [];
+  const groups = useApi<Groups>(node.node_type === "peer" ? "api/v1/groups" : undefined).data?.groups;
+  const nameOf = (id: string): string => groups?.find((group) => group.group_id === id)?.group_name ?? id;
+  const away = machinesOf(node.unreachable ?? []);
   return (
     <>
       <h1>Network</h1>
@@ -26,20 +29,28 @@ export function NetworkPage({ node }: { node: NodeInfo }): JSX.Element {
                 </div>
               )),
             ],
+            ["Release", node.release],
             node.uptime_seconds !== undefined && ["Running for", duration(node.uptime_seconds)],
           ]}
         />
       </Part>
       {away.length > 0 && (
-        <Part title="Members that cannot be reached">
+        <Part title="Machines that cannot be reached">
           <Table
-            caption={plural(away.length, "member")}
-            columns={["Member", "Role", "Why", "Last heard"]}
-            rows={away.map((member) => ({
+            caption={plural(away.length, "machine")}
+            columns={["Peer", "Member of", "Why", "Last heard"]}
+            rows={away.map(([member, ...others]) => ({
               key: member.group_id + member.member,
               cells: [
-                <Key key="key" value={member.member} to={`#/group/${member.group_id}/members`} />,
-                member.role,
+                member.peer_id ? <Short value={member.peer_id} /> : "not known",
+                <div>
+                  {[member, ...others].map(({ group_id: group, member: key }) => (
+                    <div key={group + key}>
+                      <Foreign>{nameOf(group)}</Foreign> as{" "}
+                      <Key value={key} to={`#/group/${group}/members`} />
+                    </div>
+                  ))}
+                </div>,
                 <Foreign key="why">{member.message ?? "not known"}</Foreign>,
                 <Ago key="seen" at={member.last_seen ?? 0} />,
               ],
@@ -65,7 +76,10 @@ export function NetworkPage({ node }: { node: NodeInfo }): JSX.Element {
                   <State mood="good">connected</State>
                 ) : (
                   <span key="state">
-                    <State mood="bad">not connected</State> <Foreign>{peer.message ?? ""}</Foreign>
+                    <State mood={away.some(([one]) => one.peer_id === peer.peer_id) ? "bad" : "plain"}>
+                      not connected
+                    </State>{" "}
+                    <Foreign>{peer.message ?? ""}</Foreign>
                   </span>
                 ),
                 <Foreign key="address">{(peer.address ?? "not known").replace(/\/p2p\/.*/, "")}</Foreign>,

@@ -2,15 +2,14 @@
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
-import type { Trx } from "../answers";
-import { path } from "../api";
-import { Ago, Facts, Part, Trouble, Whole } from "../parts/basics";
-import { Payload } from "../parts/payload";
+import type { Trx, TxStatus } from "../answers";
+import { isDropped, path } from "../api";
+import { Asking, Facts, Foreign, Part, Prose, Trouble, When, Whole } from "../parts/basics";
+import { Payload, typeName } from "../parts/payload";
 import { Prove } from "../parts/prove";
 import { milliseconds } from "../format";
 import { useApi } from "../use";
 import { describeResult, type TrxResult } from "../verify/block";
-import { TRX_TYPES } from "../verify/trx";
 import type { GroupProps } from "./group";
 
 interface Receipt {
@@ -19,6 +18,29 @@ interface Receipt {
 
 /** Pause between two questions for a transaction that no block has, in milliseconds. */
 const ASK_EVERY = 1000;
+
+const STATUSES = {
+  Unknown: "this node does not know it",
+  Pending: "not committed yet",
+  Committed: "committed",
+  Invalid: "not in the ledger, and it never will be",
+} as const;
+
+/** A transaction of a `cft` group. */
+export function ServiceTrxPage({ group, id }: GroupProps & { id: string }): JSX.Element {
+  const { data, problem } = useApi<TxStatus>(
+    path`api/v1/group/${group.group_id}/node/tx?transaction_id=${id}`,
+    ASK_EVERY,
+  );
+  if (!data) return <Asking problem={problem} />;
+  return (
+    <>
+      <h2 class="title">Transaction {data.transaction_id}</h2>
+      <Facts rows={[["Status", STATUSES[data.status]]]} />
+      {data.status === "Committed" && <Prove group={group} what={{ trx: id }} />}
+    </>
+  );
+}
 
 export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element {
   const base = path`api/v1/trx/${group.group_id}/${id}`;
@@ -42,25 +64,39 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
           ordered.
         </p>
       )}
-      {!trx && !waiting && problem && <Trouble problem={problem} />}
+      {!trx && problem && isDropped(problem) && (
+        <div class="banner bad" role="alert">
+          <p class="strong">This node has dropped the transaction. No block has it.</p>
+          <p>
+            <Foreign>{problem.message}</Foreign>
+          </p>
+          <p>
+            <Prose text={problem.hint} />
+          </p>
+        </div>
+      )}
+      {!trx && problem && !waiting && !isDropped(problem) && <Trouble problem={problem} />}
+      {result && result.status !== "done" && (
+        <p class="banner bad strong">The transaction is in a block, but {describeResult(result)}.</p>
+      )}
       {trx && (
         <>
           <Facts
             rows={[
               ["Id", <Whole key="id" value={trx.TrxId} />],
-              ["Type", TRX_TYPES[trx.Type ?? 0] ?? `type ${trx.Type}`],
+              ["Type", typeName(trx.Type)],
               ["Sender", <Whole key="sender" value={trx.SenderPubkey} />],
-              ["Signed", <Ago key="at" at={milliseconds(trx.TimeStamp ?? 0)} />],
+              ["Signed", <When key="at" at={milliseconds(trx.TimeStamp ?? 0)} />],
               header && [
                 "Block",
                 <a key="block" href={`#/group/${group.group_id}/block/${header.id}`}>
                   {header.id}
                 </a>,
               ],
-              result && ["Result", describeResult(result)],
+              result?.status === "done" && ["Result", describeResult(result)],
             ]}
           />
-          <Prove group={group.group_id} what={{ trx: trx.TrxId }} />
+          <Prove group={group} what={{ trx: trx.TrxId }} />
           <Part title="Content">
             <Payload trx={trx} group={group} />
           </Part>

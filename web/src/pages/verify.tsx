@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { Foreign, Prose } from "../parts/basics";
-import { Says, Views } from "../parts/report";
+import { Proved, Says, Views } from "../parts/report";
 import { useTitle } from "../use";
 import { verify } from "../verify/ask";
 import type { Report } from "../verify/file";
@@ -44,7 +44,9 @@ function Outcome({ result: { name, report, refused, failed } }: { result: Result
       </h2>
       {report && (
         <>
-          <Says report={report} />
+          <Says report={report}>
+            <Proved report={report} />
+          </Says>
           {report.views.length > 0 && (
             <details>
               <summary>The committees that the file proves</summary>
@@ -113,14 +115,15 @@ export function VerifyPage(): JSX.Element {
     <>
       <h1>Verify</h1>
       <p>
-        Checks a block, a receipt, a view chain or a proof in this browser. No node is asked: what you trust
-        is the seed that the group's owner gave you.
+        Checks a value, a block, a receipt, a view chain or a proof in this browser. No node is asked: what
+        you trust is the seed that the group's owner gave you.
       </p>
       <form class="stack" onSubmit={submitted}>
         <label>
-          Seed of the group (of a signed-Raft group: the certificate of its service)
+          Seed of the group (of a cft group: the certificate of its service)
           <textarea
-            rows={3}
+            class="code"
+            rows={4}
             spellcheck={false}
             placeholder="rum://seed?…"
             value={seed}
@@ -141,11 +144,13 @@ export function VerifyPage(): JSX.Element {
       {result && <Outcome result={result} />}
       <details>
         <summary>Which files?</summary>
-        <p>Those that the pages of blocks, transactions and changes save, and those of these commands:</p>
+        <p>
+          Those that the pages of keys, blocks, transactions and changes save, and those of these commands:
+        </p>
         <pre>
           <code>
             {
-              "quorate block get GROUP 10 --bundle block.json\nquorate trx get GROUP TRX --receipt receipt.json\nquorate consensus proof GROUP --out proof.json\nquorate tx receipt 2.18 --out receipt.json --service-cert service.pem\nquorate para proof GROUP TITLE HEIGHT --out final.json"
+              "quorate kv get MAP KEY --group GROUP --prove value.json\nquorate block get GROUP 10 --bundle block.json\nquorate trx get GROUP TRX --receipt receipt.json\nquorate consensus proof GROUP --out proof.json\nquorate tx receipt 2.18 --out receipt.json --service-cert service.pem\nquorate para proof GROUP TITLE HEIGHT --out final.json"
             }
           </code>
         </pre>

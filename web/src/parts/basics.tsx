@@ -3,30 +3,94 @@ import { Fragment, type ComponentChildren, type JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
 import type { Problem } from "../api";
-import { duration, short } from "../format";
+import { duration, PROTOCOLS, short } from "../format";
+import { pattern } from "../text";
 
 /** Characters that are not seen, but change how the text around them is shown, or in which order. */
-// eslint-disable-next-line no-control-regex
-const UNSEEN = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200b-\u200f\u202a-\u202e\u2060-\u206f\ufeff]/g;
+const UNSEEN = /[^\P{Cc}\t\n]|[\p{Bidi_Control}\u200b\u2028\u2029\u2060-\u206f\ufeff]/gu;
+/** Emoji and some scripts need joiners; after an ASCII character they only hide a difference. */
+const JOINER = /(^|\p{ASCII})\p{Join_Control}/gu;
+/** Longer than words are. Tables break only such runs of characters. */
+const LONG = /(\S{21,})/;
 
-/** Text from others: what it says is what is seen, and its direction does not spill over into the page. */
-export function Foreign({ children }: { children: string }): JSX.Element {
-  return <bdi>{children.replace(UNSEEN, "\ufffd")}</bdi>;
+/** Splits a text by a pattern with one group, and wraps the matches. */
+function wrapped(text: string, by: RegExp, wrap: (match: string) => JSX.Element): (string | JSX.Element)[] {
+  return text.split(by).map((part, place) => (place % 2 === 1 ? wrap(part) : part));
+}
+
+/**
+ * Text from others: what it says is what is seen, and its direction does not spill over into the page. `mark` is
+ * highlighted in it.
+ */
+export function Foreign({ children, mark }: { children: string; mark?: string }): JSX.Element {
+  const text = children.replace(/\r\n/g, "\n").replace(UNSEEN, "\ufffd").replace(JOINER, "$1\ufffd");
+  if (mark)
+    return (
+      <bdi>
+        {wrapped(text, pattern(mark), (match) => (
+          <mark>{match}</mark>
+        ))}
+      </bdi>
+    );
+  return (
+    <bdi>
+      {wrapped(text, LONG, (run) => (
+        <span class="long">{run}</span>
+      ))}
+    </bdi>
+  );
+}
+
+/** A kind of group as the command line names it, and its protocol. */
+export function Kind({ name }: { name: string }): JSX.Element {
+  const kind = name.toLowerCase();
+  return (
+    <span class="kind">
+      <code>{kind}</code> {PROTOCOLS[kind]}
+    </span>
+  );
 }
 
 /** A sentence with commands between backticks. */
 export function Prose({ text }: { text: string }): JSX.Element {
-  const parts = text
-    .split("`")
-    .map((part, place) => (
-      <Fragment key={place}>{place % 2 === 1 ? <code>{part}</code> : <Foreign>{part}</Foreign>}</Fragment>
-    ));
+  const parts = text.split("`").map((part, place) => (
+    <Fragment key={place}>
+      {place % 2 === 1 ? (
+        <code>
+          <Foreign>{part}</Foreign>
+        </code>
+      ) : (
+        <Foreign>{part}</Foreign>
+      )}
+    </Fragment>
+  ));
   return <>{parts}</>;
 }
 
 /** A hash or id, shortened; the whole of it is in its title. */
 export function Short({ value }: { value: string }): JSX.Element {
-  return <code title={value}>{short(value)}</code>;
+  return (
+    <code class="short" title={value}>
+      {short(value)}
+    </code>
+  );
+}
+
+/** A pattern and a colour that follow from the beginning of a key, so that readers tell members apart at a glance. */
+function Avatar({ of }: { of: string }): JSX.Element {
+  const bits = Array.from(of.slice(0, 12)).reduce(
+    (sum, letter) => Math.imul(sum ^ letter.charCodeAt(0), 16777619) >>> 0,
+    0,
+  );
+  const cells = Array.from({ length: 15 }, (_, cell) => {
+    const [x, y] = [cell % 3, Math.floor(cell / 3)];
+    return (bits >> (cell + 8)) & 1 ? `M${x} ${y}h1v1h-1zM${4 - x} ${y}h1v1h-1z` : "";
+  });
+  return (
+    <svg class={`avatar line-${(bits % 6) + 1}`} viewBox="-2 -2 9 9" aria-hidden="true">
+      <path d={cells.join("")} />
+    </svg>
+  );
 }
 
 /** A member's key, shortened. It leads to the whole of it and to the member's posts, or to another place. */
@@ -34,9 +98,20 @@ export function Key({ value, to, own }: { value: string; to?: string; own?: bool
   return (
     <span class="key">
       <a href={to ?? `#/search/${encodeURIComponent(value)}`}>
+        <Avatar of={value} />
         <Short value={value} />
       </a>
       {own && <span class="tag">this node</span>}
+    </span>
+  );
+}
+
+export function Keys({ values, own }: { values: readonly string[]; own: string }): JSX.Element {
+  return (
+    <span class="keys">
+      {values.map((key) => (
+        <Key key={key} value={key} own={key === own} />
+      ))}
     </span>
   );
 }
@@ -75,6 +150,19 @@ export function Ago({ at }: { at: number }): JSX.Element {
   );
 }
 
+const DATE = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+
+/** Date and time in the reader's time zone, with UTC in its title. */
+export function When({ at }: { at: number }): JSX.Element {
+  const time = new Date(at);
+  if (Number.isNaN(time.getTime())) return <span>no valid time</span>;
+  return (
+    <time dateTime={time.toISOString()} title={time.toISOString()}>
+      {DATE.format(time)}
+    </time>
+  );
+}
+
 export type Mood = "good" | "warn" | "bad" | "plain";
 
 /** A state in a word. Its colour only repeats what the word says. */
@@ -91,26 +179,37 @@ export function Trouble({ problem }: { problem: Problem }): JSX.Element {
       </p>
       {problem.hint !== "" && (
         <p class="hint">
-          <Foreign>{problem.hint}</Foreign>
+          <Prose text={problem.hint} />
         </p>
       )}
     </div>
   );
 }
 
+/** Stands in for an answer that has not come. */
+export function Asking({ problem }: { problem: Problem | undefined }): JSX.Element {
+  return problem ? <Trouble problem={problem} /> : <p class="note">Asking the node…</p>;
+}
+
 /** A part of a page with a heading. */
 export function Part({
   title,
   note,
+  action,
   children,
 }: {
-  title: string;
+  title: ComponentChildren;
+  /** A link beside the heading. */
+  action?: ComponentChildren;
   note?: ComponentChildren;
   children: ComponentChildren;
 }): JSX.Element {
   return (
     <section class="part">
-      <h2>{title}</h2>
+      <div class="heading">
+        <h2>{title}</h2>
+        {action}
+      </div>
       {note && <p class="note">{note}</p>}
       {children}
     </section>

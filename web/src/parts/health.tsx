@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 
 import type { Status, WaitingFor } from "../answers";
 import { duration, plural } from "../format";
-import { Foreign, Key, Prose, State, Table, type Mood } from "./basics";
+import { Foreign, Key, Prose, Table, type Mood } from "./basics";
 
 /** What a group waits for, and what to do (docs: "Health checks"). */
 const WAITS: Readonly<Record<string, readonly [what: string, remedy: string]>> = {
@@ -33,7 +33,7 @@ const WAITS: Readonly<Record<string, readonly [what: string, remedy: string]>> =
   ],
   join: [
     "This node cannot take part until other nodes answer or admit it",
-    "Check that it reaches a node of the group. For a signed-Raft group run `quorate member add` on a node of the group.",
+    "Check that it reaches a node of the group. For a `cft` group run `quorate member add` on a node of the group.",
   ],
 };
 
@@ -90,12 +90,8 @@ export function Health({ status }: { status: Status }): JSX.Element {
     status.refused,
     status.clock?.wrong,
   ].filter((text) => typeof text === "string");
-  const [mood, word] = summary(status);
   return (
     <div class="health">
-      <p role="status">
-        <State mood={mood}>{word}</State>
-      </p>
       {troubles.map((text) => (
         <p key={text} class="banner bad">
           <Foreign>{text}</Foreign>

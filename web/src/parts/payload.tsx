@@ -1,78 +1,164 @@
 /**
- * What a transaction says, decrypted here with the group's cipher key. Posts of private groups open only with the key
- * of a member, which the node keeps to itself, so the node is asked for them.
+ * What transactions contain. The page decrypts them with the group's cipher key. It asks the node for a post that this
+ * key does not open: one of a private group, or any post if the reader's token may not have the key.
  */
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
 
 import type { Group, Trx } from "../answers";
 import { path } from "../api";
-import { bytes } from "../format";
-import { indented } from "../post";
-import { fromBase64, fromHex } from "../verify/bytes";
-import { openPayload } from "../verify/trx";
+import { bytes, plural, short } from "../format";
+import { keyLink, trxLink } from "../links";
 import { useApi } from "../use";
-import { Foreign, Trouble } from "./basics";
+import { describeResult } from "../verify/block";
+import { fromBase64, fromHex } from "../verify/bytes";
+import { contentOf, type Content, type TrxReport, type Write } from "../verify/content";
+import { TRX_TYPES } from "../verify/trx";
+import { Asking, Key, Short, State, Table, When } from "./basics";
+import { Pager, usePages } from "./pager";
+import { BriefPost, BriefValue, KeyName, MapName, WholeValue } from "./value";
 
-/** Longer texts are cut in lists. */
-const BRIEF = 140;
+/** Transactions, or writes of one transaction, on a page. */
+const PAGE = 50;
 
-function read(trx: Trx, cipher: string): { text?: string; size: number } {
-  const sealed = fromBase64(trx.Data ?? "", "the data");
-  try {
-    const data = openPayload(fromHex(cipher, "the cipher key"), sealed);
-    if (!data) return { size: sealed.length };
-    // Posts are JSON; everything else is for programs.
-    if ((trx.Type ?? 0) !== 0) return { size: data.length };
-    return { size: data.length, text: new TextDecoder().decode(data) };
-  } catch {
-    return { size: sealed.length };
-  }
+export const typeName = (type = 0): string => TRX_TYPES[type] ?? `type ${type}`;
+
+/** The present page of a list, and the buttons that lead to the others. */
+function usePage<T>(all: readonly T[], what: string): [T[], JSX.Element] {
+  const pages = usePages<number>();
+  const end = (pages.from ?? 0) + PAGE;
+  return [
+    all.slice(end - PAGE, end),
+    <Pager
+      pages={pages}
+      next={end < all.length ? end : null}
+      labels={[`Previous ${what}`, `Next ${what}`]}
+    />,
+  ];
 }
 
-/** The text of a note, if a post is one; else its JSON. */
-export function saying(text: string): string {
-  try {
-    const { object } = JSON.parse(text) as { object?: { content?: unknown } };
-    return typeof object?.content === "string" ? object.content : text;
-  } catch {
-    return text;
-  }
+/** With `group`, keys and transactions link to their pages. A checked file may be of a group that the node lacks. */
+interface Linked {
+  group?: string | undefined;
 }
 
-function Whole({ text }: { text: string }): JSX.Element {
+function Writes({ writes, group }: { writes: Write[] } & Linked): JSX.Element {
+  const [shown, pager] = usePage(writes, "writes");
   return (
-    <pre class="payload">
-      <Foreign>{indented(text)}</Foreign>
-    </pre>
+    <>
+      <Table
+        caption={`The sender asked for ${plural(writes.length, "write")}`}
+        columns={["Map", "Key", "New value", "Only if the key has"]}
+        rows={shown.map(({ map, key, value, expected }, place) => ({
+          key: place,
+          cells: [
+            <MapName name={map} />,
+            group ? (
+              <a href={keyLink(group, map, key)}>
+                <KeyName name={key} />
+              </a>
+            ) : (
+              <KeyName name={key} />
+            ),
+            <WholeValue value={value} raw />,
+            expected === undefined ? <em>no condition</em> : <WholeValue value={expected} raw />,
+          ],
+        }))}
+      />
+      {pager}
+    </>
   );
 }
 
-/** A post of a private group, if the node can read it. */
-function PrivatePost({ trx }: { trx: Trx }): JSX.Element {
+function BriefContent({ content }: { content: Content }): JSX.Element {
+  switch (content.kind) {
+    case "post":
+      return <BriefPost post={content.bytes} />;
+    case "private":
+      return <em>encrypted to {plural(content.recipients, "key")}</em>;
+    case "unreadable":
+      return <em>{bytes(content.size)} of encrypted data</em>;
+    case "other":
+      return <em>{bytes(content.size)} that this page does not decode</em>;
+    case "writes": {
+      const [first, ...others] = content.writes;
+      if (!first) return <em>no writes</em>;
+      return (
+        <span>
+          <MapName name={first.map} />/<KeyName name={first.key} /> = <BriefValue value={first.value} />
+          {others.length > 0 && <em> and {plural(others.length, "more write")}</em>}
+        </span>
+      );
+    }
+  }
+}
+
+export function WholeContent({ content, group }: { content: Content } & Linked): JSX.Element {
+  if (content.kind === "post") return <WholeValue value={content.bytes} />;
+  if (content.kind === "writes") return <Writes writes={content.writes} group={group} />;
+  if (content.kind !== "private")
+    return (
+      <p>
+        <BriefContent content={content} />
+      </p>
+    );
+  return (
+    <p>
+      This post is encrypted to {plural(content.recipients, "key")}; the seed does not open it. A node
+      encrypts a post to its sender, the group's owner, and the users whom the owner has approved at that
+      time. The file does not name the keys.
+    </p>
+  );
+}
+
+/** The transactions of a block. */
+export function Trxs({ trxs, group }: { trxs: readonly TrxReport[] } & Linked): JSX.Element {
+  const [shown, pager] = usePage(trxs, "transactions");
+  return (
+    <>
+      <ul class="feed">
+        {shown.map(({ id, type, sender, at, result, content }) => (
+          <li key={id}>
+            <p class="byline">
+              <Key value={sender} />
+              <When at={at} />
+              <State mood="plain">{typeName(type)}</State>
+              <span class="end">
+                {group ? <a href={trxLink(group, id)}>transaction {short(id)}</a> : <Short value={id} />}
+              </span>
+            </p>
+            {group ? (
+              <p class="body">
+                <BriefContent content={content} />
+              </p>
+            ) : (
+              <WholeContent content={content} />
+            )}
+            {result && result.status !== "done" && <p class="why">No effect: {describeResult(result)}.</p>}
+          </li>
+        ))}
+      </ul>
+      {pager}
+    </>
+  );
+}
+
+function PostFromNode({ trx }: { trx: Trx }): JSX.Element {
   const from = path`app/api/v1/group/${trx.GroupId}/content?num=1&include_start_trx=true&start_trx=${trx.TrxId}`;
   const { data, problem } = useApi<Trx[]>(from);
   const post = data?.find(({ TrxId }) => TrxId === trx.TrxId);
-  if (problem) return <Trouble problem={problem} />;
-  if (!post) return <p class="note">Asking the node…</p>;
+  if (!post) return <Asking problem={problem} />;
   if (post.Unreadable) return <p class="note">This post is encrypted to other members of the group.</p>;
-  return <Whole text={new TextDecoder().decode(fromBase64(post.Data ?? "", "the data"))} />;
+  return <WholeValue value={fromBase64(post.Data ?? "", "the data")} />;
 }
 
-interface PayloadProps {
-  trx: Trx;
-  group: Group;
-  brief?: boolean;
-}
-
-export function Payload({ trx, group, brief }: PayloadProps): JSX.Element {
-  const cipher = group.cipher_key;
-  const { text, size } = useMemo(() => read(trx, cipher), [trx, cipher]);
-  if (group.encryption_type === "PRIVATE" && (trx.Type ?? 0) === 0) {
-    return brief ? <span class="small">encrypted to users</span> : <PrivatePost trx={trx} />;
-  }
-  if (text === undefined) return <span class="small">{bytes(size)} of binary data</span>;
-  if (!brief) return <Whole text={text} />;
-  const said = saying(text);
-  return <Foreign>{said.length > BRIEF ? `${said.slice(0, BRIEF)}…` : said}</Foreign>;
+export function Payload({ trx, group }: { trx: Trx; group: Group }): JSX.Element {
+  const type = trx.Type ?? 0;
+  const content = useMemo(
+    () =>
+      contentOf(type, fromBase64(trx.Data ?? "", "the data"), fromHex(group.cipher_key, "the cipher key")),
+    [trx, group],
+  );
+  if (type === 0 && content.kind !== "post") return <PostFromNode trx={trx} />;
+  return <WholeContent content={content} group={group.group_id} />;
 }

@@ -1,60 +1,90 @@
-/** Gives the proof of a block or transaction away as a file, and checks it in this browser. */
+/** Saves the proof of a block, transaction or value as a file, and checks it in this browser. */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 
-import { get, path, Problem } from "../api";
+import type { Group } from "../answers";
+import { get, path, problemOf, type Problem } from "../api";
+import { keyPath, sameValue, type Place } from "../maps";
 import { verify } from "../verify/ask";
+import { same, utf8ToBytes } from "../verify/bytes";
+import type { Value } from "../verify/content";
 import type { Report } from "../verify/file";
-import { Refused } from "../verify/refused";
-import { Foreign } from "./basics";
-import { Says } from "./report";
+import { refuse } from "../verify/refused";
+import { Trouble } from "./basics";
+import { Proved, Says } from "./report";
 
-type What = { block: number } | { trx: string } | "views";
+/** `value` is the one that the page shows. */
+type What = { block: number } | { trx: string } | { place: Place; value: Value } | "views";
 
-interface Views {
+interface Encoded {
   encoded: string;
 }
 
-/** The file that `quorate block get --bundle` or `quorate trx get --receipt` writes. */
-async function bundle(group: string, what: What): Promise<[name: string, file: object]> {
-  const { encoded: views } = await get<Views>(path`api/v1/group/${group}/views`);
-  const base = { group_id: group, views };
-  if (what === "views") return ["views.json", { kind: "quorate.views.v1", ...base }];
+/** The file that the command line writes for the same thing. */
+async function bundle(
+  { group_id: group, consensus_type: kind }: Group,
+  what: What,
+): Promise<[name: string, file: object]> {
+  const withViews = async (file: object): Promise<object> => {
+    const { encoded: views } = await get<Encoded>(path`api/v1/group/${group}/views`);
+    return { ...file, group_id: group, views };
+  };
+  if (what === "views") return ["views.json", await withViews({ kind: "quorate.views.v1" })];
+  if ("place" in what)
+    return ["value.json", (await get<{ proof: object }>(`${keyPath(what.place)}&prove=true`)).proof];
   if ("block" in what) {
     const parts = await get<object>(path`api/v1/group/${group}/certified/${what.block}`);
-    return [`block-${what.block}.json`, { kind: "quorate.block.v1", ...parts, ...base }];
+    return [`block-${what.block}.json`, await withViews({ kind: "quorate.block.v1", ...parts })];
   }
-  const { encoded: receipt } = await get<Views>(path`api/v1/group/${group}/receipt/${what.trx}`);
-  return [`receipt-${what.trx}.json`, { kind: "quorate.receipt.v1", trx_id: what.trx, receipt, ...base }];
+  const name = `receipt-${what.trx}.json`;
+  if (kind === "CFT")
+    return [name, await get<object>(path`api/v1/group/${group}/node/receipt?transaction_id=${what.trx}`)];
+  const { encoded: receipt } = await get<Encoded>(path`api/v1/group/${group}/receipt/${what.trx}`);
+  return [name, await withViews({ kind: "quorate.receipt.v1", trx_id: what.trx, receipt })];
 }
 
-export function save(name: string, file: object): void {
+async function certificateOf(group: Group): Promise<string> {
+  const network = await get<{ service_certificate: string }>(
+    path`api/v1/group/${group.group_id}/node/network`,
+  );
+  return network.service_certificate;
+}
+
+/** Lets the browser download a text, or an object as JSON. */
+export function save(name: string, file: object | string): void {
   const link = document.createElement("a");
-  link.href = URL.createObjectURL(new Blob([JSON.stringify(file)], { type: "application/json" }));
+  const text = typeof file === "string" ? file : JSON.stringify(file);
+  link.href = URL.createObjectURL(new Blob([text], { type: "application/octet-stream" }));
   link.download = name;
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 10_000);
 }
 
-export function Prove({ group, what }: { group: string; what: What }): JSX.Element {
+export function Prove({ group, what }: { group: Group; what: What }): JSX.Element {
   const [busy, setBusy] = useState(false);
   const [report, setReport] = useState<Report>();
-  const [trouble, setTrouble] = useState("");
-  const run = (then: (name: string, file: object) => Promise<void> | void) => (): void => {
+  const [problem, setProblem] = useState<Problem>();
+  const service = group.consensus_type === "CFT";
+  const shown = what !== "views" && "place" in what ? what : undefined;
+  const run = (job: () => Promise<void>) => (): void => {
     setBusy(true);
-    setTrouble("");
-    setReport(undefined);
-    bundle(group, what)
-      .then(([name, file]) => then(name, file))
-      .catch((error: unknown) => {
-        const known = error instanceof Problem || error instanceof Refused;
-        setTrouble(known ? error.message : String(error));
-      })
+    setProblem(undefined);
+    job()
+      .catch((error: unknown) => setProblem(problemOf(error)))
       .finally(() => setBusy(false));
   };
-  const check = run(async (_, file) =>
-    setReport(await verify(new TextEncoder().encode(JSON.stringify(file)), "")),
-  );
+  const check = run(async () => {
+    setReport(undefined);
+    const [, file] = await bundle(group, what);
+    const found = await verify(utf8ToBytes(JSON.stringify(file)), service ? await certificateOf(group) : "");
+    if (!service && (found.group !== group.group_id || found.owner !== group.owner_pubkey))
+      refuse("The node has sent a proof of another group.");
+    if (shown && !(found.value?.map === shown.place.map && same(found.value.key, shown.place.key)))
+      refuse("The node has sent a proof of another key.");
+    setReport(found);
+  });
+  const proved = report?.value?.value;
+  const differs = shown && proved !== undefined && !sameValue(proved, shown.value);
   return (
     <div class="prove">
       <div class="row">
@@ -63,17 +93,40 @@ export function Prove({ group, what }: { group: string; what: What }): JSX.Eleme
             Check its proof
           </button>
         )}
-        <button type="button" class="quiet" disabled={busy} onClick={run(save)}>
+        <button
+          type="button"
+          class="quiet"
+          disabled={busy}
+          onClick={run(async () => save(...(await bundle(group, what))))}
+        >
           {what === "views" ? "Save the proof of all views" : "Save its proof"}
         </button>
+        {service && (
+          <button
+            type="button"
+            class="quiet"
+            disabled={busy}
+            onClick={run(async () => save("service.pem", await certificateOf(group)))}
+          >
+            Save the service certificate
+          </button>
+        )}
+        {!service && <span class="small">The file contains the group's key.</span>}
         {busy && <span role="status">Working…</span>}
       </div>
-      {trouble !== "" && (
-        <p class="banner bad" role="alert">
-          <Foreign>{trouble}</Foreign>
+      {problem && <Trouble problem={problem} />}
+      {differs && (
+        <p class="banner warn" role="alert">
+          {proved === "unreadable"
+            ? "The proof has the value in encrypted form. This browser has no member's key, so it cannot compare it with the value above."
+            : "This proof is not of the value above. If the key has just been written, check again."}
         </p>
       )}
-      {report && <Says report={report} />}
+      {report && (
+        <Says report={report} fromNode>
+          {differs && <Proved report={report} />}
+        </Says>
+      )}
     </div>
   );
 }

@@ -1,9 +1,12 @@
 /** What a checked file says. */
-import type { JSX } from "preact";
+import type { ComponentChildren, JSX } from "preact";
 
 import type { Report, ViewReport } from "../verify/file";
-import { plural, PROTOCOLS } from "../format";
-import { Facts, Foreign, Whole } from "./basics";
+import { plural } from "../format";
+import { describeResult } from "../verify/block";
+import { Facts, Foreign, Kind, When, Whole } from "./basics";
+import { Trxs, WholeContent } from "./payload";
+import { KeyName, MapName, WholeValue } from "./value";
 
 const ORIGINS = {
   genesis: "the owner, who created the group",
@@ -19,10 +22,10 @@ export function Views({ views }: { views: readonly ViewReport[] }): JSX.Element 
       {views.map((view) => (
         <li key={view.number}>
           <p class="strong">
-            View {view.number}, from block {view.firstBlock} on
+            View {view.number}, from block {view.firstBlock} on (<When at={view.at} />)
           </p>
           <p>
-            {PROTOCOLS[view.protocol] ?? view.protocol}, {plural(view.producers.length, "producer")}; made by{" "}
+            <Kind name={view.protocol} />, {plural(view.producers.length, "producer")}; made by{" "}
             {originText(view)}
           </p>
         </li>
@@ -32,39 +35,80 @@ export function Views({ views }: { views: readonly ViewReport[] }): JSX.Element 
 }
 
 /** What the check went back to, and so what the reader trusts. */
-function anchorText({ kind, anchored }: Report): string {
-  if (kind === "service receipt") {
-    return "Checked in this browser, down to the service certificate that you gave. It proves what a node of the service signed, not that others agree.";
+function anchorText({ owner, anchored }: Report, fromNode: boolean): string {
+  if (owner === "") {
+    return `Checked in this browser, down to the service certificate that ${fromNode ? "this node sent" : "you gave"}. It proves what a node of the service signed, not that others agree.`;
   }
+  if (fromNode) return "Checked in this browser, down to the signature of the owner that this node names.";
   return anchored
     ? "Checked in this browser, down to the seed that you gave."
     : "Checked in this browser, down to the owner's signature. You gave no seed: check that the group and the owner are those that you expect.";
 }
 
-export function Says({ report }: { report: Report }): JSX.Element {
+/** The post, writes, transactions or value in a checked file. */
+export function Proved({ report: { kind, trxs, value } }: { report: Report }): JSX.Element | null {
+  if (value) {
+    return (
+      <div class="proved">
+        <Facts
+          rows={[
+            ["Map", <MapName name={value.map} />],
+            ["Key", <KeyName name={value.key} />],
+          ]}
+        />
+        <WholeValue value={value.value} />
+      </div>
+    );
+  }
+  if (!trxs?.[0]) return null;
   return (
-    <div class="banner good">
+    <div class="proved">
+      <h3>What the {kind === "block" ? "block" : "transaction"} holds</h3>
+      {kind === "block" ? <Trxs trxs={trxs} /> : <WholeContent content={trxs[0].content} />}
+    </div>
+  );
+}
+
+interface SaysProps {
+  report: Report;
+  /** Whether the page has fetched the file itself. The reader has then given no seed or certificate. */
+  fromNode?: boolean;
+  children?: ComponentChildren;
+}
+
+export function Says({ report, fromNode = false, children }: SaysProps): JSX.Element {
+  const result = report.kind === "receipt" ? report.trxs?.[0]?.result : undefined;
+  // The page shows the value itself, which can be long.
+  const facts = report.facts.filter(([name]) => !report.value || !["Map", "Key", "Value"].includes(name));
+  const failed = result && result.status !== "done";
+  return (
+    <div class={failed ? "banner warn" : "banner good"}>
       <p class="strong" role="status">
         <Foreign>{report.says}</Foreign>
+        {failed && ` But ${describeResult(result)}.`}
       </p>
-      <Facts
-        rows={[
-          ...report.facts.map(
-            ([name, value]) =>
-              [
-                name,
-                value.length > 40 && !value.includes(" ") ? (
-                  <Whole key={name} value={value} />
-                ) : (
-                  <Foreign key={name}>{value}</Foreign>
-                ),
-              ] as const,
-          ),
-          report.group !== "" && ["Group", <Whole key="group" value={report.group} />],
-          report.owner !== "" && ["Owner", <Whole key="owner" value={report.owner} />],
-        ]}
-      />
-      <p>{anchorText(report)}</p>
+      <p>{anchorText(report, fromNode)}</p>
+      {children}
+      <details open={!fromNode}>
+        <summary>Details</summary>
+        <Facts
+          rows={[
+            ...facts.map(
+              ([name, value]) =>
+                [
+                  name,
+                  value.length > 40 && !value.includes(" ") ? (
+                    <Whole key={name} value={value} />
+                  ) : (
+                    <Foreign key={name}>{value}</Foreign>
+                  ),
+                ] as const,
+            ),
+            report.group !== "" && ["Group", <Whole key="group" value={report.group} />],
+            report.owner !== "" && ["Owner", <Whole key="owner" value={report.owner} />],
+          ]}
+        />
+      </details>
     </div>
   );
 }

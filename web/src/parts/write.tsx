@@ -2,17 +2,20 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
 
-import { path, Problem, write } from "../api";
+import { path, problemOf, write, type Problem } from "../api";
 import { useToken } from "../use";
-import { Foreign, Trouble } from "./basics";
+import { Trouble } from "./basics";
 import { TokenForm } from "./token";
 
-function Writing({
+/** A form whose `send` resolves with the outcome to show. */
+export function Writing({
   send,
   button,
+  cancel,
   children,
 }: {
-  send: () => Promise<JSX.Element>;
+  send: () => Promise<JSX.Element | undefined>;
+  cancel?: () => void;
   button: string;
   children: ComponentChildren;
 }): JSX.Element {
@@ -22,7 +25,7 @@ function Writing({
   const [problem, setProblem] = useState<Problem>();
   if (!entered) {
     return (
-      <details>
+      <details open={cancel !== undefined}>
         <summary>Writing needs a token</summary>
         <TokenForm />
       </details>
@@ -34,9 +37,7 @@ function Writing({
     setDone(undefined);
     setProblem(undefined);
     send()
-      .then(setDone, (error: unknown) =>
-        setProblem(error instanceof Problem ? error : new Problem(0, "page", String(error))),
-      )
+      .then(setDone, (error: unknown) => setProblem(problemOf(error)))
       .finally(() => setBusy(false));
   };
   return (
@@ -46,8 +47,13 @@ function Writing({
         <button type="submit" disabled={busy}>
           {button}
         </button>
-        <span role="status">{busy ? "Sending…" : done}</span>
+        {cancel && (
+          <button type="button" class="quiet" disabled={busy} onClick={cancel}>
+            Cancel
+          </button>
+        )}
       </div>
+      <div role="status">{busy ? "Sending…" : done}</div>
       {problem && <Trouble problem={problem} />}
     </form>
   );
@@ -59,14 +65,13 @@ export function PostForm({ group }: { group: string }): JSX.Element {
   const send = async (): Promise<JSX.Element> => {
     const data = { type: "Create", object: { type: "Note", content: text } };
     const { trx_id: id } = await write<{ trx_id: string }>(
-      "POST",
       path`api/v1/group/${group}/content`,
       JSON.stringify({ data }),
     );
     setText("");
     return (
       <>
-        Accepted, and will be ordered: <a href={`#/group/${group}/trx/${id}`}>transaction {id.slice(0, 8)}</a>
+        Accepted: <a href={`#/group/${group}/trx/${id}`}>transaction {id.slice(0, 8)}</a>
       </>
     );
   };
@@ -74,43 +79,7 @@ export function PostForm({ group }: { group: string }): JSX.Element {
     <Writing send={send} button="Post">
       <label>
         Note
-        <textarea rows={3} required value={text} onInput={(event) => setText(event.currentTarget.value)} />
-      </label>
-    </Writing>
-  );
-}
-
-/** Writes a key of a `cft` group, and waits for the commit. */
-export function PutForm({ group }: { group: string }): JSX.Element {
-  const [map, setMap] = useState("public:notes");
-  const [key, setKey] = useState("");
-  const [value, setValue] = useState("");
-  const send = async (): Promise<JSX.Element> => {
-    const to = path`api/v1/group/${group}/app/kv?map=${map}&key=${key}&wait=committed`;
-    const { transaction_id: id, status } = await write<{ transaction_id: string; status: string }>(
-      "PUT",
-      to,
-      value,
-    );
-    return (
-      <>
-        Transaction <Foreign>{id}</Foreign>: <Foreign>{status.toLowerCase()}</Foreign>
-      </>
-    );
-  };
-  return (
-    <Writing send={send} button="Write">
-      <label>
-        Map
-        <input required value={map} onInput={(event) => setMap(event.currentTarget.value)} />
-      </label>
-      <label>
-        Key
-        <input required value={key} onInput={(event) => setKey(event.currentTarget.value)} />
-      </label>
-      <label>
-        Value
-        <textarea rows={2} value={value} onInput={(event) => setValue(event.currentTarget.value)} />
+        <textarea rows={2} required value={text} onInput={(event) => setText(event.currentTarget.value)} />
       </label>
     </Writing>
   );

@@ -1,7 +1,7 @@
 /** Debian's Chromium, and what every page must be: without errors, calls to others, barriers or sideways scrolling. */
 import { accessSync, constants } from "node:fs";
 import { createRequire } from "node:module";
-import { delimiter, join } from "node:path";
+import { basename, delimiter, join } from "node:path";
 import { readFileSync } from "node:fs";
 
 import type { AxeResults } from "axe-core";
@@ -9,6 +9,15 @@ import { chromium, type Browser, type Page } from "playwright-core";
 import { expect } from "vitest";
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
+
+/** A folder with a build of the page, which then replaces the one in the program. */
+const PAGE_DIR = process.env["PAGE_DIR"];
+
+/** Markup, a change of direction and a long word, and how the page must show the beginning. */
+export const HOSTILE = {
+  written: `<img src=x onerror=alert(1)> \u202ereversed ${"W".repeat(200)}`,
+  shown: "<img src=x onerror=alert(1)> \ufffdreversed",
+};
 
 function onPath(name: string): string {
   for (const folder of (process.env["PATH"] ?? "").split(delimiter)) {
@@ -44,6 +53,11 @@ export async function look(
     colorScheme: options.dark ? "dark" : "light",
     acceptDownloads: true,
   });
+  if (PAGE_DIR) {
+    await context.route(/\/(dashboard|verifier)\.(js|css)$/, (route) =>
+      route.fulfill({ path: join(PAGE_DIR, basename(route.request().url())) }),
+    );
+  }
   const page = await context.newPage();
   // A page that is never quiet is no reason to wait for ever.
   page.setDefaultTimeout(120_000);
@@ -66,18 +80,58 @@ export async function look(
   return { page, faults, open, close: () => context.close() };
 }
 
-/** Checks what holds for every page, whatever it shows. */
-export async function checkPage({ page, faults }: Look): Promise<void> {
-  const place = page.url();
-  expect(faults, place).toEqual([]);
+/** Runs in the page. Returns the words in tables that are broken over two lines. */
+function brokenWords(): string[] {
+  const broken: string[] = [];
+  const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+  for (let node = texts.nextNode(); node; node = texts.nextNode()) {
+    if (!node.parentElement?.closest("table") || node.parentElement.closest(".long, .whole, pre")) continue;
+    for (const { 0: word, index } of (node.nodeValue ?? "").matchAll(/\w+/g)) {
+      const range = new Range();
+      range.setStart(node, index);
+      range.setEnd(node, index + word.length);
+      if (range.getClientRects().length > 1) broken.push(word);
+    }
+  }
+  return broken;
+}
+
+async function checkLayout(page: Page): Promise<void> {
+  const place = `${page.url()} at ${page.viewportSize()?.width ?? 0} pixels`;
+  expect(await page.evaluate(brokenWords), `${place} breaks words`).toEqual([]);
   const sideways = await page.evaluate(
     () => document.documentElement.scrollWidth - document.documentElement.clientWidth,
   );
   expect(sideways, `${place} scrolls sideways`).toBe(0);
+}
+
+/** Checks what holds for every page, whatever it shows. */
+export async function checkPage({ page, faults }: Look): Promise<void> {
+  const place = page.url();
+  expect(faults, place).toEqual([]);
+  expect(await page.locator("main img").count(), `${place} shows text as markup`).toBe(0);
+  await checkLayout(page);
   await page.evaluate(AXE);
   const { violations } = await page.evaluate(() =>
     (globalThis as unknown as { axe: { run: () => Promise<AxeResults> } }).axe.run(),
   );
   const found = violations.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html).join(" ")}`);
   expect(found, place).toEqual([]);
+}
+
+/** As `checkPage`, and the layout also on a phone and on screens of 1440, 1600 and 1920 pixels at 200 % zoom. */
+export async function checkSizes(view: Look): Promise<void> {
+  for (const width of [360, 720, 800, 960, 1200]) {
+    await view.page.setViewportSize({ width, height: 850 });
+    await checkLayout(view.page);
+  }
+  await checkPage(view);
+}
+
+/** Gives the verify page a file with its seed or certificate, and returns what the page says of it. */
+export async function checkFile({ page, open }: Look, file: string, trusted: string): Promise<string> {
+  await open("verify");
+  await page.getByLabel(/^Seed of the group/).fill(trusted);
+  await page.getByLabel(/^Drop a file/).setInputFiles(file);
+  return page.getByRole("region", { name: `Result for ${basename(file)}` }).innerText();
 }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { checkPage, launch, look, type Look } from "./browser";
+import { checkPage, checkSizes, launch, look, type Look } from "./browser";
 import { ask, endAll, quorate, start, type Network } from "./network";
 
 let network: Network;
@@ -32,7 +32,7 @@ afterAll(async () => {
 async function visit(route: string, act: (view: Look) => Promise<void>): Promise<void> {
   await desktop.open(route);
   await act(desktop);
-  await checkPage(desktop);
+  await checkSizes(desktop);
 }
 
 const text = ({ page }: Look, wanted: string | RegExp): Promise<void> =>
@@ -97,6 +97,8 @@ test("all pages fit a phone, in the dark", async () => {
     "network",
     "verify",
     group,
+    `${group}/posts`,
+    `${group}/maps`,
     `${group}/members`,
     `${group}/ordering`,
     `${group}/chains/store`,
@@ -140,7 +142,7 @@ test("the search finds blocks, transactions and members, and says what can be se
 
 test("a post needs a token, and the text of others stays text", async () => {
   const note = "<img src=x onerror=alert(1)> \u202ereversed";
-  await visit(`group/${network.group}`, async (view) => {
+  await visit(`group/${network.group}/posts`, async (view) => {
     const { page } = view;
     const enter = async (token: string): Promise<void> => {
       await page.getByRole("button", { name: "Enter token" }).click();
@@ -165,10 +167,9 @@ test("a post needs a token, and the text of others stays text", async () => {
     await enter(token);
     const button = page.getByRole("button", { name: "Post" });
     const before = await button.boundingBox();
-    const { head } = await ask<{ head: number }>(api, `api/v1/group/${network.group}/status`);
     await ask(api, `api/v1/group/${network.group}/content`, { data: { a: 2 } });
-    await page.getByRole("link", { name: String(head + 1), exact: true }).waitFor();
-    expect(await button.boundingBox(), "new blocks do not move the button").toEqual(before);
+    await text(view, '"a": 2');
+    expect(await button.boundingBox(), "new posts do not move the button").toEqual(before);
     await post();
     await page.getByRole("link", { name: /^transaction/ }).click();
     await text(view, "<img src=x onerror=alert(1)> \ufffdreversed");
@@ -228,7 +229,10 @@ test("the page of a refused payment gives the reason, and its proof holds", asyn
   await visit(`group/${network.group}/trx/${refused.join()}`, async (view) => {
     await text(view, /it was refused: the sender's balance is too low/);
     await view.page.getByRole("button", { name: "Check its proof" }).click();
-    await text(view, /is in block \d+\./);
+    await text(view, /is in block \d+\. But it was refused/);
+    await checkPage(view);
+    await view.page.getByRole("link", { name: /^\d+$/ }).click();
+    await text(view, /No effect: it was refused/);
   });
 });
 

@@ -41,10 +41,12 @@ export async function ask<T>(api: string, path: string, body?: object): Promise<
 }
 
 const children = new Set<ChildProcess>();
+const dirs = new Set<string>();
 
 /** Ends everything that was started here and still runs, as after a test that failed. */
 export async function endAll(): Promise<void> {
   await Promise.all([...children].map(end));
+  for (const dir of dirs) rmSync(dir, { recursive: true, force: true });
 }
 
 async function end(child: ChildProcess): Promise<void> {
@@ -89,12 +91,15 @@ export async function start(...args: string[]): Promise<Network> {
   return { nodes, group, seed, node, stop: () => end(child) };
 }
 
+export interface Alone extends Node {
+  dir: string;
+  stop: () => Promise<void>;
+}
+
 /** Starts one node that is in no group; `kind` is `node` or `bootstrap`, `settings` are environment variables. */
-export async function startAlone(
-  kind: string,
-  settings: Record<string, string> = {},
-): Promise<{ api: string; dir: string; stop: () => Promise<void> }> {
+export async function startAlone(kind: string, settings: Record<string, string> = {}): Promise<Alone> {
   const dir = mkdtempSync(join(tmpdir(), "quorate-page-test-"));
+  dirs.add(dir);
   const addresses = ["--api-listen", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"];
   const args = [kind, "run", "--output", "json", "--keystore-cost", "4", "--data-dir", dir, ...addresses];
   const env = { ...process.env, QUORATE_KEYSTORE_PASSWORD: PASSWORD, ...settings };
@@ -106,5 +111,45 @@ export async function startAlone(
     await end(child);
     rmSync(dir, { recursive: true });
   };
-  return { api, dir, stop };
+  if (child.pid === undefined) throw new Error("the node has no process");
+  return { api, pid: child.pid, dir, stop };
+}
+
+/** Creates a group with these options of `quorate group create`. */
+export async function create(owner: Alone, ...options: string[]): Promise<{ group: string; seed: string }> {
+  const made = await quorate(
+    "group",
+    "create",
+    "--name",
+    "trade",
+    "--output",
+    "json",
+    "--api",
+    owner.api,
+    ...options,
+  );
+  const { group_id: group, seed } = JSON.parse(made) as { group_id: string; seed: string };
+  return { group, seed };
+}
+
+export interface Shared {
+  group: string;
+  seed: string;
+  ownerKey: string;
+  /** The key of the other node. */
+  member: string;
+}
+
+/** Creates a group that `other` joins and announces itself in. The owner stays its only producer. */
+export async function share(owner: Alone, other: Alone, ...options: string[]): Promise<Shared> {
+  const { group, seed } = await create(owner, ...options);
+  await quorate("group", "join", seed, "--api", other.api);
+  await quorate("announce", group, "--as", "producer", "--wait", "--api", other.api);
+  const keys = await ask<{ user_pubkey: string; owner_pubkey: string }>(other.api, `api/v1/group/${group}`);
+  return { group, seed, ownerKey: keys.owner_pubkey, member: keys.user_pubkey };
+}
+
+export async function whilePaused<T>({ pid }: Node, act: () => Promise<T>): Promise<T> {
+  process.kill(pid, "SIGSTOP");
+  return act().finally(() => process.kill(pid, "SIGCONT"));
 }

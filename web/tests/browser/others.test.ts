@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import type { Browser } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { checkPage, launch, look } from "./browser";
+import { checkPage, checkSizes, launch, look } from "./browser";
 import { ask, endAll, quorate, start, startAlone } from "./network";
 
 let browser: Browser;
@@ -18,18 +18,45 @@ afterAll(async () => {
   await endAll();
 });
 
-test("a committee with a leader: who leads, and in which regency", async () => {
+test("bft: who leads, the keys of the demonstration, and a producer that was replaced", async () => {
   const network = await start("--protocol", "bft");
   const view = await look(browser, network.node("p2").api);
   await view.open(`group/${network.group}/ordering`);
   await view.page.getByText("leads", { exact: true }).waitFor();
   await view.page.getByRole("heading", { name: "Regencies" }).waitFor();
-  await checkPage(view);
+  await view.open(`group/${network.group}/maps`);
+  await view.page.getByText("coffee 12.50").waitFor();
+
+  const dead = network.node("p4");
+  const { user_pubkey: key } = await ask<{ user_pubkey: string }>(dead.api, `api/v1/group/${network.group}`);
+  process.kill(dead.pid, "SIGKILL");
+  await view.open(`group/${network.group}/ordering`);
+  await view.page.getByText("not connected").waitFor();
+  await checkSizes(view);
+  await view.open("");
+  const warning = view.page.getByText("cannot be reached");
+  await warning.waitFor();
+  await quorate(
+    "consensus",
+    "change",
+    network.group,
+    "--remove",
+    key,
+    "--wait",
+    "--api",
+    network.node("p1").api,
+  );
+  await warning.waitFor({ state: "detached" });
+  await view.open(`group/${network.group}/changes`);
+  const latest = view.page.getByRole("listitem").first();
+  await latest.locator("dt:text-is('Left') + dd").getByTitle(key).waitFor();
+  expect(await latest.innerText()).toMatch(/Since\s+\d+ \w+ \d{4}.*bft Mod-SMaRt, 3 producers/s);
+  await checkSizes(view);
   await view.close();
   await network.stop();
 });
 
-test("signed Raft: terms, matches, retirements, and keys", async () => {
+test("cft: terms, matches, a finished change, and keys", async () => {
   const network = await start("--protocol", "cft", "--nodes", "3");
   const { api } = network.node("p1");
   const view = await look(browser, api);
@@ -37,8 +64,24 @@ test("signed Raft: terms, matches, retirements, and keys", async () => {
   await view.page.getByText("leads", { exact: true }).waitFor();
   for (const name of ["Logs", "Terms", "Retirements"])
     await view.page.getByRole("heading", { name }).waitFor();
-  await checkPage(view);
-  await fetch(`${api}/app/kv/public:test/key?wait=committed`, { method: "PUT", body: "value" });
+  await checkSizes(view);
+  const { node_id: gone } = await ask<{ node_id: string }>(
+    network.node("p3").api,
+    `api/v1/group/${network.group}/status`,
+  );
+  process.kill(network.node("p3").pid, "SIGKILL");
+  await view.open("");
+  const warning = view.page.getByText("1 machine of these groups cannot be reached");
+  await warning.waitFor();
+  // A write waits for the election, if the dead node was the leader.
+  await quorate("kv", "put", "public:test", "key", "value", "--api", api);
+  await ask(api, "node/members", { remove: [gone] });
+  await warning.waitFor({ state: "detached" });
+  await view.open(`group/${network.group}/ordering`);
+  await view.page.getByText("The last change of the members is complete").waitFor();
+  expect(await view.page.getByText("under way").count()).toBe(0);
+  await view.page.getByText("2 of 2 nodes").waitFor();
+  await checkSizes(view);
   await view.open("search/public%3Atest%2Fkey");
   await view.page.getByText("public:test/key = value").waitFor();
   await view.close();
@@ -55,6 +98,20 @@ test.each([
   await checkPage(view);
   await view.open("group/none");
   expect(await view.page.getByRole("alert").count()).toBe(1);
+  await view.close();
+  await node.stop();
+});
+
+test("a node warns of a disk that is nearly full, and plots its resources", async () => {
+  const node = await startAlone("node", { QUORATE_DISK_WARN_BELOW: "1000000GB" });
+  const view = await look(browser, node.api);
+  await view.page.getByRole("status").getByText("free").first().waitFor();
+  await view.open("metrics");
+  for (const plot of ["Disk", "Memory"])
+    await view.page
+      .getByRole("figure", { name: plot })
+      .getByText(/\d [MGT]B/)
+      .waitFor();
   await view.close();
   await node.stop();
 });

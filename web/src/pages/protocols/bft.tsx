@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 
 import type { Committee, Led } from "../../answers";
 import { path } from "../../api";
-import { Ago, Facts, Foreign, Key, Part, State, Table, Trouble } from "../../parts/basics";
+import { Ago, Asking, Facts, Foreign, Key, Kind, Part, State, Table } from "../../parts/basics";
 import { number, plural } from "../../format";
 import { useApi, usePoll } from "../../use";
 import type { GroupProps } from "../group";
@@ -20,14 +20,14 @@ export function BftPage({ group, status }: GroupProps): JSX.Element {
   const { data: committee, problem } = useApi<Committee>(path`api/v1/group/${id}/committee`, 2000);
   const { data: people } = usePoll(id, 3000, (signal) => everybody(id, signal));
   const leaders = useApi<{ leaders: Led[] }>(path`api/v1/group/${id}/leaders`, 2000).data?.leaders ?? [];
-  if (!committee) return problem ? <Trouble problem={problem} /> : <p class="note">Asking the node…</p>;
+  if (!committee) return <Asking problem={problem} />;
   const order = (place: number | null): number => place ?? Number.MAX_SAFE_INTEGER;
   const members = [...committee.members].sort((one, other) => order(one.place) - order(other.place));
   const elected = members.some((member) => member.elected !== null);
   return (
     <>
       <Part
-        title="Committee with a leader"
+        title={<Kind name="bft" />}
         note="The leader proposes what to order next, and the committee votes on it. When the leader is silent or faulty, the committee begins the next regency, with another leader."
       >
         <Facts

@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 
 import type { ServiceMembers } from "../../answers";
 import { path } from "../../api";
-import { Facts, Foreign, Key, Part, State, Table, Trouble, type Mood } from "../../parts/basics";
+import { Asking, Facts, Foreign, Key, Kind, Part, State, Table, type Mood } from "../../parts/basics";
 import { number, plural } from "../../format";
 import { useApi, type Polled } from "../../use";
 import type { GroupProps } from "../group";
@@ -17,6 +17,32 @@ const MOODS: Readonly<Record<string, Mood>> = {
   Retired: "plain",
   Learner: "warn",
 };
+
+/** Nodes that have retired or ask to join do not vote. */
+const quorumOf = ({ quorum, nodes }: ServiceMembers): string =>
+  `${quorum} of ${plural(nodes.filter((node) => node.status === "Trusted").length, "node")}`;
+
+/** The change under way, or else the last one that this node was asked for. */
+function Change({
+  change: { state, add, remove },
+}: {
+  change: NonNullable<ServiceMembers["change"]>;
+}): JSX.Element {
+  const [added, removed] = [plural(add.length, "node"), plural(remove.length, "node")];
+  if (state === "Committed")
+    return (
+      <p>
+        The last change of the members is complete: {added} added, {removed} removed.
+      </p>
+    );
+  if (state === "Aborted") return <p>The last change of the members was given up.</p>;
+  return (
+    <p class="banner warn">
+      A change of the members is under way: {added} to add, {removed} to remove.{" "}
+      {state === "CatchingUp" ? "The new nodes are catching up." : "It waits for its commit."}
+    </p>
+  );
+}
 
 function Nodes({ members, own }: { members: ServiceMembers; own: string }): JSX.Element {
   const leads = members.nodes.some((node) => node.leader && node.node_id === own);
@@ -54,12 +80,12 @@ function Nodes({ members, own }: { members: ServiceMembers; own: string }): JSX.
 
 export function ServiceMembersPage({ group, status }: GroupProps): JSX.Element {
   const { data, problem } = useMembers(group.group_id);
-  if (!data) return problem ? <Trouble problem={problem} /> : <p class="note">Asking the node…</p>;
+  if (!data) return <Asking problem={problem} />;
   return (
     <>
       <Facts
         rows={[
-          ["Quorum", `${data.quorum} of ${plural(data.nodes.length, "node")}`],
+          ["Quorum", quorumOf(data)],
           ["May crash", plural(data.tolerates, "node")],
         ]}
       />
@@ -81,14 +107,14 @@ export function CftPage({ group, status }: GroupProps): JSX.Element {
     3000,
   );
   const { data: removable } = useApi<Removable>(path`api/v1/group/${id}/node/network/removable_nodes`, 3000);
-  if (!data) return problem ? <Trouble problem={problem} /> : <p class="note">Asking the node…</p>;
+  if (!data) return <Asking problem={problem} />;
   const terms = (commit?.view_history ?? []).map((start) => start.split(".").map(Number));
-  const retired = data.nodes.filter((node) => node.status !== "Trusted");
+  const retired = data.nodes.filter((node) => node.status === "Retired");
   const { change } = data;
   return (
     <>
       <Part
-        title="Signed Raft"
+        title={<Kind name="cft" />}
         note="The leader writes the log, and the other nodes copy it. The log is committed up to the last signature that a quorum has."
       >
         <Facts
@@ -104,7 +130,7 @@ export function CftPage({ group, status }: GroupProps): JSX.Element {
             ["Term", number(status.view)],
             ["Committed", status.committed_transaction_id ?? "nothing"],
             ["Last on this node", status.last_transaction_id ?? "nothing"],
-            ["Quorum", `${data.quorum} of ${plural(data.nodes.length, "node")}, ${data.tolerates} may crash`],
+            ["Quorum", `${quorumOf(data)}, ${data.tolerates} may crash`],
           ]}
         />
       </Part>
@@ -131,13 +157,8 @@ export function CftPage({ group, status }: GroupProps): JSX.Element {
         />
       </Part>
       <Part title="Retirements">
-        {change && (
-          <p class="banner warn">
-            A change of the members is under way ({change.state}): {plural(change.add.length, "node")} to add,{" "}
-            {plural(change.remove.length, "node")} to remove.
-          </p>
-        )}
-        {retired.length === 0 && !change && <p>No node is retiring.</p>}
+        {change && <Change change={change} />}
+        {retired.length === 0 && <p>No node is retiring.</p>}
         {retired.length > 0 && (
           <Table
             caption={plural(retired.length, "node")}

@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 
 import type { Consensus, Epoch } from "../../answers";
 import { path } from "../../api";
-import { Facts, Key, Part, State, Table, Trouble } from "../../parts/basics";
+import { Asking, Facts, Key, Kind, Part, State, Table } from "../../parts/basics";
 import { LatestBlocks } from "../../parts/blocks";
 import { rowsOf } from "../../epochs";
 import { number, plural } from "../../format";
@@ -24,7 +24,7 @@ function Epochs({ group, status, producers }: GroupProps & { producers: string[]
   const { data, problem } = useApi<{ epochs: Epoch[] }>(path`api/v1/group/${id}/epochs?num=${ASKED}`, 2000);
   const { report } = useViews(id, status.view, status.ready);
   const old = problem?.code === "no_such_path";
-  if (!data && !old) return problem ? <Trouble problem={problem} /> : <p class="note">Asking the node…</p>;
+  if (!data && !old) return <Asking problem={problem} />;
   const epochs = data?.epochs ?? [];
   if (epochs.length === 0) {
     return (
@@ -66,7 +66,7 @@ function Epochs({ group, status, producers }: GroupProps & { producers: string[]
             ))}
           </ul>,
           missing.length === 0 ? (
-            "nobody"
+            "none"
           ) : (
             <ul key="missing" class="inline">
               {missing.map((key) => (
@@ -88,13 +88,13 @@ export function PoaPage({ group, status }: GroupProps): JSX.Element {
   const id = group.group_id;
   const { data: consensus, problem } = useApi<Consensus>(path`api/v1/group/${id}/consensus`, 2000);
   const { data: people } = usePoll(id, 3000, (signal) => everybody(id, signal));
-  if (!consensus) return problem ? <Trouble problem={problem} /> : <p class="note">Asking the node…</p>;
+  if (!consensus) return <Asking problem={problem} />;
   const producers = consensus.producers.map((producer) => producer.ProducerPubkey);
   const most = faulty(producers.length);
   return (
     <>
       <Part
-        title="HoneyBadgerBFT"
+        title={<Kind name="poa" />}
         note="There is no leader: in each epoch every producer proposes some transactions, and the committee agrees on which proposals to include."
       >
         <Facts

@@ -1,0 +1,11 @@
+/** Addresses of the dashboard's own pages. */
+import { path } from "./api";
+import { spell } from "./text";
+
+export const trxLink = (group: string, id: string): string => path`#/group/${group}/trx/${id}`;
+export const blockLink = (group: string, id: number): string => path`#/group/${group}/block/${id}`;
+export const mapLink = (group: string, map = ""): string => path`#/group/${group}/maps/${map}`;
+export const keyLink = (group: string, map: string, key: Uint8Array): string =>
+  path`#/group/${group}/maps/${map}/key/${spell(key)}`;
+export const postsLink = (group: string, by: "text" | "sender", wanted: string): string =>
+  path`#/group/${group}/posts/${by}/${wanted}`;

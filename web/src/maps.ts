@@ -1,0 +1,186 @@
+/** Reads the maps of a group of any kind: names, keys as a tree, values and their history. */
+import type { MapInfo, WriterRule } from "./answers";
+import { get, getBytes, path, Problem } from "./api";
+import { milliseconds } from "./format";
+import { concatBytes, fromBase64, same, utf8ToBytes } from "./verify/bytes";
+import type { Value } from "./verify/content";
+
+/** Keys and folders on one page of a folder, maps on one page of the tree, and changes on one page of a history. */
+const FOLDER_PAGE = 50;
+const MAPS_PAGE = 100;
+const HISTORY_PAGE = 10;
+/** Bytes of each value that the tree asks for. */
+const PREVIEW = 96;
+const SLASH = 0x2f;
+
+export interface Place {
+  group: string;
+  map: string;
+  key: Uint8Array;
+}
+
+/** Reads ask no other node, so that they also work while the group stands still. */
+const mapPath = (group: string, map: string): string =>
+  path`api/v1/group/${group}/app/kv?consistency=committed&map=${map}`;
+export const keyPath = ({ group, map, key }: Place): string => mapPath(group, map) + path`&key=${key}`;
+
+export const startsWith = (key: Uint8Array, prefix: Uint8Array): boolean =>
+  same(key.subarray(0, prefix.length), prefix);
+
+export const sameValue = (one: Value, other: Value): boolean =>
+  one instanceof Uint8Array && other instanceof Uint8Array ? same(one, other) : one === other;
+
+export function readMaps(
+  group: string,
+  from: string,
+  signal: AbortSignal,
+): Promise<{ maps: MapInfo[]; next: string | null }> {
+  return get(
+    path`api/v1/group/${group}/app/maps?consistency=committed&limit=${MAPS_PAGE}&from=${from}`,
+    signal,
+  );
+}
+
+export async function readValue(place: Place, signal: AbortSignal): Promise<Value> {
+  try {
+    return await getBytes(keyPath(place), signal);
+  } catch (error) {
+    if (error instanceof Problem && error.code === "ResourceNotFound") return null;
+    if (error instanceof Problem && error.code === "Unreadable") return "unreadable";
+    throw error;
+  }
+}
+
+export interface Entry {
+  key: Uint8Array;
+  /** The first bytes of the value. */
+  value: Value;
+  /** Bytes of the whole value. */
+  size: number;
+}
+
+/** A key, or `next` of a list. */
+export type Cursor = Uint8Array | string;
+
+/** Lists the keys that begin with the key of `prefix`. */
+export async function readEntries(
+  prefix: Place,
+  { from, limit, bytes }: { from: Cursor; limit: number; bytes: number },
+  signal: AbortSignal,
+): Promise<{ entries: Entry[]; next: string | null }> {
+  const { entries, next } = await get<{
+    entries: { key: string; value: string | null; size?: number }[];
+    next: string | null;
+  }>(
+    mapPath(prefix.group, prefix.map) +
+      path`&prefix=${prefix.key}&from=${from}&limit=${limit}&value_bytes=${bytes}`,
+    signal,
+  );
+  return {
+    entries: entries.map(({ key, value, size = 0 }) => ({
+      key: fromBase64(key, "a key"),
+      value: value === null ? "unreadable" : fromBase64(value, "a value"),
+      size,
+    })),
+    next,
+  };
+}
+
+/** A key with its value, or a folder: the common beginning of keys, up to a slash. */
+export type Child = Entry | { key: Uint8Array };
+
+/** One page of the keys and folders directly below a prefix. It skips what is inside the folders. */
+export async function readFolder(
+  prefix: Place,
+  start: Cursor,
+  signal: AbortSignal,
+): Promise<{ children: Child[]; next: Cursor | null }> {
+  const children: Child[] = [];
+  for (let from = start; ;) {
+    const { entries, next } = await readEntries(
+      prefix,
+      { from, limit: 4 * FOLDER_PAGE, bytes: PREVIEW },
+      signal,
+    );
+    let folder: Uint8Array | undefined;
+    for (const entry of entries) {
+      if (folder && startsWith(entry.key, folder)) continue;
+      const slash = entry.key.indexOf(SLASH, prefix.key.length);
+      folder = slash < 0 ? undefined : entry.key.subarray(0, slash + 1);
+      if (children.length === FOLDER_PAGE) return { children, next: folder ?? entry.key };
+      children.push(folder ? { key: folder } : entry);
+    }
+    if (next === null || entries.length === 0) return { children, next: null };
+    from = folder ? concatBytes(folder.subarray(0, -1), Uint8Array.of(SLASH + 1)) : next;
+  }
+}
+
+/** The data of a `write` event. */
+interface WriteEvent {
+  offset: string;
+  block: number;
+  value?: string;
+  value_base64?: string;
+  unreadable?: boolean;
+  before?: string | null;
+  before_base64?: string;
+  before_unreadable?: boolean;
+  before_unknown?: boolean;
+  trx_id: string | null;
+  sender: string | null;
+  caller?: string | null;
+  time: string | null;
+}
+
+export interface Change extends Pick<WriteEvent, "offset" | "block" | "trx_id" | "sender" | "caller"> {
+  /** Milliseconds since 1970. */
+  at: number | undefined;
+  /** `undefined`: this node does not know it. */
+  before: Value | undefined;
+  after: Value;
+}
+
+interface History<T> {
+  changes: T[];
+  next: string | null;
+  missing: { first: number; last: number } | null;
+}
+
+function valueOf(text?: string | null, base64?: string, unreadable?: boolean): Value {
+  if (unreadable) return "unreadable";
+  if (base64 !== undefined) return fromBase64(base64, "a value");
+  return typeof text === "string" ? utf8ToBytes(text) : null;
+}
+
+/** One page of the changes of a key, newest first. */
+export async function readHistory(
+  { group, map, key }: Place,
+  from: string,
+  signal: AbortSignal,
+): Promise<History<Change>> {
+  const page = await get<History<WriteEvent>>(
+    path`api/v1/group/${group}/app/history?map=${map}&key=${key}&limit=${HISTORY_PAGE}` +
+      (from && path`&from=${from}`),
+    signal,
+  );
+  const changes = page.changes.map((event) => ({
+    ...event,
+    at: event.time === null ? undefined : milliseconds(event.time),
+    before: event.before_unknown
+      ? undefined
+      : valueOf(event.before, event.before_base64, event.before_unreadable),
+    after: valueOf(event.value, event.value_base64, event.unreadable),
+  }));
+  return { ...page, changes };
+}
+
+/** The rule that decides who may write a key: that of its map with the longest prefix, else that of all maps. */
+export function ruleFor(rules: readonly WriterRule[], { map, key }: Place): WriterRule | undefined {
+  const fitting = rules
+    .filter(({ prefix }) => startsWith(key, utf8ToBytes(prefix)))
+    .sort((one, other) => other.prefix.length - one.prefix.length);
+  return fitting.find((rule) => rule.map === map) ?? fitting.find((rule) => rule.map === "*");
+}
+
+/** Whether only the group itself writes this map. */
+export const isSystem = (map: string): boolean => /^((public:)?quorate|public:ccf)\./.test(map);

@@ -1,0 +1,143 @@
+/** Posts as a feed, in the search and in checked files; a dropped transaction; a machine that is away. */
+import { join } from "node:path";
+
+import type { Browser, Locator } from "playwright-core";
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { checkFile, checkSizes, HOSTILE, launch, look, type Look } from "./browser";
+import { ask, endAll, quorate, share, startAlone, whilePaused, type Alone, type Shared } from "./network";
+
+let browser: Browser;
+let owner: Alone;
+let other: Alone;
+let shared: Shared;
+let view: Look;
+
+const note = (content: string): string =>
+  JSON.stringify({ type: "Create", object: { type: "Note", content } });
+
+async function post(node: Alone, json: string, group = shared.group): Promise<string> {
+  const answer = await quorate("trx", "post", group, json, "--wait", "--output", "json", "--api", node.api);
+  return (JSON.parse(answer) as { trx_id: string }).trx_id;
+}
+
+const posts = (): Locator => view.page.getByRole("list", { name: "Posts" }).getByRole("listitem");
+const text = (wanted: string | RegExp): Promise<void> => view.page.getByText(wanted).first().waitFor();
+
+beforeAll(async () => {
+  [browser, owner, other] = await Promise.all([launch(), startAlone("node"), startAlone("node")]);
+  shared = await share(owner, other, "--consensus", "bft");
+  await post(other, String.raw`{"city":"K\u00f6ln (old)","amount":9007199254740993}`);
+  for (let n = 0; n < 30; n += 1)
+    await ask(owner.api, `api/v1/group/${shared.group}/content`, { data: { n } });
+  await post(owner, note("the latest"));
+  view = await look(browser, owner.api);
+});
+
+afterAll(async () => {
+  await browser.close();
+  await endAll();
+});
+
+test("the page names the kind of a group with its protocol, and the node's release", async () => {
+  await text("bft Mod-SMaRt");
+  const { release } = await ask<{ release: string }>(owner.api, "api/v1/node");
+  expect(await quorate("--version")).toContain(release);
+  expect(await view.page.getByRole("contentinfo").innerText()).toContain(release);
+});
+
+test("the feed has each post once, with time, sender and block, also after new ones have come", async () => {
+  await view.page.getByRole("link", { name: "Posts" }).click();
+  await text("the latest");
+  await post(owner, note("just now"));
+  await posts().first().getByText("just now").waitFor();
+  expect(await posts().first().innerText()).toMatch(/this node.*\d{4}, \d\d:\d\d:\d\d.*block \d+/s);
+  const first = await posts().locator(".body").allInnerTexts();
+  await view.page.getByRole("button", { name: "Older posts" }).click();
+  await text('"amount": 9007199254740993');
+  const all = [...first, ...(await posts().locator(".body").allInnerTexts())];
+  expect([first.length, all.length, new Set(all).size]).toEqual([25, 33, 33]);
+});
+
+test("the filter finds text beyond the first page, stays live, and selects a sender", async () => {
+  await view.page.getByLabel("Filter posts by text").fill("KÖLN (");
+  await posts().locator("mark").waitFor();
+  await post(owner, note("Bonn"));
+  await post(owner, note("Köln (new)"));
+  await text("Köln (new)");
+  expect(await posts().count()).toBe(2);
+  await posts().getByTitle(shared.member).click();
+  await text("Only posts of");
+  await text("Köln (old)");
+  expect(await posts().count()).toBe(1);
+});
+
+test("hostile posts stay text in the feed, in the search and in checked files", async () => {
+  const trx = await post(owner, note(HOSTILE.written));
+  for (const route of [`group/${shared.group}/posts`, "search/ONERROR"]) {
+    await view.open(route);
+    await text(HOSTILE.shown);
+    await checkSizes(view);
+  }
+  const block = (
+    await posts()
+      .getByRole("link", { name: /^block/ })
+      .innerText()
+  ).replace("block ", "");
+  const [receipt, bundle] = [join(owner.dir, "receipt.json"), join(owner.dir, "block.json")];
+  await quorate("trx", "get", shared.group, trx, "--receipt", receipt, "--api", owner.api);
+  await quorate("block", "get", shared.group, block, "--bundle", bundle, "--api", owner.api);
+  const proved = await checkFile(view, receipt, shared.seed);
+  for (const part of [HOSTILE.shown, "Time of the sender", "Time of the block"])
+    expect(proved).toContain(part);
+  expect(await checkFile(view, bundle, shared.seed)).toContain(HOSTILE.shown);
+  await checkSizes(view);
+});
+
+test("the receipt of a private post says who could read it, and not what it says", async () => {
+  const { group, seed } = await share(owner, other, "--consensus", "bft", "--private");
+  const receipt = join(owner.dir, "private.json");
+  const trx = await post(other, note("secret"), group);
+  await quorate("trx", "get", group, trx, "--receipt", receipt, "--api", other.api);
+  const proved = await checkFile(view, receipt, seed);
+  expect(proved).toContain("encrypted to 2 keys");
+  expect(proved).not.toContain("secret");
+});
+
+test("the search finds a dropped transaction, and its page gives the reason", async () => {
+  const { group, member, ownerKey } = await share(owner, other, "--consensus", "bft", "--block-format", "3");
+  const send = async (node: Alone, action: string, to: string): Promise<string> =>
+    (
+      await ask<{ trx_id: string }>(node.api, `api/v1/group/${group}/assets`, {
+        asset: "tin",
+        amount: 1,
+        action,
+        to,
+      })
+    ).trx_id;
+  const end = (trx: string): Promise<string> =>
+    quorate("trx", "get", group, trx, "--wait", "--api", other.api);
+  await end(await send(owner, "issue", member));
+  const trxs = await whilePaused(owner, () => Promise.all([1, 2].map(() => send(other, "pay", ownerKey))));
+  const ends = await Promise.allSettled(trxs.map(end));
+  const payer = await look(browser, other.api);
+  await payer.open(`search/${trxs.filter((_, place) => ends[place]?.status === "rejected").join()}`);
+  await payer.page.getByRole("link", { name: "Dropped transaction" }).click();
+  expect(await payer.page.getByRole("alert").innerText()).toMatch(
+    /has dropped the transaction.*there are 0 tin, not 1/s,
+  );
+  await checkSizes(payer);
+  await payer.close();
+});
+
+test("a machine that is away counts once, however many groups it is in", async () => {
+  for (const { group, member } of [shared, await share(owner, other, "--consensus", "bft")]) {
+    await quorate("consensus", "change", group, "--add", member, "--wait", "--api", owner.api);
+  }
+  await other.stop();
+  await view.open("");
+  await text("1 machine of these groups cannot be reached");
+  await view.page.getByRole("link", { name: "Which, and why" }).click();
+  await view.page.getByRole("table", { name: "1 machine" }).getByRole("link").nth(1).waitFor();
+  await checkSizes(view);
+});
