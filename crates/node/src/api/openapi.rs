@@ -126,6 +126,36 @@ fn item(endpoint: &Endpoint) -> PathItem {
     PathItem::new(method, operation.build())
 }
 
+/// Schemas whose members tools may read in an operation without following `$ref`. The check in
+/// tests/compat does so.
+const SPELLED_OUT: [&str; 10] = [
+    "AcceptedTrx",
+    "BatchResult",
+    "ChainWrite",
+    "Entries",
+    "Entry",
+    "Event",
+    "NewGroup",
+    "Operation",
+    "OperationResult",
+    "TransactionStatus",
+];
+
+/// Repeats the members of these schemas beside each reference to them. That allows the same values,
+/// and generators still make one model.
+fn spell_out(part: &mut Value, shared: &Value) {
+    let name = part["$ref"].as_str().and_then(|path| path.rsplit('/').next());
+    if let Some(name) = SPELLED_OUT.into_iter().find(|known| Some(*known) == name) {
+        part["type"] = json!("object");
+        part["properties"] = shared[name]["properties"].clone();
+    }
+    match part {
+        Value::Array(items) => items.iter_mut().for_each(|item| spell_out(item, shared)),
+        Value::Object(members) => members.values_mut().for_each(|item| spell_out(item, shared)),
+        _ => {}
+    }
+}
+
 /// The OpenAPI document.
 pub fn document<'a>(endpoints: impl Iterator<Item = &'a Endpoint>) -> Value {
     let info = InfoBuilder::new()
@@ -147,7 +177,9 @@ pub fn document<'a>(endpoints: impl Iterator<Item = &'a Endpoint>) -> Value {
     let document =
         OpenApiBuilder::new().info(info).paths(paths).components(Some(components)).build();
     let mut document = serde_json::to_value(document).expect("an OpenAPI document is JSON");
-    document["components"]["schemas"] = bodies::shared();
+    let shared = bodies::shared();
+    spell_out(&mut document["paths"], &shared);
+    document["components"]["schemas"] = shared;
     document["tags"] = tags::ALL
         .iter()
         .map(|(name, about)| json!({ "name": name, "description": about }))
