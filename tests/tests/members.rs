@@ -59,6 +59,31 @@ fn a_group_that_has_grown_outlives_its_first_node_at_once() {
 }
 
 #[test]
+fn a_replaced_node_is_no_warning_and_its_change_is_over() {
+    run(async {
+        let (mut cluster, group) = asked_by(&["p2", "p3", "p4"]).await;
+        let [second, old, new] = ["p2", "p3", "p4"].map(|name| group.node(name).node_id.as_str());
+        assert!(member(&cluster, &group, &["add", second, old, "--yes"]).0);
+        let api = cluster.node("p1").api();
+        let warns_of = async |count: usize| {
+            let counted = until("the number of warnings", LIMIT, || async {
+                let node = api.node().await.expect("it answers");
+                match node["unreachable"].as_array() {
+                    Some(missing) if missing.len() == count => Polled::Done(()),
+                    other => Polled::NotYet(format!("{other:?}")),
+                }
+            });
+            counted.await.expect("the warnings follow the members");
+        };
+        cluster.node_mut("p3").kill();
+        warns_of(1).await;
+        let (ok, replaced) = member(&cluster, &group, &["replace", old, new, "--yes"]);
+        assert!(ok && replaced["change"]["state"] == "Committed", "{replaced}");
+        warns_of(0).await;
+    });
+}
+
+#[test]
 fn a_joiner_that_died_keeps_nobody_out() {
     run(async {
         let (mut cluster, group) = asked_by(&["p2", "p3"]).await;
