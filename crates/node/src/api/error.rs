@@ -387,7 +387,8 @@ impl From<NodeError> for ApiError {
                 "invalid_seed",
                 "Join Group failed, verify genesis block failed",
             )
-            .hint("one of the fields s, k, t, g of the seed was changed"),
+            .hint("one of the fields s, k, t, g of the seed was changed; if quorum has made the seed, \
+                   its owner runs `quorate import group` and hands out a new one"),
             NodeError::Seed(_) => Self::new(StatusCode::BAD_REQUEST, "invalid_seed", message)
                 .hint("ask the group's owner for the seed again"),
             NodeError::AlreadyExists(_) => {
