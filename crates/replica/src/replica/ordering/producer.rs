@@ -150,7 +150,7 @@ impl<C: Core> Producing<C> {
             // One epoch without a block removes expired trxs. After two, the next may be in vain, too.
             ProposalDemand::Eager if self.barren > 1 => Some(self.interval_over(now, pool)),
             ProposalDemand::Eager => Some(now),
-            ProposalDemand::Ready if self.barren == 0 && pool.fills_block() => Some(now),
+            ProposalDemand::Ready if self.barren <= 1 && pool.fills_block() => Some(now),
             ProposalDemand::Ready => Some(self.interval_over(now, pool)),
         }
     }
