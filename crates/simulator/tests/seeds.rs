@@ -35,6 +35,18 @@ fn holds(options: &Options) -> Report {
     report
 }
 
+fn assert_maps_were_used(report: &Report) {
+    for kind in [
+        "map_written",
+        "map_condition_failed",
+        "map_write_refused",
+        "value_proved",
+        "absence_proved",
+    ] {
+        assert!(report.faults.contains_key(kind), "no {kind} in {:?}", report.faults);
+    }
+}
+
 #[test]
 fn one_producer() {
     hold(1, 0, 1, share(500));
@@ -54,6 +66,7 @@ fn three_producers() {
 fn four_honest_producers() {
     // Without a traitor a producer may lose its disk, too.
     let report = hold(4, 0, 1, 200);
+    assert_maps_were_used(&report);
     for (kind, _) in quorate_simulator::faults::KINDS {
         assert!(report.faults.contains_key(kind), "no {kind} in 200 seeds");
     }
@@ -101,7 +114,7 @@ fn four_producers_with_a_leader_and_a_traitor() {
 
 #[test]
 fn four_producers_with_a_leader_and_no_traitor() {
-    hold_led(4, 0, 1, share(40));
+    assert_maps_were_used(&hold_led(4, 0, 1, share(40)));
 }
 
 #[test]
@@ -118,17 +131,6 @@ fn nodes_that_join_late_hold() {
         let taken = report.faults.get("state_taken_over").copied().unwrap_or_default();
         assert!(taken > options.seeds / 3, "{taken} states in {} seeds", options.seeds);
         assert!(report.faults.contains_key("earlier_ids_checked"), "{:?}", report.faults);
-    }
-}
-
-#[test]
-fn clients_write_read_and_prove_maps() {
-    let reports = [hold(4, 1, 10_001, 4), hold_led(4, 1, 10_001, 4)];
-    assert!(reports.iter().any(|report| report.faults.contains_key("map_write_refused")));
-    for report in reports {
-        for kind in ["map_written", "map_condition_failed", "value_proved", "absence_proved"] {
-            assert!(report.faults.contains_key(kind), "no {kind} in {:?}", report.faults);
-        }
     }
 }
 

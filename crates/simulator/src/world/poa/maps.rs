@@ -23,6 +23,8 @@ const STEPS: usize = 24;
 const KEYS: [&[u8]; 5] = [b"", b"a", b"aa", b"ab", b"\xff\0"];
 /// Few values, so that some conditions hold.
 const VALUES: [&[u8]; 3] = [b"", b"1", b"2"];
+/// Pauses before the writes that race with a new rule, in virtual ms: up to an epoch of `poa` in all.
+const RACE_MS: [u64; 4] = [5, 20, 100, 375];
 
 impl<C: ObservedCore> PoaWorld<C> {
     /// `correct` has the nodes that are no traitors and have lost nothing.
@@ -40,7 +42,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                         Outage { fuse: None, back_after_ms: 300, harm: DiskDamage::None },
                     );
                 }
-                4..=9 => self.name_writer(group, node),
+                4..=9 => self.name_writer(group, node, correct),
                 _ => self.write_maps(MemberId { node, group }),
             }
             let pause = self.clients.random_range(0..200);
@@ -88,7 +90,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     }
 
     /// The owner reserves some keys for the member of `node`, opens them to all, or removes their rule.
-    fn name_writer(&mut self, group: usize, node: usize) {
+    fn name_writer(&mut self, group: usize, node: usize, correct: &[usize]) {
         let (map, prefix) = self.pick(&[("*", ""), (MAPS[0], ""), (MAPS[0], "a"), (MAPS[1], "aa")]);
         let mut rule = WritersItem {
             map: map.to_owned(),
@@ -102,6 +104,18 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
         let command = Command::Submit { kind: TrxType::Writers, payload: rule.encode_to_vec() };
         self.command(MemberId { node: OWNER, group }, command);
+        // A node that knows the rule refuses a write at once. Blocks refuse only those that race with it.
+        let write =
+            MapWrite { map: map.replace('*', MAPS[0]), key: prefix.into(), ..MapWrite::default() };
+        let payload = MapWriteBatch { entries: vec![write] }.encode_to_vec();
+        for pause in RACE_MS {
+            self.pass(pause);
+            let node = self.pick(correct);
+            self.command(
+                MemberId { node, group },
+                Command::Submit { kind: TrxType::MapWrite, payload: payload.clone() },
+            );
+        }
     }
 
     /// Compares the value and the proof of a key with the model, if the node is correct and idle.
