@@ -12,7 +12,12 @@ export function NetworkPage({ node }: { node: NodeInfo }): JSX.Element {
   const { data, problem } = useApi<Peers>("api/v1/peers", 3000);
   const groups = useApi<Groups>(node.node_type === "peer" ? "api/v1/groups" : undefined).data?.groups;
   const nameOf = (id: string): string => groups?.find((group) => group.group_id === id)?.group_name ?? id;
-  const away = machinesOf(node.unreachable ?? []);
+  const lost = node.unreachable ?? [];
+  // `unreachable` lacks the producers that this node has never met.
+  const unmet = (data?.members ?? []).filter(
+    (one) => one.role === "producer" && !one.connected && !lost.some(({ member }) => member === one.member),
+  );
+  const away = machinesOf([...lost, ...unmet]);
   return (
     <>
       <h1>Network</h1>
