@@ -105,29 +105,27 @@ test("the receipt of a private post says who could read it, and not what it says
 });
 
 test("the search finds a dropped transaction, and its page gives the reason", async () => {
-  const { group, member, ownerKey } = await share(owner, other, "--consensus", "bft", "--block-format", "3");
-  const send = async (node: Alone, action: string, to: string): Promise<string> =>
-    (
-      await ask<{ trx_id: string }>(node.api, `api/v1/group/${group}/assets`, {
-        asset: "tin",
-        amount: 1,
-        action,
-        to,
-      })
-    ).trx_id;
-  const end = (trx: string): Promise<string> =>
-    quorate("trx", "get", group, trx, "--wait", "--api", other.api);
-  await end(await send(owner, "issue", member));
-  const trxs = await whilePaused(owner, () => Promise.all([1, 2].map(() => send(other, "pay", ownerKey))));
-  const ends = await Promise.allSettled(trxs.map(end));
-  const payer = await look(browser, other.api);
-  await payer.open(`search/${trxs.filter((_, place) => ends[place]?.status === "rejected").join()}`);
-  await payer.page.getByRole("link", { name: "Dropped transaction" }).click();
-  expect(await payer.page.getByRole("alert").innerText()).toMatch(
-    /has dropped the transaction.*there are 0 tin, not 1/s,
-  );
-  await checkSizes(payer);
-  await payer.close();
+  const { group, seed, member } = await share(owner, other, "--consensus", "bft");
+  // The member is away while the owner denies it, and posts before it can hear of that.
+  await ask(other.api, "api/v1/group/leave", { group_id: group });
+  const config = JSON.stringify({ action: "add", pubkey: member, trx_type: ["POST"] });
+  const denial = await ask<{ trx_id: string }>(owner.api, "api/v1/group/chainconfig", {
+    group_id: group,
+    type: "upd_dny_list",
+    config,
+  });
+  await quorate("trx", "get", group, denial.trx_id, "--wait", "--api", owner.api);
+  const { trx_id: trx } = await whilePaused(owner, async () => {
+    await ask(other.api, "api/v2/group/join", { seed });
+    return ask<{ trx_id: string }>(other.api, `api/v1/group/${group}/content`, { data: { n: 1 } });
+  });
+  await expect(quorate("trx", "get", group, trx, "--wait", "--api", other.api)).rejects.toThrow("dropped");
+  const sender = await look(browser, other.api);
+  await sender.open(`search/${trx}`);
+  await sender.page.getByRole("link", { name: "Dropped transaction" }).click();
+  expect(await sender.page.getByRole("alert").innerText()).toMatch(/has dropped the transaction.*POST/s);
+  await checkSizes(sender);
+  await sender.close();
 });
 
 test("a machine that is away counts once, however many groups it is in", async () => {
