@@ -413,7 +413,7 @@ impl Api {
         request: reqwest::RequestBuilder,
     ) -> Result<RawResponse, ApiError> {
         let response =
-            self.within(REQUEST_TIMEOUT, self.open(request.timeout(Duration::MAX))).await??;
+            self.within(answer_timeout(path), self.open(request.timeout(Duration::MAX))).await??;
         let status = response.status();
         let header = |name| response.headers().get(name).and_then(|v| v.to_str().ok());
         let transaction_id = header(TRANSACTION_ID).map(str::to_owned);
@@ -740,9 +740,22 @@ pub(crate) fn innermost(error: &dyn std::error::Error) -> String {
     cause.to_string()
 }
 
+/// How long the node may take to begin its answer, including the wait that the path asks for.
+fn answer_timeout(path: &str) -> Duration {
+    let asked =
+        path.split(['?', '&']).find_map(|part| part.strip_prefix("timeout_ms=")?.parse().ok());
+    REQUEST_TIMEOUT + Duration::from_millis(asked.unwrap_or(0))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_client_waits_longer_than_it_asks_the_node_to() {
+        assert!(answer_timeout("/app/tx?timeout_ms=60000&wait=committed").as_secs() > 60);
+        assert_eq!(answer_timeout("/app/tx"), REQUEST_TIMEOUT);
+    }
 
     #[test]
     fn hints_follow_code_and_cause_and_not_the_message() {
