@@ -120,7 +120,8 @@ impl Author {
     /// can](Author::is_private).
     ///
     /// # Errors
-    /// [`CommandError::Invalid`] if the payload is too long, or cannot be encrypted to the users.
+    /// [`CommandError::Invalid`] if no ledger holds this type, or if the payload is too long or cannot
+    /// be encrypted to the users.
     pub fn draft(
         &self,
         rng: &mut impl CryptoRng,
@@ -141,7 +142,11 @@ impl Author {
         let now = self.stamp(now_ns);
         let id = self.fresh_id(rng, now);
         let (sender, times) = (self.member.public(), (now, trx::expiry(now)));
-        Ok(Draft(trx::unsigned(&sender, self.descriptor.id, kind, data, id, times)))
+        let trx = trx::unsigned(&sender, self.descriptor.id, kind, data, id, times);
+        match trx.trx_type() {
+            Some(_) => Ok(Draft(trx)),
+            None => Err(CommandError::Invalid(TrxError::Type(trx.r#type).to_string())),
+        }
     }
 
     /// Gives a draft a signature of its own.
