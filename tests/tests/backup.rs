@@ -150,7 +150,7 @@ fn a_backup_of_the_running_only_producer_waits_for_its_operator() {
         assert!(trx.is_none_or(|trx| trx.is_null()), "{found}");
         let shown = quorate(&cluster, &["group", "status", &group.id, "--api", api.url()]);
         let shown = String::from_utf8_lossy(&shown.stdout);
-        assert!(shown.contains("orders nothing") && !shown.contains("works"), "{shown}");
+        assert!(shown.contains("orders nothing") && shown.contains(r#""works":false"#), "{shown}");
         let word = quorate(&cluster, &["restore", "--resume", &group.id, "--api", api.url()]);
         assert!(word.status.success(), "{word:?}");
         ordered(&group, &[first, second, third]).await;
