@@ -171,7 +171,8 @@ fn a_stream_has_the_final_writes_from_any_offset_on() {
                 }
             };
             tokio::time::timeout(LIMIT, read).await.expect("in time");
-            assert_eq!(events[0], json!({ "map": "m", "key": "a", "deleted": true }));
+            let change = ["map", "key", "deleted", "before", "trx_id"].map(|name| &events[0][name]);
+            assert_eq!(json!(change), json!(["m", "a", true, "v", trx]));
             assert_eq!(events[1]["trxs"], json!([{ "trx_id": trx, "writes": 1, "done": true }]));
             let all = ["1:1 a", "1:2 b", "3:1 a"];
             assert_eq!(store.streamed("p1", "genesis"), all);
