@@ -166,8 +166,10 @@ fmt: $(LINTERS)/.installed ## Format the code.
 
 bench: program ## The figures of docs/develop/benchmarks.md.
 	.ci/setup build etcd web
-	$(PROGRAM) bench load --seconds 60 --clients 2400 --write docs/develop/benchmarks.md
-	$(PROGRAM) bench load --protocol bft --seconds 30 --half-load --kill --write docs/develop/benchmarks.md
+	$(PROGRAM) bench load --protocol bft --nodes-sign --seconds 10 --half-load --overload --kill-all --write docs/develop/benchmarks.md
+	$(PROGRAM) bench load --nodes-sign --clients 4800 --seconds 10 --overload --kill-all --write docs/develop/benchmarks.md
+	$(PROGRAM) bench load --protocol bft --seconds 10 --half-load --kill --write docs/develop/benchmarks.md
+	$(PROGRAM) bench load --seconds 10 --write docs/develop/benchmarks.md
 	$(PROGRAM) bench kv --kill-leader --retire-leader --write docs/develop/benchmarks.md
 	$(PROGRAM) bench state --proof target/proof.json --write docs/develop/benchmarks.md
 	cd web && npm ci && npm run bench -- ../target/proof.json --write ../docs/develop/benchmarks.md
