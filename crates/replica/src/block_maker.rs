@@ -111,8 +111,8 @@ impl Pending {
     }
 }
 
-/// BLK-1: the block of a decision of `view` on `head`, in the format of the view. It is the same
-/// whoever builds it. `tree` is that of the state after the block, if the format has its root.
+/// BLK-1: the block of a decision of `view` on `head`, in the format of the view. Every producer
+/// builds the same. `tree` is that of the state after the block, if the format has its root.
 ///
 /// # Panics
 /// If the view has a format that this release does not know. That cannot happen: each node names

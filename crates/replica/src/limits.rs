@@ -21,7 +21,7 @@ pub const BUNDLE_BYTES: usize = 900 * 1024;
 pub const BUSY_POOL: usize = 64;
 
 /// Shortest time between two gossip bundles of a node with a [`BUSY_POOL`], in milliseconds. A bundle
-/// wakes three threads at every producer, which costs as much as ten trxs.
+/// wakes three threads at every producer, however few trxs it has.
 pub const GOSSIP_PAUSE_MS: u64 = 10;
 
 /// Largest number of blocks in one answer to a fetch. The node that fetches asks again for the

@@ -235,7 +235,7 @@ struct PendingRequest {
 /// Takes the requests of a stream and collects the answers.
 struct Dispatcher {
     store: Store,
-    /// Requests to a group with blocks. Each has a task, so that all cores encrypt and sign.
+    /// Requests to a group with blocks. Each has a task that waits for its block.
     tasks: JoinSet<(u64, Encoding, Result<Answer, Refusal>)>,
     line: ReplyChannel,
     /// Requests to a `cft` group, by the number under which the service knows them.
