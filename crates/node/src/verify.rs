@@ -1,15 +1,17 @@
 //! A small pool of threads that check packets before they reach a group's thread.
 //!
-//! Messages between members of a group are checked first. Trxs of other nodes' clients wait in a
-//! queue of their own, so that they never delay a block, however many there are. Trxs that this
-//! node neither keeps nor passes on are not checked at all.
+//! Trxs of other nodes' clients wait in a queue of their own, so that a thread is left for the
+//! messages between members, however many trxs there are. Trxs that this node neither keeps nor
+//! passes on are not checked at all.
 
+mod lag;
 mod queue;
 mod recent;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::JoinHandle;
+use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex};
 use quorate_ledger::ids::BlockId;
@@ -21,11 +23,12 @@ use crate::p2p::{Incoming, Network, PacketSource, Verdict};
 use queue::{NextWork, Queue};
 
 use crate::limits::MAX_VERIFY_THREADS;
+pub use lag::Lag;
 pub use recent::Recent;
 
 enum Job {
-    /// A packet for a group.
-    Packet(Arc<Port>, Incoming),
+    /// A packet for a group, and when it came.
+    Packet(Arc<Port>, Incoming, Instant),
     /// Blocks that other threads are already checking.
     Blocks(Arc<Shared>),
 }
@@ -89,6 +92,7 @@ struct Inner {
     wake: Condvar,
     network: Network,
     threads: usize,
+    lag: Arc<Lag>,
 }
 
 /// The pool of threads. It ends when it is stopped.
@@ -106,7 +110,7 @@ impl Verifier {
         let threads =
             std::thread::available_parallelism().map_or(1, usize::from).min(MAX_VERIFY_THREADS);
         let (queue, wake) = (Mutex::new(Queue::new(threads)), Condvar::new());
-        let inner = Arc::new(Inner { queue, wake, network, threads });
+        let inner = Arc::new(Inner { queue, wake, network, threads, lag: Arc::default() });
         let threads = (0..threads)
             .map(|n| {
                 let inner = Arc::clone(&inner);
@@ -116,12 +120,18 @@ impl Verifier {
         Ok(Self { inner, threads: Mutex::new(threads) })
     }
 
+    /// How long packets wait for their check.
+    #[must_use]
+    pub fn lag(&self) -> Arc<Lag> {
+        Arc::clone(&self.inner.lag)
+    }
+
     /// Queues a packet for a group.
     pub fn submit(&self, port: Arc<Port>, incoming: Incoming) {
         let queued = if wire::holds_trxs(&incoming.bytes) {
             self.inner.submit_trxs(port, incoming)
         } else {
-            self.inner.queue.lock().push(Job::Packet(port, incoming))
+            self.inner.queue.lock().push(Job::Packet(port, incoming, Instant::now()))
         };
         if queued {
             self.inner.wake.notify_one();
@@ -148,7 +158,10 @@ impl Inner {
     fn run(&self) {
         loop {
             match self.next() {
-                NextWork::Job(Job::Packet(port, incoming)) => self.packet(port, incoming),
+                NextWork::Job(Job::Packet(port, incoming, came)) => {
+                    self.lag.note(came, Instant::now());
+                    self.packet(port, incoming);
+                }
                 NextWork::Job(Job::Blocks(shared)) => shared.work(),
                 NextWork::Trxs(trxs) => {
                     self.trxs(trxs);

@@ -95,6 +95,9 @@ pub enum Input<M> {
     Connected(PeerRef),
     /// The time for a wake-up that the replica has asked for.
     Wake,
+    /// Packets wait so many milliseconds on this node before they reach a turn, because its processors are
+    /// busy. The value holds until the next such input.
+    Lag(u64),
 }
 
 /// A command of a caller.

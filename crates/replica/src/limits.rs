@@ -206,6 +206,13 @@ pub const STATUS_LATEST_MS: u64 = 30_000;
 /// Longest time between two statuses of a producer without progress.
 pub const STATUS_MAX_MS: u64 = 8_000;
 
+/// LAG-1: how many waits of a packet an epoch may take. A post needs five messages in a row, and twice as many
+/// if it has just missed an epoch.
+pub const LAGS_PER_EPOCH: u64 = 12;
+
+/// LAG-1: longest delay of the timers, in milliseconds. A faulty leader that floods the others stays no longer.
+pub const MAX_LAG_GRACE_MS: u64 = 15_000;
+
 /// Shortest time between two answers to the statuses of one member.
 pub const STATUS_ANSWER_MS: u64 = 500;
 

@@ -270,6 +270,7 @@ impl<C: Core> Replica<C> {
                 }
                 Input::Connected(peer) => self.connected(&peer, &mut out),
                 Input::Wake => {}
+                Input::Lag(ms) => self.ordering.note_lag(ms),
             }
         }
         self.drive(env, journal, &mut out);

@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{self, AtomicBool, AtomicU64};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
@@ -63,7 +63,7 @@ use crate::keystore::{GroupKeys, Keystore, KeystoreError};
 use crate::limits::{MAX_EPOCHS, MAX_EVENTS, MAX_LEADERS};
 use crate::p2p::Network;
 use crate::stream::index::SharedIndex;
-use crate::verify::Recent;
+use crate::verify::{Lag, Recent};
 use crate::waiting::{self, now_ms};
 pub use permissions::Permissions;
 use signing::BatchSigner;
@@ -329,6 +329,8 @@ pub struct Opening {
     pub events: broadcast::Sender<Committed>,
     /// The channel to which dropped trxs go.
     pub drops: Drops,
+    /// How long packets wait for their check.
+    pub lag: Arc<Lag>,
     /// Called with the reason if the group's thread ends because of a mistake in the program.
     pub died: Died,
 }
@@ -427,6 +429,8 @@ impl Group {
             keeper,
             events: opening.events,
             drops: opening.drops,
+            lag: opening.lag,
+            lagged: false,
             callers: Callers::new(),
             limit: limit::Limit::new(opening.max_ledger, opening.parallel, opening.archive),
         };
@@ -633,6 +637,9 @@ struct BlockWorker {
     keeper: ProducerKeyStore,
     events: broadcast::Sender<Committed>,
     drops: Drops,
+    lag: Arc<Lag>,
+    /// Whether the last turn has told the replica of a lag.
+    lagged: bool,
     callers: Callers<CommandAnswer>,
     limit: limit::Limit,
 }
@@ -649,6 +656,10 @@ impl Worker for BlockWorker {
             inputs.push(Input::Wake);
         }
         if !inputs.is_empty() {
+            let lag_ms = self.lag.ms(Instant::now());
+            if std::mem::replace(&mut self.lagged, lag_ms > 0) || lag_ms > 0 {
+                inputs.push(Input::Lag(lag_ms));
+            }
             let turn = self.driver.turn(&mut self.timer.env, inputs);
             self.dispatch(turn);
             self.limit_ledger();

@@ -129,6 +129,7 @@ impl Node {
                     network,
                     events,
                     drops: inner.drops.clone(),
+                    lag: inner.verifier.lag(),
                     died,
                 };
                 Ok(Hosted::Group(Arc::new(Group::open(opening)?)))

@@ -4,11 +4,19 @@ use std::collections::VecDeque;
 
 use crate::limits::MAX_UNCHECKED_TRX_BYTES;
 
-/// Jobs `J`, done in their order, and packets with trxs `T`, checked when no job waits. Packets
-/// with trxs never use all threads, unless there is only one.
+/// Jobs `J` and packets with trxs `T`, each class in its order.
+///
+/// Jobs come first, and packets with trxs never use all threads, unless there is only one. But one
+/// thread takes trxs before the jobs that came after them. Otherwise a node with many busy groups would
+/// check no trxs, its leaders would have nothing to propose, and replacing them would add more jobs.
 pub struct Queue<J, T> {
-    jobs: VecDeque<J>,
-    trxs: VecDeque<(T, usize)>,
+    /// Each job with its place in the order of arrival.
+    jobs: VecDeque<(u64, J)>,
+    /// Each packet with its place in the same order, and its size.
+    trxs: VecDeque<(u64, T, usize)>,
+    arrivals: u64,
+    /// Whether the last work was a packet with trxs. A single thread then takes a job next.
+    took_trxs: bool,
     trx_bytes: usize,
     /// How many threads are checking trxs now. `checkers` is how many may.
     checking: usize,
@@ -35,6 +43,8 @@ impl<J, T> Queue<J, T> {
         Self {
             jobs: VecDeque::new(),
             trxs: VecDeque::new(),
+            arrivals: 0,
+            took_trxs: false,
             trx_bytes: 0,
             checking: 0,
             checkers: threads.saturating_sub(1).max(1),
@@ -45,7 +55,8 @@ impl<J, T> Queue<J, T> {
     /// Adds a job behind the others. Returns `false` if the queue is closed.
     pub fn push(&mut self, job: J) -> bool {
         if !self.closed {
-            self.jobs.push_back(job);
+            self.arrivals += 1;
+            self.jobs.push_back((self.arrivals, job));
         }
         !self.closed
     }
@@ -53,7 +64,7 @@ impl<J, T> Queue<J, T> {
     /// Adds a job in front of the others.
     pub fn push_first(&mut self, job: J) {
         if !self.closed {
-            self.jobs.push_front(job);
+            self.jobs.push_front((0, job));
         }
     }
 
@@ -65,24 +76,31 @@ impl<J, T> Queue<J, T> {
         if self.closed || self.trx_bytes.saturating_add(size) > MAX_UNCHECKED_TRX_BYTES {
             return Err(packet);
         }
-        self.trxs.push_back((packet, size));
+        self.arrivals += 1;
+        self.trxs.push_back((self.arrivals, packet, size));
         self.trx_bytes += size;
         Ok(())
     }
 
     /// Takes the next work for a thread.
     pub fn next(&mut self) -> NextWork<J, T> {
-        if let Some(job) = self.jobs.pop_front() {
+        let trxs = self.trxs.front().filter(|_| self.checking == 0 && !self.took_trxs);
+        let older = |(came, _): &(u64, J)| trxs.is_none_or(|(trxs, ..)| *came < *trxs);
+        if self.jobs.front().is_some_and(older)
+            && let Some((_, job)) = self.jobs.pop_front()
+        {
+            self.took_trxs = false;
             return NextWork::Job(job);
         }
         if self.closed {
             return NextWork::End;
         }
         if self.checking < self.checkers
-            && let Some((packet, size)) = self.trxs.pop_front()
+            && let Some((_, packet, size)) = self.trxs.pop_front()
         {
             self.trx_bytes -= size;
             self.checking += 1;
+            self.took_trxs = true;
             return NextWork::Trxs(packet);
         }
         NextWork::Wait
@@ -107,12 +125,12 @@ mod tests {
     use super::{MAX_UNCHECKED_TRX_BYTES, NextWork, Queue};
 
     #[test]
-    fn trxs_wait_until_nothing_else_does() {
+    fn trxs_wait_for_earlier_jobs_and_leave_a_thread() {
         let mut queue = Queue::new(3);
+        assert!(queue.push('a') && queue.push('b'));
         for n in 0..4 {
             assert_eq!(queue.push_trxs(n, 10), Ok(()));
         }
-        assert!(queue.push('a') && queue.push('b'));
         queue.push_first('c');
         let next: Vec<_> = (0..6).map(|_| queue.next()).collect();
         let trxs = [NextWork::Trxs(0), NextWork::Trxs(1)];
@@ -126,6 +144,22 @@ mod tests {
         queue.close();
         assert_eq!(queue.next(), NextWork::End);
         assert!(!queue.push('e') && !queue.checked());
+    }
+
+    #[test]
+    fn endless_jobs_do_not_starve_trxs_and_trxs_delay_a_job_by_one_packet() {
+        for threads in [1, 2, 8] {
+            let mut queue = Queue::new(threads);
+            for n in 0..3 {
+                assert_eq!(queue.push_trxs(n, 10), Ok(()));
+            }
+            for n in 0..3 {
+                assert!(queue.push('a') && queue.push('b'));
+                assert_eq!(queue.next(), NextWork::Trxs(n));
+                queue.checked();
+                assert!(matches!(queue.next(), NextWork::Job(_)));
+            }
+        }
     }
 
     #[test]

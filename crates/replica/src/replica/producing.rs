@@ -5,6 +5,7 @@
 //! | RHY-1 | A producer proposes when its core is ready and an interval has passed since its last proposal. If others have begun the epoch, it proposes at once. BLK-5 must permit it in both cases. |
 //! | RHY-2 | While the result of a consensus change waits, the interval is at most [`crate::change::limits::MIN_EPOCH_TICK`], the shortest that a group can have. The change may correct an interval that is far too long, and must not wait for the end of it. |
 //! | RHY-3 | While a full block waits, a producer does not wait for the interval, unless the last two epochs have made no block. |
+//! | LAG-1 | While packets wait on its own node, a producer gives the others [`crate::limits::LAGS_PER_EPOCH`] such waits for an epoch, at most [`crate::limits::MAX_LAG_GRACE_MS`], before it asks for another leader or for repeated messages (STA-1). Both would add to its load, and what it misses may be among the waiting packets. |
 //! | LED-1 | Where only a leader proposes, a member votes for no batch that does not decode, has no trxs, or has a time more than [`MAX_AHEAD_MS`] ahead of the member's clock. The block would get that time, and trxs would expire by it. If the clocks of more than `f` members are slow, they replace the leader until one leads whose clock is slow enough. |
 //! | LED-2 | After two epochs in a row that made no block a leader waits an interval. A leader whose epochs make no blocks although trxs wait is replaced like one that leaves a trx out. |
 //!

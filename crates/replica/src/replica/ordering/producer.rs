@@ -22,7 +22,9 @@ use super::{JointKey, Ordering, RecoveredProducer};
 use crate::api::{Address, Output};
 use crate::change::limits::MIN_EPOCH_TICK;
 use crate::compact::{CompactMessage, CompactProposals};
-use crate::limits::{FRAME_BYTES, MAX_FRAME_PAYLOADS, STATUS_LATEST_MS, STATUS_MS};
+use crate::limits::{
+    FRAME_BYTES, LAGS_PER_EPOCH, MAX_FRAME_PAYLOADS, MAX_LAG_GRACE_MS, STATUS_LATEST_MS, STATUS_MS,
+};
 use crate::packing::Capacity;
 use crate::pool::{Pool, ProposerSlot};
 use crate::proposal::Proposal;
@@ -44,6 +46,8 @@ pub(super) struct Producing<C: Core> {
     pub(super) key: ViewKey,
     pub(super) committee: Committee,
     wake: Option<Time>,
+    /// LAG-1: for how many milliseconds after the last progress the timers wait.
+    grace_ms: u64,
     /// The last [`Backlog`] that the core was told.
     told: Backlog,
     /// How many epochs in a row have made no block while trxs waited.
@@ -138,7 +142,12 @@ impl<C: Core> Producing<C> {
 
     /// STA-1: when the next status is due.
     pub(super) fn status_due(&self) -> Time {
-        self.status_at.max(self.last_busy().after(self.patience()))
+        self.status_at.max(self.last_busy().after(self.patience().max(self.grace_ms)))
+    }
+
+    /// LAG-1: when the core's next timer is due.
+    fn core_due(&self) -> Option<Time> {
+        self.wake.map(|at| at.max(self.progress_at.after(self.grace_ms)))
     }
 
     /// RHY-1, RHY-3: when the next batch is due, if the core wants one.
@@ -192,6 +201,7 @@ impl<C: Core> Ordering<C> {
             key: keys.0,
             committee,
             wake: None,
+            grace_ms: 0,
             told: Backlog::Empty,
             barren: 0,
             opened: env.now,
@@ -265,10 +275,17 @@ impl<C: Core> Ordering<C> {
         self.absorb(step, None, out);
     }
 
+    /// LAG-1: notes for how many milliseconds packets wait on this node.
+    pub(in crate::replica) fn note_lag(&mut self, ms: u64) {
+        if let Some(producing) = &mut self.producing {
+            producing.grace_ms = ms.saturating_mul(LAGS_PER_EPOCH).min(MAX_LAG_GRACE_MS);
+        }
+    }
+
     /// Wakes the core if one of its timers is due.
     pub(in crate::replica) fn wake_core(&mut self, env: &mut Env, out: &mut Out) {
         let Some(producing) = &mut self.producing else { return };
-        if producing.wake.is_some_and(|at| at <= env.now) {
+        if producing.core_due().is_some_and(|at| at <= env.now) {
             producing.wake = None;
             self.step_core(env, Event::Wake, out);
         }
@@ -389,7 +406,7 @@ impl<C: Core> Ordering<C> {
         let status = (producing.committee.size() > 1).then(|| producing.status_due());
         earliest([
             self.reread_at,
-            producing.wake,
+            producing.core_due(),
             producing.compact.wake(),
             proposal,
             status,

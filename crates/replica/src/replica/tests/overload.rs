@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::trx::TrxType;
 
-use crate::api::{Command, CommandError, Reply};
+use crate::api::{Command, CommandError, Input, Reply};
+use crate::limits::MAX_LAG_GRACE_MS;
 use crate::testing::Net;
 
 /// The size of a post in bytes. A producer proposes 14 such posts at a time.
@@ -77,4 +78,45 @@ fn a_group_without_a_quorum_accepts_posts_and_orders_them_later() {
     drain(&mut net);
     let all = ledger(&net);
     assert!(accepted.iter().all(|id| all.contains(id)));
+}
+
+/// Orders a post while each packet takes 700 ms, of which the nodes report `lag_ms` as their own lag. Returns
+/// how often members have asked for another leader or for repeated messages.
+fn complaints_while_packets_are_slow(lag_ms: u64) -> usize {
+    let mut net = super::committee::led(4, 4, 62);
+    net.run_for(20_000);
+    net.delay = 700..=700;
+    for index in 0..4 {
+        net.input(index, Input::Lag(lag_ms));
+    }
+    let posts: Vec<TrxId> = (0..4).map(|index| net.post(index, "{}")).collect();
+    net.nodes.iter_mut().for_each(|node| node.trace.clear());
+    net.run_until("ordered", |net| posts.iter().all(|id| net.everywhere(id)));
+    net.assert_agreement();
+    let lines = net.nodes.iter().flat_map(|node| &node.trace);
+    lines.filter(|line| line.starts_with("SYN-1") || line.starts_with("STA-1")).count()
+}
+
+#[test]
+fn busy_nodes_do_not_blame_the_leader_for_their_own_lag() {
+    assert!(complaints_while_packets_are_slow(0) > 0);
+    assert_eq!(complaints_while_packets_are_slow(700), 0);
+}
+
+#[test]
+fn no_lag_keeps_a_dead_leader_for_long() {
+    let mut net = super::committee::led(4, 4, 63);
+    let leads = |index: &usize| {
+        let driver = net.nodes[*index].driver();
+        let seat = driver.replica().view().and_then(|view| view.index_of(&net.nodes[*index].key()));
+        seat == driver.status().leadership.map(|led| led.leader)
+    };
+    let leader = (0..4).find(leads).expect("a member leads");
+    net.kill(leader);
+    for index in 0..4 {
+        net.input(index, Input::Lag(u64::MAX));
+    }
+    let (from, post) = (net.now, net.post((leader + 1) % 4, "{}"));
+    net.run_until("ordered", |net| net.everywhere(&post));
+    assert!(net.now <= from.after(MAX_LAG_GRACE_MS + 2_000), "{} ms", net.now.0 - from.0);
 }
