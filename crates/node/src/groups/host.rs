@@ -102,13 +102,21 @@ impl<W: Worker> Host<W> {
     /// worker asks for that.
     pub fn commands(
         self: &Arc<Self>,
-        commands: impl IntoIterator<Item = (W::Command, bool)>,
+        commands: impl IntoIterator<Item = (W::Command, bool), IntoIter: ExactSizeIterator>,
     ) -> Queued {
         let (turn, result) = self.inbox.commands_at_once(commands);
         if let Some(turn) = turn {
             self.turn(turn);
         }
         result
+    }
+
+    /// In a busy group, lets the runtime read the other requests that have arrived. Their commands then reach
+    /// the inbox together, and share a turn with its signature, its sync and its messages.
+    pub async fn gather(&self) {
+        if self.inbox.is_busy() {
+            tokio::task::yield_now().await;
+        }
     }
 
     /// Runs `read` between two turns.

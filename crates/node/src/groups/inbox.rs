@@ -168,6 +168,11 @@ impl<I, C, Q> Queues<I, C, Q> {
             && (self.patient.is_empty() || (self.next.holds && !self.closed))
     }
 
+    /// Whether the group's thread has found a large batch of work within [`IDLE_AFTER`].
+    fn is_busy(&self) -> bool {
+        self.much.is_some_and(|at| at.elapsed() <= IDLE_AFTER)
+    }
+
     /// Whether some thread is taking a turn.
     const fn is_turned(&self) -> bool {
         self.turning.is_some() || self.thread_turns
@@ -266,14 +271,24 @@ impl<I, C, Q> Inbox<I, C, Q> {
     }
 
     /// Queues commands in order. Each has a flag that tells whether it is patient: whether it gains
-    /// by waiting while the group asks for that. If there is little work and nobody is taking a
-    /// turn, the caller gets the turn, even if some commands were refused.
+    /// by waiting while the group asks for that. If there is little work, the group is idle and no
+    /// thread is taking a turn, the caller gets the turn, even if some commands were refused.
     pub fn commands_at_once(
         &self,
-        commands: impl IntoIterator<Item = (C, bool)>,
+        commands: impl IntoIterator<Item = (C, bool), IntoIter: ExactSizeIterator>,
     ) -> (Option<TurnPermit<'_, I, C, Q>>, Queued) {
         let (queues, result) = self.put_commands(commands);
+        // In a busy group more commands follow at once, and a turn for the first would delay them.
+        if queues.is_busy() {
+            self.call(queues);
+            return (None, result);
+        }
         (self.begin(queues), result)
+    }
+
+    /// Whether large batches of work have arrived recently.
+    pub fn is_busy(&self) -> bool {
+        self.queues.lock().is_busy()
     }
 
     /// Queues a query.
@@ -375,16 +390,19 @@ impl<I, C, Q> Inbox<I, C, Q> {
 
     fn put_commands(
         &self,
-        commands: impl IntoIterator<Item = (C, bool)>,
+        commands: impl IntoIterator<Item = (C, bool), IntoIter: ExactSizeIterator>,
     ) -> (MutexGuard<'_, Queues<I, C, Q>>, Queued) {
         let mut queues = self.queues.lock();
-        for (taken, (command, patient)) in commands.into_iter().enumerate() {
+        let mut commands = commands.into_iter();
+        // A refused command stays in the iterator, so that the caller can answer it.
+        for taken in 0..commands.len() {
             if queues.closed {
                 return (queues, Err((taken, Busy::Closed)));
             }
             if queues.commands.len() + queues.patient.len() >= self.limits.commands {
                 return (queues, Err((taken, Busy::Full)));
             }
+            let Some((command, patient)) = commands.next() else { break };
             let queue = if patient { &mut queues.patient } else { &mut queues.commands };
             queue.push_back(command);
         }
@@ -429,8 +447,7 @@ impl<I, C, Q> TurnPermit<'_, I, C, Q> {
     /// Whether the group is idle: there was only little work recently. Otherwise other threads may
     /// need the cores.
     pub fn is_idle(&self) -> bool {
-        let much = self.inbox.queues.lock().much;
-        much.is_none_or(|at| at.elapsed() > IDLE_AFTER)
+        !self.inbox.is_busy()
     }
 
     /// Ends the turn, as [`Inbox::take`] does. If a little more work has arrived meanwhile, returns

@@ -267,6 +267,7 @@ impl Service {
         let limit = patience(&command);
         let (answer, wait) = oneshot::channel();
         let patient = command.awaits_commit();
+        self.host.gather().await;
         let queued = self.host.commands([((command, CommandAnswer::Single(answer)), patient)]);
         queued.map_err(|(_, busy)| refused(busy, true))?;
         match tokio::time::timeout(limit, wait).await {

@@ -33,7 +33,10 @@ const HOLDS: NextTurn = NextTurn { holds: true, ..IDLE };
 /// The group's thread takes all turns.
 const THREAD: QueueLimits = QueueLimits { at_once: AtOnce::NOTHING, ..LIMITS };
 
-fn queue<I, C, Q>(inbox: &Inbox<I, C, Q>, commands: impl IntoIterator<Item = (C, bool)>) -> Queued {
+fn queue<I, C, Q>(
+    inbox: &Inbox<I, C, Q>,
+    commands: impl IntoIterator<Item = (C, bool), IntoIter: ExactSizeIterator>,
+) -> Queued {
     let (turn, result) = inbox.commands_at_once(commands);
     assert!(turn.is_none());
     result
@@ -57,6 +60,14 @@ fn end<I, C, Q>(inbox: &Inbox<I, C, Q>, next: NextTurn) {
     let mut inbox = inbox.queues.lock();
     assert!(std::mem::take(&mut inbox.thread_turns), "it was another");
     inbox.end(next);
+}
+
+#[test]
+fn the_caller_keeps_every_command_that_is_refused() {
+    let inbox: Inbox<(), usize, ()> = Inbox::new(THREAD);
+    let mut commands = (0..LIMITS.commands + 2).map(|n| (n, false));
+    assert_eq!(queue(&inbox, &mut commands), Err((LIMITS.commands, Busy::Full)));
+    assert_eq!(commands.next(), Some((LIMITS.commands, false)));
 }
 
 #[test]
@@ -264,6 +275,17 @@ fn it_is_idle_when_nothing_but_a_little_has_come_lately() {
     assert!(!turn.is_idle());
     drop(turn.work());
     assert!(turn.end(IDLE).is_none());
+}
+
+#[test]
+fn a_busy_group_leaves_even_a_single_command_to_its_thread() {
+    let inbox: Inbox<(), u8, ()> = idle(LIMITS);
+    let turn = inbox.commands_at_once([(1, true)]).0.expect("the group is idle");
+    assert_eq!(turn.work().commands, [1]);
+    assert!(turn.end(IDLE).is_none());
+    inbox.queues.lock().much = Some(Instant::now() + Duration::from_secs(3_600));
+    assert_eq!((queue(&inbox, [(2, true)]), queue(&inbox, [(3, true)])), (Ok(()), Ok(())));
+    assert_eq!(take(&inbox, IDLE).expect("work").commands, [2, 3]);
 }
 
 #[test]
