@@ -27,6 +27,7 @@ mod rules;
 pub mod users;
 pub mod writers;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -182,17 +183,14 @@ where
     let mut chosen: BTreeMap<TrxId, (&[u8], Candidate)> = BTreeMap::new();
     for (proposer, proposal) in &proposals {
         for bytes in &proposal.trxs {
-            if !judged.contains_key(bytes) {
-                let refusal = match candidate::<G, E>(ground, view, timestamp, bytes, ledger)? {
-                    Ok(candidate) => {
-                        choose(&mut chosen, bytes, candidate);
-                        None
-                    }
-                    Err(refusal) => Some(refusal),
-                };
-                judged.insert(bytes, refusal);
-            }
-            if let Some(Some(refusal)) = judged.get(bytes)
+            let refusal = match judged.entry(*bytes) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(new) => {
+                    let result = candidate::<G, E>(ground, view, timestamp, bytes, ledger)?;
+                    new.insert(result.map(|good| choose(&mut chosen, bytes, good)).err())
+                }
+            };
+            if let Some(refusal) = &*refusal
                 && refusal.is_fault()
             {
                 faults.add(*proposer, Fault::BadTrx, refusal);

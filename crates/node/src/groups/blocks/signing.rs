@@ -9,15 +9,15 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_replica::api::{Command, CommandError};
 use quorate_replica::author::{Author, Draft};
-use quorate_replica::limits::BUSY_POOL;
+use quorate_replica::limits::{BUSY_POOL, GOSSIP_PAUSE_MS};
 use tokio::time::{Instant, sleep_until};
 
 use super::{CommandAnswer, LIMITS, Port};
 use crate::groups::Busy;
 
 /// Shortest time from one batch to the next while many trxs wait for blocks. Each batch costs a sync, a
-/// signature, and its check at every producer.
-const SPACING: Duration = Duration::from_millis(5);
+/// signature, and its check at every producer. An earlier batch would only wait for the end of the gossip's pause.
+const SPACING: Duration = Duration::from_millis(GOSSIP_PAUSE_MS);
 
 /// The drafts that wait for their signature.
 pub(super) struct BatchSigner {
