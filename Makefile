@@ -171,6 +171,7 @@ bench: program ## The figures of docs/develop/benchmarks.md.
 	$(PROGRAM) bench load --protocol bft --seconds 10 --half-load --kill --write docs/develop/benchmarks.md
 	$(PROGRAM) bench load --seconds 10 --write docs/develop/benchmarks.md
 	$(PROGRAM) bench kv --kill-leader --retire-leader --write docs/develop/benchmarks.md
+	$(PROGRAM) bench kv --wire http1 --clients 64,256 --write docs/develop/benchmarks.md
 	$(PROGRAM) bench state --proof target/proof.json --write docs/develop/benchmarks.md
 	cd web && npm ci && npm run bench -- ../target/proof.json --write ../docs/develop/benchmarks.md
 

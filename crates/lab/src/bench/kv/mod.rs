@@ -73,7 +73,12 @@ pub async fn run(args: &KvArgs) -> Result<Report> {
     }
     bar.finish_and_clear();
     if let Some(path) = &args.write {
-        write_section(path, "kv", &figures.markdown())?;
+        let section = match args.wire {
+            KvWire::Stream => "kv",
+            KvWire::Http1 => "kv-http1",
+            KvWire::Http2 => "kv-http2",
+        };
+        write_section(path, section, &figures.markdown())?;
     }
     Ok(Report::new(figures.to_json(), figures.human()))
 }

@@ -159,10 +159,11 @@ impl Figures {
     /// The results as a Markdown section.
     pub fn markdown(&self) -> String {
         let mut text = format!(
-            "## Key-value: committed writes and linearizable reads, beside etcd\n\n`{}`\n\n",
+            "## Key-value over {}: committed writes and linearizable reads, beside etcd\n\n`{}`\n\n",
+            self.args.wire.name(),
             self.command
         );
-        let mut lines: Vec<[String; 8]> = Vec::new();
+        let mut lines: Vec<[String; 9]> = Vec::new();
         for row in self.rows() {
             lines.extend(row.lines());
         }
@@ -203,7 +204,7 @@ impl Figures {
     }
 }
 
-const HEADINGS: [&str; 8] = [
+const HEADINGS: [&str; 9] = [
     "load",
     "clients",
     "system",
@@ -212,6 +213,7 @@ const HEADINGS: [&str; 8] = [
     "p99 ms",
     "CPU us/request (servers + clients)",
     "ratio to etcd",
+    "p99 / p99 of etcd",
 ];
 
 const LOST: [&str; 7] =
@@ -226,12 +228,14 @@ fn markdown_table<const N: usize>(headings: [&str; N], lines: &[[String; N]]) ->
 }
 
 impl Row {
-    fn ratio(&self, cell: Cell) -> Option<f64> {
+    /// A figure of a cell, divided by the same figure of etcd.
+    fn ratio(&self, cell: Cell, figure: fn(Cell) -> f64) -> Option<f64> {
         let etcd = self.cells.iter().find(|(system, _)| *system == KvSystem::Etcd)?.1;
-        Some(cell.rate / etcd.rate)
+        Some(figure(cell) / figure(etcd))
     }
 
-    fn lines(&self) -> Vec<[String; 8]> {
+    fn lines(&self) -> Vec<[String; 9]> {
+        let text = |ratio: Option<f64>| ratio.map_or_else(|| "-".to_owned(), |r| format!("{r:.2}"));
         let line = |(system, cell): &(KvSystem, Cell)| {
             [
                 self.kind.to_owned(),
@@ -241,7 +245,8 @@ impl Row {
                 format!("{:.2}", cell.p50_ms),
                 format!("{:.2}", cell.p99_ms),
                 format!("{:.0} + {:.0}", cell.server_us, cell.client_us),
-                self.ratio(*cell).map_or_else(|| "-".to_owned(), |r| format!("{r:.2}")),
+                text(self.ratio(*cell, |cell| cell.rate)),
+                text(self.ratio(*cell, |cell| cell.p99_ms)),
             ]
         };
         self.cells.iter().map(line).collect()
@@ -256,7 +261,8 @@ impl Row {
                 "p99_ms": round(cell.p99_ms),
                 "client_cpu_us": round(cell.client_us),
                 "server_cpu_us": round(cell.server_us),
-                "ratio_to_etcd": self.ratio(*cell).map(round),
+                "ratio_to_etcd": self.ratio(*cell, |cell| cell.rate).map(round),
+                "p99_ratio_to_etcd": self.ratio(*cell, |cell| cell.p99_ms).map(round),
             });
         }
         row
