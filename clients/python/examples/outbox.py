@@ -63,7 +63,7 @@ def main() -> None:
         group = node.group(os.environ["QUORATE_SEED"])
         db.execute(TABLES)
         match sys.argv[1:]:
-            case ["pay", account, amount]:
+            case ["pay", account, amount] if amount.removeprefix("-").isdecimal():
                 pay(db, account, int(amount))
             case ["relay"]:
                 relay(db, group)

@@ -160,11 +160,18 @@ class Honest(Case):
             ]
             return self.client(f"{LIAR}/remote", token=token).group(group.seed)
 
+        self.assertRaisesRegex(quorate.NodeError, "token=", self.client(f"{LIAR}/remote").group(group.seed).head)
         self.assertRaisesRegex(quorate.NodeError, "--member", remote("plain").put, M, "k", "refused")
         application = remote("member", "--member", member)
         application.put(M, "k", "v")
         found = [application.get(M, "k"), *application.watch(M, live=False)]
         self.assertEqual([one.value for one in found], [b"v", b"v"])
+
+    @for_each("bft", "cft")
+    def test_a_node_without_the_group_does_not_call_keys_absent(self, group):
+        for lenient, map in [(False, M), (True, M), (True, "hidden")]:
+            elsewhere = self.client(OTHER_NODE).group(group.seed, allow_unverified=lenient)
+            self.assertRaisesRegex(quorate.NodeError, "no group", elsewhere.get, map, "k")
 
     @for_each("bft")
     def test_errors_say_what_to_do(self, group):

@@ -70,7 +70,7 @@ async function main([command, account, amount]: string[]): Promise<void> {
   await db.connect();
   try {
     await db.query(TABLES);
-    if (command === "pay" && account && amount) await pay(db, account, Number(amount));
+    if (command === "pay" && account && /^-?\d+$/.test(amount ?? "")) await pay(db, account, Number(amount));
     else if (command === "relay") await relay(db, group);
     else if (command === "audit") await audit(db, group);
     else throw new Error(USAGE);

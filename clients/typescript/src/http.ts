@@ -55,13 +55,17 @@ async function bodyOf(response: Response): Promise<Uint8Array> {
   return body;
 }
 
+const TOKEN_HINT =
+  "pass a valid token as new Client(url, { token }); `quorate token create` makes one on the node's machine";
+
 function refusal({ status, headers }: Response, body: Uint8Array): NodeError {
   const location = headers.get("location");
   if (location) return new NodeError(`the node redirects to ${location}`, "connect to that node", status);
   try {
     const answer = Answer.parse(body);
     const error = answer.has("error") ? answer.object("error") : answer;
-    return new NodeError(error.text("message"), error.text("hint"), status, error.text("code"));
+    const hint = status === 401 ? TOKEN_HINT : error.text("hint");
+    return new NodeError(error.text("message"), hint, status, error.text("code"));
   } catch {
     return new NodeError(
       `the server answers with status ${status}`,

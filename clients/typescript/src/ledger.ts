@@ -110,9 +110,15 @@ export abstract class Ledger {
     return (await this.http.get(`${this.path}/app/tx`, { transaction_id: trxId })).text("status");
   }
 
+  /** Throws NodeError if the node lacks the group. The key-value API has one code for that and for absent keys. */
+  protected async requireGroup(): Promise<void> {
+    await this.http.get(`${this.path}/app/commit`);
+  }
+
   protected async claimedValue(map: string, key: Uint8Array): Promise<Value> {
     const read = this.http.raw(`${this.path}/app/kv`, { map, key }).catch(except("ResourceNotFound"));
     const found = await read.then((value) => ({ value }), except("Unreadable"));
+    if (found && !found.value) await this.requireGroup();
     return { map, key, value: found?.value ?? null, unreadable: !found, verified: false };
   }
 

@@ -128,6 +128,7 @@ export class ServiceLedger extends Ledger {
       .get(`${this.path}/app/kv`, { map, key, prove: "true" })
       .catch(except("ResourceNotFound"));
     if (!answer) {
+      await this.requireGroup();
       if (floor > 0) throw new StaleAnswer(`the node knows no write of the key, but entry ${floor} has one`);
       this.unverifiable("the node knows no write of the key, and a cft group cannot prove absence");
       return this.claimedValue(map, key);

@@ -160,10 +160,16 @@ forEach(["bft"], "a remote application needs the token of a member", async (grou
     const { token } = command("token", "create", "--name", name, "--role", "post", "--for-group", group.id, ...more);
     return new Client(`${setting("TEST_LIAR")}/remote`, { token: String(token) }).group(group.seed);
   };
+  await rejects(new Client(`${setting("TEST_LIAR")}/remote`).group(group.seed).head(), { hint: /\{ token \}/ });
   await rejects(remote("plain").put(M, "k", "refused"), /NodeError.*--member/);
   const application = remote("member", "--member", String(sender));
   await application.put(M, "k", "v");
   deepEqual(values([await application.get(M, "k"), ...(await all(application.watch(M, ONCE)))]), ["v", "v"]);
+});
+
+forEach(["bft", "cft"], "a node without the group does not call keys absent", async ({ seed }) => {
+  await rejects(otherNode.group(seed).get(M, "k"), /NodeError.*no group/);
+  for (const map of [M, "hidden"]) await rejects(otherNode.group(seed, LENIENT).get(map, "k"), /NodeError.*no group/);
 });
 
 forEach(["bft"], "errors say what to do", async (group) => {

@@ -19,6 +19,7 @@ MAX_ANSWER = 128 * 2**20
 """Bytes of an answer or event. The largest are view chains, which grow with each change of the producers."""
 _SILENCE = 30.0
 """Seconds after which a stream counts as lost: three heartbeats."""
+_TOKEN_HINT = "pass a valid token as Client(url, token=...); `quorate token create` makes one on the node's machine"
 
 
 def pauses(seconds: float) -> Iterator[None]:
@@ -45,7 +46,8 @@ def _refusal(response: httpx.Response, body: bytearray) -> NodeError:
     try:
         error = parse(body)
         error = error.get("error", error)
-        return NodeError(str(error["message"]), str(error["hint"]), status, str(error["code"]))
+        hint = _TOKEN_HINT if status == 401 else str(error["hint"])
+        return NodeError(str(error["message"]), hint, status, str(error["code"]))
     except (VerificationFailed, AttributeError, KeyError, TypeError):
         return NodeError(
             f"the server answers with status {status}", "check the URL, and any proxy before the node", status

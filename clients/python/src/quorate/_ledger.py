@@ -94,12 +94,17 @@ class Ledger(ABC):
     def claimed_head(self) -> int:
         return member(self.http.get(f"{self.path}/status"), "head", int)
 
+    def require_group(self) -> None:
+        """Raises NodeError if the node lacks the group. The key-value API has one code for that and for absent keys."""
+        self.http.get(f"{self.path}/app/commit")
+
     def claimed_value(self, map: str, key: bytes) -> Value:
         try:
             return Value(map, key, self.http.raw(f"{self.path}/app/kv", {"map": map, "key": key}), verified=False)
         except NodeError as error:
             if error.code not in ("ResourceNotFound", "Unreadable"):
                 raise
+            self.require_group()
             return Value(map, key, None, unreadable=error.code == "Unreadable", verified=False)
 
     def frames(self, first: int, live: bool) -> Generator[Frame | None, None, None]:

@@ -109,6 +109,7 @@ class ServiceLedger(Ledger):
         except NodeError as error:
             if error.code != "ResourceNotFound":
                 raise
+            self.require_group()
             if floor:
                 raise StaleAnswer(f"the node knows no write of the key, but entry {floor} has one") from None
             self.unverifiable("the node knows no write of the key, and a cft group cannot prove absence")
