@@ -63,3 +63,18 @@ fn the_command_the_api_and_the_metrics_name_the_same_release() {
         cluster.stop().await.expect("it stops well");
     });
 }
+
+#[test]
+fn only_building_the_program_needs_cargo() {
+    let setup = |what: &[&str]| {
+        let mut script = Command::new("/bin/bash");
+        script
+            .arg(root().join(".ci/setup"))
+            .args(what)
+            .env("PATH", "/nowhere")
+            .output()
+            .expect("bash runs")
+    };
+    assert!(setup(&[]).status.success());
+    assert!(String::from_utf8_lossy(&setup(&["build"]).stderr).contains("no cargo"));
+}
