@@ -7,11 +7,12 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 use quorate_tests::root;
 
 /// What each crate of ours may name. Everything else is forbidden.
-const ARROWS: [(&str, &[&str]); 12] = [
+const ARROWS: [(&str, &[&str]); 13] = [
     ("commit", &[]),
+    ("derive", &[]),
     ("crypto", &[]),
     ("ledger", &["crypto"]),
-    ("consensus", &["crypto", "ledger"]),
+    ("consensus", &["derive", "crypto", "ledger"]),
     ("replica", &["crypto", "ledger", "consensus"]),
     ("storage", &["crypto", "ledger", "consensus"]),
     ("testbed", &["crypto", "ledger", "consensus"]),

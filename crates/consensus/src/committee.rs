@@ -3,8 +3,10 @@
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::mutants::{Mutant, mutated};
 
+use crate::image::Image;
+
 /// A committee of `n` members of which at most `f = (n - 1) / 3` are faulty.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct Committee {
     n: usize,
 }

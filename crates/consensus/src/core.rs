@@ -20,10 +20,11 @@ use rand_chacha::ChaCha20Rng;
 
 use crate::evidence::Evidence;
 use crate::footprint::Footprint;
+use crate::image::Image;
 use crate::trace::Trace;
 
 /// Logical time in milliseconds since the Unix epoch (virtual in the simulator).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Image)]
 pub struct Time(pub u64);
 
 impl Time {
@@ -47,7 +48,7 @@ pub struct Env {
 ///
 /// [`Verified::assume`] is the only way to make one. Search for its callers to audit where
 /// signatures are checked.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Verified<M>(M);
 
 impl<M> Verified<M> {
@@ -69,7 +70,7 @@ impl<M> Verified<M> {
 }
 
 /// The receivers of a message.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Image)]
 pub enum Target {
     /// Every other member of the view.
     All,
@@ -103,7 +104,7 @@ pub enum Event<M> {
 
 /// Whether trxs wait at this member. A protocol with a leader needs it to notice a leader that
 /// orders nothing.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Image)]
 pub enum Backlog {
     /// None waits.
     #[default]
@@ -140,7 +141,7 @@ pub struct Leadership {
 }
 
 /// What a protocol has agreed on in one epoch.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Decision {
     /// The epoch that has decided.
     pub epoch: Epoch,
@@ -152,7 +153,7 @@ pub struct Decision {
 ///
 /// After a restart all live records of the journal are given to the replica before its first step,
 /// in the order in which they were written.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum Record {
     /// A block of the ledger (its canonical encoding). Ids are consecutive; goes to the ledger
     /// files.
@@ -238,7 +239,7 @@ pub enum Record {
 pub type BlockTrxIds = Vec<Vec<[u8; 16]>>;
 
 /// The part of the replica that a journal note belongs to.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Image)]
 #[repr(u8)]
 pub enum Topic {
     /// What this member said in the committee: its votes and shards, by epoch.

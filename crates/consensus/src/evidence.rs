@@ -3,8 +3,10 @@
 
 use quorate_crypto::threshold::NodeIndex;
 
+use crate::image::Image;
+
 /// The kinds of faults.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Image)]
 pub enum Fault {
     /// Two different messages where the protocol allows one.
     Equivocation,

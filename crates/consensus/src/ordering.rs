@@ -14,9 +14,11 @@ use crate::core::{Core, Env, Event, Leadership, Message, ProposalDemand, Setup, 
 use crate::evidence::{Evidence, Fault};
 use crate::footprint::Footprint;
 use crate::honeybadger::{HoneyBadger, HoneyBadgerMessage};
+use crate::image::Image;
 use crate::modsmart::{ModSmart, ModSmartMessage};
 
 /// The core of one view. `G` makes the joint key that HoneyBadgerBFT needs.
+#[derive(Image)]
 pub enum Ordering<G: KeyGeneration> {
     /// `poa`.
     HoneyBadger(Box<HoneyBadger<G>>),
@@ -34,7 +36,7 @@ impl<G: KeyGeneration> std::fmt::Debug for Ordering<G> {
 }
 
 /// A message of either protocol.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum OrderingMessage {
     /// `poa`.
     HoneyBadger(HoneyBadgerMessage),

@@ -7,6 +7,7 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
+use quorate_consensus::image::{Image, ImageError, Loader, Saver};
 use quorate_crypto::cipher::{self, SymmetricKey};
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::keygen::{Dealing, KeyGeneration, KeygenError};
@@ -109,6 +110,16 @@ fn tagged(tag: &str, secret: &Digest, purpose: Purpose, target: &[u8], extra: u6
 
 fn aad(target: &[u8], header: &[u8]) -> Digest {
     Hasher::new("quorate.simulated-seal.v1").field(target).field(header).finish()
+}
+
+impl Image for KeyedKeys {
+    fn save(&self, to: &mut Saver) {
+        to.bytes(&KeyedGeneration::encode_keys(self));
+    }
+
+    fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+        from.decoded(KeyedGeneration::decode_keys)
+    }
 }
 
 impl Threshold for KeyedKeys {

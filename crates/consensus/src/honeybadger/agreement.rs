@@ -13,6 +13,7 @@ use super::tally::Tally;
 use super::votes::{Vote, VoteKind};
 use crate::core::{Step, Target};
 use crate::evidence::{Evidence, Fault};
+use crate::image::Image;
 use crate::limits::FUTURE_ROUNDS;
 use crate::trace::Trace;
 
@@ -26,7 +27,7 @@ pub const ESTIMATE: u8 = 1;
 const RELAY: u8 = 2;
 
 /// One member's side of the agreement on one proposer's proposal.
-#[derive(Clone)]
+#[derive(Clone, Image)]
 pub struct Agreement<K> {
     seat: SlotContext,
     coin: Coin<K>,

@@ -15,10 +15,11 @@ use super::shards;
 use super::votes::{Vote, VoteKind};
 use crate::core::{Step, Target};
 use crate::evidence::{Evidence, Fault};
+use crate::image::Image;
 use crate::trace::Trace;
 
 /// The outcome of a broadcast, the same at every correct member.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum Delivery {
     /// The proposal.
     Value(Arc<[u8]>),
@@ -30,7 +31,7 @@ pub enum Delivery {
 type BroadcastStep = Step<BroadcastMessage, Delivery>;
 
 /// A shard that is known to be under its root.
-#[derive(Clone)]
+#[derive(Clone, Image)]
 struct Echo {
     root: Digest,
     shard: Arc<[u8]>,
@@ -38,7 +39,7 @@ struct Echo {
 }
 
 /// One member's side of the broadcast of one proposer.
-#[derive(Clone)]
+#[derive(Clone, Image)]
 pub struct Broadcast {
     seat: SlotContext,
     /// At the proposer: the fragments of all members.

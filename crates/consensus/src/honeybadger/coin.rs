@@ -8,9 +8,11 @@ use quorate_ledger::mutants::{Mutant, mutated};
 use rand_core::CryptoRng;
 use std::collections::BTreeMap;
 
+use crate::image::Image;
+
 /// The source of common coins. The coin of round 0 is always 1 and that of round 1 is 0, so the
 /// usual agreement, in which everybody estimates 1, ends in round 0 without cryptography.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub enum Coin<K> {
     /// From round 2 on the hash of a joint signature. Nobody knows it before `n - f` members have
     /// released their shares.
@@ -108,7 +110,7 @@ fn target(name: &[u8], round: u64) -> Vec<u8> {
 }
 
 /// Stands for the keys of a committee that has none yet. It has no values.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Image)]
 pub(super) enum Unkeyed {}
 
 impl Threshold for Unkeyed {

@@ -20,6 +20,7 @@ use super::votes::{Notes, Vote, VoteKind};
 use crate::committee::Committee;
 use crate::core::{Decision, Step, Target};
 use crate::evidence::{Evidence, Fault};
+use crate::image::Image;
 use crate::limits::{MAX_CLEAR, MAX_PROPOSAL};
 use crate::trace::Trace;
 
@@ -31,7 +32,7 @@ const SEALED: u8 = 1;
 type EpochStep = Step<EpochMessage, Decision>;
 
 /// What is the same in all epochs of a view for one member.
-#[derive(Clone)]
+#[derive(Clone, Image)]
 pub(super) struct ViewContext<K> {
     pub group: GroupId,
     pub view: ViewNumber,
@@ -58,7 +59,7 @@ impl<K> ViewContext<K> {
 }
 
 /// The state of decrypting one proposal.
-#[derive(Default)]
+#[derive(Default, Image)]
 struct Decryption {
     /// The encrypted proposal, once it is in the subset.
     sealed: Option<Arc<[u8]>>,
@@ -73,6 +74,7 @@ struct Decryption {
 }
 
 /// One member's side of one epoch.
+#[derive(Image)]
 pub(super) struct EpochState<K> {
     place: Arc<ViewContext<K>>,
     epoch: Epoch,

@@ -7,13 +7,14 @@ use quorate_ledger::ids::Epoch;
 
 use super::message::{AgreementMessage, BroadcastMessage, EpochMessage, SlotMessage};
 use crate::footprint::Footprint;
+use crate::image::Image;
 use crate::limits::{FUTURE_BYTES_PER_SENDER, FUTURE_EPOCHS, FUTURE_MESSAGES_PER_SENDER};
 
 /// About how many bytes a kept message needs besides its payload.
 const OVERHEAD: usize = 64;
 
 /// Kept messages by epoch and sender, each sender's in the order they came.
-#[derive(Default)]
+#[derive(Default, Image)]
 pub(super) struct Future {
     kept: BTreeMap<Epoch, BTreeMap<NodeIndex, Vec<EpochMessage>>>,
     bytes: BTreeMap<NodeIndex, usize>,

@@ -7,10 +7,12 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::{Joint, NodeIndex, Share};
 use quorate_ledger::ids::Epoch;
 
+use crate::image::Image;
+
 /// One shard of a proposal with its proof. A message does not contain the position of the shard: it
 /// is the receiver's for INIT and the sender's for ECHO. So no member can send the shard of
 /// another.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Fragment {
     /// Merkle root over all `n` shards.
     pub root: Digest,
@@ -21,7 +23,7 @@ pub struct Fragment {
 }
 
 /// A non-empty set of binary values.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Image)]
 pub struct Values(u8);
 
 impl Values {
@@ -77,7 +79,7 @@ impl std::fmt::Display for Values {
 }
 
 /// Reliable broadcast.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum BroadcastMessage {
     /// The proposer gives the receiver its shard.
     Init(Fragment),
@@ -88,7 +90,7 @@ pub enum BroadcastMessage {
 }
 
 /// Binary agreement.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum AgreementMessage {
     /// The sender estimates (or heard from `f + 1` that somebody correct estimates) this value.
     BVal {
@@ -135,7 +137,7 @@ pub enum AgreementMessage {
 }
 
 /// What belongs to the broadcast and agreement of one proposer.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum SlotMessage {
     /// Of the broadcast.
     Broadcast(BroadcastMessage),
@@ -144,7 +146,7 @@ pub enum SlotMessage {
 }
 
 /// What is said in one epoch.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum EpochMessage {
     /// Of the common subset.
     Slot(NodeIndex, SlotMessage),
@@ -157,7 +159,7 @@ pub enum EpochMessage {
 }
 
 /// A message of the ordering core.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct HoneyBadgerMessage {
     /// The epoch it belongs to.
     pub epoch: Epoch,
@@ -166,7 +168,7 @@ pub struct HoneyBadgerMessage {
 }
 
 /// A message of the agreement over the proofs of a consensus change.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct ProofMessage {
     /// Which agreement.
     pub instance: Digest,

@@ -189,6 +189,7 @@ use crate::committee::Committee;
 use crate::core::{Core, Decision, Env, Event, ProposalDemand, Record, Setup, Step, Time, Topic};
 use crate::evidence::{Evidence, Fault};
 use crate::footprint::Footprint;
+use crate::image::Image;
 use crate::limits::{FUTURE_EPOCHS, PAST_EPOCHS, REPEAT_INTERVAL_MS};
 use crate::trace::Trace;
 
@@ -205,7 +206,7 @@ pub mod parts {
 type OwnStep = Step<HoneyBadgerMessage>;
 
 /// What identifies the broadcast and the agreement of one proposer at one member.
-#[derive(Clone)]
+#[derive(Clone, Image)]
 #[doc(hidden)]
 pub struct SlotContext {
     /// The quorum sizes.
@@ -239,6 +240,7 @@ const EPOCH_BYTES: usize = 8;
 
 /// The ordering protocol of `poa` groups: one member's side of one view. The text of this module
 /// defines it.
+#[derive(Image)]
 pub struct HoneyBadger<G: KeyGeneration> {
     place: Arc<ViewContext<G::Keys>>,
     /// The epoch in progress.

@@ -17,6 +17,7 @@ use super::subset::{GiveUpPolicy, Included, Subset, SubsetStep};
 use super::votes::{Notes, ParsedNote, Vote, remove};
 use crate::committee::Committee;
 use crate::core::{Env, Step, Topic, Verified};
+use crate::image::Image;
 use crate::limits::MAX_PROPOSAL;
 use crate::trace::Trace;
 
@@ -30,7 +31,7 @@ pub enum ProofOutcome {
 }
 
 /// One participant's side of one attempt to agree on the proofs of all.
-#[derive(Clone)]
+#[derive(Clone, Image)]
 pub struct ProofAgreement {
     instance: Digest,
     committee: Committee,

@@ -14,10 +14,11 @@ use super::message::{AgreementMessage, BroadcastMessage, SlotMessage};
 use super::votes::{Notes, Vote};
 use crate::committee::Committee;
 use crate::core::Step;
+use crate::image::Image;
 use crate::trace::Trace;
 
 /// When to give up proposals that nobody has heard of.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub(super) enum GiveUpPolicy {
     /// As soon as `n - f` are in (an epoch needs no more).
     AfterQuorum,
@@ -31,7 +32,7 @@ pub(super) type Included = BTreeMap<NodeIndex, Delivery>;
 /// A step of a subset: messages by proposer; the subset, once.
 pub(super) type SubsetStep = Step<(NodeIndex, SlotMessage), Included>;
 
-#[derive(Clone)]
+#[derive(Clone, Image)]
 struct Slot<K> {
     broadcast: Broadcast,
     agreement: Agreement<K>,
@@ -40,7 +41,7 @@ struct Slot<K> {
 }
 
 /// One member's side of one common subset.
-#[derive(Clone)]
+#[derive(Clone, Image)]
 pub(super) struct Subset<K> {
     committee: Committee,
     rest: GiveUpPolicy,

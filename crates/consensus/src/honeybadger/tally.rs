@@ -6,9 +6,10 @@ use quorate_crypto::threshold::{Joint, NodeIndex, Share};
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::message::{AgreementMessage, Values};
+use crate::image::Image;
 
 /// The votes of one round.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, Image)]
 pub(super) struct Tally {
     /// Who said BVAL of each value.
     pub bval: [BTreeSet<NodeIndex>; 2],

@@ -11,9 +11,10 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use crate::core::{Record, Topic};
+use crate::image::Image;
 
 /// What was said.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Image)]
 #[repr(u8)]
 pub enum VoteKind {
     /// The own proposal, whole.
@@ -76,7 +77,7 @@ const SUFFIX: usize = 11;
 const STAMP: usize = 8;
 
 /// One remembered statement.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct Vote {
     /// Whose broadcast or agreement.
     pub proposer: NodeIndex,
@@ -99,7 +100,7 @@ pub enum ParsedNote {
 }
 
 /// Writes and reads the votes of one epoch or one agreement.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct Notes {
     topic: Topic,
     prefix: Arc<[u8]>,

@@ -11,9 +11,10 @@ use quorate_ledger::ids::Epoch;
 use super::message::{Proof, Regency, Report, Value};
 use super::notes::Remembered;
 use crate::committee::Committee;
+use crate::image::Image;
 
 /// A member's own votes in one epoch.
-#[derive(Default)]
+#[derive(Default, Image)]
 pub(super) struct OwnVotes {
     /// In the regencies before the one in force: what the next STOPDATA says.
     pub earlier: Report,
@@ -50,7 +51,7 @@ impl OwnVotes {
 }
 
 /// One epoch.
-#[derive(Default)]
+#[derive(Default, Image)]
 pub(super) struct Ballot {
     /// The proposals of the regency in force and the next ones.
     pub proposals: BTreeMap<Regency, Value>,

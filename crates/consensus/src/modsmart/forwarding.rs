@@ -11,6 +11,7 @@ use super::message::{Body, ModSmartMessage, Proof, Value};
 use super::predicates::Choice;
 use super::{ModSmart, OwnStep};
 use crate::core::{Target, Time};
+use crate::image::Image;
 use crate::limits::REPEAT_INTERVAL_MS;
 
 /// How long a member waits before it asks for what it lacks, in milliseconds. Usually the message
@@ -24,6 +25,7 @@ struct MissingValue {
 }
 
 /// An open question.
+#[derive(Image)]
 pub(super) struct PendingFetch {
     /// When somebody is asked next.
     at: Time,

@@ -10,9 +10,10 @@ use quorate_crypto::view::ViewSignature;
 use quorate_ledger::ids::Epoch;
 
 use crate::committee::Committee;
+use crate::image::Image;
 
 /// The term of one leader. Regencies count up from 0 in each view, over all its epochs.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Image)]
 pub struct Regency(pub u64);
 
 impl Regency {
@@ -37,7 +38,7 @@ impl std::fmt::Display for Regency {
 
 /// A batch, and the regency in which it was first proposed. A later leader may have to propose it
 /// again; the batch stays the first leader's.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Value {
     origin: Regency,
     batch: Arc<[u8]>,
@@ -75,7 +76,7 @@ impl Value {
 pub type Signatures = BTreeMap<NodeIndex, ViewSignature>;
 
 /// The proof of a decision: `n - f` signed ACCEPTs of one value in one regency.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Proof {
     /// The epoch decided.
     pub epoch: Epoch,
@@ -89,7 +90,7 @@ pub struct Proof {
 
 /// What a member has voted for in one epoch before a regency. `None` is less than
 /// `Some(Regency(0))`, so a vote in regency 0 is never taken for no vote.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Image)]
 pub struct Report {
     /// The last value it sent an ACCEPT for, and the regency of that: `n - f` members had written
     /// it.
@@ -99,7 +100,7 @@ pub struct Report {
 }
 
 /// A member's signed report to the leader of a new regency.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Collect {
     /// The epoch in progress at the member.
     pub epoch: Epoch,
@@ -112,7 +113,7 @@ pub struct Collect {
 }
 
 /// What is said.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum Body {
     /// PROPOSE: the leader proposes a value.
     Propose {
@@ -186,7 +187,7 @@ pub enum Body {
 }
 
 /// A message of the ordering core.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct ModSmartMessage {
     /// The epoch it is about; for STOP the one in progress at the sender.
     pub epoch: Epoch,

@@ -198,12 +198,14 @@ use crate::core::{
     Backlog, Core, Env, Event, Leadership, ProposalDemand, Setup, Step, Target, Time,
 };
 use crate::footprint::Footprint;
+use crate::image::Image;
 use crate::limits::{FUTURE_EPOCHS, FUTURE_REGENCIES, PAST_EPOCHS, UNLIKELY_VALUES};
 use crate::trace::Trace;
 
 type OwnStep = Step<ModSmartMessage>;
 
 /// What is the same in all epochs of a view for one member.
+#[derive(Image)]
 struct ViewContext {
     view: Arc<View>,
     committee: Committee,
@@ -213,6 +215,7 @@ struct ViewContext {
 
 /// The ordering protocol of `bft` groups: one member's side of one view. The text of this module
 /// defines it.
+#[derive(Image)]
 pub struct ModSmart<G: KeyGeneration> {
     place: ViewContext,
     /// The epoch in progress.

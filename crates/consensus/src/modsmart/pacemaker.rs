@@ -6,6 +6,7 @@
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use crate::core::Time;
+use crate::image::Image;
 pub use crate::limits::MAX_TIMEOUT_MS;
 
 /// Shortest timeout, in milliseconds. It is longer than a slow sync of a disk, which is no reason
@@ -23,7 +24,7 @@ const MAX_BACKOFF: u32 = (MAX_TIMEOUT_MS / MIN_TIMEOUT_MS).next_power_of_two().i
 const FIRST_MEAN_US: u64 = 100_000;
 
 /// The one progress timer of a member.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct Pacemaker {
     /// Smoothed duration of an epoch, and its smoothed deviation, in microseconds.
     mean_us: u64,

@@ -7,9 +7,10 @@ use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::message::{Collect, Regency, Report};
 use crate::committee::Committee;
+use crate::image::Image;
 
 /// What may be proposed.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Image)]
 pub enum Choice {
     /// Any value: none can have been decided.
     Free,

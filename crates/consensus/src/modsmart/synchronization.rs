@@ -14,6 +14,7 @@ use super::predicates::{Choice, choose, normalised};
 use super::signatures::{sign_collect, sign_stop, stop_epoch};
 use super::{ModSmart, OwnStep};
 use crate::core::{Backlog, Target, Time};
+use crate::image::Image;
 use crate::limits::STOP_EPOCHS;
 
 /// Decisions after which a leader is replaced if it leaves out a trx (PCM-5). With a full pool it
@@ -21,7 +22,7 @@ use crate::limits::STOP_EPOCHS;
 pub(super) const GRACE_DECISIONS: u32 = 8;
 
 /// The first epoch in which the leader of a regency may propose.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Image)]
 pub(super) struct Opening {
     /// The first epoch.
     pub at: Epoch,
@@ -30,6 +31,7 @@ pub(super) struct Opening {
 }
 
 /// A member's request for another leader.
+#[derive(Image)]
 pub(super) struct Stop {
     /// The latest epoch in which the member misses progress.
     epoch: Epoch,
@@ -46,7 +48,7 @@ impl Stop {
 }
 
 /// The regency in force, and what leads to the next one.
-#[derive(Default)]
+#[derive(Default, Image)]
 pub(super) struct RegencyState {
     pub regency: Regency,
     /// `None` while the members synchronize.

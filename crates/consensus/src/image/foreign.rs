@@ -1,0 +1,107 @@
+//! Images of the types of the crates `crypto` and `ledger`, by the encodings that they have.
+
+use quorate_crypto::bls::{BlsGeneration, BlsKeys};
+use quorate_crypto::hash::Digest;
+use quorate_crypto::keygen::{Dealing, KeyGeneration as _};
+use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_crypto::recipient::{EncryptKey, EncryptPublicKey};
+use quorate_crypto::threshold::NodeIndex;
+use quorate_crypto::view::{ViewKey, ViewPublicKey, ViewSignature};
+use quorate_ledger::block::{Block, BlockHeader};
+use quorate_ledger::certificate::{BlockVote, Certificate};
+use quorate_ledger::change::{Contract, VerifiedRequest};
+use quorate_ledger::checkpoint::{CertifiedCheckpoint, Checkpoint, Segments};
+use quorate_ledger::codec::Canonical;
+use quorate_ledger::format::Format;
+use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
+use quorate_ledger::ids::{BlockId, Day, Epoch, GroupId, TrxId, ViewNumber};
+use quorate_ledger::proto::{
+    ActionType, AnnounceType, ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle,
+    Trx, TrxType,
+};
+use quorate_ledger::state::{State, WriteSet};
+use quorate_ledger::view::{Protocol, View};
+use uuid::Uuid;
+
+use super::{Image, ImageError, Loader, Saver, Shared};
+
+/// Structs with public fields.
+macro_rules! fields {
+    ($($type:ident { $($field:tt),* })*) => {$(
+        impl Image for $type {
+            fn save(&self, to: &mut Saver) {
+                $(self.$field.save(to);)*
+            }
+
+            fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+                Ok(Self { $($field: Image::load(from)?),* })
+            }
+        }
+    )*};
+}
+
+fields! {
+    BlockId { 0 } Day { 0 } Digest { 0 } Epoch { 0 } Format { 0 } GroupId { 0 } NodeIndex { 0 }
+    TrxId { 0 } ViewNumber { 0 } ViewPublicKey { 0 } ViewSignature { 0 }
+    Contract { protocol, format }
+    Dealing { commitment, evaluation }
+    VerifiedRequest {
+        hash, group, owner, req_id, nonce, producers, agreement_tick_length_ms,
+        agreement_tick_count, start_epoch, epoch_tick_ms, contract
+    }
+}
+
+/// Types with one function that encodes them and one that decodes them.
+macro_rules! encoded {
+    ($($type:ty),* => |$value:ident| $encode:expr, |$bytes:ident| $decode:expr) => {$(
+        impl Image for $type {
+            fn save(&self, to: &mut Saver) {
+                let $value = self;
+                to.bytes(&$encode[..]);
+            }
+
+            fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+                from.decoded(|$bytes| $decode)
+            }
+        }
+    )*};
+}
+
+encoded! {
+    Block, BlockHeader, BlockVote, Certificate, CertifiedCheckpoint, Checkpoint, GenesisDocuments,
+    GroupDescriptor, Protocol, Segments, View, WriteSet
+    => |value| Canonical::to_bytes(value), |bytes| Canonical::from_bytes(bytes).ok()
+}
+encoded! {
+    ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle, Trx
+    => |value| prost::Message::encode_to_vec(value), |bytes| prost::Message::decode(bytes).ok()
+}
+encoded! {
+    ActionType, AnnounceType, TrxType
+    => |value| i32::from(*value).to_le_bytes(),
+    |bytes| Self::try_from(i32::from_le_bytes(bytes.try_into().ok()?)).ok()
+}
+encoded!(Uuid => |id| id.as_bytes(), |bytes| Self::from_slice(bytes).ok());
+encoded!(MemberPublicKey => |key| key.as_bytes(), |bytes| Self::from_bytes(bytes).ok());
+encoded!(MemberKey => |key| key.to_bytes(), |bytes| Self::from_bytes(bytes.try_into().ok()?));
+encoded!(ViewKey => |key| key.to_bytes(), |bytes| Some(Self::from_seed(bytes.try_into().ok()?)));
+encoded!(BlsKeys => |keys| BlsGeneration::encode_keys(keys), |bytes| BlsGeneration::decode_keys(bytes));
+encoded! {
+    EncryptKey => |key| key.to_secret_text().as_bytes(),
+    |bytes| Self::from_secret_text(str::from_utf8(bytes).ok()?).ok()
+}
+encoded! {
+    EncryptPublicKey => |key| key.to_string().as_bytes(),
+    |bytes| str::from_utf8(bytes).ok()?.parse().ok()
+}
+
+/// A clone of a state shares its entries, so the saving thread does not encode them.
+impl Image for State {
+    fn save(&self, to: &mut Saver) {
+        to.share(self.size(), Shared::State(self.clone()));
+    }
+
+    fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+        from.decoded(|bytes| Self::from_bytes(bytes).ok())
+    }
+}
