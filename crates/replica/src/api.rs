@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Leadership, Time};
 use quorate_consensus::evidence::Evidence;
+use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::EncryptKey;
@@ -23,16 +24,16 @@ use crate::limits::SNAPSHOT_BYTES;
 use crate::wire::{Inbound, Packet};
 
 /// Identifies a command, so that its reply finds the caller.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Image)]
 pub struct Ticket(pub u64);
 
 /// A peer's identity in the network. The replica does not interpret it: it is a libp2p peer id, or
 /// a node number in the simulator.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Image)]
 pub struct PeerRef(pub Arc<[u8]>);
 
 /// Where a packet goes.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Image)]
 pub enum Address {
     /// The node that holds this member key.
     Member(MemberPublicKey),
@@ -47,7 +48,7 @@ pub enum Address {
 }
 
 /// What a replica needs to open a group. Everything else comes from the journal.
-#[derive(Clone)]
+#[derive(Clone, Image)]
 pub struct GroupConfig {
     /// The group's name, owner, ciphers and genesis block, from the seed or from the group's
     /// creation.
@@ -85,7 +86,7 @@ impl GroupConfig {
 }
 
 /// An event that a replica handles.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub enum Input<M> {
     /// A packet of a peer, checked by [`crate::wire::verify`].
     Inbound(PeerRef, Inbound<M>),
@@ -101,7 +102,7 @@ pub enum Input<M> {
 }
 
 /// A command of a caller.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub enum Command {
     /// Make, sign and order a trx of this node's member.
     Submit {
@@ -366,7 +367,7 @@ pub const REFUSED: &str = "the group's permissions do not let this member fetch 
                            (REQ_BLOCK)";
 
 /// Why a producer that has the keys of its view sends no protocol messages in it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub enum Silence {
     /// The node has just started and checks with other members that its journal is not an old copy.
     Listening,

@@ -4,9 +4,11 @@
 //! order. So the node makes its clients' posts with the group's [`Author`] on other threads, and
 //! gives them to the group's thread with [`Command::SubmitChecked`](crate::api::Command::SubmitChecked).
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicI64, Ordering};
 
+use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::{self, EncryptPublicKey, RecipientError};
 use quorate_ledger::batch;
@@ -33,15 +35,38 @@ impl Draft {
 }
 
 /// Makes trxs of one member of one group.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub struct Author {
     descriptor: GroupDescriptor,
     member: MemberKey,
     encrypt: EncryptPublicKey,
     /// TimeStamp of the last trx that was made, in nanoseconds since the Unix epoch.
+    #[unsaved]
     last_stamp: AtomicI64,
     /// Trxs that are made before this time get dated ids.
     dates_until: AtomicI64,
+}
+
+/// The TimeStamps that the replica has drawn from its [`Author`] in one turn. Other threads draw from the same
+/// author at any moment, so a replay cannot compute them and takes them from the recording.
+#[derive(Default)]
+pub(crate) struct Stamps {
+    pub(crate) drawn: RefCell<Vec<i64>>,
+    /// In a replay: those that the recorded turn has drawn.
+    pub(crate) given: RefCell<VecDeque<i64>>,
+}
+
+impl Stamps {
+    pub(crate) fn begin_turn(&mut self) {
+        self.drawn.get_mut().clear();
+    }
+
+    /// See [`Author::stamp`].
+    pub(crate) fn draw(&self, author: &Author, now_ns: i64) -> i64 {
+        let stamp = self.given.borrow_mut().pop_front().unwrap_or_else(|| author.stamp(now_ns));
+        self.drawn.borrow_mut().push(stamp);
+        stamp
+    }
 }
 
 impl Author {
@@ -130,6 +155,18 @@ impl Author {
         payload: &[u8],
         readers: &[String],
     ) -> Result<Draft, CommandError> {
+        self.draft_at(rng, || self.stamp(now_ns), kind, payload, readers)
+    }
+
+    /// As [`Self::draft`], with the TimeStamp that `stamp` returns.
+    pub(crate) fn draft_at(
+        &self,
+        rng: &mut impl CryptoRng,
+        stamp: impl FnOnce() -> i64,
+        kind: TrxType,
+        payload: &[u8],
+        readers: &[String],
+    ) -> Result<Draft, CommandError> {
         let data = if self.is_private(kind) {
             self.encrypt_to(readers, payload)?
         } else {
@@ -139,7 +176,7 @@ impl Author {
         if length > limit {
             return Err(CommandError::Invalid(TrxError::Oversize { length, limit }.to_string()));
         }
-        let now = self.stamp(now_ns);
+        let now = stamp();
         let id = self.fresh_id(rng, now);
         let (sender, times) = (self.member.public(), (now, trx::expiry(now)));
         let trx = trx::unsigned(&sender, self.descriptor.id, kind, data, id, times);

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use quorate_consensus::evidence::{Evidence, Fault};
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::block::{Block, BlockHeader, Roots};
@@ -28,7 +29,7 @@ use crate::executor::{Parent, Planned};
 use crate::limits::VOTE_WINDOW;
 
 /// What the next block needs to know of the last certified one.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct Head {
     /// Its id; 0 is the genesis block.
     pub id: BlockId,
@@ -66,7 +67,7 @@ impl Head {
 }
 
 /// A block that this member has recorded and that is not certified yet.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct Pending {
     /// The block.
     pub block: Arc<Block>,
@@ -79,6 +80,7 @@ pub struct Pending {
     /// The block's encoding, if this member has built it.
     encoded: Option<Arc<[u8]>>,
     /// The tree of the state after the block, if the header has its root.
+    #[unsaved]
     pub tree: Option<StateTree>,
 }
 
@@ -192,7 +194,7 @@ pub fn check_link(
 }
 
 /// Votes for the blocks after the head, in the view in force.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Image)]
 pub struct Votes(BTreeMap<BlockId, BTreeMap<NodeIndex, BlockVote>>);
 
 impl Votes {

@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 
 use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_ledger::ids::BlockId;
 
 use crate::api::{Address, PeerRef};
@@ -24,7 +25,7 @@ use crate::limits::{
     FETCH_START, FETCH_TIMEOUT_MAX_MS, FETCH_TIMEOUT_MS, MAX_CLAIMS, MAX_FETCH_BLOCKS, POLL_MS,
 };
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 struct Fetch {
     to: Address,
     deadline: Time,
@@ -42,7 +43,7 @@ pub struct Question {
 }
 
 /// How a peer has behaved. The peer with the smallest value is asked next.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Image)]
 struct PeerScore {
     /// How many fetches in a row the peer has not answered well.
     failures: u32,
@@ -51,7 +52,7 @@ struct PeerScore {
 }
 
 /// The heads that peers claim, and the fetch in progress.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct Catchup {
     claims: BTreeMap<PeerRef, BlockId>,
     /// How peers that were asked have answered.

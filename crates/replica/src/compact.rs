@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Message, Time};
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_consensus::limits::MAX_PROPOSAL;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
@@ -28,7 +29,7 @@ use crate::proposal::Proposal;
 use crate::wire::CheckedTrx;
 
 /// The messages of these rules.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub enum CompactMessage<M> {
     /// CMP-1.
     Proposal {
@@ -99,12 +100,14 @@ impl<M: Message> CompactMessage<M> {
 }
 
 /// An own proposal that members may ask about.
+#[derive(Image)]
 struct SentProposal {
     trxs: Vec<CheckedTrx>,
     answered: BTreeSet<NodeIndex>,
 }
 
 /// A proposal of another member that lacks trxs.
+#[derive(Image)]
 struct PartialProposal<M> {
     from: NodeIndex,
     shell: M,
@@ -132,6 +135,7 @@ impl<M> PartialProposal<M> {
 }
 
 /// The latest compact proposals that a producer has sent, and those that it is filling in.
+#[derive(Image)]
 pub(crate) struct CompactProposals<M> {
     /// Oldest first.
     sent: VecDeque<SentProposal>,

@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
 use quorate_ledger::checkpoint::Segments;
 
 use crate::api::PeerRef;
 use crate::limits::{SEGMENT_MS, SEGMENTS_ASKED, SEGMENTS_LATE};
 
 /// A member that has the state.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Image)]
 struct StateProvider {
     /// Segments that it was asked for, those included that it has sent.
     given: usize,
@@ -37,7 +38,7 @@ pub enum Received {
 }
 
 /// The segments of one state, as far as they have arrived.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct Download {
     segments: Segments,
     parts: Vec<Option<Arc<[u8]>>>,

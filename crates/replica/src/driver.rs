@@ -57,7 +57,7 @@ impl<O> StalledStep<O> {
 /// A machine and its journal.
 pub struct Driver<M: Machine<J>, J> {
     pub(crate) machine: M,
-    journal: J,
+    pub(crate) journal: J,
     kept: Option<StalledStep<M::Output>>,
     stats: Stats,
 }
@@ -92,6 +92,11 @@ impl<M: Machine<J>, J: Journal<Error: Display>> Driver<M, J> {
     #[must_use]
     pub fn ledger(&self) -> M::Ledger<'_> {
         self.machine.ledger(&self.journal)
+    }
+
+    /// Whether the driver keeps a step that the disk has refused.
+    pub(crate) const fn is_stalled(&self) -> bool {
+        self.kept.is_some()
     }
 
     /// Counters.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use prost::Message as _;
 use quorate_consensus::core::{Record, Time, Topic};
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::Trx;
@@ -21,7 +22,7 @@ pub(crate) const NOTE: &[u8] = b"dropped/";
 ///
 /// Its signature stays valid until it expires. If the reason ends before, a producer that has a
 /// copy can still order it; the node then removes this record.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug, Image)]
 pub struct Dropped {
     /// Position in the order in which this node has dropped trxs.
     pub number: u64,
@@ -63,7 +64,7 @@ impl Canonical for Dropped {
 }
 
 /// The latest dropped trxs, within [`DROPPED_TRXS`] and [`DROPPED_BYTES`].
-#[derive(Default)]
+#[derive(Default, Image)]
 pub(crate) struct DropLog {
     entries: BTreeMap<TrxId, Arc<Dropped>>,
     order: BTreeMap<u64, TrxId>,

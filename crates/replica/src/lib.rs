@@ -19,6 +19,7 @@
 //! | [`query`] | reads of certified state and blocks |
 //! | [`machine`], [`blocks`] | what the driver needs from a member, and how a replica provides it |
 //! | [`driver`] | step, persist, release |
+//! | [`incident`] | records the turns of a driver, and runs them again |
 //! | [`parallel`] | the member of a parallel chain, which follows a main group |
 //! | [`cft`] | the member of a signed Raft group: a driver of its own |
 pub mod api;
@@ -33,6 +34,7 @@ mod download;
 pub mod driver;
 pub mod dropped;
 pub mod executor;
+pub mod incident;
 pub mod limits;
 pub mod machine;
 mod packing;

@@ -316,3 +316,11 @@ pub const MAX_BLOCKS: usize = 64;
 
 /// Largest number of heights of a parallel chain in one answer.
 pub const MAX_HEIGHTS: usize = 100;
+
+/// The turns of a recorded segment have so many times the bytes of its memory, unless it gets too old. So
+/// images of the memory add at most a quarter to the bytes that a busy member records.
+pub const TURNS_PER_MEMORY: u64 = 4;
+
+/// How long a member records nothing after its sink has lost entries, in milliseconds. Each new attempt costs an
+/// image of the memory.
+pub const RECORDING_PAUSE_MS: u64 = 5_000;

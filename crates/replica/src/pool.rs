@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::trx::TrxType;
@@ -33,7 +34,7 @@ use fairness::Fairness;
 use pace::{Arrival, Pace};
 
 /// The limits of a pool.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct PoolLimits {
     /// Largest number of trxs.
     pub trxs: usize,
@@ -101,7 +102,7 @@ pub enum Added {
 /// How an own trx travels to the producers. The pool alternates between the ways, because gossip to some
 /// peers can fail for as long as a connection lasts, and some producers may be reachable only through other
 /// peers.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub enum SendRoute {
     /// Gossip to the whole group.
     Gossip,
@@ -118,7 +119,7 @@ impl SendRoute {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 enum TrxOrigin {
     Own {
         came: Arrival,
@@ -132,7 +133,7 @@ enum TrxOrigin {
     Gossiped,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 struct PoolEntry {
     trx: CheckedTrx,
     kind: TrxOrigin,
@@ -153,7 +154,7 @@ pub enum Due {
 }
 
 /// The trxs that wait, within the limits of the pool.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Image)]
 pub struct Pool {
     limits: PoolLimits,
     entries: BTreeMap<TrxId, PoolEntry>,

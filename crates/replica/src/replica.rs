@@ -41,12 +41,13 @@ use std::sync::Arc;
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{Core, Env, Journal, Step, Time};
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_ledger::ids::{BlockId, GroupId, TrxId, ViewNumber};
 use quorate_ledger::state::State;
 use quorate_ledger::view::View;
 
 use crate::api::{Address, GroupConfig, GroupStatus, Input, Output, PeerRef};
-use crate::author::Author;
+use crate::author::{Author, Stamps};
 use crate::executor::RuleContext;
 use crate::wire::{self, Inbound, Packet};
 use changing::Changing;
@@ -70,6 +71,7 @@ pub use replay::Replay;
 pub(crate) type Out = Step<Infallible, Output>;
 
 /// One member of one group: a deterministic transition function from inputs to records and outputs.
+#[derive(Image)]
 pub struct Replica<C: Core> {
     pub(crate) config: GroupConfig,
     pub(crate) ledger: Ledger,
@@ -82,6 +84,8 @@ pub struct Replica<C: Core> {
     unreached: Option<Unreached>,
     watch: Watch,
     author: Arc<Author>,
+    #[unsaved]
+    pub(crate) stamps: Stamps,
     /// The time of the latest turn.
     now: Time,
 }
@@ -214,6 +218,14 @@ impl<C: Core> Replica<C> {
         self.changing.footprint(into);
     }
 
+    /// Completes a replica that was loaded from an image.
+    pub(crate) fn rebuild_trees(&mut self) {
+        self.ledger.rebuild_tree();
+        if let Some(chain) = self.ledger.chain() {
+            self.ordering.rebuild_tree(chain);
+        }
+    }
+
     pub(crate) fn ground<'a>(config: &'a GroupConfig, chain: &'a Chain) -> RuleContext<'a> {
         RuleContext { descriptor: &config.descriptor, state: &chain.state }
     }
@@ -227,7 +239,7 @@ impl<C: Core> Replica<C> {
 
     /// The TimeStamp of the next own trx, in nanoseconds.
     fn stamp(&self, now: Time) -> i64 {
-        self.author.stamp(self.time(now))
+        self.stamps.draw(&self.author, self.time(now))
     }
 
     /// The [`Author`] that makes trxs of this node's member on any thread, for
@@ -256,6 +268,7 @@ impl<C: Core> Replica<C> {
         inputs: Vec<Input<C::Message>>,
     ) -> Out {
         let mut out = Step::new();
+        self.stamps.begin_turn();
         self.ledger.begin_turn();
         self.ledger.update_missing_ids(journal);
         self.now = env.now;

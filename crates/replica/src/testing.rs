@@ -273,7 +273,7 @@ impl Net {
         let node = &mut self.nodes[index];
         node.env.now = node.clock(self.network.now);
         if let Some(driver) = &mut node.driver {
-            let turn = driver.turn(&mut node.env, vec![input]);
+            let turn = driver.recorded_turn(&mut node.env, vec![input]);
             self.dispatch(index, turn);
         }
     }

@@ -37,6 +37,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Message, Verified};
 use quorate_consensus::evidence::Fault;
+use quorate_consensus::image::{Image, ImageError, Loader, Saver};
 use quorate_crypto::hash::{Digest, Hasher, sha256};
 use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 use quorate_crypto::threshold::NodeIndex;
@@ -104,7 +105,7 @@ const PAYLOAD_STATUS: u8 = 3;
 const PAYLOAD_COMPACT: u8 = 4;
 
 /// Messages between the producers of a view.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub enum CommitteeMessage<M> {
     /// A message of the ordering protocol.
     Core(M),
@@ -117,7 +118,7 @@ pub enum CommitteeMessage<M> {
 }
 
 /// The messages of one producer in one frame, after their signatures have been checked.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct CommitteeFrame<M> {
     /// The view whose key has signed the frame.
     pub view: ViewNumber,
@@ -130,7 +131,7 @@ pub struct CommitteeFrame<M> {
 }
 
 /// A consensus-change message from one member to another, after its signature has been checked.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct MemberFrame {
     /// The member that has signed it.
     pub from: MemberPublicKey,
@@ -205,8 +206,34 @@ impl InboundBlock {
     }
 }
 
+/// The image of a checked block leaves out what follows from its bytes.
+impl Image for InboundBlock {
+    fn save(&self, to: &mut Saver) {
+        self.bytes.save(to);
+        self.checked.is_some().save(to);
+        if self.checked.is_none() {
+            self.trxs.save(to);
+        }
+    }
+
+    fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+        let bytes = CertifiedBytes::load(from)?;
+        if !bool::load(from)? {
+            return Ok(Self { bytes, checked: None, trxs: Image::load(from)? });
+        }
+        let block = Block::from_bytes(&bytes.0).map_err(|_| ImageError::value::<Block>())?;
+        let mut trxs = BTreeMap::new();
+        for trx in &block.trxs {
+            let trx = CheckedTrx::stored(&prost::Message::encode_to_vec(trx).into());
+            let trx = trx.ok_or_else(ImageError::value::<CheckedTrx>)?;
+            trxs.insert(trx.id, trx);
+        }
+        Ok(Self { bytes, checked: Some(Verified::assume(Arc::new(block))), trxs })
+    }
+}
+
 /// A packet that [`verify`] has accepted.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub enum Inbound<M> {
     /// Messages of a producer.
     Committee(Verified<CommitteeFrame<M>>),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Step, Target, Topic, Verified};
 use quorate_consensus::honeybadger::{ProofAgreement, ProofMessage, ProofOutcome};
+use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
 
@@ -20,7 +21,7 @@ pub(super) struct AttemptOutput {
 }
 
 /// One attempt.
-#[derive(Clone)]
+#[derive(Clone, Image)]
 pub(super) struct Attempt {
     agreement: ProofAgreement,
     proposed: bool,

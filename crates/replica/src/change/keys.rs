@@ -3,8 +3,9 @@
 //! A dealing travels as `seal_to(receiver's announced key, canonical encoding of the dealing)`; the
 //! associated data binds request, sender and receiver, so that it cannot be replayed elsewhere.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use quorate_consensus::image::{Image, ImageError, Loader, Saver};
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::keygen::{Dealing, KeyGeneration, KeygenError};
 use quorate_crypto::member::MemberPublicKey;
@@ -38,8 +39,10 @@ pub(super) struct KeyPart<G> {
     early: BTreeMap<usize, Vec<u8>>,
     /// This player's acknowledgements, by dealer.
     given: BTreeMap<usize, Vec<u8>>,
-    /// The players that have acknowledged this player's dealing.
-    acked: BTreeSet<usize>,
+    /// The dealings of other players, by dealer. An image needs them to restore `generation`.
+    received: BTreeMap<usize, Dealing>,
+    /// The acknowledgements of this player's dealing, by player.
+    acked: BTreeMap<usize, Vec<u8>>,
 }
 
 impl<G: KeyGeneration> KeyPart<G> {
@@ -63,7 +66,8 @@ impl<G: KeyGeneration> KeyPart<G> {
             generation: None,
             early: BTreeMap::new(),
             given: BTreeMap::new(),
-            acked: BTreeSet::new(),
+            received: BTreeMap::new(),
+            acked: BTreeMap::new(),
         }
     }
 
@@ -108,8 +112,8 @@ impl<G: KeyGeneration> KeyPart<G> {
         let own = generation.dealing(me).expect("a dealer deals to every player");
         let ack = generation.receive_dealing(me, &own)?;
         generation.receive_ack(me, &ack)?;
-        self.given.insert(self.me, ack);
-        self.acked.insert(self.me);
+        self.given.insert(self.me, ack.clone());
+        self.acked.insert(self.me, ack);
         self.generation = Some(generation);
         Ok(true)
     }
@@ -141,6 +145,7 @@ impl<G: KeyGeneration> KeyPart<G> {
             return Err(KeygenError::Round("not open yet".to_owned()));
         };
         let ack = generation.receive_dealing(NodeIndex(from as u16), dealing)?;
+        self.received.insert(from, dealing.clone());
         let new = self.given.insert(from, ack.clone()).is_none();
         Ok((ack, new))
     }
@@ -159,11 +164,11 @@ impl<G: KeyGeneration> KeyPart<G> {
     /// dealt nothing yet.
     pub(super) fn receive_ack(&mut self, from: usize, ack: &[u8]) -> Result<bool, KeygenError> {
         let Some(generation) = &mut self.generation else { return Ok(false) };
-        if self.acked.contains(&from) {
+        if self.acked.contains_key(&from) {
             return Ok(false);
         }
         generation.receive_ack(NodeIndex(from as u16), ack)?;
-        self.acked.insert(from);
+        self.acked.insert(from, ack.to_vec());
         Ok(true)
     }
 
@@ -191,5 +196,50 @@ impl<G: KeyGeneration> KeyPart<G> {
             Some(generation) => generation.finish(logs),
             None => Err(KeygenError::Failed("the key generation was never opened".to_owned())),
         }
+    }
+}
+
+/// The key generation has no encoding. Loading opens it again and gives it what it has received, as a
+/// restart does.
+impl<G: KeyGeneration> Image for KeyPart<G> {
+    fn save(&self, to: &mut Saver) {
+        let Self { me, context, view_key, seed, offers, generation, early, given, received, acked } =
+            self;
+        (*me, context.clone(), view_key.clone()).save(to);
+        (*seed, offers.clone(), generation.is_some()).save(to);
+        for messages in [early, given, acked] {
+            messages.save(to);
+        }
+        received.save(to);
+    }
+
+    fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+        let (me, context, view_key) = Image::load(from)?;
+        let (seed, offers, opened) = Image::load(from)?;
+        let (early, given, acked): (_, _, BTreeMap<usize, Vec<u8>>) = Image::load(from)?;
+        let received: BTreeMap<usize, Dealing> = Image::load(from)?;
+        let mut part = Self {
+            me,
+            context,
+            view_key,
+            seed,
+            offers,
+            generation: None,
+            early,
+            given,
+            received: BTreeMap::new(),
+            acked: BTreeMap::new(),
+        };
+        let wrong = |_| ImageError::value::<Self>();
+        if opened {
+            part.open().map_err(wrong)?;
+        }
+        for (dealer, dealing) in &received {
+            part.receive_dealing(*dealer, dealing).map_err(wrong)?;
+        }
+        for (player, ack) in &acked {
+            part.receive_ack(*player, ack).map_err(wrong)?;
+        }
+        Ok(part)
     }
 }

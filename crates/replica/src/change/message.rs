@@ -6,6 +6,7 @@
 
 use quorate_consensus::core::Message;
 use quorate_consensus::honeybadger::ProofMessage;
+use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::view::ViewPublicKey;
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
@@ -14,7 +15,7 @@ use quorate_ledger::proto::ChangeConsensusReq;
 use super::limits::{MAX_ACK, MAX_DEALING, MAX_REQUEST};
 
 /// A message of the consensus change. `request` is the request's `MsgHash` throughout.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug, Image)]
 pub enum ChangeMessage {
     /// The owner asks for another consensus.
     Request(Box<ChangeConsensusReq>),

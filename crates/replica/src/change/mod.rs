@@ -64,6 +64,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Env, Record, Step, Verified};
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
@@ -147,7 +148,7 @@ struct StepContext<'a, 'c> {
 
 /// All consensus changes that concern a member of a group: the one in progress, which has the
 /// highest nonce, and earlier ones that the ledger has not settled yet.
-#[derive(Clone)]
+#[derive(Clone, Image)]
 pub struct Change<G: KeyGeneration> {
     rounds: BTreeMap<u64, Round<G>>,
     /// The last nonce that this member has used as owner.

@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Record, Step, Time, Topic};
+use quorate_consensus::image::Image;
 use quorate_crypto::keygen::Dealing;
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::ids::TrxId;
@@ -214,7 +215,7 @@ impl Canonical for RoundStart {
 }
 
 /// The attempt in progress, and when it began.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub(super) struct Tick {
     pub attempt: u64,
     pub began: Time,
@@ -234,7 +235,7 @@ impl Canonical for Tick {
 }
 
 /// The one result of a change that the owner publishes.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug, Image)]
 pub(super) struct Publication {
     pub trx_id: TrxId,
     pub bundle: ChangeConsensusResultBundle,

@@ -9,6 +9,7 @@ use prost::Message as _;
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::Time;
 use quorate_consensus::evidence::{Evidence, Fault};
+use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
@@ -30,7 +31,7 @@ use super::notes::{self, NoteKind, Publication, RecoveredRound, RoundStart, Tick
 use super::{ChangeOutput, StepContext, proof};
 
 /// The state of a round at this participant.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub(super) enum Phase {
     /// The participants still try to agree.
     Running,
@@ -44,7 +45,7 @@ pub(super) enum Phase {
 }
 
 /// How the attempts of a round ended, for the owner to publish.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug, Image)]
 pub(super) enum Verdict {
     /// The proofs of all participants, in their order.
     All(Vec<Vec<u8>>),
@@ -53,7 +54,7 @@ pub(super) enum Verdict {
 }
 
 /// One change from the point of view of one participant.
-#[derive(Clone)]
+#[derive(Clone, Image)]
 pub(super) struct Round<G> {
     pub request: ChangeConsensusReq,
     /// The request after it has been checked.

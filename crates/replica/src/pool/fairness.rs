@@ -2,8 +2,10 @@
 
 use crate::limits::OVERTAKEN_BLOCKS;
 
+use quorate_consensus::image::Image;
+
 /// Follows the oldest trx that waits. Places are those in the pool's order.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Image)]
 pub struct Fairness {
     /// The highest place of a trx that was ordered since the last block was noted.
     taken: u64,

@@ -9,6 +9,7 @@
 use std::collections::VecDeque;
 
 use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
 
 use crate::limits::{BACKLOG_MS, RESEND_MS, STANDSTILL_MS, WINDOW_SMALL};
 
@@ -19,7 +20,7 @@ const MEASURED_MS: u64 = 4_000;
 const MEASURED_BLOCKS: usize = 16;
 
 /// When an own trx was accepted.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct Arrival {
     at: Time,
     /// How many blocks this node had noted by then.
@@ -27,7 +28,7 @@ pub struct Arrival {
 }
 
 /// How fast the group orders own trxs.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Image)]
 pub struct Pace {
     /// Blocks noted since the pool was made.
     blocks: u64,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_consensus::core::{Core, Env, Time, Verified};
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_ledger::block::Block;
 use quorate_ledger::format::Format;
@@ -19,6 +20,7 @@ use crate::executor::{self, Payload};
 use crate::wire::{self, MemberFrame};
 
 /// The consensus change of a member, and its timer.
+#[derive(Image)]
 pub(super) struct Changing<G: KeyGeneration> {
     /// `None` until the genesis documents are known.
     change: Option<Change<G>>,

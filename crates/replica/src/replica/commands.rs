@@ -150,8 +150,9 @@ impl<C: Core> Replica<C> {
             }
             _ => Vec::new(),
         };
-        let now = self.time(env.now);
-        Ok(self.author.sign(self.author.draft(&mut env.rng, now, kind, payload, &readers)?))
+        let now = env.now;
+        let draft = self.author.draft_at(&mut env.rng, || self.stamp(now), kind, payload, &readers);
+        Ok(self.author.sign(draft?))
     }
 
     /// Whether this node has the key of a trx's sender.

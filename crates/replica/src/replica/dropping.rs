@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 
 use quorate_consensus::core::{Core, Time};
+use quorate_consensus::image::Image;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::proto::{Trx, TrxType};
@@ -23,7 +24,7 @@ use crate::limits::DROP_DELAY_MS;
 use crate::wire::CheckedTrx;
 
 /// Which trxs a change can have made impossible. Each scope includes those before it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Image)]
 pub(super) enum Scope {
     /// Time has passed: expired trxs.
     Time,

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{BlockTrxIds, Core, Journal, Time};
+use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
@@ -24,7 +25,7 @@ use crate::limits::{ID_PAGE_IDS, ID_PAGE_MS, ID_PAGE_STEP, MAX_ID_PAGE_BLOCKS};
 use crate::wire::{self, IdPage, IdRange};
 
 /// The page that this node waits for.
-#[derive(Default)]
+#[derive(Default, Image)]
 pub(super) struct IdFetch {
     asked: Option<(ViewNumber, IdRange)>,
     digests: BTreeMap<NodeIndex, Digest>,

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_consensus::core::{BlockTrxIds, Journal, Record};
+use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::{Block, BlockHeader};
@@ -31,7 +32,7 @@ use before::LedgerPrefix;
 
 /// The certified ledger, as far as the replica keeps it in memory. [`Ledger`] lends it for
 /// reading only.
-#[derive(Clone)]
+#[derive(Clone, Image)]
 pub(crate) struct Chain {
     pub(crate) documents: Arc<GenesisDocuments>,
     pub(crate) state: State,
@@ -41,6 +42,7 @@ pub(crate) struct Chain {
     /// The header of the head; `None` before the first block.
     pub(crate) header: Option<BlockHeader>,
     /// The tree of the state, if that header has its root.
+    #[unsaved]
     pub(crate) tree: Option<StateTree>,
 }
 
@@ -139,7 +141,7 @@ pub(super) struct Downloaded {
 }
 
 /// The certified ledger of a member, and how much of it the journal has.
-#[derive(Default)]
+#[derive(Default, Image)]
 pub(crate) struct Ledger {
     /// `None` until the genesis documents are known.
     chain: Option<Chain>,
@@ -156,6 +158,14 @@ impl Ledger {
     /// Head, views and state; `None` until the genesis documents are known.
     pub(crate) const fn chain(&self) -> Option<&Chain> {
         self.chain.as_ref()
+    }
+
+    /// Builds the tree of the state, which an image leaves out.
+    pub(super) fn rebuild_tree(&mut self) {
+        if let Some(chain) = &mut self.chain {
+            let root = chain.header.as_ref().and_then(BlockHeader::state_root);
+            chain.tree = root.map(|_| StateTree::of(&chain.state));
+        }
     }
 
     /// The last certified block; 0 if there is none.

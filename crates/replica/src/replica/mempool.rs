@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Journal, Record, Time, Topic};
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_ledger::block::Block;
 use quorate_ledger::ids::{BlockId, TrxId};
@@ -38,7 +39,7 @@ const FLOOR_NOTE: &[u8] = b"accepted-after";
 type Early = (Time, TrxId, CheckedTrx);
 
 /// The trxs that wait, and those that this node has dropped.
-#[derive(Default)]
+#[derive(Default, Image)]
 pub(crate) struct Mempool {
     pool: Pool,
     dropped: DropLog,

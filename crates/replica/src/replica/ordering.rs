@@ -19,6 +19,7 @@ use std::sync::Arc;
 use quorate_consensus::core::{Core, Decision, Env, Event, Record, Time, Topic};
 use quorate_consensus::evidence::{Evidence, Fault};
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_consensus::limits::PAST_EPOCHS;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::keygen::KeyGeneration;
@@ -50,6 +51,7 @@ pub(super) const EPOCH_NOTE: &[u8] = b"epoch";
 pub(super) type JointKey<C> = Option<<<C as Core>::Generation as KeyGeneration>::Keys>;
 
 /// What a producer remembers of its view when its core starts.
+#[derive(Image)]
 pub(super) struct RecoveredProducer {
     /// The first epoch in which the producer takes part.
     pub(super) epoch: Epoch,
@@ -67,7 +69,7 @@ impl RecoveredProducer {
 }
 
 /// What the [`EPOCH_NOTE`] holds about a view.
-#[derive(Default)]
+#[derive(Default, Image)]
 pub(super) struct Noted {
     /// The core's epoch.
     pub(super) core: Epoch,
@@ -88,6 +90,7 @@ impl Noted {
 }
 
 /// Everything between the pool and the next certified block.
+#[derive(Image)]
 pub(super) struct Ordering<C: Core> {
     group: GroupId,
     /// Signs this member's votes for blocks.
@@ -143,6 +146,13 @@ impl<C: Core> Ordering<C> {
         let pending = self.pending.as_ref().map(|pending| pending.block.header.epoch);
         self.next_epoch = pending.unwrap_or(self.next_epoch.max(over));
         self.next_epoch.max(Epoch(core.0.saturating_sub(PAST_EPOCHS)))
+    }
+
+    /// Builds the tree of the uncertified block, which an image leaves out.
+    pub(super) fn rebuild_tree(&mut self, chain: &Chain) {
+        if let Some(pending) = &mut self.pending {
+            pending.tree = chain.tree_after(&pending.writes);
+        }
     }
 
     /// The epoch in progress.

@@ -10,6 +10,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Env, Journal, Recovered, Step, Time, Topic};
+use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::view::ViewKey;
@@ -32,7 +33,7 @@ use super::sync::Syncer;
 use super::waiting::Watch;
 use super::{Out, Replica};
 use crate::api::{GroupConfig, Notice, Output};
-use crate::author::Author;
+use crate::author::{Author, Stamps};
 use crate::block_maker::Pending;
 use crate::wire::Spoken;
 
@@ -139,6 +140,7 @@ impl Sorted {
 /// What this member has stored of its latest view, while a ledger that has lost its end has only
 /// reached an earlier one. The member must lose neither its keys nor its votes until the ledger
 /// reaches the view again.
+#[derive(Image)]
 pub(super) struct Unreached {
     view: ViewNumber,
     secret: Vec<u8>,
@@ -279,6 +281,7 @@ impl<C: Core> Replica<C> {
             ordering: Ordering::new(&config, pending),
             sync: Syncer::new(now, &config, ledger.chain()),
             author: Arc::new(Author::new(&config)),
+            stamps: Stamps::default(),
             id_fetch: IdFetch::default(),
             changing: Changing::new(),
             succession: Succession::default(),

@@ -13,6 +13,7 @@ use std::fmt::Display;
 
 use prost::Message as _;
 use quorate_consensus::core::{Core, Env, Journal, Record, Time};
+use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::view::ViewKey;
@@ -36,7 +37,7 @@ fn secret(number: ViewNumber) -> String {
 }
 
 /// What a member remembers of the next committee.
-#[derive(Default)]
+#[derive(Default, Image)]
 pub(super) struct Succession {
     /// Its key of the next view, which has not begun.
     key: Option<(ViewNumber, ViewKey)>,

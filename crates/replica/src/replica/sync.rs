@@ -8,6 +8,7 @@ mod offers;
 
 use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_ledger::checkpoint::CertifiedCheckpoint;
 use quorate_ledger::ids::{BlockId, GroupId};
@@ -21,6 +22,7 @@ use crate::wire;
 use bootstrap::Bootstrap;
 
 /// What this node asks its peers for.
+#[derive(Image)]
 enum Phase {
     /// The genesis documents.
     Genesis { ask_at: Time },
@@ -52,6 +54,7 @@ impl Phase {
 }
 
 /// Fetches what the ledger of this node lacks.
+#[derive(Image)]
 pub(super) struct Syncer {
     group: GroupId,
     phase: Phase,

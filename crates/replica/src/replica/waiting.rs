@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{Core, Time};
+use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::{BlockId, ViewNumber};
@@ -44,7 +45,7 @@ pub(super) fn awaited_block(now: Time, chain: &Chain, since: Time) -> Option<Wai
 }
 
 /// The progress that this node last saw.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub(super) struct Watch {
     /// When this process began to watch.
     opened: Time,

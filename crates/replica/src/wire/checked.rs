@@ -7,6 +7,7 @@ use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
 use prost::Message as _;
+use quorate_consensus::image::{Image, ImageError, Loader, Saver};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::codec::decode_message;
 use quorate_ledger::format::Format;
@@ -122,5 +123,15 @@ impl CheckedTrx {
 impl AsRef<[u8]> for CheckedTrx {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
+    }
+}
+
+impl Image for CheckedTrx {
+    fn save(&self, to: &mut Saver) {
+        self.bytes.save(to);
+    }
+
+    fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+        from.decoded(|bytes| Self::stored(&bytes.into()))
     }
 }

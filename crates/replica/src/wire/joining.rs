@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quorate_consensus::core::{BlockTrxIds, Verified};
+use quorate_consensus::image::Image;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
@@ -19,7 +20,7 @@ use super::{
 use crate::limits::{MAX_ID_PAGE_BLOCKS, MAX_OFFERED};
 
 /// The states that a producer has stored, after its signature has been checked.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct Offer {
     /// The view whose key has signed the offer.
     pub view: ViewNumber,
@@ -111,7 +112,7 @@ pub(super) fn states<M>(reader: &mut Reader<'_>) -> Result<Inbound<M>, CodecErro
 }
 
 /// The trx ids that a node asks for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct IdRange {
     /// The first block.
     pub first: BlockId,
@@ -138,7 +139,7 @@ impl IdRange {
 }
 
 /// A producer's statement about the trx ids of some blocks.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct IdPage {
     /// The view whose key has signed the page.
     pub view: ViewNumber,

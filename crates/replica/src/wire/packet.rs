@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock};
 use quorate_crypto::hash::sha256;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::view::ViewKey;
+use quorate_ledger::codec::Reader;
 
 use super::{FRAME_DOMAIN, member_digest};
 
@@ -84,6 +85,23 @@ impl Packet {
             (Content::Complete(one), Content::Complete(other)) => Arc::ptr_eq(one, other),
             (Content::Unsigned(one), Content::Unsigned(other)) => Arc::ptr_eq(one, other),
             _ => false,
+        }
+    }
+
+    /// The text to be signed, or the complete bytes. Nothing is signed for this.
+    pub(crate) fn text(&self) -> &[u8] {
+        self.parts().0
+    }
+
+    /// What the packet is, in a few words.
+    pub(crate) fn name(&self) -> &'static str {
+        match super::header(&mut Reader::new(self.text())).map(|(kind, _)| kind) {
+            Ok(super::KIND_COMMITTEE) => "frame",
+            Ok(super::KIND_MEMBER) => "change message",
+            Ok(super::KIND_TRXS | super::KIND_BATCHED_TRXS) => "trxs",
+            Ok(super::KIND_BLOCKS) => "blocks",
+            Ok(super::KIND_HEAD) => "head",
+            _ => "catch-up packet",
         }
     }
 

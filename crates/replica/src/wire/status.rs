@@ -1,5 +1,6 @@
 //! The status in which a producer tells the committee its progress, and its encoding.
 
+use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::codec::{Canonical as _, CodecError, Reader, Writer};
 use quorate_ledger::ids::{BlockId, Epoch};
@@ -19,7 +20,7 @@ pub const HEARD_MASK: u64 = 0xffff_ff00_0000_0000;
 pub const HEARD_ASKED: u64 = 0x6865_6100_0000_0000;
 
 /// What a producer tells the committee about its progress, in a signed frame.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Status {
     /// First epoch of the view whose outcome the producer has not applied: the outcome of every
     /// epoch before it is either no block or a block up to `head`.
@@ -41,7 +42,7 @@ pub struct Status {
 }
 
 /// How far a producer has gone in its view, measured by the binding statements that it has made.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Image)]
 pub struct Spoken {
     /// The last epoch in which it has made a binding statement.
     pub epoch: Epoch,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
 use quorate_crypto::keygen::KeyGeneration;
 
 use super::super::limits::{ASK_PAUSE, ASK_PAUSE_PER_PARTICIPANT, MAX_ASK_PAUSE};
@@ -13,7 +14,7 @@ use super::{Phase, Round};
 const SILENT_AFTER: u64 = 2 * MAX_ASK_PAUSE + 1_000;
 
 /// When each other participant was last heard.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub(in super::super) struct Heard {
     /// When this process began to listen.
     since: Time,

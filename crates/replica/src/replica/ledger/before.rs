@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Record, Topic};
+use quorate_consensus::image::Image;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::view::Link;
@@ -19,7 +20,7 @@ const BEGINS_NOTE: &[u8] = b"begins";
 const FIRST_NOTE: &[u8] = b"first";
 
 /// What this node knows of the ledger before the first block that it has stored.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Image)]
 pub(super) struct LedgerPrefix {
     /// The node has begun with the state after this block. 0 if it has begun with the first block.
     pub(super) begins: BlockId,

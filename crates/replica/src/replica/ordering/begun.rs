@@ -7,13 +7,14 @@
 
 use std::collections::BTreeMap;
 
+use quorate_consensus::image::Image;
 use quorate_consensus::limits::PAST_EPOCHS;
 use quorate_ledger::codec::{Reader, Writer};
 use quorate_ledger::ids::{BlockId, Epoch};
 
 /// For each of the latest epochs of a view: the block that was the head when the epoch began, or a
 /// later one.
-#[derive(Clone, Default, Debug)]
+#[derive(Clone, Default, Debug, Image)]
 pub(super) struct EpochHeads(BTreeMap<Epoch, BlockId>);
 
 impl EpochHeads {

@@ -8,6 +8,7 @@ use quorate_consensus::core::{
     Backlog, Core, Env, Event, Message as _, ProposalDemand, Setup, Step, Target, Time, Verified,
 };
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
@@ -33,6 +34,7 @@ use crate::replica::{Out, adopt, earliest};
 use crate::wire::{self, CheckedTrx, CommitteeMessage, Offer, Packet, Status};
 
 /// The state of a member while it is a producer of the view in force.
+#[derive(Image)]
 pub(super) struct Producing<C: Core> {
     /// `None` while [`Self::hold`] keeps this producer silent.
     pub(super) core: Option<C>,

@@ -21,6 +21,7 @@ use std::sync::Arc;
 
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{Core, Env, Record, Time, Topic};
+use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
@@ -50,7 +51,7 @@ pub(in crate::replica) const ANEW_NOTE: &[u8] = b"anew";
 pub(in crate::replica) const UNKNOWN: Spoken = Spoken { epoch: Epoch(u64::MAX), words: u64::MAX };
 
 /// The last block of a node when it was stopped properly. The node has made no block after it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct LastWord {
     /// Its id.
     pub block: BlockId,
@@ -101,7 +102,7 @@ pub(in crate::replica) fn read_anew(note: Option<&[u8]>, view: ViewNumber) -> Op
 }
 
 /// The binding statements that this node has heard from a producer, in the last epoch with any.
-#[derive(Default)]
+#[derive(Default, Image)]
 pub(super) struct Heard {
     epoch: Epoch,
     words: BTreeSet<u64>,
@@ -125,7 +126,7 @@ impl Heard {
 }
 
 /// What a producer may have sent in its view before the replica was opened.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub(in crate::replica) enum Past {
     /// Nothing, because the view has just begun.
     Nothing,
@@ -136,6 +137,7 @@ pub(in crate::replica) enum Past {
 }
 
 /// The state of a producer that does not send protocol messages yet.
+#[derive(Image)]
 pub(super) struct Hold {
     silence: Silence,
     challenge: u64,

@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
@@ -41,6 +42,7 @@ use crate::replica::{Out, earliest, send};
 use crate::wire::{self, InboundBlock, Offer};
 
 /// A state, while it arrives.
+#[derive(Image)]
 struct TargetState {
     checkpoint: Checkpoint,
     download: Download,
@@ -61,6 +63,7 @@ impl TargetState {
 pub(super) struct Unreadable;
 
 /// How far this node is in taking over a state.
+#[derive(Image)]
 pub(in crate::replica) struct Bootstrap {
     /// The views that are proved, from the genesis view on.
     views: Vec<Arc<View>>,

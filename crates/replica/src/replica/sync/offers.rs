@@ -6,13 +6,14 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use quorate_consensus::image::Image;
 use quorate_ledger::checkpoint::{Checkpoint, SEGMENT};
 
 use crate::api::PeerRef;
 use crate::limits::MAX_OFFERING_PEERS;
 
 /// The latest state of each peer; `None` if a download from the peer has failed.
-#[derive(Default)]
+#[derive(Default, Image)]
 pub(super) struct PeerOffers(BTreeMap<PeerRef, Option<Checkpoint>>);
 
 impl PeerOffers {
