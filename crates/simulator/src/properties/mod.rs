@@ -247,6 +247,12 @@ pub const PROPERTIES: &[Property] = &[
         checker: "conduct::heard",
     },
     Property {
+        name: "replay",
+        source: "docs/use/incidents.md",
+        text: "a replay of a member's recording gives the same traces, records, packets and memory",
+        checker: "check_replay",
+    },
+    Property {
         name: "no_panic",
         source: "design, Three kinds of wrong",
         text: "no assertion of ours fails",

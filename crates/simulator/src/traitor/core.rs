@@ -5,17 +5,19 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Env, Event, Leadership, ProposalDemand, Setup, Step};
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::ids::{Epoch, GroupId};
 use quorate_ledger::view::View;
+use quorate_replica::incident::Recordable;
 
 use super::{Attack, role_of};
 
 /// A protocol core that the simulator can observe.
-pub trait ObservedCore: Core {
+pub trait ObservedCore: Recordable {
     /// Checks a message of a correct member when another member receives it.
     fn overheard(group: GroupId, view: &View, from: NodeIndex, message: &Self::Message);
 }
@@ -42,19 +44,23 @@ pub trait Adversary<C: Core> {
 }
 
 /// The core of a simulated member. It is honest unless the world has made the member Byzantine.
+#[derive(Image)]
 pub struct Traitor<C, A> {
     core: C,
     member: MemberPublicKey,
-    adversary: A,
+    /// `None` in a replay, which runs the core alone.
+    #[unsaved]
+    adversary: Option<A>,
 }
 
 impl<C: Core, A: Adversary<C>> Traitor<C, A> {
     fn betray(&mut self, env: &mut Env, step: Step<C::Message>) -> Step<C::Message> {
-        self.adversary.speaks(env, role_of(&self.member), self.core.epoch(), step)
+        let Some(adversary) = &mut self.adversary else { return step };
+        adversary.speaks(env, role_of(&self.member), self.core.epoch(), step)
     }
 }
 
-impl<C: Core, A: Adversary<C>> ObservedCore for Traitor<C, A> {
+impl<C: Recordable, A: Adversary<C>> ObservedCore for Traitor<C, A> {
     fn overheard(group: GroupId, view: &View, from: NodeIndex, message: &C::Message) {
         A::overheard(group, view, from, message);
     }
@@ -69,7 +75,7 @@ impl<C: Core, A: Adversary<C>> Core for Traitor<C, A> {
         setup: Setup<<C::Generation as KeyGeneration>::Keys>,
     ) -> (Self, Step<C::Message>) {
         let member = setup.view.producers[setup.me.get()].member;
-        let adversary = A::new(&setup.view, setup.me, &setup.key);
+        let adversary = Some(A::new(&setup.view, setup.me, &setup.key));
         let (core, step) = C::open(env, setup);
         let mut this = Self { core, member, adversary };
         let step = this.betray(env, step);
@@ -77,8 +83,10 @@ impl<C: Core, A: Adversary<C>> Core for Traitor<C, A> {
     }
 
     fn step(&mut self, env: &mut Env, event: Event<C::Message>) -> Step<C::Message> {
-        if let Event::Receive(from, message) = &event {
-            self.adversary.hears(self.core.epoch(), *from, message.get());
+        if let Event::Receive(from, message) = &event
+            && let Some(adversary) = &mut self.adversary
+        {
+            adversary.hears(self.core.epoch(), *from, message.get());
         }
         let step = self.core.step(env, event);
         self.betray(env, step)

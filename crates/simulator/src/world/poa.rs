@@ -11,6 +11,7 @@
 //! | `main_group` | the group as the main group of a parallel chain |
 //! | `maps` | clients that write, read and prove maps |
 //! | `members` | opens replicas and handles their inputs and outputs |
+//! | `replays` | records a member, and checks that a replay is identical |
 //! | `set_back` | restarts a producer from an old copy of its disk |
 //! | `story` | the phases of a seed; scenarios that remove a producer or renew keys |
 //! | `watch` | passes what nodes report to the checkers |
@@ -25,6 +26,7 @@ mod late;
 mod main_group;
 mod maps;
 mod members;
+mod replays;
 mod set_back;
 mod story;
 mod watch;
@@ -70,6 +72,7 @@ pub struct Poa<C> {
     twins: Vec<Twins>,
     /// Whether committees may vote to rotate every few blocks.
     rotates: bool,
+    recording: replays::Recording,
     core: std::marker::PhantomData<C>,
 }
 
@@ -144,6 +147,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             plots: BTreeMap::new(),
             twins: Vec::new(),
             rotates: true,
+            recording: replays::Recording::new(seed, machines.len()),
             core: std::marker::PhantomData,
         })
     }
@@ -176,7 +180,7 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
         inputs: Vec<Self::Input>,
     ) -> (Self::TurnOutput, bool) {
         let writes = member.stats().writes;
-        let turn = member.turn(env, inputs);
+        let turn = member.recorded_turn(env, inputs);
         (turn, member.stats().writes > writes)
     }
 
@@ -257,6 +261,9 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
 
     fn examine(world: &mut World<Self>) {
         world.examine();
+        if world.violation.is_none() {
+            world.check_replay();
+        }
     }
 
     fn came_to(&self) -> (u64, Digest) {

@@ -67,6 +67,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             }
         }
         traitor::cast(roles);
+        self.record_no_traitor();
     }
 
     /// Reads a traitor's view keys from a copy of its disk.

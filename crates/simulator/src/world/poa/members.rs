@@ -169,7 +169,10 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
         match BlockDriver::open(&mut seat.env, config, recovered, store) {
             Ok((_, turn)) if disk.is_dead() || turn.stalled.is_some() => Err(OpenFailure::Disk),
-            Ok((driver, turn)) => {
+            Ok((mut driver, turn)) => {
+                if let Some(sink) = self.play.recording.sink(place) {
+                    driver.record(sink);
+                }
                 seat.member = Some(driver);
                 Ok((turn, repaired))
             }
