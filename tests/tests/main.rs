@@ -20,6 +20,7 @@ mod durability;
 mod first_minutes;
 mod health;
 mod import;
+mod incidents;
 mod late;
 mod load;
 mod members;

@@ -5,6 +5,7 @@ mod bench;
 mod committee;
 mod group;
 mod import;
+mod incident;
 mod ledger;
 mod node;
 mod para;
@@ -30,6 +31,7 @@ pub use self::group::{
     SeedCommand, TrxCommand, TrxListArgs, UserArgs, UserCommand,
 };
 pub use self::import::{ImportCommand, ImportKeysArgs, ImportPostsArgs};
+pub use self::incident::{IncidentArgs, ReplayArgs};
 pub use self::ledger::{LedgerCommand, ShowArgs};
 pub use self::node::{
     BootstrapCommand, DoctorArgs, KeysCommand, KeystoreArgs, NodeCommand, RunArgs,
@@ -170,6 +172,10 @@ pub enum Command {
     Restore(RestoreArgs),
     /// Check (and repair) the data of a node that is not running.
     Doctor(DoctorArgs),
+    /// Save the last turns of a group on a node into one file, also after a crash.
+    Incident(IncidentArgs),
+    /// Show the turns in an incident file, or run them again and compare.
+    Replay(ReplayArgs),
     /// Start a network on this machine and demonstrate a group from start to end.
     Dev(DevArgs),
     /// Run the protocol in a simulated network with faults.

@@ -5,6 +5,7 @@
 //! for an unknown key suggests the closest known one.
 
 mod archive;
+mod incident;
 mod parallel;
 mod service;
 pub mod text;
@@ -20,6 +21,7 @@ use toml::Value;
 use crate::p2p::relay_of;
 
 pub use self::archive::ArchiveConfig;
+pub use self::incident::IncidentConfig;
 pub use self::parallel::ParallelConfig;
 
 pub use service::{FilesCleanup, Restart, ServiceConfig};
@@ -45,6 +47,8 @@ pub struct NodeConfig {
     pub disk_warn_below: Option<u64>,
     /// Where the node sends copies of its ledgers.
     pub archive: ArchiveConfig,
+    /// How much the node records for `quorate incident`.
+    pub incident: IncidentConfig,
     /// How the node takes part in `cft` groups.
     pub service: ServiceConfig,
     /// How the node follows parallel chains.
@@ -265,7 +269,12 @@ const KEYS: &[&str] = &[
 ];
 
 fn keys() -> impl Iterator<Item = &'static str> {
-    KEYS.iter().copied().chain(archive::KEYS).chain(parallel::KEYS).chain(service::KEYS)
+    KEYS.iter()
+        .copied()
+        .chain(archive::KEYS)
+        .chain(incident::KEYS)
+        .chain(parallel::KEYS)
+        .chain(service::KEYS)
 }
 
 /// Prefix of the environment variables.
@@ -305,6 +314,7 @@ impl Default for NodeConfig {
             batch_signatures: false,
             disk_warn_below: None,
             archive: ArchiveConfig::default(),
+            incident: IncidentConfig::default(),
             service: ServiceConfig::default(),
             parallel: ParallelConfig::default(),
             log: LogConfig { level: "info".to_owned(), json: false },
@@ -478,6 +488,7 @@ impl NodeConfig {
             "log.json" => self.log.json = at.flag(value)?,
             _ => {
                 if !self.archive.set(&at, &value)?
+                    && !self.incident.set(&at, &value)?
                     && !self.parallel.set(&at, &value)?
                     && !self.service.set(&at, value)?
                 {

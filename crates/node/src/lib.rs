@@ -6,6 +6,7 @@
 //! | [`keystore`] | stores keys encrypted |
 //! | [`backup`] | one sealed file with everything that a node needs to be restored |
 //! | [`archive`] | copies of the ledgers in a directory or an S3-compatible store |
+//! | [`incident`] | the ring that records the turns of groups, and the files that are made from it |
 //! | [`p2p`] | streams, gossip, discovery |
 //! | [`verify`] | checks packets on a few threads |
 //! | [`groups`] | runs each group and parallel chain on a thread of its own |
@@ -32,6 +33,7 @@ pub mod clocks;
 pub mod config;
 pub mod dropped;
 pub mod groups;
+pub mod incident;
 pub mod keystore;
 mod limits;
 pub mod memory;

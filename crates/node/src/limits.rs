@@ -80,3 +80,13 @@ pub const MAX_UNCHECKED_TRX_BYTES: usize = 8 * 1024 * 1024;
 /// The node remembers at least so many checked trxs, and at most twice as many. That is about how
 /// many gossiped trxs a pool holds.
 pub const REMEMBERED_TRXS: usize = 16_384;
+
+/// Largest number of bytes of recorded turns that wait for the ring's thread, and of images of memories. A disk may
+/// pause for seconds under the heaviest load before a recording has a gap.
+pub const MAX_RING_BACKLOG: u64 = 64 * 1024 * 1024;
+
+/// Largest piece of a recording that is encrypted at once, in bytes. It stays in the processor's cache.
+pub const MAX_RING_PIECE: usize = 256 * 1024;
+
+/// With less room for its ring, in bytes, a node records nothing.
+pub const SMALLEST_RING: u64 = 1024 * 1024;

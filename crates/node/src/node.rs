@@ -44,6 +44,7 @@ pub use crate::groups::Hosted;
 use crate::groups::blocks::{Committed, GroupError, events};
 use crate::groups::cft::{Service, ServiceError};
 use crate::groups::parallel::Followers;
+use crate::incident::Ring;
 use crate::keystore::{Keystore, KeystoreError, password_of};
 use crate::p2p::{Network, NetworkError, Settings};
 use crate::resources::DiskMonitor;
@@ -207,6 +208,7 @@ pub struct Inner {
     pub(crate) keystore: Arc<Keystore>,
     pub(crate) parallel: Arc<Followers>,
     pub(crate) archive: Arc<Archive>,
+    pub(crate) incidents: Ring,
     pub(crate) disk: Arc<DiskMonitor>,
     verifier: Verifier,
     files: Files,
@@ -279,6 +281,8 @@ impl Node {
         let stop = watch::Sender::new(None);
         let parallel = Followers::new(config.parallel.clone(), stop.clone());
         let archive = Arc::new(Archive::new(config.archive.clone(), &config.data_dir));
+        let incidents = Ring::start(&config)
+            .map_err(|source| NodeError::Io { path: PathBuf::from("threads"), source })?;
         let inner = Arc::new(Inner {
             kind,
             disk: DiskMonitor::start(&config),
@@ -294,6 +298,7 @@ impl Node {
             keystore,
             parallel: Arc::new(parallel),
             archive,
+            incidents,
             verifier,
             files,
             groups: RwLock::default(),
@@ -452,7 +457,11 @@ impl Node {
         self.inner.network.stop().await;
         let inner = Arc::clone(&self.inner);
         // The thread has already reported any panic.
-        let _ = tokio::task::spawn_blocking(move || inner.verifier.stop()).await;
+        let _ = tokio::task::spawn_blocking(move || {
+            inner.verifier.stop();
+            inner.incidents.stop();
+        })
+        .await;
         self.inner.files.unlock();
     }
 }

@@ -16,7 +16,18 @@ impl Api {
     /// # Errors
     /// [`ApiError`].
     pub async fn backup(&self, ledgers: &str) -> Result<reqwest::Response, ApiError> {
-        let path = format!("/api/v1/backup?ledgers={ledgers}");
+        self.download(format!("/api/v1/backup?ledgers={ledgers}")).await
+    }
+
+    /// The recording of a group, to be read as a backup is.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn incident(&self, group: &str) -> Result<reqwest::Response, ApiError> {
+        self.download(format!("/api/v1/group/{group}/incident")).await
+    }
+
+    async fn download(&self, path: String) -> Result<reqwest::Response, ApiError> {
         let request = self.http.get(format!("{}{path}", self.base)).timeout(Duration::MAX);
         let response = self.within(BACKUP_SILENCE, self.open(request)).await??;
         let status = response.status();

@@ -195,6 +195,9 @@ pub struct LoadArgs {
     /// each post before the load begins.
     #[arg(long)]
     pub nodes_sign: bool,
+    /// Let the nodes record no turns for `quorate incident`, with `incident.max_size = 0`.
+    #[arg(long)]
+    pub no_recording: bool,
     /// Number of groups that share the producers, the clients and the rate.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1000))]
     #[arg(conflicts_with_all = ["kill", "kill_all"])]

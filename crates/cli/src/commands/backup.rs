@@ -170,7 +170,7 @@ async fn of_running(api: &Api, args: &BackupArgs, mut out: impl Write) -> Result
     Ok(left_out)
 }
 
-fn config(
+pub(super) fn config(
     data_dir: &Path,
     file: Option<&Path>,
     password_file: Option<&PathBuf>,

@@ -9,11 +9,11 @@ use crate::api::Api;
 use crate::args::{
     AnnounceArgs, BlockCommand, ChangeArgs, ChangeFlags, Command, CommitteeCommand,
     CommitteeSettings, ConsensusCommand, CreateTokenArgs, GroupCommand, HistoryArgs, ImportCommand,
-    ImportPostsArgs, KvCommand, LedgerCommand, MemberCommand, NatsArgs, ParaAmount, ParaAsset,
-    ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject, PeerCommand,
-    PostgresArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, ShowArgs, SinkArgs, SinkCommand,
-    StreamArgs, TokenCommand, TrxCommand, TrxListArgs, TxCommand, UserArgs, UserCommand, WatchArgs,
-    WriteFlags, WritersCommand,
+    ImportPostsArgs, IncidentArgs, KvCommand, LedgerCommand, MemberCommand, NatsArgs, ParaAmount,
+    ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject,
+    PeerCommand, PostgresArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, ShowArgs, SinkArgs,
+    SinkCommand, StreamArgs, TokenCommand, TrxCommand, TrxListArgs, TxCommand, UserArgs,
+    UserCommand, WatchArgs, WriteFlags, WritersCommand,
 };
 use crate::error::{CliError, Result};
 
@@ -198,6 +198,7 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
             | WritersCommand::Set { rule: RuleArgs { group, .. }, .. }
             | WritersCommand::Remove(RuleArgs { group, .. }),
         ))
+        | Command::Incident(IncidentArgs { group, data_dir: None, .. })
         | Command::Stream(StreamArgs { group, .. })
         | Command::Sink(
             SinkCommand::Postgres(PostgresArgs { sink: SinkArgs { group, .. }, .. })

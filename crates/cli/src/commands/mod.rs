@@ -13,6 +13,7 @@ mod doctor;
 mod group;
 mod ids;
 mod import;
+mod incident;
 mod join;
 mod keys;
 mod kv;
@@ -97,6 +98,8 @@ pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
         Command::Archive => archive::run(&api).await?,
         Command::Restore(args) => backup::restore(&api, &args).await?,
         Command::Doctor(args) => doctor::run(&args)?,
+        Command::Incident(args) => incident::save(&api, &args).await?,
+        Command::Replay(args) => incident::replay(&args, global.output)?,
         Command::Dev(args) => return dev::run(&args, global.output).await,
         Command::Sim(_) | Command::Scenario(_) | Command::Bench(_) => {
             return Err(programs::exec_lab());

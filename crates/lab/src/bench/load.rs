@@ -40,9 +40,10 @@ pub async fn run(args: &LoadArgs) -> Result<Report> {
     let binary = quorate_cli::programs::product()?;
     let mut cluster = Cluster::new(&binary, args.keep.as_deref())?;
     cluster.set_log(&args.log);
-    if args.nodes_sign {
-        cluster.set_settings(&[("ledger.batch_signatures", "true")]);
-    }
+    let mut settings = Vec::new();
+    settings.extend(args.nodes_sign.then_some(("ledger.batch_signatures", "true")));
+    settings.extend(args.no_recording.then_some(("incident.max_size", "0")));
+    cluster.set_settings(&settings);
     let bar = spinner("starting producers");
     cluster.start(args.nodes.into(), 0).await?;
     let options = ChangeOptions::default();

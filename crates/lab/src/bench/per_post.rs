@@ -71,6 +71,7 @@ pub async fn per_post(binary: &Path, trx_bytes: usize) -> Result<PerPost> {
         kill_all: false,
         overload: false,
         nodes_sign: false,
+        no_recording: false,
         groups: 1,
         keep: None,
         log: "warn".to_owned(),

@@ -37,7 +37,7 @@ pub fn endpoints() -> Vec<Endpoint> {
 }
 
 /// Passes the written bytes on to the response.
-struct BodyWriter(mpsc::Sender<io::Result<Vec<u8>>>);
+pub(super) struct BodyWriter(pub(super) mpsc::Sender<io::Result<Vec<u8>>>);
 
 impl Write for BodyWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {

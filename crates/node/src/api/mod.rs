@@ -28,6 +28,7 @@ mod feed;
 mod front;
 mod groups;
 mod health;
+mod incident;
 mod input;
 mod keystore;
 mod ledger;

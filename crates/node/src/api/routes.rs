@@ -7,8 +7,8 @@ use axum::routing::MethodRouter;
 use super::access::Access;
 use super::{
     Context, announce, backup, checkpoint, committee, config, consensus, content, groups, health,
-    keystore, ledger, light, network, older_light, parallel, peers, producers, pubqueue, refused,
-    stream, tokens, users, watch, writers,
+    incident, keystore, ledger, light, network, older_light, parallel, peers, producers, pubqueue,
+    refused, stream, tokens, users, watch, writers,
 };
 use crate::node::NodeKind;
 
@@ -105,6 +105,7 @@ pub fn endpoints(kind: NodeKind) -> Vec<Endpoint> {
     all.extend(tokens::endpoints());
     if kind == NodeKind::Full {
         all.extend(backup::endpoints());
+        all.extend(incident::endpoints());
         all.extend(of_groups());
         all.extend(of_ledgers());
         all.extend(of_consensus());

@@ -427,13 +427,21 @@ fn settings(config: &NodeConfig) -> String {
     }
     let max_size = Value::String(format!("{}B", config.max_ledger));
     let of_ledger = Table::from_iter([("max_size".to_owned(), max_size)]);
-    let all = Table::from_iter([
+    let mut all = Table::from_iter([
         ("api".to_owned(), Value::Table(of_api)),
         ("archive".to_owned(), Value::Table(of_archive)),
         ("ledger".to_owned(), Value::Table(of_ledger)),
         ("network".to_owned(), Value::Table(of_network)),
         ("service".to_owned(), Value::Table(of_service)),
     ]);
+    // Earlier releases refuse this section, so a backup has it only if the operator has set it.
+    if config.incident != crate::config::IncidentConfig::default() {
+        let of_incident = Table::from_iter([
+            ("max_size".to_owned(), Value::String(format!("{}B", config.incident.max_size))),
+            ("keep".to_owned(), Value::String(format!("{}ms", config.incident.keep_ms))),
+        ]);
+        all.insert("incident".into(), Value::Table(of_incident));
+    }
     all.to_string()
 }
 
@@ -454,6 +462,7 @@ mod tests {
         config.service.read_only_directories = vec!["/archive".into(), "/more".into()];
         config.archive = ArchiveConfig { to: Some("s3://bucket/path".into()), interval_ms: 60_000 };
         config.max_ledger = 5 << 30;
+        config.incident.max_size = 0;
         let relay = format!("/ip4/192.0.2.1/tcp/1/p2p/{}/p2p-circuit", libp2p::PeerId::random());
         config.network.relays = vec![relay.parse().expect("an address")];
         config.network.relay = true;
@@ -464,7 +473,7 @@ mod tests {
             fs::write(&path, settings(&config)).expect("written");
             let read = NodeConfig::load(Some(&path), std::iter::empty(), Overrides::default());
             let read = read.expect("good settings");
-            assert_eq!(read.network, config.network);
+            assert_eq!((read.network, read.incident), (config.network, config.incident));
             assert_eq!((read.api, read.service), (config.api, config.service));
             assert_eq!((read.archive, read.max_ledger), (config.archive, config.max_ledger));
         }

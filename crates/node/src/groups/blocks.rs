@@ -42,6 +42,7 @@ use quorate_replica::api::{
 use quorate_replica::author::{Author, Draft};
 use quorate_replica::blocks::BlockDriver;
 use quorate_replica::driver::TurnOutput;
+use quorate_replica::incident::Sink;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_replica::query::BlockLedger;
 use quorate_replica::wire::{CheckedTrx, VerifiedLookup, VerifyContext};
@@ -316,6 +317,8 @@ pub struct Opening {
     pub archive: Arc<Archive>,
     /// The parallel chains of the node, which may need old blocks.
     pub parallel: Arc<Followers>,
+    /// Takes the group's turns, if the node records them.
+    pub recording: Option<Box<dyn Sink>>,
     /// Directory of the group's store.
     pub dir: PathBuf,
     /// The key that encrypts the group's secrets on the disk.
@@ -409,8 +412,11 @@ impl Group {
             snapshot_blocks: SNAPSHOT_BLOCKS,
         };
         let mut timer = Timer::start();
-        let (driver, first) = GroupDriver::open(&mut timer.env, config, recovered, store)
+        let (mut driver, first) = GroupDriver::open(&mut timer.env, config, recovered, store)
             .map_err(|source| GroupError::Replica { group, source })?;
+        if let Some(sink) = opening.recording {
+            driver.record(sink);
+        }
         let port = Arc::new(Port::new(opening.descriptor.clone()));
         // The first turn tells who leads.
         let status = GroupStatus { leadership: None, ..driver.status() };
@@ -660,7 +666,7 @@ impl Worker for BlockWorker {
             if std::mem::replace(&mut self.lagged, lag_ms > 0) || lag_ms > 0 {
                 inputs.push(Input::Lag(lag_ms));
             }
-            let turn = self.driver.turn(&mut self.timer.env, inputs);
+            let turn = self.driver.recorded_turn(&mut self.timer.env, inputs);
             self.dispatch(turn);
             self.limit_ledger();
         }
@@ -674,7 +680,7 @@ impl Worker for BlockWorker {
         self.timer.tick();
         // No caller has this ticket.
         let goodbye = vec![Input::Command(Ticket(0), Command::Leave)];
-        let turn = self.driver.turn(&mut self.timer.env, goodbye);
+        let turn = self.driver.recorded_turn(&mut self.timer.env, goodbye);
         self.dispatch(turn);
         self.port.waiters.close();
         self.keeper.end(&self.driver);

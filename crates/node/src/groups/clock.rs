@@ -76,8 +76,12 @@ impl Timer {
         Self { env: Env { now: clock.now(), rng: super::rng() }, clock, wake: None }
     }
 
-    /// Sets the time of a turn. Returns whether the driver has asked for a turn by then.
+    /// Sets the time of a turn, and gives it a generator that no earlier turn has used. So the recording of a turn
+    /// reveals no key that a later one makes. Returns whether the driver has asked for a turn by then.
     pub fn tick(&mut self) -> bool {
+        if self.env.rng.get_word_pos() != 0 {
+            self.env.rng = super::rng();
+        }
         self.env.now = self.clock.now();
         self.wake.is_some_and(|time| time <= self.env.now)
     }
@@ -101,6 +105,15 @@ mod tests {
 
     fn clock(ms: u64) -> Clock {
         Clock { last: Cell::new((ms * MS, Duration::ZERO)), start: Instant::now() }
+    }
+
+    #[test]
+    fn a_turn_that_draws_has_a_seed_of_its_own() {
+        let mut timer = super::Timer::start();
+        let seed = timer.env.rng.get_seed();
+        rand_core::Rng::next_u32(&mut timer.env.rng);
+        timer.tick();
+        assert_ne!(timer.env.rng.get_seed(), seed);
     }
 
     #[test]

@@ -264,6 +264,7 @@ impl Node {
         // After this there is nothing to recover. A recovery in progress would keep the group
         // closed.
         self.inner.keystore.remove_recovering_keys(id)?;
+        self.inner.incidents.remove(id);
         self.inner.files.remove(id)
     }
 

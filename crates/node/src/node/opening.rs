@@ -123,6 +123,7 @@ impl Node {
                     batch_signatures: inner.config.batch_signatures,
                     parallel: Arc::clone(&inner.parallel),
                     archive: Arc::clone(&inner.archive),
+                    recording: inner.incidents.sink(id, &sealing_key),
                     dir,
                     sealing_key,
                     keystore,

@@ -188,7 +188,10 @@ pub fn answer(endpoint: &Endpoint) -> Vec<Body> {
         }
         (Method::Delete, "/node/network/nodes/{node}") => vec![(JSON, of(Type::Boolean))],
         (_, "/livez" | "/readyz" | "/metrics") => vec![(TEXT, text())],
-        (_, "/api/v1/backup" | "/node/ledger_chunk/{name}" | "/node/snapshot/{name}") => {
+        (
+            _,
+            "/api/v1/backup" | "/incident" | "/node/ledger_chunk/{name}" | "/node/snapshot/{name}",
+        ) => {
             vec![(BYTES, bytes())]
         }
         (_, "/stream" | "/app/watch" | "/parallel/{title}/stream") => {

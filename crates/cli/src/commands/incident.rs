@@ -1,0 +1,331 @@
+//! `quorate incident` and `quorate replay`.
+
+use std::fmt::Write as _;
+use std::fs::File;
+use std::io::{BufReader, BufWriter, Write as _};
+use std::path::{Path, PathBuf};
+
+use quorate_ledger::ids::GroupId;
+use quorate_node::config::Secret;
+use quorate_node::incident::{Incident, IncidentError, Recording, recorded_groups};
+use quorate_node::keystore::{Keystore, password_in};
+use quorate_node::waiting::{now_ms, utc};
+use quorate_replica::incident::{
+    Event, Form, Outline, Position, RecordingError, Replayed, Start, Tally, Until,
+};
+use serde_json::{Value, json};
+
+use crate::api::Api;
+use crate::args::{Format, IncidentArgs, ReplayArgs};
+use crate::error::{CliError, Result};
+use crate::output::{Report, print_line, print_note, show};
+
+fn password(file: Option<&Path>) -> Result<Option<Secret>> {
+    file.map(password_in).transpose().map_err(|error| CliError::usage(error.to_string()))
+}
+
+fn unreadable(path: &Path, error: &IncidentError) -> CliError {
+    let hint = match error {
+        IncidentError::NoPassword | IncidentError::WrongPassword => {
+            "name the file that `quorate incident --seal-with` had, with --password-file"
+        }
+        IncidentError::Version(_) | IncidentError::Recording(RecordingError::Version(_)) => {
+            "use the version of quorate that the node ran"
+        }
+        IncidentError::Recording(RecordingError::Damaged | RecordingError::Incomplete) => {
+            "take another copy of the file"
+        }
+        _ => "name a file that `quorate incident` has written",
+    };
+    CliError::usage(format!("{}: {error}", path.display())).hint(hint)
+}
+
+fn open(path: &Path, password: Option<&Secret>) -> Result<Incident<'static>> {
+    let file = File::open(path).map_err(|error| CliError::file("read", path, &error))?;
+    Incident::open(BufReader::new(file), password).map_err(|error| unreadable(path, &error))
+}
+
+/// `quorate incident`.
+pub async fn save(api: &Api, args: &IncidentArgs) -> Result<Report> {
+    let target = args.file.clone().unwrap_or_else(|| {
+        let group: String = args.group.chars().filter(char::is_ascii_hexdigit).take(8).collect();
+        PathBuf::from(format!("{group}-{}.incident", utc(now_ms()).replace(['-', ':'], "")))
+    });
+    if target.exists() {
+        let message = format!("{} exists", target.display());
+        return Err(CliError::usage(message).hint("name another file with --file"));
+    }
+    let unwritten = |error| CliError::file("write", &target, &error);
+    let dir = target.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    // Only its owner can read this file, and it is removed unless it is complete.
+    let mut part = tempfile::NamedTempFile::new_in(dir).map_err(unwritten)?;
+    match &args.data_dir {
+        Some(data_dir) => of_directory(args, data_dir, part.as_file(), &target)?,
+        None => {
+            let mut parts = api.incident(&args.group).await?;
+            while let Some(bytes) = api.backup_part(&mut parts).await? {
+                part.write_all(&bytes).map_err(unwritten)?;
+            }
+            open(part.path(), None)?.replay(None, &mut |_| {}).map_err(|error| {
+                CliError::failed(format!("the node did not finish the file: {error}"))
+            })?;
+        }
+    }
+    part.as_file().sync_all().map_err(unwritten)?;
+    let file = part.persist_noclobber(&target).map_err(|error| unwritten(error.error))?;
+    let bytes = file.metadata().map_err(unwritten)?.len();
+    let what = if args.secrets {
+        "It has the group's contents and this member's secret keys: whoever has it and its password can read the \
+         group and sign as this member."
+    } else {
+        "It has no contents and no keys, so `quorate replay` shows its turns and does not run them."
+    };
+    let human = format!("{} ({bytes} bytes)\n{what}", target.display());
+    Ok(Report::new(json!({ "file": target, "bytes": bytes, "secrets": args.secrets }), human))
+}
+
+fn of_directory(args: &IncidentArgs, dir: &Path, out: &File, target: &Path) -> Result<()> {
+    let seal_with = password(args.seal_with.as_deref())?;
+    let config = super::backup::config(dir, args.config.as_deref(), args.password_file.as_ref())?;
+    let keys = config.keystore_dir();
+    if !Keystore::is_made(&keys) {
+        let message = format!("there is no keystore in {}", keys.display());
+        return Err(CliError::usage(message).hint("name the data directory of a node"));
+    }
+    let group = group_in(dir, &args.group)?;
+    let keystore = Keystore::open(keys, &super::keys::password(&config)?, None)
+        .map_err(|error| CliError::failed(error.to_string()))?;
+    let recording = Recording::find(dir, group, keystore.storage_key(group))
+        .map_err(|error| CliError::failed(error.to_string()).hint(WHAT_IS_RECORDED))?;
+    let mut out = BufWriter::new(out);
+    let written = match &seal_with {
+        Some(password) => recording.write_secrets(password, config.keystore.work_factor, &mut out),
+        None => recording.write_outline(&mut out),
+    };
+    written.map_err(|error| CliError::file("write", target, &error))?;
+    if args.secrets {
+        super::keys::record(dir, "save incident with secrets", json!({ "group_id": group }));
+    }
+    Ok(())
+}
+
+const WHAT_IS_RECORDED: &str =
+    "a node records poa and bft groups, if incident.max_size is not 0 and its disk has room";
+
+/// The recorded group whose id begins with `prefix`.
+fn group_in(dir: &Path, prefix: &str) -> Result<GroupId> {
+    let mut groups = recorded_groups(dir);
+    groups.retain(|group| group.to_string().starts_with(prefix));
+    match groups[..] {
+        [group] => Ok(group),
+        [] => Err(CliError::failed(format!("the node has no recording of group {prefix}"))
+            .hint(WHAT_IS_RECORDED)),
+        _ => Err(CliError::usage(format!("{} groups begin with {prefix}", groups.len()))
+            .hint("give the whole id")),
+    }
+}
+
+/// A time in milliseconds since the Unix epoch, in UTC.
+fn time(ms: u64) -> String {
+    utc(ms).replace('Z', &format!(".{:03}Z", ms % 1000))
+}
+
+/// Keeps a text of the file from adding lines to the output.
+fn one_line(text: &str) -> String {
+    text.replace(char::is_control, "\u{fffd}")
+}
+
+fn list(tallies: &[Tally]) -> String {
+    tallies.iter().map(Tally::to_string).collect::<Vec<_>>().join(", ")
+}
+
+fn lines_of(number: u64, turn: &Outline) -> Vec<String> {
+    let mut lines = vec![format!("turn {number}  {}  {}", time(turn.time.0), list(&turn.received))];
+    lines.extend(turn.trace.iter().map(|(rule, text)| format!("  {rule:<8} {text}")));
+    for (verb, tallies) in
+        [("stores", &turn.stored), ("sends", &turn.sent), ("reports", &turn.reported)]
+    {
+        if !tallies.is_empty() {
+            lines.push(format!("  {verb:<8} {}", list(tallies)));
+        }
+    }
+    lines.extend(turn.stalled.iter().map(|reason| format!("  stalled  {reason}")));
+    lines.extend(turn.panic.iter().map(|message| format!("  panics   {message}")));
+    lines
+}
+
+/// What the summary says about the course of a recording.
+#[derive(Default)]
+struct Course {
+    /// What the last segment says about the node.
+    about: Value,
+    opened: Option<u64>,
+    turns: u64,
+    stalled: bool,
+    /// The turns at which the node has restarted, lost turns, stalled or panicked.
+    marks: Vec<(u64, u64, String)>,
+}
+
+impl Course {
+    fn start(&mut self, start: &Start, follows: bool) {
+        self.about = serde_json::from_str(&start.about).unwrap_or_default();
+        let what = match self.opened.replace(start.opened.0) {
+            Some(opened) if opened != start.opened.0 => "the node has opened the group again",
+            Some(_) if !follows => "turns before this one are not recorded",
+            _ => return,
+        };
+        self.marks.push((self.turns + 1, start.time.0, what.to_owned()));
+    }
+
+    fn turn(&mut self, number: u64, turn: &Outline) {
+        self.turns = number;
+        let stalled = turn.stalled.as_ref().filter(|_| !self.stalled);
+        let stalled = stalled.map(|reason| format!("the disk refuses writes: {reason}"));
+        let panic = turn.panic.as_ref().map(|message| format!("the turn panics: {message}"));
+        self.marks.extend(stalled.into_iter().chain(panic).map(|what| (number, turn.time.0, what)));
+        self.stalled = turn.stalled.is_some();
+    }
+}
+
+fn position_json(position: &Position) -> Value {
+    let Position { block, hash, epoch, view, pool, producing, leader } = position;
+    json!({
+        "block": block.0, "hash": hash, "epoch": epoch.0, "view": view.0, "pool": pool,
+        "producing": producing, "leader": leader,
+    })
+}
+
+fn summary_json(form: Form, course: &Course, result: &Replayed) -> Value {
+    let marks = course
+        .marks
+        .iter()
+        .map(|(turn, time, what)| json!({ "turn": turn, "time": time, "what": what }));
+    let differences = result
+        .differences
+        .iter()
+        .map(|it| json!({ "what": it.what, "recorded": it.recorded, "replayed": it.replayed }));
+    let buffers = result
+        .buffers
+        .iter()
+        .map(|(name, held, limit)| json!({ "name": name, "held": held, "limit": limit }));
+    let at = |time: u64, position| json!({ "time": time, "position": position_json(position) });
+    json!({
+        "secrets": form == Form::Secrets,
+        "node": course.about,
+        "turns": result.turns,
+        "run": result.run,
+        "not_run": result.not_run,
+        "memories_compared": result.memories,
+        "identical": (result.run > 0).then_some(result.differences.is_empty()),
+        "differences": differences.collect::<Vec<_>>(),
+        "reached": result.reached,
+        "first": result.first.as_ref().map(|(time, position)| at(time.0, position)),
+        "last": result.last.as_ref().map(|last| at(last.time.0, &last.position)),
+        "state": result.state,
+        "buffers": buffers.collect::<Vec<_>>(),
+        "marks": marks.collect::<Vec<_>>(),
+    })
+}
+
+fn summary(course: &Course, result: &Replayed) -> String {
+    let mut text = String::new();
+    let mut line = |name: &str, value: String| {
+        let _ = writeln!(text, "{name:<9} {}", one_line(&value));
+    };
+    let about = &course.about;
+    line("group", show(about, "group_id"));
+    line("node", format!("quorate {} on {}", show(about, "version"), show(about, "system")));
+    line("settings", show(about, "settings"));
+    if let Some((at, position)) = &result.first {
+        line("from", format!("{}: {position}", time(at.0)));
+    }
+    for (turn, at, what) in &course.marks {
+        line(&format!("turn {turn}"), format!("{}: {what}", time(*at)));
+    }
+    if let Some(last) = &result.last {
+        line("to", format!("{}: {}", time(last.time.0), last.position));
+    }
+    if let Some(state) = result.state {
+        line("state", state.to_string());
+    }
+    let held = result.buffers.iter().filter(|(_, held, _)| *held > 0);
+    let held: Vec<String> =
+        held.map(|(name, held, limit)| format!("{name} {held}/{limit}")).collect();
+    if !held.is_empty() {
+        line("buffers", held.join(", "));
+    }
+    text
+}
+
+/// The last lines of the report, or the error with which the command ends.
+fn verdict(form: Form, until: Option<&Until>, result: &Replayed) -> Result<String> {
+    let Replayed { turns, run, memories, .. } = result;
+    if !result.differences.is_empty() {
+        let mut text = format!("the replay differs from the recording in turn {turns}");
+        for it in &result.differences {
+            let [what, recorded, replayed] =
+                [&it.what, &it.recorded, &it.replayed].map(|it| one_line(it));
+            let _ = write!(text, "\n  {what}\n    recorded: {recorded}\n    replayed: {replayed}");
+        }
+        let version = quorate_node::release::version();
+        let hint = format!("this program is quorate {version}; --trace shows the turns before");
+        return Err(CliError::failed(text).hint(hint));
+    }
+    if let Some(until) = until.filter(|_| !result.reached) {
+        return Err(CliError::failed(format!("none of the {turns} turns reaches {until}"))
+            .hint("`from` and `to` tell what the file covers"));
+    }
+    let mut lines = Vec::from_iter(until.map(|until| format!("Turn {turns} reaches {until}.")));
+    if form == Form::Outline {
+        lines.push(format!(
+            "Read {turns} turns and ran none: that takes a file of `quorate incident --secrets`."
+        ));
+        return Ok(lines.join("\n"));
+    }
+    lines.extend(
+        result
+            .not_run
+            .iter()
+            .map(|(why, count)| format!("Did not run {count} turns: {}.", one_line(why))),
+    );
+    if *run == 0 {
+        lines.insert(0, "no turn of the file can be run".to_owned());
+        return Err(CliError::failed(lines.join("\n")).hint(
+            "use the version that the node ran; a large memory needs a larger incident.max_size",
+        ));
+    }
+    lines.push(format!(
+        "Identical: ran {run} turns, and compared the whole memory {memories} times."
+    ));
+    Ok(lines.join("\n"))
+}
+
+/// `quorate replay`.
+pub fn replay(args: &ReplayArgs, format: Format) -> Result<Report> {
+    let incident = open(&args.file, password(args.password_file.as_deref())?.as_ref())?;
+    let (form, mut course) = (incident.form, Course::default());
+    // With JSON, standard output has exactly one object.
+    let print = if format == Format::Human { print_line } else { print_note };
+    let result = incident.replay(args.until.as_ref(), &mut |event| match event {
+        Event::Start { start, follows } => course.start(start, follows),
+        Event::Turn { number, outline } => {
+            course.turn(number, outline);
+            if args.trace {
+                let lines: Vec<String> =
+                    lines_of(number, outline).iter().map(|it| one_line(it)).collect();
+                print(&lines.join("\n"));
+            }
+        }
+    });
+    let result = result.map_err(|error| unreadable(&args.file, &error))?;
+    let (value, human) = (summary_json(form, &course, &result), summary(&course, &result));
+    match verdict(form, args.until.as_ref(), &result) {
+        Ok(verdict) => Ok(Report::new(value, human + &verdict)),
+        Err(error) => {
+            if format == Format::Human {
+                print_line(human.trim_end());
+            }
+            Err(error.with(value))
+        }
+    }
+}

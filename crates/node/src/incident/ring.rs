@@ -1,0 +1,319 @@
+//! The thread that writes the recordings of all groups, and the queue in front of it.
+//!
+//! A group's thread only puts entries into the queue. If the queue is full or a write fails, the group's recording
+//! gets a gap, and the group goes on.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, mpsc};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::ids::GroupId;
+use quorate_replica::incident::{Entry, Kind, SegmentLimits, Sink};
+use quorate_replica::limits::TURNS_PER_MEMORY;
+use serde_json::{Value, json};
+
+use super::segments::Segments;
+use crate::config::{IncidentConfig, NodeConfig};
+use crate::limits::{MAX_RING_BACKLOG, SMALLEST_RING};
+
+/// How long the thread collects entries before it writes them. A node that is killed loses these.
+const GATHER: Duration = Duration::from_millis(50);
+/// How often the thread removes old segments and measures the disk while nothing is recorded.
+const IDLE: Duration = Duration::from_secs(1);
+/// How long a caller waits until the thread has written what was queued.
+const FLUSH: Duration = Duration::from_secs(10);
+/// The ring takes at most one part in so many of the disk's free space, so that it never fills the disk.
+const FREE_PARTS: u64 = 10;
+/// A group's share of the ring, in size and in time, has so many segments. Removing one leaves most of the
+/// recording.
+const SEGMENTS: u64 = 4;
+
+/// What the sink of a group and the thread share.
+struct Lane {
+    group: GroupId,
+    key: SymmetricKey,
+    /// Set by the thread if it could not write entries of the current segment.
+    lost: AtomicBool,
+    /// Whether the log has said that the recording has gaps. It says so once.
+    warned: AtomicBool,
+}
+
+impl Lane {
+    fn warn(&self, why: &dyn std::fmt::Display) {
+        metrics::counter!("quorate_incident_gaps_total").increment(1);
+        if !self.warned.swap(true, Relaxed) {
+            tracing::warn!(group = %self.group, %why, "some turns cannot be replayed");
+        }
+    }
+}
+
+#[derive(Default)]
+struct Queue {
+    entries: Vec<(Arc<Lane>, Vec<Entry>)>,
+    /// Callers that wait until these entries are written, each with a group to remove after that.
+    waiting: Vec<(Option<GroupId>, mpsc::Sender<()>)>,
+    /// The bytes that are queued or being written: of turns, and of starts. They have separate limits, so that a large
+    /// memory does not push out the turns that follow it.
+    backlog: [u64; 2],
+    closed: bool,
+}
+
+impl Queue {
+    const fn is_urgent(&self) -> bool {
+        self.closed || !self.waiting.is_empty()
+    }
+}
+
+struct Shared {
+    data_dir: PathBuf,
+    config: IncidentConfig,
+    settings: Value,
+    queue: Mutex<Queue>,
+    wake: Condvar,
+    /// The size that the ring may have now, in bytes.
+    limit: AtomicU64,
+    /// The free space of the disk when it was last measured, in bytes.
+    free: AtomicU64,
+    /// How many groups record.
+    groups: AtomicU64,
+}
+
+/// The recordings of a node's groups.
+pub struct Ring {
+    shared: Arc<Shared>,
+    thread: Mutex<Option<JoinHandle<()>>>,
+}
+
+impl Ring {
+    /// Starts the thread. It also runs if the node records nothing, to remove what earlier runs have recorded.
+    ///
+    /// # Errors
+    /// The error of the operating system if no thread can be started.
+    pub fn start(config: &NodeConfig) -> std::io::Result<Self> {
+        let settings = json!({
+            "incident.max_size": config.incident.max_size,
+            "incident.keep_ms": config.incident.keep_ms,
+            "ledger.max_size": config.max_ledger,
+            "ledger.batch_signatures": config.batch_signatures,
+            "network.max_peers": config.network.max_peers,
+            "network.relay": config.network.relay,
+            "archive": config.archive.to.is_some(),
+        });
+        let shared = Arc::new(Shared {
+            data_dir: config.data_dir.clone(),
+            config: config.incident,
+            settings,
+            queue: Mutex::default(),
+            wake: Condvar::new(),
+            limit: AtomicU64::new(0),
+            free: AtomicU64::new(0),
+            groups: AtomicU64::new(0),
+        });
+        let segments = Segments::open(&config.data_dir);
+        shared.measure(&segments);
+        let writer = Arc::clone(&shared);
+        let thread = std::thread::Builder::new().name("incidents".to_owned());
+        let thread = thread.spawn(move || writer.run(segments))?;
+        Ok(Self { shared, thread: Mutex::new(Some(thread)) })
+    }
+
+    /// The sink for a group's driver, with the group's storage key. `None` if the node records nothing.
+    #[must_use]
+    pub fn sink(&self, group: GroupId, key: &SymmetricKey) -> Option<Box<dyn Sink>> {
+        if self.shared.config.max_size == 0 {
+            return None;
+        }
+        self.shared.groups.fetch_add(1, Relaxed);
+        let (lost, warned) = (AtomicBool::new(false), AtomicBool::new(false));
+        let lane = Arc::new(Lane { group, key: key.clone(), lost, warned });
+        Some(Box::new(GroupSink { shared: Arc::clone(&self.shared), lane }))
+    }
+
+    /// Blocks until the files have all turns so far, or for some seconds if the disk is that slow.
+    pub fn flush(&self) {
+        self.wait(None);
+    }
+
+    /// Removes the recording of a group that no longer runs. Blocks as [`Self::flush`] does.
+    pub fn remove(&self, group: GroupId) {
+        self.wait(Some(group));
+    }
+
+    fn wait(&self, remove: Option<GroupId>) {
+        let (done, wait) = mpsc::channel();
+        {
+            let mut queue = self.shared.queue.lock();
+            if queue.closed {
+                return;
+            }
+            queue.waiting.push((remove, done));
+        }
+        self.shared.wake.notify_one();
+        let _ = wait.recv_timeout(FLUSH);
+    }
+
+    /// Writes what is queued and ends the thread. Blocks until it has ended.
+    pub fn stop(&self) {
+        self.shared.queue.lock().closed = true;
+        self.shared.wake.notify_one();
+        if let Some(thread) = self.thread.lock().take() {
+            // The thread has already reported any panic.
+            let _ = thread.join();
+        }
+    }
+}
+
+impl Drop for Ring {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+fn starts(entries: &[Entry]) -> bool {
+    entries.first().is_some_and(|entry| entry.kind == Kind::Start)
+}
+
+fn size(entries: &[Entry]) -> u64 {
+    entries.iter().map(Entry::size).sum()
+}
+
+impl Shared {
+    /// Sets the limit from the free space of the disk, and returns it. It is 0 if the ring has too little room.
+    fn measure(&self, segments: &Segments) -> u64 {
+        let disk = rustix::fs::statvfs(&self.data_dir).ok().filter(|disk| disk.f_blocks > 0);
+        let free = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        let limit = self.config.max_size.min(free.saturating_add(segments.bytes()) / FREE_PARTS);
+        let limit = if limit < SMALLEST_RING { 0 } else { limit };
+        self.free.store(free, Relaxed);
+        self.limit.store(limit, Relaxed);
+        limit
+    }
+
+    fn run(&self, mut segments: Segments) {
+        loop {
+            let mut queue = self.queue.lock();
+            if queue.entries.is_empty() && !queue.is_urgent() {
+                self.wake.wait_for(&mut queue, IDLE);
+            }
+            if !queue.entries.is_empty() && !queue.is_urgent() {
+                self.wake.wait_for(&mut queue, GATHER);
+            }
+            let (entries, waiting) =
+                (std::mem::take(&mut queue.entries), std::mem::take(&mut queue.waiting));
+            let (taken, closed) = (queue.backlog, queue.closed);
+            drop(queue);
+            self.write(&mut segments, entries);
+            let mut queue = self.queue.lock();
+            queue.backlog = [0, 1].map(|kind| queue.backlog[kind] - taken[kind]);
+            drop(queue);
+            for (remove, done) in waiting {
+                remove.into_iter().for_each(|group| segments.remove(group));
+                // The caller may not wait any more.
+                let _ = done.send(());
+            }
+            metrics::gauge!("quorate_incident_bytes").set(segments.bytes() as f64);
+            if closed {
+                return;
+            }
+        }
+    }
+
+    /// Writes the entries with one append for each segment.
+    fn write(&self, segments: &mut Segments, queued: Vec<(Arc<Lane>, Vec<Entry>)>) {
+        let mut groups = BTreeMap::<GroupId, Vec<(Arc<Lane>, Vec<Entry>)>>::new();
+        for (lane, entries) in queued {
+            let appends = groups.entry(lane.group).or_default();
+            match appends.last_mut() {
+                Some((_, earlier)) if !starts(&entries) => earlier.extend(entries),
+                _ => appends.push((lane, entries)),
+            }
+        }
+        let limit = self.measure(segments);
+        for (lane, entries) in groups.into_values().flatten() {
+            if let Err(error) = segments.append((lane.group, &lane.key), &entries, limit)
+                && !lane.lost.swap(true, Relaxed)
+            {
+                lane.warn(&error);
+            }
+        }
+        segments.expire(Instant::now(), Duration::from_millis(self.config.keep_ms));
+        // The few bytes that are left then tell how the disk has become full.
+        segments.trim(if limit == 0 { self.config.max_size } else { limit });
+    }
+}
+
+/// Takes the entries of one group.
+struct GroupSink {
+    shared: Arc<Shared>,
+    lane: Arc<Lane>,
+}
+
+impl Sink for GroupSink {
+    fn limits(&self) -> Option<SegmentLimits> {
+        let limit = self.shared.limit.load(Relaxed);
+        if limit == 0 {
+            self.lane.warn(&"the disk has too little free space");
+            return None;
+        }
+        Some(SegmentLimits {
+            turn_bytes: limit / SEGMENTS / self.shared.groups.load(Relaxed).max(1),
+            age_ms: self.shared.config.keep_ms / SEGMENTS,
+            // A whole segment with such a memory fits into the ring, and leaves room for the next memory.
+            memory_bytes: limit / (TURNS_PER_MEMORY + 2),
+        })
+    }
+
+    fn about(&self) -> String {
+        let about = json!({
+            "group_id": self.lane.group,
+            "version": crate::release::version(),
+            "commit": crate::release::commit(),
+            "system": format!("{} {}", std::env::consts::OS, std::env::consts::ARCH),
+            "disk_free": self.shared.free.load(Relaxed),
+            "groups": self.shared.groups.load(Relaxed),
+            "settings": self.shared.settings,
+        });
+        about.to_string()
+    }
+
+    fn append(&mut self, entries: Vec<Entry>) -> bool {
+        let (starts, size) = (starts(&entries), size(&entries));
+        if self.lane.lost.load(Relaxed) {
+            if !starts {
+                return false;
+            }
+            self.lane.lost.store(false, Relaxed);
+        }
+        if starts && entries.len() == 1 {
+            self.lane.warn(&"the group's memory is too large for incident.max_size");
+        }
+        let mut queue = self.shared.queue.lock();
+        if queue.closed || queue.backlog[usize::from(starts)] >= MAX_RING_BACKLOG {
+            drop(queue);
+            self.lane.warn(&"the disk is too slow");
+            return false;
+        }
+        queue.backlog[usize::from(starts)] += size;
+        queue.entries.push((Arc::clone(&self.lane), entries));
+        let first = queue.entries.len() == 1;
+        drop(queue);
+        if first {
+            self.shared.wake.notify_one();
+        }
+        true
+    }
+}
+
+impl Drop for GroupSink {
+    fn drop(&mut self) {
+        self.shared.groups.fetch_sub(1, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests;

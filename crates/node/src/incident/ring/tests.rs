@@ -1,0 +1,154 @@
+//! The ring on a real disk, with entries that hold arbitrary bytes.
+
+use std::fs;
+use std::path::Path;
+
+use quorate_consensus::image::Saver;
+use quorate_replica::incident::{Form, copy_segment};
+
+use super::*;
+use crate::incident::segments::{self, files_of};
+
+const KEY: SymmetricKey = SymmetricKey([7; 32]);
+
+fn group(number: u128) -> GroupId {
+    GroupId(uuid::Uuid::from_u128(number))
+}
+
+fn ring(dir: &Path, max_size: u64) -> Ring {
+    let incident = IncidentConfig { max_size, ..IncidentConfig::default() };
+    let config = NodeConfig { data_dir: dir.to_owned(), incident, ..NodeConfig::default() };
+    Ring::start(&config).expect("a thread")
+}
+
+fn entry(kind: Kind, bytes: usize) -> Entry {
+    Entry { kind, image: Saver::of(&Arc::<[u8]>::from(vec![b'x'; bytes])) }
+}
+
+fn start() -> Vec<Entry> {
+    vec![entry(Kind::Start, 10), entry(Kind::Memory, 100)]
+}
+
+fn turn(bytes: usize) -> Vec<Entry> {
+    vec![entry(Kind::Outline, bytes)]
+}
+
+/// How many turns each segment of a group has.
+fn turns(dir: &Path, group: GroupId, key: &SymmetricKey) -> Vec<u64> {
+    let count = |(_, path): (u64, PathBuf)| {
+        let Ok(mut entries) = segments::read(&path, key) else { return 0 };
+        copy_segment(&mut entries, Form::Secrets, &mut std::io::sink()).expect("written")
+    };
+    files_of(dir, group).into_iter().map(count).collect()
+}
+
+#[test]
+fn a_segment_is_sealed_and_a_torn_one_has_its_whole_turns() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (dir, first) = (dir.path(), ring(dir.path(), 8 << 20));
+    let mut sink = first.sink(group(1), &KEY).expect("it records");
+    assert!(sink.append(start()));
+    for _ in 0..3 {
+        assert!(sink.append(turn(100)));
+        first.flush();
+    }
+    drop(first);
+    let path = &files_of(dir, group(1))[0].1;
+    let file = fs::read(path).expect("a file");
+    assert!(!file.windows(8).any(|bytes| bytes == b"xxxxxxxx"));
+    assert_eq!(turns(dir, group(1), &SymmetricKey([8; 32])), [0]);
+    let mut found = Vec::new();
+    for cut in 0..=file.len() {
+        // After a loss of power the end of a file may also be zeros.
+        let [cut_off, zeroed] = [0, 5000].map(|zeros| {
+            fs::write(path, [&file[..cut], &vec![0; zeros]].concat()).expect("written");
+            turns(dir, group(1), &KEY)[0]
+        });
+        assert!(zeroed >= cut_off, "{cut}");
+        found.push(cut_off);
+    }
+    found.dedup();
+    assert_eq!(found, [0, 1, 2, 3]);
+
+    fs::write(path, &file[..file.len() - 1]).expect("written");
+    let second = ring(dir, 8 << 20);
+    let mut sink = second.sink(group(1), &KEY).expect("it records");
+    assert!(sink.append(start()) && sink.append(turn(600_000)));
+    second.flush();
+    assert_eq!(turns(dir, group(1), &KEY), [2, 1]);
+    second.remove(group(1));
+    assert_eq!(segments::recorded_groups(dir), []);
+}
+
+#[test]
+fn the_ring_keeps_its_size_and_a_busy_group_does_not_push_out_a_quiet_one() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (dir, limit) = (dir.path(), 1 << 20);
+    let mut segments = Segments::open(dir);
+    let mut append = |number, entries: Vec<Entry>| {
+        let result = segments.append((group(number), &KEY), &entries, limit);
+        let files = [1, 2].into_iter().flat_map(|number| files_of(dir, group(number)));
+        let bytes: u64 = files.map(|(_, path)| fs::metadata(path).expect("a file").len()).sum();
+        assert!(bytes == segments.bytes() && bytes <= limit, "{bytes}");
+        result.is_ok()
+    };
+    for _ in 0..2 {
+        assert!(append(1, start()) && append(1, turn(1000)));
+    }
+    for _ in 0..20 {
+        assert!(append(2, start()) && append(2, turn(100_000)) && append(2, turn(100_000)));
+    }
+    assert_eq!(turns(dir, group(1), &KEY), [1, 1]);
+    assert_eq!(turns(dir, group(2), &KEY), [2; 5]);
+    assert!(!append(2, turn(2 << 20)), "larger than the ring");
+    assert!(!append(2, turn(1)), "a turn does not follow a lost one");
+    assert!(append(2, start()));
+
+    let hour = Duration::from_secs(3600);
+    segments.expire(Instant::now(), hour);
+    assert_ne!(segments.bytes(), 0);
+    segments.expire(Instant::now() + hour, hour);
+    assert_eq!((segments.bytes(), files_of(dir, group(1)).len()), (0, 0));
+}
+
+#[test]
+fn a_failed_write_ends_the_segment_and_a_start_begins_the_next() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (dir, ring) = (dir.path(), ring(dir.path(), 8 << 20));
+    let mut sink = ring.sink(group(1), &KEY).expect("it records");
+    assert!(sink.append(start()));
+    ring.flush();
+    fs::remove_dir_all(dir.join(segments::DIR)).expect("removed");
+    assert!(sink.append(turn(1)));
+    ring.flush();
+    assert!(!sink.append(turn(1)));
+    assert!(sink.append(start()) && sink.append(turn(1)));
+    ring.flush();
+    assert_eq!(turns(dir, group(1), &KEY), [1]);
+}
+
+#[test]
+fn a_sink_refuses_turns_instead_of_waiting_for_a_slow_thread() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let ring = ring(dir.path(), 8 << 20);
+    let mut sink = ring.sink(group(1), &KEY).expect("it records");
+    // Without its thread, the ring is as slow as it can be.
+    ring.stop();
+    ring.shared.queue.lock().closed = false;
+    assert!(sink.append(start()));
+    let taken = (0..100).take_while(|_| sink.append(turn(1 << 20))).count();
+    assert_eq!(taken as u64, MAX_RING_BACKLOG >> 20);
+}
+
+#[test]
+fn a_node_that_records_nothing_removes_earlier_recordings() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let first = ring(dir.path(), 8 << 20);
+    assert!(first.sink(group(1), &KEY).expect("it records").append(start()));
+    drop(first);
+    assert_eq!(files_of(dir.path(), group(1)).len(), 1);
+    let second = ring(dir.path(), 0);
+    assert!(second.sink(group(1), &KEY).is_none());
+    second.flush();
+    assert_eq!(files_of(dir.path(), group(1)), []);
+}
