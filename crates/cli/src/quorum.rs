@@ -21,9 +21,34 @@ use crate::error::{CliError, Result};
 /// Commands of quorum that run a node.
 const COMMANDS: [&str; 4] = ["fullnode", "producernode", "bootstrapnode", "relaynode"];
 
+/// Commands of quorum that have another name here: quorum's name, ours, and a hint.
+const REPLACED: [(&str, &str, &str); 5] = [
+    (
+        "jwt",
+        "quorate token",
+        "`quorate token create --help` shows how to make a token, `quorate token list` shows those that exist",
+    ),
+    (
+        "db",
+        "quorate doctor",
+        "it checks a stopped node's data; `quorate import` brings a group over from quorum",
+    ),
+    (
+        "lightnode",
+        "quorate fullnode",
+        "this program has no light node; light clients can use any full node",
+    ),
+    (
+        "ping",
+        "quorate peer add",
+        "it connects the running node to a multiaddress, or says why it cannot",
+    ),
+    ("version", "quorate --version", "`quorate node status` shows the version of a running node"),
+];
+
 /// Flags with which the command line of a script may begin: those of older scripts, and those that
 /// quorum takes before its command. None of them is one of quorate's own.
-const FIRST: [&str; 33] = [
+const FIRST: [&str; 34] = [
     "apihost",
     "apilisten",
     "apiport",
@@ -40,6 +65,7 @@ const FIRST: [&str; 33] = [
     "keystoredir",
     "keystorename",
     "keystorepass",
+    "keystorepwd",
     "listen",
     "logfile",
     "loglevel",
@@ -105,16 +131,16 @@ fn flag(text: &str) -> Option<(&str, Option<&str>)> {
 /// unchanged.
 ///
 /// # Errors
-/// If a boolean flag has an invalid value, or a flag asks for something that this node cannot do.
+/// If a boolean flag has an invalid value, or a command or flag asks for something that this node cannot do.
 pub fn adapt(arguments: Vec<OsString>) -> Result<(Vec<OsString>, Vec<String>)> {
     let texts: Option<Vec<&str>> = arguments.iter().map(|text| text.to_str()).collect();
     let Some([program, first, rest @ ..]) = texts.as_deref() else {
         return Ok((arguments, Vec::new()));
     };
-    if *first == "jwt" {
-        return Err(CliError::usage("quorum's command `jwt` is `quorate token` here").hint(
-            "`quorate token create --help` shows how to make a token, `quorate token list` shows those that exist",
-        ));
+    if let Some((name, ours, hint)) = REPLACED.iter().find(|(name, ..)| name == first) {
+        return Err(
+            CliError::usage(format!("quorum's command `{name}` is `{ours}` here")).hint(*hint)
+        );
     }
     let begins_with_flag = flag(first).is_some_and(|(name, _)| FIRST.contains(&name));
     if !begins_with_flag && !COMMANDS.contains(first) {

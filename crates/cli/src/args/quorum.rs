@@ -24,7 +24,13 @@ pub struct QuorumArgs {
     #[arg(long, value_name = "NAME", default_value = "default")]
     pub keystorename: String,
     /// Password of the keystore.
-    #[arg(long, value_name = "PASSWORD", env = "RUM_KSPASSWD", hide_env_values = true)]
+    #[arg(
+        long,
+        visible_alias = "keystorepwd",
+        value_name = "PASSWORD",
+        env = "RUM_KSPASSWD",
+        hide_env_values = true
+    )]
     pub keystorepass: Option<String>,
     /// Addresses on which the node listens for peers (repeated or separated by commas).
     #[arg(long, value_name = "MULTIADDR", value_delimiter = ',')]

@@ -81,6 +81,27 @@ fn the_commands_of_quorum_take_flags_of_one_and_two_dashes() {
 }
 
 #[test]
+fn the_password_flag_has_both_of_quorums_names() {
+    for start in ["quorum fullnode", "quorum bootstrapnode", "quorum relaynode", "quorum"] {
+        for flag in ["--keystorepwd", "-keystorepass"] {
+            let (found, _) = meaning(&format!("{start} {flag} p --configdir none"));
+            assert_eq!(found.keystore_password.as_deref(), Some("p"), "{start} {flag}");
+        }
+    }
+}
+
+#[test]
+fn the_other_commands_of_quorum_name_commands_that_exist() {
+    for name in ["jwt", "db", "lightnode", "ping", "version"] {
+        let error = adapt(words(&format!("quorum {name}"))).expect_err(name);
+        let ours = error.message.split('`').nth(3).expect("a second command");
+        let answer =
+            Cli::try_parse_from(words(&format!("{ours} --help"))).expect_err("it only prints");
+        assert_eq!(answer.exit_code(), 0, "{ours}: {answer}");
+    }
+}
+
+#[test]
 fn booleans_are_spelled_as_in_go() {
     let kind = |line: &str| {
         let (arguments, _) = adapt(words(line)).expect(line);
