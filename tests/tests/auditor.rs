@@ -66,16 +66,35 @@ fn proofs_show_the_post_and_both_times_or_who_could_read_it() {
             shown(&api, &format!("verify receipt {file} --seed {seed}"))
         };
         shown(&user, &format!("announce {id} --as user --wait"));
+        shown(&api, &format!("block get {id} 1 --bundle {file}"));
+        let announced =
+            &object(&api, &format!("verify block {file}"))["transactions"][0]["payload"];
+        assert_eq!([text(announced, "Action"), text(announced, "Type")], ["ADD", "AS_USER"]);
         for (action, users) in [("add", 1), ("remove", 0)] {
             let key = text(&joined, "user_pubkey");
             let human = verified(format!("group user {action} {id} {key} --wait"));
             assert!(human.contains("USER") && human.contains(key), "{human}");
+            assert!(human.contains(&format!(r#""Action":"{}""#, action.to_uppercase())), "{human}");
             let human = verified(format!("trx post {id} {{\"salary\":1}} --wait"));
             let owner = format!("readers: the owner {}", text(&joined, "owner_pubkey"));
             assert!(human.contains(&owner) && !human.contains("salary"), "{human}");
             assert!(human.contains(&format!("approved then ({users})")), "{human}");
         }
         cluster.stop().await.expect("the nodes stop well");
+    });
+}
+
+#[test]
+fn the_list_of_groups_names_the_present_protocol() {
+    run(async {
+        let mut cluster = network();
+        cluster.start_peers(1).await.expect("a node starts");
+        let group = Group::create_of("bft", cluster.node("p1"), "kinds").await.expect("a group");
+        let api = &group.owner().api;
+        assert!(shown(api, "group list").contains(" bft "));
+        shown(api, &format!("consensus change {} --protocol poa --wait", group.id));
+        assert!(shown(api, "group list").contains(" poa "));
+        cluster.stop().await.expect("it stops well");
     });
 }
 
@@ -97,7 +116,10 @@ fn people_get_the_latest_posts_and_scripts_the_first() {
         for (flag, first, rest) in [("", 2, [1, 0]), (" --oldest", 0, [20, 21])] {
             let table = shown(api, &format!("trx list {id}{flag}"));
             assert_eq!(numbers(&table), Vec::from_iter(first..first + 20));
-            let more = shown(api, table.split_once("  quorate ").expect("a command").1.trim());
+            let printed = table.split_once("  quorate ").expect("a command").1;
+            let more = quorate(&Vec::from_iter(printed.split_whitespace()));
+            assert!(more.status.success(), "{printed}: {more:?}");
+            let more = String::from_utf8_lossy(&more.stdout);
             assert!(numbers(&more) == rest && !more.contains("more posts"), "{more}");
         }
         let page = object(api, &format!("trx list {id}"));

@@ -7,6 +7,8 @@ use quorate_cli::wait::{Polled, until};
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
 
+use crate::auditor::shown;
+
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Exit code and JSON of a command.
@@ -154,8 +156,28 @@ fn the_warnings_end_when_a_dead_member_is_taken_out() {
         let [two, three, add] = [&two, &three, &four].map(|key| format!("--add{key}"));
         at_first(&["consensus", "change", &group.id, &two, &three, &add, "--wait"]);
 
+        let address = cluster.node("p4").info().listen[0].clone();
+        let address = address.split("/p2p/").next().expect("an address");
         cluster.node_mut("p4").kill();
         warns_of(&cluster, 2).await;
+        // Both groups go on. The operator learns all the same which machine is gone.
+        let first = cluster.node("p1").api();
+        let lines = [
+            "peer list".to_owned(),
+            format!("group status {} --check", group.id),
+            format!("group status {} --check", service.id),
+            format!("member list --group {}", service.id),
+        ];
+        for line in &lines {
+            let named = until("the address that was tried", LIMIT, async || {
+                let human = shown(&first, line);
+                match human.split_once("cannot be reached") {
+                    Some((_, rest)) if rest.contains(address) => Polled::Done(()),
+                    _ => Polled::NotYet(human),
+                }
+            });
+            named.await.expect(line);
+        }
         at_first(&["consensus", "change", &group.id, &format!("--remove{four}"), "--wait"]);
         warns_of(&cluster, 1).await;
         at_first(&[
@@ -167,6 +189,9 @@ fn the_warnings_end_when_a_dead_member_is_taken_out() {
             "--yes",
         ]);
         warns_of(&cluster, 0).await;
+        for line in &lines {
+            assert!(!shown(&first, line).contains("cannot be reached"), "{line}");
+        }
         // The address book still has the dead node.
         cluster.node_mut("p1").stop().await.expect("it stops");
         cluster.node_mut("p1").start().expect("it starts again");

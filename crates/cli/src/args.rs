@@ -83,7 +83,7 @@ pub struct Global {
         long,
         global = true,
         value_name = "URL",
-        default_value = "http://127.0.0.1:8002",
+        default_value = DEFAULT_API,
         env = "QUORATE_API"
     )]
     pub api: String,
@@ -91,6 +91,9 @@ pub struct Global {
     #[arg(long, global = true, value_name = "JWT", env = "QUORATE_TOKEN", hide_env_values = true)]
     pub token: Option<String>,
 }
+
+/// The node that commands ask without `--api`.
+pub const DEFAULT_API: &str = "http://127.0.0.1:8002";
 
 /// The output format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
@@ -139,16 +142,16 @@ pub enum Command {
     /// Create, follow and inspect the parallel chains of a group.
     #[command(subcommand)]
     Para(ParaCommand),
-    /// Show and change the nodes of a signed-Raft group.
+    /// Show and change the nodes of a cft group.
     #[command(subcommand)]
     Member(MemberCommand),
     /// Write and read the key-value maps of a group.
     #[command(subcommand)]
     Kv(KvCommand),
-    /// Get the status of a key-value write, and its receipt in a signed-Raft group.
+    /// Get the status of a key-value write, and its receipt in a cft group.
     #[command(subcommand)]
     Tx(TxCommand),
-    /// Recover a signed-Raft group that has lost its quorum, from the ledger of one stopped node.
+    /// Recover a cft group that has lost its quorum, from the ledger of one stopped node.
     Recover(RecoverArgs),
     /// Announce this node's member of a group as producer or user.
     Announce(AnnounceArgs),

@@ -14,6 +14,12 @@ pub use self::rows::{TextTable, table};
 use crate::args::Format;
 use crate::error::CliError;
 
+/// A number with a noun that takes `s` in the plural: `1 node`, `2 nodes`.
+#[must_use]
+pub fn count(n: u64, what: &str) -> String {
+    if n == 1 { format!("1 {what}") } else { format!("{n} {what}s") }
+}
+
 /// The result of a command, in both output formats.
 #[derive(Clone, Debug)]
 pub struct Report {

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand, ValueEnum};
 pub enum BenchCommand {
     /// Measure throughput and latency of signed posts, with all producers on this machine.
     Load(LoadArgs),
-    /// Compare writes and reads of a signed-Raft group and of etcd, with three nodes each on this
+    /// Compare writes and reads of a cft group and of etcd, with three nodes each on this
     /// machine.
     Kv(KvArgs),
     /// Measure how long a node takes to open a long ledger, to store a large state, and to join
@@ -128,7 +128,7 @@ impl KvArgs {
 /// A system that `bench kv` measures.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum KvSystem {
-    /// A signed-Raft group of quorate.
+    /// A cft group of quorate.
     Quorate,
     /// etcd, as Debian packages it.
     Etcd,

@@ -1,5 +1,5 @@
 //! Commands for keys, values and their transactions, and for the members and the recovery of
-//! signed-Raft groups.
+//! cft groups.
 
 use std::path::PathBuf;
 
@@ -278,7 +278,7 @@ pub struct RecoverArgs {
     /// The stopped node's data directory.
     #[arg(long, value_name = "DIR", default_value = "data")]
     pub data_dir: PathBuf,
-    /// Group id; not needed if the node has one signed-Raft group only.
+    /// Group id; not needed if the node has one cft group only.
     #[arg(long, value_name = "ID")]
     pub group: Option<String>,
     /// Show what would be kept and dropped, and change nothing.

@@ -16,7 +16,7 @@ pub enum VerifyCommand {
         /// The file and the trust anchor.
         #[command(flatten)]
         args: VerifyArgs,
-        /// Certificate of the service (PEM): the trust anchor of a signed-Raft receipt.
+        /// Certificate of the service (PEM): the trust anchor of a cft receipt.
         #[arg(long, value_name = "FILE")]
         service_cert: Option<PathBuf>,
         /// What the transaction must have written.
@@ -35,7 +35,7 @@ pub enum VerifyCommand {
         #[command(flatten)]
         written: WrittenArgs,
     },
-    /// Check every entry of a signed-Raft ledger directory.
+    /// Check every entry of a cft ledger directory.
     Ledger {
         /// The directory with the files `ledger_...`, or its parent. Further directories supply
         /// files that it lacks (like the node's service.ledger.read_only_directories).

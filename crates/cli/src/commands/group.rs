@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use crate::api::Api;
 use crate::args::GroupCommand;
-use crate::commands::{checkpoint, consensus, join, leave, standing, users};
+use crate::commands::{checkpoint, consensus, join, leave, peer, standing, users};
 use crate::error::{CliError, Result};
-use crate::output::{Report, show, table, text};
+use crate::output::{Report, plain, show, table, text};
 
 pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
     match command {
@@ -44,15 +44,7 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
             Ok(Report::new(seed, human))
         }
         GroupCommand::List => list(api).await,
-        GroupCommand::Status { group, check } => {
-            let mut status = api.own(&group, "status").await?;
-            let (human, works) = (standing::status(&status), standing::fault(&status).is_none());
-            status["works"] = works.into();
-            if check && !works {
-                return Err(CliError::failed(human).with(status));
-            }
-            Ok(Report::new(status, human))
-        }
+        GroupCommand::Status { group, check } => status(api, &group, check).await,
         GroupCommand::User(command) => users::run(api, command).await,
         GroupCommand::Upgrade { group } => consensus::upgrade(api, &group).await,
         GroupCommand::Checkpoint { group, out } => checkpoint::download(api, &group, &out).await,
@@ -66,6 +58,25 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
     }
 }
 
+async fn status(api: &Api, group: &str, check: bool) -> Result<Report> {
+    let mut status = api.own(group, "status").await?;
+    let (mut human, works) = (standing::status(&status), standing::fault(&status).is_none());
+    let mut absent = peer::absent(api).await;
+    if let Some(absent) = &mut absent {
+        absent.retain(|member| member["group_id"] == status["group_id"]);
+    }
+    // A group that stands still has named its missing members already.
+    if works {
+        human.extend(absent.iter().flatten().map(peer::warning));
+    }
+    status["works"] = works.into();
+    status["unreachable"] = json!(absent);
+    if check && !works {
+        return Err(CliError::failed(human).with(status));
+    }
+    Ok(Report::new(status, human))
+}
+
 async fn list(api: &Api) -> Result<Report> {
     let groups = api.groups_value().await?;
     let mut rows =
@@ -76,7 +87,7 @@ async fn list(api: &Api) -> Result<Report> {
         rows.add_row([
             show(group, "group_id"),
             show(group, "group_name"),
-            kind(group),
+            kind(api, group).await,
             show(group, "currt_top_block"),
             if owner { "owner".to_owned() } else { "member".to_owned() },
             show(group, "user_pubkey"),
@@ -91,10 +102,13 @@ async fn list(api: &Api) -> Result<Report> {
     Ok(Report::new(groups, human))
 }
 
-/// How a group is ordered, and whether it is private.
-fn kind(group: &Value) -> String {
+/// How a group is ordered now, and whether it is private.
+async fn kind(api: &Api, group: &Value) -> String {
+    // `consensus_type` is the protocol with which the group began.
+    let status = api.own(text(group, "group_id"), "status").await.unwrap_or_default();
+    let protocol = status["protocol"].as_str().unwrap_or_else(|| text(group, "consensus_type"));
     let private = text(group, "encryption_type") == "PRIVATE";
-    show(group, "consensus_type") + if private { " private" } else { "" }
+    plain(protocol).to_lowercase() + if private { " private" } else { "" }
 }
 
 /// Groups that the node could not open, and why.

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::peer;
 use crate::api::{Api, ApiError};
 use crate::args::{ChangeFlags, Format, MemberCommand};
 use crate::error::{CliError, ErrorKind, Result};
-use crate::output::{Report, print_note, show, spinner, table, text};
+use crate::output::{Report, count, print_note, show, spinner, table, text};
 use crate::service::{MemberInfo, Members, Service};
 use crate::wait::{Polled, until};
 
@@ -72,6 +73,9 @@ async fn list(service: &Service) -> Result<Report> {
         count(members.quorum, "node"),
         count(members.tolerates, "node"),
     );
+    let mut absent = peer::absent(service.api()).await.unwrap_or_default();
+    absent.retain(|one| members.of("Trusted").any(|node| node.node_id == text(one, "member")));
+    human.extend(absent.iter().map(peer::warning));
     if let Some(change) = members.change.as_ref().filter(|c| !c.is_null()) {
         human.push_str(&format!("\nlast change: {}", change_text(change)));
     }
@@ -323,10 +327,6 @@ fn change_text(change: &Value) -> String {
 /// Abbreviates a node id to 12 digits.
 fn short(id: &str) -> &str {
     id.get(..12).unwrap_or(id)
-}
-
-fn count(n: u64, what: &str) -> String {
-    if n == 1 { format!("1 {what}") } else { format!("{n} {what}s") }
 }
 
 /// Converts an API error, and adds a hint that names commands.

@@ -1,11 +1,16 @@
 //! `quorate peer`.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use crate::api::Api;
 use crate::args::PeerCommand;
 use crate::error::{CliError, Result};
-use crate::output::{Report, show, table, text};
+use crate::output::{Report, plain, show, table, text};
+
+/// How long other commands wait for the list of peers, which they can do without.
+const PEERS_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub async fn run(api: &Api, command: PeerCommand) -> Result<Report> {
     match command {
@@ -33,10 +38,8 @@ async fn list(api: &Api) -> Result<Report> {
     let mut peers =
         table(["peer", "connected", "address", "groups", "kept as"]).with_ids(&["peer"]);
     for peer in each(&found, "peers") {
-        let address = match text(peer, "address") {
-            "" => peer["addresses"][0].as_str().unwrap_or_default(),
-            address => address,
-        };
+        let known = [&peer["address"], &peer["tried"], &peer["addresses"][0]];
+        let address = known.into_iter().find_map(Value::as_str).unwrap_or_default();
         // The peer id has a column of its own.
         let address = address.split("/p2p/").next().unwrap_or_default();
         let state = if peer["connected"] == true { "yes".to_owned() } else { away(peer) };
@@ -101,17 +104,46 @@ fn away(shown: &Value) -> String {
     }
 }
 
+/// The producers and `cft` nodes that the node cannot reach. `None` if the node does not say, for
+/// example because the token may not list peers.
+pub async fn absent(api: &Api) -> Option<Vec<Value>> {
+    let found: Value =
+        tokio::time::timeout(PEERS_TIMEOUT, api.get("/api/v1/peers")).await.ok()?.ok()?;
+    let orders = |member: &&Value| matches!(text(member, "role"), "producer" | "node");
+    Some(
+        each(&found, "members")
+            .filter(orders)
+            .filter(|m| m["connected"] != true)
+            .cloned()
+            .collect(),
+    )
+}
+
+/// The lines that warn of one member of [`absent`]. They begin with a line break.
+pub fn warning(member: &Value) -> String {
+    let (role, key) = (show(member, "role"), show(member, "member"));
+    let mut lines =
+        format!("\nwarning: {role} {key} cannot be reached\n  last connected: {}", away(member));
+    for (name, field) in [("reason", "message"), ("address", "tried")] {
+        if let Some(value) = member[field].as_str() {
+            lines += &format!("\n  {name}: {}", plain(value));
+        }
+    }
+    lines
+}
+
 /// The members that cannot be reached, of one group or of all, with the reasons; `None` if there are
 /// none. `found` is what `GET /api/v1/peers` answered.
 pub fn unreachable(found: &Value, group: Option<&str>) -> Option<String> {
     let here = |shown: &&Value| group.is_none_or(|group| text(shown, "group_id") == group);
-    let mut rows = table(["group", "member", "role", "last connected", "why not now"])
+    let mut rows = table(["group", "member", "role", "address", "last connected", "why not now"])
         .with_ids(&["group", "member"]);
     for member in each(found, "members").filter(here).filter(|m| m["connected"] != true) {
         rows.add_row([
             show(member, "group_id"),
             show(member, "member"),
             show(member, "role"),
+            show(member, "tried"),
             away(member),
             show(member, "message"),
         ]);

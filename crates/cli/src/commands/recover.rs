@@ -163,10 +163,10 @@ fn find(data_dir: &Path, wanted: Option<&str>) -> Result<(String, PathBuf)> {
     }
     match found.len() {
         1 => Ok(found.remove(0)),
-        0 => Err(CliError::usage(format!("no such signed-Raft group in {}", data_dir.display()))),
+        0 => Err(CliError::usage(format!("no such cft group in {}", data_dir.display()))),
         _ => {
             let names: Vec<String> = found.into_iter().map(|(name, _)| name).collect();
-            Err(CliError::usage("the node has several signed-Raft groups")
+            Err(CliError::usage("the node has several cft groups")
                 .hint(format!("name one with --group: {}", names.join(", "))))
         }
     }

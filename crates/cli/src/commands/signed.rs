@@ -57,7 +57,7 @@ pub fn is_receipt(bytes: &[u8]) -> bool {
 /// If the receipt is invalid, or no service certificate is given.
 pub fn receipt(bytes: &[u8], certificate: Option<&Path>, written: &WrittenArgs) -> Result<Report> {
     let certificate = certificate.ok_or_else(|| {
-        CliError::usage("a receipt of a signed-Raft group is checked by the service certificate").hint(
+        CliError::usage("a receipt of a cft group is checked by the service certificate").hint(
             "give it with --service-cert FILE; `quorate tx receipt ID --service-cert FILE` writes it",
         )
     })?;

@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 use super::block::first_block;
 use super::verify::receipt_bundle;
 use crate::api::Api;
-use crate::args::{Format, TrxCommand, TrxListArgs};
+use crate::args::{DEFAULT_API, Format, TrxCommand, TrxListArgs};
 use crate::error::{CliError, Result};
 use crate::output::{Report, one_line, show, spinner, table, text, utc};
 use crate::wait::{Polled, look, until};
@@ -205,9 +205,11 @@ async fn list(api: &Api, args: &TrxListArgs, format: Format) -> Result<Report> {
     let mut human = if rows.is_empty() { "no posts".to_owned() } else { rows.to_string() };
     if let Some(next) = &next {
         let (which, flag) = if backwards { ("older", " --reverse") } else { ("newer", "") };
+        let node =
+            if api.url() == DEFAULT_API { String::new() } else { format!(" --api {}", api.url()) };
         human += &format!(
             "\nthere are more posts: --num N shows up to 1000, and this shows the {which} ones:\n  \
-             quorate trx list {group}{flag} --start {next}"
+             quorate trx list {group}{flag} --num {num} --start {next}{node}"
         );
     }
     Ok(Report::exact(&Page { trxs, next }, Some(human)))

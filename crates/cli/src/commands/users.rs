@@ -34,9 +34,9 @@ async fn change(api: &Api, args: UserArgs, add: bool) -> Result<Report> {
         }
     }
     let human = match (add, wait) {
-        (true, true) => format!("{user} can read the posts from now on"),
+        (true, true) => format!("{user} can read the posts from now on, by trx {trx}"),
         (true, false) => format!("{user} can read the posts made after trx {trx} is in a block"),
-        (false, true) => format!("{user} cannot read the posts from now on"),
+        (false, true) => format!("{user} cannot read the posts from now on, by trx {trx}"),
         (false, false) => {
             format!("{user} cannot read the posts made after trx {trx} is in a block")
         }

@@ -291,13 +291,13 @@ pub fn block(file: &Value, seed: Option<&Seed>) -> Result<Report> {
     });
     let human = format!(
         "block {} of group {} holds\n  hash {}\n  the block's time is {time}\n  {} of {} producers of view {number} signed it\n  \
-         {} trxs, each signed by its sender\n{}{lines}",
+         {}, each signed by its sender\n{}{lines}",
         header.id,
         header.group,
         block.hash(),
         certificate.signatures.len(),
         view.producers.len(),
-        block.trxs.len(),
+        output::count(block.trxs.len() as u64, "trx"),
         anchored(&genesis, seed.is_some()),
     );
     Ok(Report::new(value, human))
@@ -348,12 +348,12 @@ pub fn receipt(file: &Value, seed: Option<&Seed>) -> Result<Report> {
         "anchor": shown(&genesis, seed.is_some()),
     });
     let human = format!(
-        "trx {} of {} is in block {} of group {}\n{lines}\n  the block's time is {time}\n  {} producers of view {} signed the block\n{}",
+        "trx {} of {} is in block {} of group {}\n{lines}\n  the block's time is {time}\n  {} of view {} signed the block\n{}",
         receipt.trx.trx_id,
         receipt.trx.sender_pubkey,
         header.id,
         header.group,
-        receipt.certificate.signatures.len(),
+        output::count(receipt.certificate.signatures.len() as u64, "producer"),
         header.view,
         anchored(&genesis, seed.is_some()),
     );

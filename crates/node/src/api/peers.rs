@@ -28,7 +28,7 @@ pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/peers", Operate, list,
             "Connected peers, those kept in the address book, and members of groups", [],
-            "peers [{peer_id, connected, address, addresses, agent, kept, groups, last_seen, reason, message}], members [{group_id, member, role, connected, peer_id, last_seen, reason, message}], seeds [{group_id, url, time_ms, members, error}]"),
+            "peers [{peer_id, connected, address, addresses, agent, kept, groups, last_seen, tried, reason, message}], members [{group_id, member, role, connected, peer_id, last_seen, tried, reason, message}], seeds [{group_id, url, time_ms, members, error}]"),
         endpoint!(POST "/api/v1/peers", Operate, add,
             "Connects to multiaddrs, and keeps them in the address book",
             [must("addresses", "array")],
@@ -50,6 +50,12 @@ fn with_reach(mut shown: Value, reach: &Reachability) -> Value {
     shown["reason"] = json!(reach.reason.as_ref().map(|reason| reason.code()));
     shown["message"] = json!(reach.reason.as_ref().map(ToString::to_string));
     shown
+}
+
+/// As [`with_reach`], with the address that this node has tried in vain. Only operators get that.
+fn with_address(mut shown: Value, reach: &Reachability) -> Value {
+    shown["tried"] = json!(reach.address.as_ref().filter(|_| !reach.connected));
+    with_reach(shown, reach)
 }
 
 /// The members that this node knows and cannot reach. Asks no group, so it answers at once.
@@ -92,7 +98,7 @@ async fn members(ctx: &Context) -> Vec<Value> {
                     if reach.peer != Some(network.peer_id()) {
                         let member = node.node_id.to_string();
                         let shown = json!({ "group_id": id, "member": member, "role": "node" });
-                        all.push(with_reach(shown, &reach));
+                        all.push(with_address(shown, &reach));
                     }
                 }
                 // Nodes of a service are listed by their peers; listing their keys, too, would name them
@@ -104,7 +110,7 @@ async fn members(ctx: &Context) -> Vec<Value> {
         roles.remove(&own);
         all.extend(roles.into_iter().map(|(member, role)| {
             let shown = json!({ "group_id": id, "member": member, "role": role });
-            with_reach(shown, &network.reachability(id, &member))
+            with_address(shown, &network.reachability(id, &member))
         }));
     }
     all
@@ -129,7 +135,7 @@ async fn list(State(ctx): State<Context>) -> HandlerResult {
             "kept": entry.map(|entry| entry.kind),
             "groups": common.collect::<Vec<_>>(),
         });
-        with_reach(shown, &network.peer_reachability(peer))
+        with_address(shown, &network.peer_reachability(peer))
     });
     let peers: Vec<Value> = peers.collect();
     let mut seeds = Vec::new();

@@ -7,8 +7,9 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::recipient_count;
 use quorate_ledger::codec::decode_message;
 use quorate_ledger::proto::{
-    AnnounceItem, AppConfigItem, ChainConfigItem, ChangeConsensusResultBundle, CommitteeItem,
-    MapWrite, MapWriteOp, ParallelItem, Trx, TrxType, UpdGroupUserItem, WritersItem,
+    ActionType, AnnounceItem, AnnounceType, AppConfigItem, AppConfigType, ChainConfigItem,
+    ChainConfigType, ChangeConsensusResultBundle, CommitteeAction, CommitteeItem, MapWrite,
+    MapWriteOp, ParallelAction, ParallelItem, Trx, TrxType, UpdGroupUserItem, WritersItem,
 };
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::seed::Seed;
@@ -19,6 +20,15 @@ use serde_json::{Value, json};
 use super::{became, decode, name_of};
 use crate::error::Result;
 use crate::output::{one_line, utc};
+
+/// Replaces the number of an enumeration's member by its name. An item's JSON omits the number 0, so
+/// that an approval would not say that it is one. An unknown number stays.
+fn name<E: TryFrom<i32>>(field: &mut Value, as_str_name: fn(E) -> &'static str) {
+    let number = i32::try_from(field.as_i64().unwrap_or_default()).ok();
+    if let Some(member) = number.and_then(|number| E::try_from(number).ok()) {
+        *field = json!(as_str_name(member));
+    }
+}
 
 /// Decrypts and describes the trxs of one group.
 pub struct Contents {
@@ -99,9 +109,11 @@ impl Contents {
     /// The decoded payload of a trx that is no post.
     fn item(&self, kind: TrxType, payload: &[u8]) -> Option<Value> {
         macro_rules! decoded {
-            ($message:ty) => {
-                json!(decode_message::<$message>("item", payload, payload.len()).ok()?)
-            };
+            ($message:ty, $($field:literal: $choices:ty),+) => {{
+                let mut item = json!(decode_message::<$message>("item", payload, payload.len()).ok()?);
+                $(name(&mut item[$field], <$choices>::as_str_name);)+
+                item
+            }};
         }
         Some(match kind {
             TrxType::MapWrite => trx::read_map_writes(payload)
@@ -115,12 +127,20 @@ impl Contents {
                 let (result, req) = (bundle.result().as_str_name(), bundle.req?);
                 json!({ "result": result, "nonce": req.nonce, "producers": req.producer_pubkey_list })
             }
-            TrxType::Announce => decoded!(AnnounceItem)["Content"].take(),
-            TrxType::User => decoded!(UpdGroupUserItem),
-            TrxType::ChainConfig => decoded!(ChainConfigItem),
-            TrxType::AppConfig => decoded!(AppConfigItem),
-            TrxType::Committee => decoded!(CommitteeItem),
-            TrxType::Parallel => decoded!(ParallelItem),
+            TrxType::Announce => {
+                let mut item = decoded!(AnnounceItem, "Action": ActionType);
+                let mut content = item["Content"].take();
+                name(&mut content["Type"], AnnounceType::as_str_name);
+                content["Action"] = item["Action"].take();
+                content
+            }
+            TrxType::User => decoded!(UpdGroupUserItem, "Action": ActionType),
+            TrxType::ChainConfig => decoded!(ChainConfigItem, "Type": ChainConfigType),
+            TrxType::AppConfig => {
+                decoded!(AppConfigItem, "Action": ActionType, "Type": AppConfigType)
+            }
+            TrxType::Committee => decoded!(CommitteeItem, "Action": CommitteeAction),
+            TrxType::Parallel => decoded!(ParallelItem, "Action": ParallelAction),
             TrxType::Writers => {
                 let rule: WritersItem = decode_message("item", payload, payload.len()).ok()?;
                 json!({
