@@ -205,6 +205,8 @@ export interface Member {
   connected: boolean;
   /** Milliseconds since 1970. */
   last_seen: number | null;
+  /** The address at which the node has tried in vain to reach it. */
+  tried: string | null;
   message: string | null;
   role: string;
 }
@@ -215,6 +217,7 @@ export interface Peers {
     peer_id: string;
     connected: boolean;
     address: string | null;
+    tried: string | null;
     agent: string | null;
     kept: string | null;
     last_seen: number | null;

@@ -39,11 +39,11 @@ export async function everybody(group: string, signal: AbortSignal): Promise<Eve
 /** Whether a member can be reached, and why not. */
 export function Reach({ member, own }: { member: Member | undefined; own: boolean }): JSX.Element {
   if (own) return <State mood="good">this node</State>;
-  if (!member) return <State mood="plain">not seen yet</State>;
+  if (!member) return <State mood="plain">not known</State>;
   if (member.connected) return <State mood="good">connected</State>;
   return (
     <span>
-      <State mood={member.role === "producer" ? "bad" : "plain"}>not connected</State>{" "}
+      <State mood={member.role === "member" ? "plain" : "bad"}>not connected</State>{" "}
       <Foreign>{member.message ?? "not known why"}</Foreign>
     </span>
   );
@@ -83,8 +83,8 @@ export function MembersPage({ group }: GroupProps): JSX.Element {
   return (
     <>
       <p class="note">
-        The list has the producers, the members that asked to be producers, and those that this node knows
-        from the network. The group may have more members.
+        The list has the producers, the members that have offered to be producers, and those that this node
+        knows from the network. The group may have more members.
       </p>
       <Table
         caption={plural(keys.length, "member")}
@@ -92,7 +92,7 @@ export function MembersPage({ group }: GroupProps): JSX.Element {
         rows={keys.map((key) => {
           const [own, member] = [key === group.user_pubkey, known.get(key)];
           const roles = [
-            producers.includes(key) ? "producer" : announced.has(key) ? "asks to be a producer" : "member",
+            producers.includes(key) ? "producer" : announced.has(key) ? "may become a producer" : "member",
             key === group.owner_pubkey && "owner",
             reading.get(key),
           ];
@@ -102,7 +102,7 @@ export function MembersPage({ group }: GroupProps): JSX.Element {
               <Key key="key" value={key} />,
               roles.filter(Boolean).join(", "),
               <Reach key="reach" member={member} own={own} />,
-              own ? "now" : <Ago key="seen" at={member?.last_seen ?? 0} />,
+              own ? "now" : member ? <Ago key="seen" at={member.last_seen ?? 0} /> : "not known",
               <Foreign key="memo">{announced.get(key) ?? ""}</Foreign>,
             ],
           };

@@ -49,15 +49,12 @@ function useSamples(): readonly Sample[] {
   return all;
 }
 
-function linesOf(
-  all: readonly Sample[],
-  metric: string,
-  counts: boolean,
-  name: (group: string) => string,
-): Line[] {
-  const series = [...(all.at(-1)?.values.keys() ?? [])].filter((one) => one.startsWith(`${metric}{`));
-  return series.map((one) => ({ name: name(label(one, "group") ?? ""), values: curve(all, one, counts) }));
-}
+/** The groups that have this metric in the latest sample, sorted. */
+const groupsOf = (all: readonly Sample[], metric: string): string[] =>
+  [...(all.at(-1)?.values.keys() ?? [])]
+    .filter((one) => one.startsWith(`${metric}{`))
+    .map((one) => label(one, "group") ?? "")
+    .sort();
 
 export function MetricsPage(): JSX.Element {
   useTitle("Metrics");
@@ -66,17 +63,17 @@ export function MetricsPage(): JSX.Element {
   const at = useMemo(() => all.map((one) => one.at), [all]);
   const name = (id: string): string =>
     data?.groups?.find((group) => group.group_id === id)?.group_name ?? short(id);
-  const groups = [
-    ...new Set(
-      [...(all.at(-1)?.values.keys() ?? [])]
-        .filter((one) => one.startsWith("quorate_commit_delay_seconds_count{"))
-        .map((one) => label(one, "group") ?? ""),
-    ),
-  ];
-  const delays = groups.map((group) => ({
-    name: name(group),
-    values: medians(all, "quorate_commit_delay_seconds", group),
-  }));
+  // Groups of all kinds have this metric.
+  const groups = groupsOf(all, "quorate_stalled");
+  const linesOf = (metric: string, values: (group: string) => Line["values"]): Line[] =>
+    groupsOf(all, metric).map((group) => ({
+      name: name(group),
+      values: values(group),
+      colour: Math.max(0, groups.indexOf(group)),
+    }));
+  const delays = linesOf("quorate_commit_delay_seconds_count", (group) =>
+    medians(all, "quorate_commit_delay_seconds", group),
+  );
   return (
     <>
       <h1>Metrics</h1>
@@ -89,7 +86,7 @@ export function MetricsPage(): JSX.Element {
       {all.length >= 2 && (
         <div class="plots">
           {OF_GROUPS.map(([title, metric, counts, show]) => {
-            const lines = linesOf(all, metric, counts, name);
+            const lines = linesOf(metric, (group) => curve(all, `${metric}{group="${group}"}`, counts));
             return lines.length > 0 && <Plot key={title} title={title} at={at} lines={lines} show={show} />;
           })}
           {delays.length > 0 && (

@@ -18,6 +18,11 @@ export function NetworkPage({ node }: { node: NodeInfo }): JSX.Element {
     (one) => one.role === "producer" && !one.connected && !lost.some(({ member }) => member === one.member),
   );
   const away = machinesOf([...lost, ...unmet]);
+  const addressOf = (id: string | null): string => {
+    const peer = data?.peers.find((one) => one.peer_id === id);
+    const member = data?.members.find((one) => one.peer_id === id);
+    return (peer?.address ?? peer?.tried ?? member?.tried ?? "not known").replace(/\/p2p\/.*/, "");
+  };
   return (
     <>
       <h1>Network</h1>
@@ -43,11 +48,12 @@ export function NetworkPage({ node }: { node: NodeInfo }): JSX.Element {
         <Part title="Machines that cannot be reached">
           <Table
             caption={plural(away.length, "machine")}
-            columns={["Peer", "Member of", "Why", "Last heard"]}
+            columns={["Peer", "Address", "Member of", "Why", "Last heard"]}
             rows={away.map(([member, ...others]) => ({
               key: member.group_id + member.member,
               cells: [
                 member.peer_id ? <Short value={member.peer_id} /> : "not known",
+                <Foreign key="address">{addressOf(member.peer_id)}</Foreign>,
                 <div>
                   {[member, ...others].map(({ group_id: group, member: key }) => (
                     <div key={group + key}>
@@ -87,7 +93,7 @@ export function NetworkPage({ node }: { node: NodeInfo }): JSX.Element {
                     <Foreign>{peer.message ?? ""}</Foreign>
                   </span>
                 ),
-                <Foreign key="address">{(peer.address ?? "not known").replace(/\/p2p\/.*/, "")}</Foreign>,
+                <Foreign key="address">{addressOf(peer.peer_id)}</Foreign>,
                 <Foreign key="agent">{peer.agent ?? "not known"}</Foreign>,
               ],
             }))}

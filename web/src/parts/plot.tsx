@@ -9,6 +9,8 @@ import { rounded } from "../format";
 export interface Line {
   name: string;
   values: (number | null)[];
+  /** Lines with the same number have the same colour in all plots. By default it is the line's place. */
+  colour?: number;
 }
 
 /** Colours that can be told apart in both schemes and by the colour-blind; names of variables in the style sheet. */
@@ -16,6 +18,8 @@ const COLOURS = ["--line-1", "--line-2", "--line-3", "--line-4", "--line-5", "--
 const HEIGHT = 180;
 /** Seconds between the marks of the time axis: one of these. */
 const STEPS = [1, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600];
+
+const colourOf = (line: Line, place: number): number => (line.colour ?? place) % COLOURS.length;
 
 const clock = (seconds: number): string =>
   new Date(seconds * 1000).toLocaleTimeString([], {
@@ -25,7 +29,7 @@ const clock = (seconds: number): string =>
     hourCycle: "h23",
   });
 
-function options(names: readonly string[], width: number, show: (value: number) => string): UPlot.Options {
+function options(lines: readonly Line[], width: number, show: (value: number) => string): UPlot.Options {
   const style = getComputedStyle(document.documentElement);
   const colour = (name: string): string => style.getPropertyValue(name).trim();
   const axis = {
@@ -46,9 +50,9 @@ function options(names: readonly string[], width: number, show: (value: number) 
     ],
     series: [
       {},
-      ...names.map((label, place) => ({
-        label,
-        stroke: colour(COLOURS[place % COLOURS.length] ?? ""),
+      ...lines.map((line, place) => ({
+        label: line.name,
+        stroke: colour(COLOURS[colourOf(line, place)] ?? ""),
         width: 2,
         spanGaps: false,
         points: { show: false },
@@ -70,15 +74,14 @@ export function Plot({
 }): JSX.Element {
   const place = useRef<HTMLDivElement>(null);
   const plot = useRef<UPlot | undefined>(undefined);
-  const names = lines.map((line) => line.name);
-  const shape = names.join("\n");
+  const shape = lines.map((line, place) => `${colourOf(line, place)} ${line.name}`).join("\n");
   useEffect(() => {
     const element = place.current;
     if (!element) return undefined;
     const make = (): void => {
       plot.current?.destroy();
       plot.current = new UPlot(
-        options(names, element.clientWidth, show),
+        options(lines, element.clientWidth, show),
         [[...at], ...lines.map((line) => line.values)],
         element,
       );
@@ -108,7 +111,7 @@ export function Plot({
           const last = line.values.filter((value) => value !== null).at(-1);
           return (
             <li key={line.name}>
-              <span class={`mark line-${(number % COLOURS.length) + 1}`} aria-hidden="true" />
+              <span class={`mark line-${colourOf(line, number) + 1}`} aria-hidden="true" />
               <bdi>{line.name}</bdi>: <b>{last === undefined ? "nothing yet" : show(last)}</b>
             </li>
           );

@@ -36,6 +36,11 @@ test("bft: who leads, the keys of the demonstration, and a producer that was rep
   await view.open("");
   const warning = view.page.getByText("cannot be reached");
   await warning.waitFor();
+  await view.open("network");
+  await view.page.getByRole("table", { name: "1 machine" }).getByText("/ip4/127.0.0.1/").waitFor();
+  await checkSizes(view);
+  await view.open("");
+  await warning.waitFor();
   await quorate(
     "consensus",
     "change",
@@ -52,6 +57,12 @@ test("bft: who leads, the keys of the demonstration, and a producer that was rep
   await latest.locator("dt:text-is('Left') + dd").getByTitle(key).waitFor();
   expect(await latest.innerText()).toMatch(/Since\s+\d+ \w+ \d{4}.*bft Mod-SMaRt, 3 producers/s);
   await checkSizes(view);
+  await view.page.setViewportSize({ width: 360, height: 850 });
+  const tab = await view.page.getByRole("link", { name: "Consensus history" }).boundingBox();
+  expect(tab && tab.x + tab.width, "a phone shows the present tab").toBeLessThanOrEqual(360);
+  await view.open(`group/${network.group}/members`);
+  const former = view.page.getByRole("row").filter({ has: view.page.getByTitle(key) });
+  expect(await former.innerText()).not.toMatch(/asks|not seen|never/);
   await view.close();
   await network.stop();
 });
@@ -72,6 +83,12 @@ test("cft: terms, matches, a finished change, and keys", async () => {
   process.kill(network.node("p3").pid, "SIGKILL");
   await view.open("");
   const warning = view.page.getByText("1 machine of these groups cannot be reached");
+  await warning.waitFor();
+  await view.open(`group/${network.group}/members`);
+  const row = view.page.getByRole("row").filter({ has: view.page.getByTitle(gone) });
+  await row.getByText("not connected").waitFor();
+  await checkSizes(view);
+  await view.open("");
   await warning.waitFor();
   // A write waits for the election, if the dead node was the leader.
   await quorate("kv", "put", "public:test", "key", "value", "--api", api);
@@ -112,6 +129,22 @@ test("a node warns of a disk that is nearly full, and plots its resources", asyn
       .getByRole("figure", { name: plot })
       .getByText(/\d [MGT]B/)
       .waitFor();
+  await view.close();
+  await node.stop();
+});
+
+test("a group has one colour in all plots", async () => {
+  const node = await startAlone("node");
+  for (const kind of ["cft", "poa", "cft", "bft", "cft", "bft"].entries())
+    await quorate("group", "create", "--name", kind.join(" "), "--consensus", kind[1], "--api", node.api);
+  const view = await look(browser, node.api);
+  await view.open("metrics");
+  await view.page.getByRole("figure", { name: "Size of the ledger" }).getByText("5 bft").waitFor();
+  for (const name of ["1 poa", "3 bft", "5 bft"]) {
+    const marks = view.page.getByRole("listitem").filter({ hasText: name }).locator(".mark");
+    const colours = await Promise.all((await marks.all()).map((mark) => mark.getAttribute("class")));
+    expect([colours.length > 3, new Set(colours).size], name).toEqual([true, 1]);
+  }
   await view.close();
   await node.stop();
 });

@@ -1,12 +1,13 @@
 /** Signed Raft: terms, how far each node's log matches the leader's, and nodes that retire. */
 import type { JSX } from "preact";
 
-import type { ServiceMembers } from "../../answers";
+import type { Peers, ServiceMembers } from "../../answers";
 import { path } from "../../api";
 import { Asking, Facts, Foreign, Key, Kind, Part, State, Table, type Mood } from "../../parts/basics";
 import { number, plural } from "../../format";
 import { useApi, type Polled } from "../../use";
 import type { GroupProps } from "../group";
+import { Reach } from "../members";
 
 const useMembers = (group: string): Polled<ServiceMembers> =>
   useApi<ServiceMembers>(path`api/v1/group/${group}/node/members`, 1000);
@@ -45,6 +46,7 @@ function Change({
 }
 
 function Nodes({ members, own }: { members: ServiceMembers; own: string }): JSX.Element {
+  const peers = useApi<Peers>("api/v1/peers", 3000).data?.members;
   const leads = members.nodes.some((node) => node.leader && node.node_id === own);
   return (
     <>
@@ -56,7 +58,7 @@ function Nodes({ members, own }: { members: ServiceMembers; own: string }): JSX.
       )}
       <Table
         caption={plural(members.nodes.length, "node")}
-        columns={["Node", "State", "Log matches up to", "Behind", "Address"]}
+        columns={["Node", "State", "Connection", "Log matches up to", "Behind", "Address"]}
         rows={members.nodes.map((node) => ({
           key: node.node_id,
           cells: [
@@ -68,6 +70,11 @@ function Nodes({ members, own }: { members: ServiceMembers; own: string }): JSX.
               {node.status.toLowerCase()}
               {node.phase ? `, ${node.phase}` : ""}
             </State>,
+            <Reach
+              key="reach"
+              member={peers?.find((one) => one.member === node.node_id)}
+              own={node.node_id === own}
+            />,
             node.match === null ? "not known here" : number(node.match),
             node.behind === null ? "not known here" : number(node.behind),
             <Foreign key="address">{node.address}</Foreign>,
