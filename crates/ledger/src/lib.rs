@@ -19,6 +19,7 @@
 //! | [`view`] | views, links and the view chain |
 //! | [`receipt`] | trx to genesis, offline |
 //! | [`written`] | proof of what a block has written |
+//! | [`witness`], [`fork`] | the head of one group as a record in another; proof that a group has two histories |
 //! | [`changes`] | the trx of each write of a block, and the value before it |
 //! | [`rings`] | which members form the committee of a view |
 //! | [`parallel`] | chains that are derived from a group's ledger, and what their members say about them |
@@ -43,6 +44,7 @@ pub mod change;
 pub mod changes;
 pub mod checkpoint;
 pub mod codec;
+pub mod fork;
 pub mod format;
 pub mod genesis;
 pub mod group;
@@ -63,6 +65,7 @@ pub mod stored;
 pub mod trx;
 pub mod value_proof;
 pub mod view;
+pub mod witness;
 pub mod written;
 
 #[cfg(test)]

@@ -140,3 +140,12 @@ pub const MAX_LINKS: usize = 16 * 1024;
 
 /// Longest id of a request or trx in a view, in bytes.
 pub const MAX_ID_TEXT: usize = 64;
+
+/// Most headers in one witness record. With the largest committee they take about 100 KiB.
+pub const MAX_RECORDED_BLOCKS: usize = 8;
+
+/// Longest witness record, in bytes. It fits into a post.
+pub const MAX_RECORD: usize = 256 * 1024;
+
+/// Longest proof of a fork, in bytes; ample for a view chain of thousands of changes.
+pub const MAX_FORK: usize = 256 * 1024 * 1024;

@@ -33,6 +33,9 @@ pub const SNAPSHOT_EVIDENCE: &str = "public:ccf.internal.snapshot_evidence";
 pub const GENESIS: &str = "public:quorate.genesis";
 /// Key of [`GENESIS`] with the genesis block, in canonical bytes.
 pub const GENESIS_BLOCK: &[u8] = b"genesis_block";
+/// Key of [`GENESIS`] with the owner's signature over the SHA-256 of the first service certificate
+/// (PEM). It ties the service to the seed of the group.
+pub const OWNER_SIGNATURE: &[u8] = b"owner_signature";
 /// Seqno of a recovery (8 bytes, big endian) to the certificate (PEM) that the new service key has
 /// issued for the old one. Not in CCF.
 pub const SERVICE_ENDORSEMENTS: &str = "public:quorate.service_endorsements";

@@ -12,6 +12,7 @@
 //! | [`signature`] | signature transactions, and the signing interface [`signature::Notary`] |
 //! | [`notary`] | the notary of a real node: EC keys and certificates |
 //! | [`receipt`] | builds and verifies receipts, as JSON and as COSE |
+//! | [`root`] | signed roots outside the ledger, and when two of them contradict each other |
 //! | [`snapshot`] | the state after a signature, as a file that can be verified offline |
 //! | [`stamp`] | when a transaction was appended, and for whom |
 //! | [`files`] | names and layout of ledger and snapshot files |
@@ -24,6 +25,7 @@ pub mod files;
 pub mod maps;
 pub mod notary;
 pub mod receipt;
+pub mod root;
 pub mod secret;
 pub mod signature;
 pub mod snapshot;
@@ -33,7 +35,7 @@ pub mod txid;
 pub mod validate;
 
 #[cfg(test)]
-mod test_support;
+pub(crate) mod test_support;
 
 pub use entry::{EntryError, Flags, Head, Transaction};
 pub use maps::NodeId;

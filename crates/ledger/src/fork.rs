@@ -1,0 +1,264 @@
+//! Proofs of forks: two signed heads of one group that no correct committee or service signs both.
+
+use std::borrow::Borrow;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_crypto::hash::Digest;
+use quorate_crypto::keygen::KeyGeneration;
+use serde::{Deserialize, Serialize};
+
+use crate::block::BlockInfo;
+use crate::ccf::Tree;
+use crate::ccf::root::{Lineage, PrefixPath, RootError, SignedRoot, contradicts};
+use crate::codec::Canonical;
+use crate::group::GroupDescriptor;
+use crate::ids::GroupId;
+pub use crate::limits::MAX_FORK;
+use crate::limits::MAX_LINKS;
+use crate::view::{ChainError, GenesisLink, Link, View, ViewChain};
+use crate::witness::{HeadError, signers};
+
+/// Why a file proves no fork.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ForkError {
+    /// The file is malformed, too long, or of a later version.
+    #[error("the file is no proof of a fork that this release reads: {0}")]
+    Form(String),
+    /// The proof is of another group.
+    #[error("the proof is of another group than the seed")]
+    Group,
+    /// The view chain is wrong.
+    #[error("view chain: {0}")]
+    Views(#[from] ChainError),
+    /// A header is not certified.
+    #[error(transparent)]
+    Head(#[from] HeadError),
+    /// A root is not signed by the service.
+    #[error(transparent)]
+    Root(#[from] RootError),
+    /// Correct members can have signed both heads.
+    #[error("the two heads do not contradict each other")]
+    NoConflict,
+    /// The summary in the file differs from what the signatures prove.
+    #[error("the file's finding is not what its signatures prove")]
+    Finding,
+}
+
+/// One of the two heads of a fork.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Side {
+    /// The block's id, or the seqno of the signature transaction.
+    pub height: u64,
+    /// Its view.
+    pub view: u64,
+    /// The block's hash, or the signed root.
+    pub hash: Digest,
+    /// Who has signed it: keys of members, or ids of `cft` nodes.
+    pub signers: Vec<String>,
+}
+
+/// What a proof shows.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Finding {
+    /// The histories differ at this block or seqno, and perhaps earlier.
+    pub height: u64,
+    /// The two heads.
+    pub sides: [Side; 2],
+    /// Who has signed both, sorted. Empty if the two have no common signer.
+    pub signed_both: Vec<String>,
+}
+
+impl Finding {
+    fn new(sides: [Side; 2]) -> Self {
+        let mut signed_both = sides[0].signers.clone();
+        signed_both.retain(|signer| sides[1].signers.contains(signer));
+        signed_both.sort();
+        Self { height: sides[0].height.min(sides[1].height), sides, signed_both }
+    }
+
+    /// Checks two headers against a group's verified views.
+    ///
+    /// # Errors
+    /// [`ForkError::NoConflict`], [`ForkError::Head`].
+    pub fn of_blocks(
+        heads: &[BlockInfo; 2],
+        group: &GroupDescriptor,
+        views: &[impl Borrow<View>],
+    ) -> Result<Self, ForkError> {
+        let [one, other] = heads;
+        if one.header.id != other.header.id || one.hash == other.hash {
+            return Err(ForkError::NoConflict);
+        }
+        let side = |head: &BlockInfo| -> Result<Side, HeadError> {
+            let signers = signers(head, group, views)?.iter().map(ToString::to_string).collect();
+            Ok(Side {
+                height: head.header.id.0,
+                view: head.header.view.0,
+                hash: head.hash,
+                signers,
+            })
+        };
+        Ok(Self::new([side(one)?, side(other)?]))
+    }
+
+    fn of_roots(
+        [one, other]: &[SignedRoot; 2],
+        path: Option<&PrefixPath>,
+        group: GroupId,
+        service: &str,
+    ) -> Result<Self, ForkError> {
+        if !contradicts(one, other, path) {
+            return Err(ForkError::NoConflict);
+        }
+        let side = |root: &SignedRoot| -> Result<Side, RootError> {
+            let (id, signers) =
+                (root.transaction_id, vec![root.verify(group, service)?.to_string()]);
+            Ok(Side { height: id.seqno, view: id.view, hash: root.root, signers })
+        };
+        Ok(Self::new([side(one)?, side(other)?]))
+    }
+}
+
+/// The signed part of a proof.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Evidence {
+    /// Two headers of one height, and the view chain in base64, without the group's cipher key.
+    Blocks { heads: Box<[BlockInfo; 2]>, genesis: String, links: Vec<String> },
+    /// Two roots of one service.
+    Service { roots: Box<[SignedRoot; 2]>, path: Option<PrefixPath>, lineage: Lineage },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+enum Version {
+    #[serde(rename = "quorate.fork.v1")]
+    First,
+}
+
+/// The proof of a fork.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Fork {
+    kind: Version,
+    /// The group.
+    pub group_id: GroupId,
+    /// What the proof shows. In a file this is a claim until [`Fork::verify`] has succeeded.
+    pub finding: Finding,
+    evidence: Evidence,
+}
+
+fn decode<T: Canonical>(base64: &str) -> Result<T, ForkError> {
+    let bytes = STANDARD.decode(base64).map_err(|error| ForkError::Form(error.to_string()))?;
+    T::from_bytes(&bytes).map_err(|error| ForkError::Form(error.to_string()))
+}
+
+impl Fork {
+    /// The proof of two headers. `views` are the verified views that `genesis` and `links` make.
+    ///
+    /// # Errors
+    /// As [`Finding::of_blocks`].
+    pub fn of_blocks(
+        heads: [BlockInfo; 2],
+        group: &GroupDescriptor,
+        views: &[impl Borrow<View>],
+        (genesis, links): (&GenesisLink, &[Link]),
+    ) -> Result<Self, ForkError> {
+        let finding = Finding::of_blocks(&heads, group, views)?;
+        let needed = usize::try_from(heads[0].header.view.max(heads[1].header.view).0);
+        let links = links.iter().take(needed.unwrap_or(usize::MAX));
+        let evidence = Evidence::Blocks {
+            heads: Box::new(heads),
+            genesis: STANDARD.encode(genesis.to_bytes()),
+            links: links.map(|link| STANDARD.encode(link.to_bytes())).collect(),
+        };
+        Ok(Self { kind: Version::First, group_id: group.id, finding, evidence })
+    }
+
+    /// The proof that `foreign` contradicts `own`, whose Merkle tree is `tree`. If `foreign` has the lower seqno, the
+    /// tree must still have the leaf before it.
+    ///
+    /// # Errors
+    /// [`ForkError::NoConflict`], [`ForkError::Root`].
+    pub fn of_roots(
+        group: GroupId,
+        lineage: &Lineage,
+        foreign: &SignedRoot,
+        (own, tree): (&SignedRoot, &Tree),
+    ) -> Result<Self, ForkError> {
+        let (prefix, size) = (foreign.transaction_id.seqno, own.transaction_id.seqno);
+        let path = prefix.checked_sub(1).filter(|_| prefix < size).and_then(|last| {
+            let siblings = tree.path(last, size).ok()?.iter().map(|step| step.digest).collect();
+            Some(PrefixPath { leaf: tree.leaf(last)?, siblings })
+        });
+        let roots = Box::new([foreign.clone(), own.clone()]);
+        let finding = Finding::of_roots(&roots, path.as_ref(), group, lineage.service())?;
+        let evidence = Evidence::Service { roots, path, lineage: lineage.clone() };
+        Ok(Self { kind: Version::First, group_id: group, finding, evidence })
+    }
+
+    /// Whether the proof is of a `cft` group.
+    #[must_use]
+    pub const fn is_of_service(&self) -> bool {
+        matches!(self.evidence, Evidence::Service { .. })
+    }
+
+    /// Checks the proof from the group's seed. For a `cft` group, a certificate (PEM) in `service` takes the place of
+    /// the owner's word for the service.
+    ///
+    /// # Errors
+    /// [`ForkError`].
+    pub fn verify<G: KeyGeneration>(
+        &self,
+        group: &GroupDescriptor,
+        service: Option<&str>,
+    ) -> Result<(), ForkError> {
+        if self.group_id != group.id || self.is_of_service() != group.consensus.is_service() {
+            return Err(ForkError::Group);
+        }
+        let finding = match &self.evidence {
+            Evidence::Blocks { heads, genesis, links } => {
+                let genesis: GenesisLink = decode(genesis)?;
+                if genesis.genesis != group.genesis {
+                    return Err(ForkError::Group);
+                }
+                if links.len() > MAX_LINKS {
+                    return Err(ForkError::Form("it has too many views".to_owned()));
+                }
+                let links = links.iter().map(|link| decode(link)).collect::<Result<_, _>>()?;
+                let chain = ViewChain { genesis, cipher_key: group.cipher_key.clone(), links };
+                Finding::of_blocks(heads, group, &chain.verify::<G>()?)?
+            }
+            Evidence::Service { roots, path, lineage } => {
+                if service.is_none() {
+                    lineage.verify(&group.owner)?;
+                }
+                let service = service.unwrap_or(lineage.service());
+                Finding::of_roots(roots, path.as_ref(), group.id, service)?
+            }
+        };
+        if finding == self.finding { Ok(()) } else { Err(ForkError::Finding) }
+    }
+
+    /// The content of the file.
+    ///
+    /// # Panics
+    /// Never: all keys are strings.
+    #[must_use]
+    pub fn to_json(&self) -> Vec<u8> {
+        serde_json::to_vec_pretty(self).expect("all keys are strings")
+    }
+
+    /// Reads a file. It verifies nothing.
+    ///
+    /// # Errors
+    /// [`ForkError::Form`].
+    pub fn read(json: &[u8]) -> Result<Self, ForkError> {
+        if json.len() > MAX_FORK {
+            return Err(ForkError::Form(format!("it has more than {MAX_FORK} bytes")));
+        }
+        serde_json::from_slice(json).map_err(|error| ForkError::Form(error.to_string()))
+    }
+}
+
+#[cfg(test)]
+mod tests;
