@@ -49,6 +49,6 @@ pub mod testing;
 pub mod wire;
 
 pub use replica::{
-    Assumed, AuditError, LastWord, OpenError, Replay, Replica, audit_state, genesis_note,
-    genesis_of, returned,
+    Assumed, AuditError, HistoryCheck, HistoryError, LastWord, OpenError, Replay, Replica,
+    audit_state, genesis_note, genesis_of, returned,
 };

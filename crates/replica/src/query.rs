@@ -6,6 +6,7 @@ pub mod ledger;
 pub mod parallel;
 pub mod progress;
 pub mod search;
+mod witness;
 
 use std::fmt::Display;
 use std::sync::Arc;

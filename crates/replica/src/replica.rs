@@ -63,6 +63,7 @@ use waiting::Watch;
 pub use genesis::{genesis_note, genesis_of};
 pub(crate) use ledger::Chain;
 pub use ledger::audit::{AuditError, audit_state};
+pub use ledger::history::{HistoryCheck, HistoryError};
 pub use ordering::recall::{LastWord, returned};
 pub use recovery::{Assumed, OpenError};
 pub use replay::Replay;

@@ -5,6 +5,7 @@
 
 pub(super) mod audit;
 mod before;
+pub(super) mod history;
 mod rebuild;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,6 @@
-//! Reads the stored states of a stopped group and what proves them, without changing anything.
+//! Reads the stored states and certified blocks of a stopped group, without changing anything.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use quorate_consensus::core::Topic;
@@ -18,6 +19,8 @@ pub struct StoredStates<'a, D> {
     disk: &'a D,
     /// The last block in each state whose block and certificate the directory has.
     pub blocks: Vec<u64>,
+    /// The blocks that the directory has with their certificates.
+    pub range: Range<u64>,
     /// The journal's notes.
     pub notes: Vec<(Topic, Vec<u8>, Arc<[u8]>)>,
 }
@@ -32,7 +35,7 @@ impl<'a, D: Disk> StoredStates<'a, D> {
         let (blocks, certificates) = (live.heads.blocks, live.heads.certificates);
         let certified = blocks.first.max(certificates.first)..certificates.next;
         let blocks = live.snapshots.iter().copied().filter(|id| certified.contains(id)).collect();
-        Ok(Self { disk, blocks, notes: live.notes() })
+        Ok(Self { disk, blocks, range: certified.start.max(1)..certified.end, notes: live.notes() })
     }
 
     /// The encoded state after a block.
@@ -46,16 +49,31 @@ impl<'a, D: Disk> StoredStates<'a, D> {
     /// The encodings of a block and of its certificate; `None` if one cannot be read.
     #[must_use]
     pub fn certified(&self, block: u64) -> Option<[Arc<[u8]>; 2]> {
-        Some([self.entry(LEDGER, block)?, self.entry(CERTIFICATES, block)?])
+        Some([self.reader(LEDGER)(block)?, self.reader(CERTIFICATES)(block)?])
     }
 
-    fn entry(&self, prefix: &str, id: u64) -> Option<Arc<[u8]>> {
-        let name =
-            list_chunks(self.disk, prefix).ok()?.into_iter().rfind(|name| name.first <= id)?;
-        let bytes = chunk::read_chunk(self.disk, &name.text(prefix)).ok()?;
-        match entry::parse(&bytes, chunk::run(&bytes, name.first, |next, _| next == id).end) {
-            Parsed::Entry { id: found, payload, .. } if found == id => Some(payload.into()),
-            _ => None,
+    /// [`Self::certified`] for each block of [`Self::range`], in order. It reads each file once.
+    pub fn all_certified(&self) -> impl Iterator<Item = (u64, Option<[Arc<[u8]>; 2]>)> {
+        let (mut block, mut certificate) = (self.reader(LEDGER), self.reader(CERTIFICATES));
+        self.range.clone().map(move |id| (id, block(id).zip(certificate(id)).map(Into::into)))
+    }
+
+    /// Reads entries by their id, and keeps the chunk of the last one in memory.
+    fn reader(&self, prefix: &'static str) -> impl FnMut(u64) -> Option<Arc<[u8]>> {
+        let (mut first, mut bytes, mut positions) = (0, Vec::new(), Vec::new());
+        move |id| {
+            if !(first..first + positions.len() as u64).contains(&id) {
+                let names = list_chunks(self.disk, prefix).ok()?;
+                let name = names.into_iter().rfind(|name| name.first <= id)?;
+                bytes = chunk::read_chunk(self.disk, &name.text(prefix)).ok()?;
+                first = name.first;
+                positions = chunk::run(&bytes, first, |_, _| false).positions;
+            }
+            let position = *positions.get(usize::try_from(id - first).ok()?)?;
+            match entry::parse(&bytes, position as usize) {
+                Parsed::Entry { payload, .. } => Some(payload.into()),
+                Parsed::Nothing | Parsed::Bad => None,
+            }
         }
     }
 }

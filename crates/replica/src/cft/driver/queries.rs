@@ -1,5 +1,7 @@
 //! Reads what is durable on this node.
 
+mod witness;
+
 use std::fmt::Display;
 use std::sync::Arc;
 

@@ -70,7 +70,7 @@ where
     }
 
     /// The signature that covers an entry, and whether that is the entry itself.
-    fn covering(
+    pub(super) fn covering(
         &self,
         member: &Member<K>,
         seqno: Seqno,

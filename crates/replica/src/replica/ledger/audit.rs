@@ -28,7 +28,7 @@ pub enum AuditError {
 }
 
 /// A note of the journal: topic, key and bytes.
-type Note = (Topic, Vec<u8>, Arc<[u8]>);
+pub(super) type Note = (Topic, Vec<u8>, Arc<[u8]>);
 
 /// Checks the encoded `state` after block `id`. `notes` are those of the journal, and `read` returns the encodings of
 /// a block and its certificate. Returns `false` if there is nothing to check it against: the block has no state root,
