@@ -20,6 +20,7 @@ mod files;
 mod identity;
 mod parts;
 pub mod place;
+mod reader;
 mod states;
 
 use std::collections::BTreeMap;
@@ -32,6 +33,7 @@ use quorate_ledger::ids::{BlockId, GroupId};
 
 use self::parts::Parts;
 use self::place::ArchiveStore;
+pub use self::reader::BlockReader;
 use crate::backup::{BackupError, Contents, GroupRole, Ledgers, SETTINGS, io, save};
 use crate::config::{ArchiveConfig, Secret};
 use crate::groups::blocks::Group;

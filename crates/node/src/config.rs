@@ -24,7 +24,7 @@ pub use self::archive::ArchiveConfig;
 pub use self::incident::IncidentConfig;
 pub use self::parallel::ParallelConfig;
 
-pub use service::{FilesCleanup, Restart, ServiceConfig};
+pub use service::{FilesCleanup, Restart, ServiceConfig, millis};
 
 /// The configuration of a node. [`NodeConfig::load`] is the usual way to make one.
 #[derive(Clone, Debug, PartialEq)]

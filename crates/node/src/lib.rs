@@ -11,6 +11,7 @@
 //! | [`verify`] | checks packets on a few threads |
 //! | [`groups`] | runs each group and parallel chain on a thread of its own |
 //! | [`node`] | starts everything, holds the groups, stops everything |
+//! | `witness` | records the heads of groups in other groups, and looks for forks |
 //! | [`post`] | which posts are JSON |
 //! | `api` | HTTP |
 //! | [`audit`] | records administrative acts |
@@ -49,6 +50,7 @@ pub mod stream;
 pub mod telemetry;
 pub mod verify;
 pub mod waiting;
+mod witness;
 
 pub use api::{Cause, token};
 pub use node::{Node, NodeError, NodeKind};

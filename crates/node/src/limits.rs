@@ -90,3 +90,33 @@ pub const MAX_RING_PIECE: usize = 256 * 1024;
 
 /// With less room for its ring, in bytes, a node records nothing.
 pub const SMALLEST_RING: u64 = 1024 * 1024;
+
+/// Largest number of pairs of a group and its witness that a node records.
+pub const MAX_WITNESSES: usize = 256;
+
+/// Shortest time between two witness records, in milliseconds.
+pub const MIN_WITNESS_INTERVAL_MS: u64 = 100;
+
+/// Longest time between two witness records, in milliseconds: 30 days.
+pub const MAX_WITNESS_INTERVAL_MS: u64 = 30 * 24 * 3_600_000;
+
+/// Most proofs of forks that a node stores for one group. One is enough to convince a third party.
+pub const MAX_FORKS: usize = 8;
+
+/// Most peers of one group whose heads the node compares with its ledger in one second.
+pub const MAX_SIGHTED_PEERS: usize = 64;
+
+/// Most recorded heads of one group that wait until the node's ledger reaches them.
+pub const MAX_HEADS_AHEAD: usize = 64;
+
+/// How many earlier blocks of each group a node searches for witness records when it opens a group.
+pub const MAX_RECORD_LOOKBACK: u64 = 256;
+
+/// Most reads of one group in one second, of about 1 MiB each, in the search for witness records.
+pub const MAX_RECORD_READS: usize = 8;
+
+/// The search reads no further block of a group in one second once it has found so many records.
+pub const MAX_RECORDS_AT_ONCE: usize = 64;
+
+/// Most members whose latest records of one group the node reads in a `cft` witness.
+pub const MAX_RECORD_POSTERS: usize = 64;

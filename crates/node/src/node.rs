@@ -50,6 +50,7 @@ use crate::p2p::{Network, NetworkError, Settings};
 use crate::resources::DiskMonitor;
 use crate::telemetry;
 use crate::verify::Verifier;
+use crate::witness::{self, Forks, Witnesses};
 pub use address::address_of;
 pub(crate) use files::{Files, GroupRecord, make_private};
 pub use files::{lock, stored_groups};
@@ -209,6 +210,8 @@ pub struct Inner {
     pub(crate) parallel: Arc<Followers>,
     pub(crate) archive: Arc<Archive>,
     pub(crate) incidents: Ring,
+    pub(crate) witnesses: Witnesses,
+    pub(crate) forks: Forks,
     pub(crate) disk: Arc<DiskMonitor>,
     verifier: Verifier,
     files: Files,
@@ -259,6 +262,8 @@ impl Node {
     async fn start_unboxed(config: NodeConfig, kind: NodeKind) -> Result<Self, NodeError> {
         telemetry::metrics();
         let files = Files::open(&config.data_dir)?;
+        let (witnesses, forks) =
+            (Witnesses::open(&config.data_dir)?, Forks::open(&config.data_dir));
         // The API's port comes first. If it is taken, the node ends before it has made a keystore
         // or called other nodes.
         let address = config.api.listen;
@@ -299,6 +304,8 @@ impl Node {
             parallel: Arc::new(parallel),
             archive,
             incidents,
+            witnesses,
+            forks,
             verifier,
             files,
             groups: RwLock::default(),
@@ -322,6 +329,7 @@ impl Node {
         node.reopen_later();
         if kind == NodeKind::Full {
             tokio::spawn(archive::keep(node.clone()));
+            witness::start(&node);
         }
         let server = api::serve(node.clone(), listener);
         *node.inner.server.lock() = Some(tokio::spawn(server));

@@ -212,6 +212,9 @@ impl Inner {
         let Incoming { bytes, source, budget } = incoming;
         let inbound = self.check(&port, &bytes, source);
         drop((bytes, budget));
+        if let Some(inbound) = &inbound {
+            port.sightings.look_at_blocks(&peer, inbound);
+        }
         match (inbound, port.behind()) {
             (None, _) => {}
             (Some(Inbound::Blocks(blocks)), Some(head)) if !blocks.is_empty() => {

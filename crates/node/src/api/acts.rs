@@ -19,12 +19,13 @@ use crate::api::limits::{MAX_AUDIT_DETAIL, MAX_AUDIT_HEADER};
 use crate::audit::AuditRecord;
 
 /// The fields of a request that a record repeats, if the endpoint declares them. None of them holds a secret.
-const OF_REQUEST: [&str; 27] = [
+const OF_REQUEST: [&str; 29] = [
     "action",
     "add",
     "addresses",
     "all",
     "config",
+    "every_ms",
     "everyone",
     "from_peer",
     "group_id",
@@ -46,6 +47,7 @@ const OF_REQUEST: [&str; 27] = [
     "to_peer",
     "type",
     "user_pubkey",
+    "witness_id",
     "writers",
 ];
 /// The fields of an answer that a record repeats.
@@ -84,6 +86,8 @@ impl Act {
             (Post, "/group/chainconfig") => "change permissions",
             (Post, "/group/appconfig") => "change setting",
             (Post, "/writers") => "change writers",
+            (Post, "/witnesses") => "add witness",
+            (Post, "/witnesses/remove") => "remove witness",
             (Post, "/committee") => "vote on committee",
             (Post, "/parallel") => "change parallel chain",
             (Post, "/node/members") => "change members",

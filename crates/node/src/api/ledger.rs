@@ -190,7 +190,11 @@ pub async fn genesis(State(ctx): State<Context>, Path(gid): Path<String>) -> Han
 }
 
 /// `GET /api/v1/group/:gid/status`
-pub async fn status(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+pub async fn status(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+) -> HandlerResult {
     let group = ctx.hosted(&gid)?;
     let peers = ctx.node.inner().network.group_peers(group.id()).len();
     let mut shown = match &group {
@@ -229,6 +233,10 @@ pub async fn status(State(ctx): State<Context>, Path(gid): Path<String>) -> Hand
     shown["group_id"] = json!(group.id());
     shown["peers"] = json!(peers);
     shown["owner"] = json!(group.is_owner());
+    let witnesses = &ctx.node.inner().witnesses;
+    shown["witnesses"] =
+        witnesses.list(|pair| pair.group_id == group.id() && pass.sees(pair.witness_id)).into();
+    shown["forks"] = ctx.node.inner().forks.list(group.id()).into();
     Ok(Json(shown))
 }
 

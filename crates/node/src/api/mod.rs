@@ -50,6 +50,7 @@ pub mod token;
 mod tokens;
 mod users;
 mod watch;
+mod witnesses;
 mod writers;
 
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use super::access::Access;
 use super::{
     Context, announce, backup, checkpoint, committee, config, consensus, content, groups, health,
     incident, keystore, ledger, light, network, older_light, parallel, peers, producers, pubqueue,
-    refused, stream, tokens, users, watch, writers,
+    refused, stream, tokens, users, watch, witnesses, writers,
 };
 use crate::node::NodeKind;
 
@@ -113,6 +113,7 @@ pub fn endpoints(kind: NodeKind) -> Vec<Endpoint> {
         all.extend(stream::endpoints());
         all.extend(of_settings());
         all.extend(users::endpoints());
+        all.extend(witnesses::endpoints());
         all.extend(writers::endpoints());
         all.extend(of_light_nodes());
         all.extend(older_light::endpoints());
@@ -215,7 +216,7 @@ fn of_ledgers() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/status", Status, ledger::status,
             "Where the group stands on this node", [],
             "head, head_hash, epoch, view, protocol, leader, regency, block_format, producing, syncing, ready, pool, peers, \
-             stalled, refused, waiting_for"),
+             stalled, refused, waiting_for, witnesses, forks"),
     ]
 }
 

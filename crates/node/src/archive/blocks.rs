@@ -92,7 +92,8 @@ pub fn blocks(bytes: &[u8]) -> Option<Vec<CertifiedBytes>> {
     Some(blocks)
 }
 
-async fn documents(
+/// The genesis documents of a group, and their length in bytes.
+pub(super) async fn documents(
     place: &ArchiveStore,
     group: GroupId,
 ) -> Result<(GenesisDocuments, usize), ArchiveError> {

@@ -166,7 +166,8 @@ fn quantity(text: &str) -> Option<(u64, &str)> {
 }
 
 /// The milliseconds of a time with a unit, rounded up.
-pub(super) fn millis(text: &str) -> Option<u64> {
+#[must_use]
+pub fn millis(text: &str) -> Option<u64> {
     let (number, unit) = quantity(text)?;
     match unit {
         "us" => Some(number.div_ceil(1000)),

@@ -114,6 +114,7 @@ pub struct Port {
     leaders: Mutex<VecDeque<LeaderTerm>>,
     waiters: waiters::Waiters,
     decoded: writes::DecodedWrites,
+    pub(crate) sightings: crate::witness::Sightings,
 }
 
 /// Who has led a group's committee from some time on.
@@ -152,6 +153,7 @@ impl Port {
             leaders: Mutex::default(),
             waiters: waiters::Waiters::default(),
             decoded: writes::DecodedWrites::default(),
+            sightings: crate::witness::Sightings::default(),
         }
     }
 

@@ -43,7 +43,9 @@ pub fn of(endpoint: &Endpoint) -> &'static str {
         || has(&["announce", "producer", "producers"])
     {
         "consensus"
-    } else if has(&["trx", "block", "certified", "checkpoint", "written", "views", "genesis"]) {
+    } else if has(&["trx", "block", "certified", "checkpoint", "written", "views", "genesis"])
+        || has(&["witnesses", "forks"])
+    {
         "ledger"
     } else if has(&["group", "groups"]) {
         "groups"

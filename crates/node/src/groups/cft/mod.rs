@@ -46,6 +46,7 @@ use crate::groups::{Busy, Class, Host};
 use crate::keystore::GroupKeys;
 use crate::p2p::{Incoming, Network, Verdict};
 use crate::stream::index::SharedIndex;
+use crate::witness::Sightings;
 pub use open::{Opening, ServiceError};
 pub use recover::{Recovered, Recovery, recover};
 
@@ -133,6 +134,7 @@ pub struct Service {
     network: Network,
     read_only: Vec<PathBuf>,
     cleanup: AbortHandle,
+    pub(crate) sightings: Sightings,
     /// Which transactions have written each key.
     pub key_index: SharedIndex,
 }
@@ -170,6 +172,7 @@ impl Service {
             network,
             read_only,
             cleanup,
+            sightings: Sightings::default(),
         })
     }
 
@@ -231,6 +234,8 @@ impl Service {
             Ok((of, packet)) if of == group => {
                 let peer = source.peer();
                 network.judge(source, Verdict::Good);
+                self.sightings
+                    .look_at_entries(&peer, &packet, || self.live.load().committed().seqno);
                 let class = if matches!(packet, Packet::Forward(_)) {
                     Class::Trxs
                 } else {

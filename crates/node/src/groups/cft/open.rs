@@ -15,7 +15,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::sha256;
-use quorate_ledger::ccf::maps::GENESIS_BLOCK;
+use quorate_ledger::ccf::maps::{GENESIS_BLOCK, OWNER_SIGNATURE};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
@@ -35,10 +35,6 @@ use crate::config::{Restart, ServiceConfig};
 use crate::groups::{Callers, Died, Host, Timer, rng};
 use crate::keystore::{GroupKeys, Keystore, KeystoreError, Membership, ServiceKeys};
 use crate::p2p::Network;
-
-/// Key of a row in `public:quorate.genesis`: the owner's signature over the SHA-256 of the service
-/// certificate (PEM). It ties the service to the seed of the group.
-const OWNER_STATEMENT: &[u8] = b"owner_signature";
 
 /// Why a member cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -394,6 +390,6 @@ fn genesis(opening: &Opening, membership: &Membership) -> BTreeMap<Vec<u8>, Vec<
     let signature = opening.keys.member.sign(&statement);
     BTreeMap::from([
         (GENESIS_BLOCK.to_vec(), opening.descriptor.genesis.to_bytes()),
-        (OWNER_STATEMENT.to_vec(), signature.0.to_vec()),
+        (OWNER_SIGNATURE.to_vec(), signature.0.to_vec()),
     ])
 }

@@ -1,0 +1,43 @@
+//! Reads the blocks of a group from an archive, without a node.
+
+use quorate_ledger::group::GenesisDocuments;
+use quorate_ledger::ids::GroupId;
+use quorate_replica::wire::CertifiedBytes;
+
+use super::parts::Parts;
+use super::place::ArchiveStore;
+use super::{ArchiveError, blocks};
+
+/// The blocks of a group in an archive, part by part. It checks the manifest's hashes, and no signature.
+pub struct BlockReader<'a> {
+    parts: Parts<'a>,
+    next: u64,
+}
+
+impl<'a> BlockReader<'a> {
+    /// Begins before block 1. Also returns the group's genesis documents.
+    ///
+    /// # Errors
+    /// [`ArchiveError`].
+    pub async fn open(
+        place: &'a ArchiveStore,
+        group: GroupId,
+    ) -> Result<(Self, GenesisDocuments), ArchiveError> {
+        let (documents, _) = blocks::documents(place, group).await?;
+        Ok((Self { parts: Parts::read(place, group).await?, next: 1 }, documents))
+    }
+
+    /// The blocks of the next part with their certificates; `None` after the last part.
+    ///
+    /// # Errors
+    /// [`ArchiveError`].
+    pub async fn next(&mut self) -> Result<Option<Vec<CertifiedBytes>>, ArchiveError> {
+        let Some((part, bytes)) = self.parts.with(self.next).await? else { return Ok(None) };
+        let damaged = || ArchiveError::Damaged {
+            file: part.file.clone(),
+            why: "it cannot be read".to_owned(),
+        };
+        self.next = part.last.checked_add(1).ok_or_else(damaged)?;
+        blocks::blocks(&bytes).ok_or_else(damaged).map(Some)
+    }
+}

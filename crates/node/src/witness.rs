@@ -1,0 +1,290 @@
+//! Groups witness each other, and the node looks for forks.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | this one | the list of witnesses, in `<data>/witnesses.json` |
+//! | `poster` | one task for each of them, which records the heads of a group in the other group |
+//! | `sightings` | notes the heads that peers show |
+//! | `records` | finds new records in the groups of this node |
+//! | `lookout` | one task that compares both with the node's own ledgers |
+//! | `forks` | the proofs, in `<data>/forks` |
+
+mod forks;
+mod lookout;
+mod poster;
+mod records;
+mod sightings;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use parking_lot::Mutex;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::group::Encryption;
+use quorate_ledger::ids::GroupId;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::task::AbortHandle;
+
+pub(crate) use self::forks::Forks;
+use self::poster::{Failure, Reason};
+pub(crate) use self::sightings::Sightings;
+use crate::limits::{MAX_WITNESS_INTERVAL_MS, MAX_WITNESSES, MIN_WITNESS_INTERVAL_MS};
+use crate::node::{Hosted, Node, NodeError};
+use crate::private_file;
+use crate::waiting::{now_ms, utc};
+
+const FILE: &str = "witnesses.json";
+const VERSION: u32 = 1;
+/// Time between two records if the operator names none, in milliseconds.
+pub(crate) const DEFAULT_INTERVAL_MS: u64 = 60_000;
+
+/// Why the list of witnesses is not changed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WitnessError {
+    #[error("a group cannot witness itself")]
+    Itself,
+    #[error("a private group cannot be a witness, because an auditor could not read its records")]
+    Private,
+    #[error("the interval must be from 100 ms to 30 days")]
+    Interval,
+    #[error("this node has {MAX_WITNESSES} witnesses already; remove one first")]
+    TooMany,
+    #[error("this node does not record that group in that witness")]
+    Unknown,
+    #[error("{FILE} cannot be written: {0}")]
+    Io(#[from] io::Error),
+}
+
+/// A witnessed group, and the group that has its records.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub(crate) struct Pair {
+    pub group_id: GroupId,
+    pub witness_id: GroupId,
+}
+
+/// A record that the witness has made final.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Recorded {
+    height: u64,
+    hash: Digest,
+    /// The witness's transaction that has the record.
+    trx_id: String,
+    /// By this node's clock, in milliseconds since the Unix epoch.
+    time_ms: u64,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Stored {
+    #[serde(flatten)]
+    pair: Pair,
+    every_ms: u64,
+    last: Option<Recorded>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct File {
+    version: u32,
+    witnesses: Vec<Stored>,
+}
+
+struct Entry {
+    stored: Stored,
+    failure: Option<Failure>,
+    task: Option<AbortHandle>,
+}
+
+impl Entry {
+    fn age_seconds(&self) -> Option<u64> {
+        self.stored.last.as_ref().map(|last| now_ms().saturating_sub(last.time_ms) / 1000)
+    }
+
+    fn to_json(&self) -> Value {
+        let Stored { pair, every_ms, last } = &self.stored;
+        json!({
+            "group_id": pair.group_id,
+            "witness_id": pair.witness_id,
+            "every_ms": every_ms,
+            "last": last.as_ref().map(|last| json!({
+                "height": last.height,
+                "hash": last.hash,
+                "trx_id": last.trx_id,
+                "time": utc(last.time_ms),
+                "age_seconds": self.age_seconds(),
+            })),
+            "failure": self.failure.as_ref().map(|failure| json!({
+                "reason": failure.reason.name(),
+                "message": failure.message,
+            })),
+        })
+    }
+}
+
+/// Sets the metrics of a witness. An age of `None` shows as NaN, which no alert compares.
+fn publish(pair: Pair, age_seconds: Option<u64>, failing: Option<Reason>) {
+    let labels = [("group", pair.group_id.to_string()), ("witness", pair.witness_id.to_string())];
+    let age = age_seconds.map_or(f64::NAN, |seconds| seconds as f64);
+    metrics::gauge!("quorate_witness_age_seconds", &labels).set(age);
+    for reason in Reason::ALL {
+        let labels = [labels[0].clone(), labels[1].clone(), ("reason", reason.name().to_owned())];
+        metrics::gauge!("quorate_witness_failing", &labels).set(f64::from(failing == Some(reason)));
+    }
+}
+
+/// Which groups this node records in which others.
+pub(crate) struct Witnesses {
+    dir: PathBuf,
+    entries: Mutex<BTreeMap<Pair, Entry>>,
+    /// Held from reading the entries until the file has them. Readers of the entries never wait for the disk.
+    writing: Mutex<()>,
+}
+
+impl Witnesses {
+    /// Reads the list of a data directory.
+    ///
+    /// # Errors
+    /// If the file is damaged. A node that started without it would silently stop recording.
+    pub fn open(dir: &Path) -> Result<Self, NodeError> {
+        let failed = |source| NodeError::Io { path: dir.join(FILE), source };
+        let damaged = |why: String| {
+            failed(io::Error::other(format!(
+                "{why}; remove the file, and run `quorate witness add` again"
+            )))
+        };
+        let file = match fs::read(dir.join(FILE)) {
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|e| damaged(e.to_string()))?,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                File { version: VERSION, witnesses: Vec::new() }
+            }
+            Err(error) => return Err(failed(error)),
+        };
+        if file.version != VERSION {
+            return Err(damaged(format!("a later release has written version {}", file.version)));
+        }
+        let entry = |stored: Stored| (stored.pair, Entry { stored, failure: None, task: None });
+        let entries = Mutex::new(file.witnesses.into_iter().map(entry).collect());
+        Ok(Self { dir: dir.to_owned(), entries, writing: Mutex::new(()) })
+    }
+
+    /// The witnesses that `wanted` selects, as the API shows them.
+    pub fn list(&self, wanted: impl Fn(Pair) -> bool) -> Vec<Value> {
+        let entries = self.entries.lock();
+        entries.values().filter(|entry| wanted(entry.stored.pair)).map(Entry::to_json).collect()
+    }
+
+    fn stored(&self) -> BTreeMap<Pair, Stored> {
+        self.entries.lock().iter().map(|(pair, entry)| (*pair, entry.stored.clone())).collect()
+    }
+
+    fn write(&self, all: BTreeMap<Pair, Stored>) -> io::Result<()> {
+        let file = File { version: VERSION, witnesses: all.into_values().collect() };
+        private_file::replace(&self.dir, FILE, &serde_json::to_vec_pretty(&file)?)
+    }
+
+    /// Stores a final record. Blocks. If the disk refuses, the node only repeats the record after a restart.
+    fn recorded(&self, pair: Pair, last: Recorded) {
+        let _writing = self.writing.lock();
+        if let Some(entry) = self.entries.lock().get_mut(&pair) {
+            entry.stored.last = Some(last);
+        }
+        if let Err(error) = self.write(self.stored()) {
+            tracing::warn!(%error, "{FILE} cannot be written");
+        }
+    }
+
+    /// Notes how a round of a poster has ended, and logs changes.
+    fn report(&self, pair: Pair, failure: Option<Failure>) {
+        let mut entries = self.entries.lock();
+        let Some(entry) = entries.get_mut(&pair) else { return };
+        let (group, witness) = (pair.group_id, pair.witness_id);
+        match (&entry.failure, &failure) {
+            (Some(_), None) => tracing::info!(%group, %witness, "the group is witnessed again"),
+            (before, Some(now)) if before.as_ref().map(|old| old.reason) != Some(now.reason) => {
+                tracing::warn!(%group, %witness, why = now.message, "the head cannot be recorded");
+            }
+            _ => {}
+        }
+        entry.failure = failure;
+    }
+
+    fn publish(&self) {
+        for (pair, entry) in self.entries.lock().iter() {
+            publish(*pair, entry.age_seconds(), entry.failure.as_ref().map(|now| now.reason));
+        }
+    }
+}
+
+/// Runs a task until the node stops.
+fn spawn(node: &Node, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+    let mut stop = node.inner().stop.subscribe();
+    let run = async move {
+        tokio::select! {
+            () = task => {}
+            _ = stop.wait_for(Option::is_some) => {}
+        }
+    };
+    tokio::spawn(run).abort_handle()
+}
+
+/// Starts the lookout, and the posters of the stored witnesses.
+pub(crate) fn start(node: &Node) {
+    spawn(node, lookout::run(node.clone()));
+    for entry in node.inner().witnesses.entries.lock().values_mut() {
+        entry.task = Some(spawn(node, poster::run(node.clone(), entry.stored.clone())));
+    }
+}
+
+/// Records the heads of `group` in `witness` from now on, or changes the interval. Blocks until that is durable.
+pub(crate) fn add(
+    node: &Node,
+    group: &Hosted,
+    witness: &Hosted,
+    every_ms: u64,
+) -> Result<Value, WitnessError> {
+    let pair = Pair { group_id: group.id(), witness_id: witness.id() };
+    if pair.group_id == pair.witness_id {
+        return Err(WitnessError::Itself);
+    }
+    if witness.descriptor().encryption == Encryption::Private {
+        return Err(WitnessError::Private);
+    }
+    if !(MIN_WITNESS_INTERVAL_MS..=MAX_WITNESS_INTERVAL_MS).contains(&every_ms) {
+        return Err(WitnessError::Interval);
+    }
+    let witnesses = &node.inner().witnesses;
+    let _writing = witnesses.writing.lock();
+    let mut all = witnesses.stored();
+    let stored = Stored { pair, every_ms, last: all.remove(&pair).and_then(|old| old.last) };
+    if all.len() >= MAX_WITNESSES {
+        return Err(WitnessError::TooMany);
+    }
+    all.insert(pair, stored.clone());
+    witnesses.write(all)?;
+    let mut entries = witnesses.entries.lock();
+    let task = Some(spawn(node, poster::run(node.clone(), stored.clone())));
+    let entry = Entry { stored, failure: None, task };
+    let shown = entry.to_json();
+    if let Some(task) = entries.insert(pair, entry).and_then(|old| old.task) {
+        task.abort();
+    }
+    Ok(shown)
+}
+
+/// Stops recording. The records stay in the witness. Blocks until that is durable.
+pub(crate) fn remove(node: &Node, pair: Pair) -> Result<Value, WitnessError> {
+    let witnesses = &node.inner().witnesses;
+    let _writing = witnesses.writing.lock();
+    let mut all = witnesses.stored();
+    all.remove(&pair).ok_or(WitnessError::Unknown)?;
+    witnesses.write(all)?;
+    let entry = witnesses.entries.lock().remove(&pair).ok_or(WitnessError::Unknown)?;
+    entry.task.iter().for_each(AbortHandle::abort);
+    publish(pair, None, None);
+    Ok(entry.to_json())
+}
+
+/// The last final block or seqno of a group on this node.
+fn height(group: &Hosted) -> u64 {
+    crate::stream::StreamedLedger::Group(group.clone()).head()
+}

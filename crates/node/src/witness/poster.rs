@@ -1,0 +1,294 @@
+//! Records the heads of one group in another.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use quorate_crypto::hash::Digest;
+use quorate_ledger::ccf::maps::IDEMPOTENCY;
+use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::ids::{BlockId, GroupId, TrxId};
+use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::trx::decrypt_payload;
+use quorate_ledger::witness::{Head, RECORDS, Record, record_key};
+use quorate_replica::cft::api::{Caller, Command, Op, TxStatus, Wait};
+use quorate_replica::query::progress::Progress;
+use tokio::time::{Instant, sleep};
+
+use super::{Pair, Recorded, Stored, height};
+use crate::groups::AskError;
+use crate::groups::blocks::Group;
+use crate::groups::cft::Service;
+use crate::limits::MIN_WITNESS_INTERVAL_MS;
+use crate::node::{Hosted, Node};
+use crate::stream::{FinalEntry, LedgerCursor, StreamedLedger, is_missing};
+use crate::waiting::now_ms;
+
+/// How long a record may take to become final before the poster reports a failure, in milliseconds.
+const PATIENCE_MS: u64 = 15_000;
+/// Longest pause after a failure.
+const RETRY: Duration = Duration::from_secs(5);
+/// The prefix of the maps in which a `cft` group keeps its signatures and snapshots.
+const INTERNAL: &str = "public:ccf.internal.";
+
+/// The kinds of failure.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Reason {
+    /// One of the two groups is not open on this node.
+    NotOpen,
+    /// The head of the witnessed group cannot be read.
+    Unreadable,
+    /// The witness refuses the record.
+    Refused,
+    /// The witness has accepted the record, and has not made it final.
+    NotFinal,
+}
+
+impl Reason {
+    pub(super) const ALL: [Self; 4] =
+        [Self::NotOpen, Self::Unreadable, Self::Refused, Self::NotFinal];
+
+    /// Its name in the API and in metrics.
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::NotOpen => "not_open",
+            Self::Unreadable => "unreadable",
+            Self::Refused => "refused",
+            Self::NotFinal => "not_final",
+        }
+    }
+}
+
+/// Why the last round has recorded nothing.
+#[derive(Debug)]
+pub(super) struct Failure {
+    pub reason: Reason,
+    pub message: String,
+}
+
+fn unreadable(error: impl Display) -> Failure {
+    let message = format!("the head of the group cannot be read: {error}");
+    Failure { reason: Reason::Unreadable, message }
+}
+
+fn refused(error: impl Display) -> Failure {
+    Failure { reason: Reason::Refused, message: format!("the witness refuses the record: {error}") }
+}
+
+fn not_final(trx: impl Display) -> Failure {
+    let message = format!("the witness has not made transaction {trx} final; see its status");
+    Failure { reason: Reason::NotFinal, message }
+}
+
+/// What a ledger has gained, from the least reason for a record to the most.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum News {
+    /// Only what records themselves can cause: echoes, signatures, snapshots, elections of a committee.
+    Nothing,
+    /// Records of other groups. They get an echo.
+    Records,
+    /// Anything else.
+    Content,
+}
+
+impl News {
+    fn of_value(value: &[u8]) -> Self {
+        match Record::read(value) {
+            Some(record) if record.echo => Self::Nothing,
+            Some(_) => Self::Records,
+            None => Self::Content,
+        }
+    }
+
+    fn of_trx(group: &GroupDescriptor, trx: &Trx) -> Self {
+        match trx.trx_type() {
+            Some(TrxType::Committee) => Self::Nothing,
+            Some(TrxType::Post) => decrypt_payload(&group.cipher_key, &trx.data)
+                .map_or(Self::Content, |post| Self::of_value(&post)),
+            _ => Self::Content,
+        }
+    }
+
+    fn of_entry(group: &GroupDescriptor, entry: &FinalEntry) -> Self {
+        let most = match entry {
+            FinalEntry::Block { block, .. } => {
+                block.trxs.iter().map(|trx| Self::of_trx(group, trx)).max()
+            }
+            FinalEntry::Transaction { transaction, .. } => {
+                let of_write = transaction.writes.iter().map(|(map, _, value)| match value {
+                    _ if map.starts_with(INTERNAL) || map == IDEMPOTENCY => Self::Nothing,
+                    Some(value) if map == RECORDS => Self::of_value(value),
+                    _ => Self::Content,
+                });
+                of_write.max()
+            }
+            FinalEntry::Derived { .. } => Some(Self::Content),
+        };
+        most.unwrap_or(Self::Nothing)
+    }
+}
+
+/// A height of the witnessed group, with its hash or root.
+type Position = (u64, Digest);
+
+struct Poster {
+    node: Node,
+    pair: Pair,
+    /// The head in the last final record.
+    last: Option<Position>,
+    /// Up to this height the ledger needs no further record. `None` until the first comparison with `last`.
+    settled: Option<u64>,
+    /// A post that the witness has accepted. Its node repeats it, so the poster makes no other meanwhile.
+    waiting: Option<(TrxId, Position)>,
+}
+
+/// Records the group's head after each interval in which it has moved.
+pub(super) async fn run(node: Node, stored: Stored) {
+    let Stored { pair, every_ms, last } = stored;
+    let every = Duration::from_millis(every_ms.max(MIN_WITNESS_INTERVAL_MS));
+    let last = last.map(|last| (last.height, last.hash));
+    let mut poster = Poster { node, pair, last, settled: None, waiting: None };
+    loop {
+        let round = poster.round().await;
+        let pause = match round {
+            Ok(Round::Done) => every,
+            Ok(Round::MoreViews) => Duration::ZERO,
+            Err(_) => every.min(RETRY),
+        };
+        poster.node.inner().witnesses.report(pair, round.err());
+        sleep(pause).await;
+    }
+}
+
+enum Round {
+    Done,
+    /// The record was full of blocks that end views, and the head is still to come.
+    MoreViews,
+}
+
+impl Poster {
+    fn open(&self, id: GroupId) -> Result<Hosted, Failure> {
+        self.node.group(id).ok_or_else(|| Failure {
+            reason: Reason::NotOpen,
+            message: format!("group {id} is not open on this node; join it, or remove the witness"),
+        })
+    }
+
+    async fn round(&mut self) -> Result<Round, Failure> {
+        let (group, witness) = (self.open(self.pair.group_id)?, self.open(self.pair.witness_id)?);
+        if let Hosted::Group(witness) = &witness {
+            self.finish_post(witness).await?;
+        }
+        let top = height(&group);
+        if top == 0 || self.settled == Some(top) {
+            return Ok(Round::Done);
+        }
+        let (head, position) = self.head(&group, top).await.map_err(unreadable)?;
+        let is_partial = position.0 < top;
+        let news = match self.last {
+            Some(last) if last == position => News::Nothing,
+            Some((last, _)) if last < position.0 && !is_partial => {
+                let after = self.settled.filter(|at| *at < position.0).unwrap_or(last);
+                self.news(&group, after, position.0).await.map_err(unreadable)?
+            }
+            _ => News::Content,
+        };
+        if news == News::Nothing {
+            self.settled = Some(position.0);
+            return Ok(Round::Done);
+        }
+        let record = Record::new(group.id(), news == News::Records, head).to_json();
+        match &witness {
+            Hosted::Group(witness) => {
+                self.waiting = Some((witness.post(record).await.map_err(refused)?, position));
+                self.finish_post(witness).await?;
+            }
+            Hosted::Service(witness) => self.write(witness, record, position).await?,
+        }
+        Ok(if is_partial { Round::MoreViews } else { Round::Done })
+    }
+
+    /// What the next record says.
+    async fn head(&self, group: &Hosted, top: u64) -> Result<(Head, Position), AskError> {
+        match group {
+            Hosted::Group(group) => {
+                let after = self.last.map_or(0, |(last, _)| if last <= top { last } else { 0 });
+                let blocks = group.read(move |ledger| ledger.to_record(BlockId(after))).await?;
+                let last = blocks.last().expect("a record has a header");
+                let position = (last.header.id.0, last.hash);
+                Ok((Head::Blocks(blocks), position))
+            }
+            Hosted::Service(service) => {
+                let read = service
+                    .read(|ledger| Ok((ledger.committed_root(u64::MAX)?.0, ledger.lineage()?)));
+                let (root, lineage) = read.await?;
+                let position = (root.transaction_id.seqno, root.root);
+                Ok((Head::Service { root: Box::new(root), lineage }, position))
+            }
+        }
+    }
+
+    /// What the entries after `after` bring, up to `last`.
+    async fn news(&self, group: &Hosted, after: u64, last: u64) -> Result<News, AskError> {
+        let (ledger, blocks) =
+            (StreamedLedger::Group(group.clone()), self.node.inner().events.subscribe());
+        let (mut cursor, mut news) = (LedgerCursor::new(ledger, after + 1, blocks), News::Nothing);
+        while news < News::Content {
+            match cursor.next(false).await {
+                Ok(Some(entry)) if entry.number() <= last => {
+                    news = news.max(News::of_entry(group.descriptor(), &entry));
+                }
+                Ok(_) => break,
+                Err(error) if is_missing(&error) => news = News::Content,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(news)
+    }
+
+    /// Waits for the post that the witness has accepted, if there is one.
+    async fn finish_post(&mut self, witness: &Group) -> Result<(), Failure> {
+        let Some((trx, position)) = self.waiting else { return Ok(()) };
+        let deadline = Instant::now() + Duration::from_millis(PATIENCE_MS);
+        let ended = match witness.progress(trx, deadline).await {
+            Ok(Progress::Waiting(_)) | Err(_) => return Err(not_final(trx)),
+            Ok(Progress::Ordered(..) | Progress::Pruned) => Ok(()),
+            Ok(Progress::Dropped(dropped)) => Err(refused(&dropped.reason)),
+            Ok(Progress::Unknown) => Err(not_final(trx)),
+        };
+        self.waiting = None;
+        ended?;
+        self.recorded(trx.to_string(), position).await;
+        Ok(())
+    }
+
+    async fn write(
+        &mut self,
+        witness: &Service,
+        record: Vec<u8>,
+        position: Position,
+    ) -> Result<(), Failure> {
+        let key = record_key(self.pair.group_id, &witness.keys().member.public()).into_bytes();
+        let write = witness.write(Command::Write {
+            ops: vec![Op::Put { map: RECORDS.into(), key, value: record.into() }],
+            idempotency: None,
+            wait: Wait::Committed { timeout_ms: PATIENCE_MS },
+            session: None,
+            caller: Caller::Unknown,
+        });
+        let written = write.await.map_err(refused)?;
+        if written.status != TxStatus::Committed {
+            return Err(not_final(written.tx));
+        }
+        self.recorded(written.tx.to_string(), position).await;
+        Ok(())
+    }
+
+    async fn recorded(&mut self, trx_id: String, (height, hash): Position) {
+        (self.last, self.settled) = (Some((height, hash)), Some(height));
+        let (node, pair) = (self.node.clone(), self.pair);
+        let last = Recorded { height, hash, trx_id, time_ms: now_ms() };
+        // The thread has already reported any panic.
+        let _ =
+            tokio::task::spawn_blocking(move || node.inner().witnesses.recorded(pair, last)).await;
+    }
+}

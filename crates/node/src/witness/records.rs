@@ -1,0 +1,99 @@
+//! Finds the witness records that a group of this node has gained, whoever has posted them.
+
+use std::collections::BTreeSet;
+
+use quorate_crypto::hash::{Digest, sha256};
+use quorate_ledger::group::Encryption;
+use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_ledger::stored::posts;
+use quorate_ledger::trx::decrypt_payload;
+use quorate_ledger::witness::{RECORDS, Record};
+
+use super::height;
+use crate::groups::AskError;
+use crate::groups::blocks::Group;
+use crate::groups::cft::Service;
+use crate::limits::{
+    MAX_RECORD_LOOKBACK, MAX_RECORD_POSTERS, MAX_RECORD_READS, MAX_RECORDS_AT_ONCE,
+};
+use crate::node::Hosted;
+
+/// A post shorter than this, in bytes, has no room for a header and its certificate.
+const SHORTEST_RECORD: usize = 512;
+
+/// How far the lookout has read one group.
+#[derive(Default)]
+pub(super) struct RecordReader {
+    /// The last block or seqno that was read; `None` before the first read.
+    read: Option<u64>,
+    /// Hashes of the values that the map of a `cft` group had at the last read.
+    values: BTreeSet<Digest>,
+}
+
+impl RecordReader {
+    /// New records about the groups in `about`. It returns some of them if there are many.
+    pub async fn next(
+        &mut self,
+        witness: &Hosted,
+        about: &BTreeSet<GroupId>,
+    ) -> Result<Vec<Record>, AskError> {
+        let top = height(witness);
+        if self.read == Some(top) || witness.descriptor().encryption == Encryption::Private {
+            return Ok(Vec::new());
+        }
+        let mut records = match witness {
+            Hosted::Group(group) => self.in_posts(group, top).await?,
+            Hosted::Service(service) => self.in_map(service, about).await?,
+        };
+        records.retain(|record| about.contains(&record.group_id));
+        Ok(records)
+    }
+
+    async fn in_posts(&mut self, group: &Group, top: u64) -> Result<Vec<Record>, AskError> {
+        let pruned = group.live().status.first.0.saturating_sub(1);
+        let read = self.read.filter(|read| *read <= top);
+        let mut read = read.unwrap_or(top.saturating_sub(MAX_RECORD_LOOKBACK)).max(pruned);
+        let mut records = Vec::new();
+        for _ in 0..MAX_RECORD_READS {
+            if read >= top || records.len() >= MAX_RECORDS_AT_ONCE {
+                break;
+            }
+            let blocks = group.read(move |ledger| ledger.stored(BlockId(read + 1))).await?;
+            read += blocks.len() as u64;
+            let key = group.descriptor().cipher_key.clone();
+            let found = tokio::task::spawn_blocking(move || {
+                let all = blocks.iter().flat_map(|stored| posts(&stored.block).unwrap_or_default());
+                let long = all.filter_map(|post| {
+                    post.trx().ok().filter(|trx| trx.data.len() >= SHORTEST_RECORD)
+                });
+                long.filter_map(|trx| Record::read(&decrypt_payload(&key, &trx.data).ok()?))
+                    .collect::<Vec<_>>()
+            });
+            records.extend(found.await.map_err(|_| AskError::Stopped)?);
+        }
+        self.read = Some(read);
+        Ok(records)
+    }
+
+    async fn in_map(
+        &mut self,
+        service: &Service,
+        about: &BTreeSet<GroupId>,
+    ) -> Result<Vec<Record>, AskError> {
+        let (state, top) = service.read(|ledger| ledger.contents()).await?;
+        let (mut values, mut records) = (BTreeSet::new(), Vec::new());
+        for group in about.iter().filter(|_| state.len(RECORDS) > 0) {
+            let prefix = format!("{group}/").into_bytes();
+            let rows =
+                state.iter_from(RECORDS, &prefix).take_while(|(key, _)| key.starts_with(&prefix));
+            for (_, value) in rows.take(MAX_RECORD_POSTERS) {
+                let hash = sha256(value);
+                if values.insert(hash) && !self.values.contains(&hash) {
+                    records.extend(Record::read(value));
+                }
+            }
+        }
+        *self = Self { read: Some(top), values };
+        Ok(records)
+    }
+}

@@ -1,0 +1,111 @@
+//! Notes the heads that peers show in their packets, until the lookout compares them with the ledger.
+//!
+//! This runs for every packet, so it checks no signature and reads no disk. One sighting of each kind for each peer is
+//! enough, because two histories that differ at one height differ at all later ones.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use quorate_consensus::raft::{EntryKind, RaftMessage};
+use quorate_crypto::hash::Digest;
+use quorate_ledger::block::{Block, BlockHeader, BlockInfo};
+use quorate_ledger::ccf::Transaction;
+use quorate_ledger::ccf::root::SignedRoot;
+use quorate_ledger::ccf::signature::Signature;
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::ids::BlockId;
+use quorate_replica::api::PeerRef;
+use quorate_replica::cft::wire::Packet;
+use quorate_replica::wire::{CommitteeMessage, Inbound};
+
+use crate::limits::MAX_SIGHTED_PEERS;
+
+/// What one peer has shown.
+#[derive(Default)]
+pub(super) struct Sighting {
+    /// Its latest head, which proves nothing.
+    pub hint: Option<(BlockId, Digest)>,
+    /// Its lowest block. So gossip does not replace the answer to a question of the lookout.
+    block: Option<(BlockHeader, Arc<[u8]>)>,
+    /// Its latest signature at a seqno that this node has committed.
+    pub root: Option<SignedRoot>,
+}
+
+impl Sighting {
+    fn add_block(&mut self, header: BlockHeader, certificate: &Arc<[u8]>) {
+        let is_lowest = self.block.as_ref().is_none_or(|(lowest, _)| header.id <= lowest.id);
+        if is_lowest && certificate.len() <= Certificate::MAX_BYTES {
+            self.block = Some((header, Arc::clone(certificate)));
+        }
+    }
+
+    pub fn block(&self) -> Option<BlockInfo> {
+        let (header, certificate) = self.block.as_ref()?;
+        Some(BlockInfo::new(header, &Certificate::from_bytes(certificate).ok()?))
+    }
+}
+
+/// The sightings of one group.
+#[derive(Default)]
+pub(crate) struct Sightings(Mutex<BTreeMap<PeerRef, Sighting>>);
+
+impl Sightings {
+    fn note(&self, peer: &PeerRef, change: impl FnOnce(&mut Sighting)) {
+        let mut peers = self.0.lock();
+        if peers.len() < MAX_SIGHTED_PEERS || peers.contains_key(peer) {
+            change(peers.entry(peer.clone()).or_default());
+        }
+    }
+
+    /// Looks at a packet of a `poa` or `bft` group.
+    pub fn look_at_blocks<M>(&self, peer: &PeerRef, inbound: &Inbound<M>) {
+        match inbound {
+            Inbound::Head { id, hash, .. } => {
+                self.note(peer, |seen| seen.hint = Some((*id, *hash)))
+            }
+            Inbound::Committee(frame) => {
+                for message in &frame.get().payloads {
+                    if let CommitteeMessage::Status(status) = message {
+                        self.note(peer, |seen| seen.hint = Some((status.head, status.hash)));
+                    }
+                }
+            }
+            Inbound::Blocks(blocks) => {
+                if let Some((block, certificate)) = blocks.first().map(|block| block.bytes())
+                    && let Ok(header) = Block::peek(block)
+                {
+                    self.note(peer, |seen| seen.add_block(header, certificate));
+                }
+            }
+            Inbound::States(states) => {
+                if let Some(state) = states.first() {
+                    let certificate = state.certificate.to_bytes().into();
+                    self.note(peer, |seen| seen.add_block(state.header.clone(), &certificate));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Looks at a packet of a `cft` group. `committed` returns this node's last committed seqno.
+    pub fn look_at_entries(&self, peer: &PeerRef, packet: &Packet, committed: impl Fn() -> u64) {
+        let Packet::Raft { messages, .. } = packet else { return };
+        let entries = messages.iter().flat_map(|message| match message {
+            RaftMessage::AppendEntries(append) => &append.entries[..],
+            _ => &[],
+        });
+        let mut signatures = entries.filter(|entry| entry.kind == EntryKind::Signature);
+        if let Some(entry) = signatures.rfind(|entry| entry.seqno <= committed())
+            && let Ok(transaction) = Transaction::decode_public(&entry.bytes)
+            && let Ok(Some(signature)) = Signature::read(&transaction)
+        {
+            self.note(peer, |seen| seen.root = SignedRoot::appended(&signature));
+        }
+    }
+
+    pub(super) fn take(&self) -> BTreeMap<PeerRef, Sighting> {
+        std::mem::take(&mut self.0.lock())
+    }
+}
