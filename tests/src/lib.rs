@@ -25,6 +25,7 @@
 //! | `scale` | one node with hundreds of groups, and with a thousand listeners |
 //! | `service_life` | signed-Raft groups when nodes move, die, are refused or run out of disk |
 //! | `services` | copies into PostgreSQL and NATS while everything crashes (`make test-services`) |
+//! | `witness` | groups that witness each other; real second histories, and their proofs |
 //! | `committee` | groups with a leader, whose committee changes by votes |
 //! | `database` | the key-value API in groups of all kinds: conditions, encryption, writers, and its tutorial |
 //! | `documents` | links and commands of the documents |

@@ -38,6 +38,7 @@ mod signed;
 mod stream;
 mod value_proofs;
 mod walkthrough;
+mod witness;
 
 /// A file that is no module would be compiled by nobody, and its tests would pass for ever.
 #[test]

@@ -17,6 +17,7 @@ mod sink;
 mod stream;
 mod token;
 mod verify;
+mod witness;
 mod writers;
 
 use std::path::PathBuf;
@@ -52,6 +53,7 @@ pub use self::token::{
     CreateTokenArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,
 };
 pub use self::verify::{VerifyArgs, VerifyCommand, WrittenArgs};
+pub use self::witness::{VerifyHistoryArgs, WitnessCommand, WitnessPair};
 pub use self::writers::{RuleArgs, WritersCommand};
 
 /// A ledger that several parties share and no single party controls.
@@ -167,6 +169,9 @@ pub enum Command {
     /// Verify blocks, proofs, receipts and ledgers offline.
     #[command(subcommand)]
     Verify(VerifyCommand),
+    /// Record the heads of one group in another, so that nobody can rewrite it unnoticed.
+    #[command(subcommand)]
+    Witness(WitnessCommand),
     /// Back up a node into one encrypted file. The node may keep running.
     Backup(BackupArgs),
     /// Copy new ledger data to the node's archive, and show what the archive holds.

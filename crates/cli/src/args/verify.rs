@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+use super::VerifyHistoryArgs;
+
 /// `quorate verify`.
 #[derive(Debug, Subcommand)]
 pub enum VerifyCommand {
@@ -67,6 +69,19 @@ pub enum VerifyCommand {
     },
     /// Check a view chain: the whole history of committees.
     Chain(VerifyArgs),
+    /// Check a group's ledger against the records that a witness has of it.
+    History(VerifyHistoryArgs),
+    /// Check a proof that a group has two histories, written by `witness fork` or `verify history`.
+    Fork {
+        /// The file.
+        file: PathBuf,
+        /// Seed URL of the group: the trust anchor.
+        #[arg(long, value_name = "URL")]
+        seed: String,
+        /// Certificate of a cft group (PEM), if a recovery has cut it off from its seed.
+        #[arg(long, value_name = "FILE")]
+        service_cert: Option<PathBuf>,
+    },
 }
 
 /// The key and value that a file is to prove.

@@ -13,7 +13,7 @@ use crate::args::{
     ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject,
     PeerCommand, PostgresArgs, RestoreArgs, RevokeTokenArgs, RuleArgs, ShowArgs, SinkArgs,
     SinkCommand, StreamArgs, TokenCommand, TrxCommand, TrxListArgs, TxCommand, UserArgs,
-    UserCommand, WatchArgs, WriteFlags, WritersCommand,
+    UserCommand, WatchArgs, WitnessCommand, WitnessPair, WriteFlags, WritersCommand,
 };
 use crate::error::{CliError, Result};
 
@@ -124,7 +124,7 @@ async fn members(api: &Api, group: &str) -> Result<BTreeSet<String>> {
     Ok(known)
 }
 
-/// The group ids in a command. Only `token create` can have several.
+/// The group ids in a command. Only `token create` and `witness` can have several.
 fn groups_of(command: &mut Command) -> Vec<&mut String> {
     match command {
         Command::Group(
@@ -204,7 +204,12 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
             SinkCommand::Postgres(PostgresArgs { sink: SinkArgs { group, .. }, .. })
             | SinkCommand::Nats(NatsArgs { sink: SinkArgs { group, .. }, .. }),
         )
+        | Command::Witness(WitnessCommand::Fork { group, .. })
         | Command::Announce(AnnounceArgs { group, .. }) => vec![group],
+        Command::Witness(
+            WitnessCommand::Add { pair: WitnessPair { group, witness }, .. }
+            | WitnessCommand::Remove(WitnessPair { group, witness }),
+        ) => vec![group, witness],
         Command::Member(
             MemberCommand::List { service }
             | MemberCommand::Plan { service, .. }

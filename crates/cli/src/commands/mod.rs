@@ -34,6 +34,7 @@ mod trx;
 mod tx;
 mod users;
 pub mod verify;
+mod witness;
 mod writers;
 
 use quorate_node::NodeKind;
@@ -89,7 +90,8 @@ pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
         Command::Keys(command) => keys::run(command)?,
         Command::Token(command) => token::run(&api, command).await?,
         Command::Seed(command) => seed::run(command)?,
-        Command::Verify(command) => verify::run(command)?,
+        Command::Verify(command) => verify::run(command).await?,
+        Command::Witness(command) => witness::run(&api, command).await?,
         Command::Backup(args) if args.is_piped() => {
             backup::pipe(&api, &args).await?;
             return Ok(None);

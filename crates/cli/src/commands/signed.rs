@@ -9,7 +9,8 @@ use quorate_crypto::hash::sha256;
 use quorate_ledger::ccf::entry::PUBLIC;
 use quorate_ledger::ccf::files::ChunkName;
 use quorate_ledger::ccf::maps::{
-    GENESIS, SERVICE_HANDOVERS, SERVICE_INFO, SINGLE, ServiceInfo, read_row,
+    GENESIS, GENESIS_BLOCK, OWNER_SIGNATURE, SERVICE_HANDOVERS, SERVICE_INFO, SINGLE, ServiceInfo,
+    read_row,
 };
 use quorate_ledger::ccf::notary::hands_over;
 use quorate_ledger::ccf::receipt::{Proven, Receipt, verify_cose};
@@ -37,9 +38,6 @@ const SNAPSHOTS: &str = "snapshots";
 const LEDGER: &str = "ledger";
 /// Maximum size of a chunk file, in bytes, because its positions have 32 bits.
 const MAX_CHUNK: u64 = u32::MAX as u64;
-/// Rows that tie a service to the group's seed.
-const GENESIS_BLOCK: &[u8] = b"genesis_block";
-const OWNER_SIGNATURE: &[u8] = b"owner_signature";
 
 /// Whether a file is a receipt of a signed-Raft group: COSE, or JSON with CCF's fields.
 pub fn is_receipt(bytes: &[u8]) -> bool {
@@ -324,6 +322,14 @@ impl LedgerSummary {
 /// # Errors
 /// If a file cannot be read or the ledger is invalid.
 pub fn read_ledger<P: AsRef<Path>>(dirs: &[P]) -> Result<LedgerSummary> {
+    visit_ledger(dirs, |_| {})
+}
+
+/// As [`read_ledger`], and shows `visit` each chunk file after validating it.
+pub(super) fn visit_ledger<P: AsRef<Path>>(
+    dirs: &[P],
+    mut visit: impl FnMut(&[u8]),
+) -> Result<LedgerSummary> {
     let mut names = Vec::new();
     for dir in dirs {
         let inner = dir.as_ref().join(LEDGER);
@@ -388,6 +394,7 @@ pub fn read_ledger<P: AsRef<Path>>(dirs: &[P]) -> Result<LedgerSummary> {
         if before.is_none() || before.as_ref() != after {
             recoveries.extend(recoveries_in(&bytes, before));
         }
+        visit(&bytes);
         files.push(path);
     }
     let service = validator.service();

@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::output::{plain, show, text};
 
 /// A number of seconds in units that people read easily.
-fn duration(seconds: u64) -> String {
+pub fn duration(seconds: u64) -> String {
     match seconds {
         0..60 => format!("{seconds} s"),
         60..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
@@ -164,6 +164,7 @@ pub fn status(status: &Value) -> String {
             write!(lines, "\n{}", plain(what)).expect("a text");
         }
     }
+    lines.push_str(&super::witness::status_lines(status));
     if let Some(waiting) = waiting(status) {
         write!(lines, "\n\n{waiting}").expect("a text");
     }

@@ -1,7 +1,9 @@
-//! `quorate verify`: verifies files from a node offline, using only the ledger crate. The trust
+//! `quorate verify`: verifies files and ledgers of a node offline. The trust
 //! anchor is the seed, which names the group's owner.
 
 mod contents;
+mod fork;
+mod history;
 pub mod value;
 mod write;
 
@@ -49,7 +51,7 @@ type VerifyFn = fn(&Value, Option<&Seed>) -> Result<Report>;
 ///
 /// # Errors
 /// If the file cannot be read or fails verification.
-pub fn run(command: VerifyCommand) -> Result<Report> {
+pub async fn run(command: VerifyCommand) -> Result<Report> {
     let (args, check): (VerifyArgs, VerifyFn) = match command {
         VerifyCommand::Block(args) => (args, block),
         VerifyCommand::Proof(args) => (args, proof),
@@ -72,6 +74,10 @@ pub fn run(command: VerifyCommand) -> Result<Report> {
             return value::run(&args, service_cert.as_deref(), &written);
         }
         VerifyCommand::Chain(args) => (args, chain),
+        VerifyCommand::History(args) => return history::run(&args).await,
+        VerifyCommand::Fork { file, seed, service_cert } => {
+            return fork::run(&file, &anchor(&seed)?, service_cert.as_deref());
+        }
         VerifyCommand::State { file, seed } => {
             return super::checkpoint::verify(&file, &anchor(&seed)?);
         }

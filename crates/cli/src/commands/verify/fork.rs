@@ -1,0 +1,57 @@
+//! `quorate verify fork`: checks that a group has two histories.
+
+use std::path::Path;
+
+use quorate_crypto::bls::BlsGeneration;
+use quorate_ledger::ccf::root::RootError;
+use quorate_ledger::fork::{Fork, ForkError, Side};
+use quorate_ledger::seed::Seed;
+use quorate_node::config::text;
+use serde_json::json;
+
+use super::{bytes_of, certificate_of};
+use crate::error::{CliError, Result};
+use crate::output::Report;
+
+/// Checks a file. Success means that the fork is proved.
+pub(super) fn run(file: &Path, seed: &Seed, certificate: Option<&Path>) -> Result<Report> {
+    let text = text::decode(&bytes_of(file)?).map_err(|e| CliError::file("read", file, &e))?;
+    let fork = Fork::read(text.as_bytes()).map_err(|error| {
+        CliError::usage(error.to_string())
+            .hint("`quorate witness fork` and `quorate verify history` write such files")
+    })?;
+    let service = certificate.map(certificate_of).transpose()?;
+    fork.verify::<BlsGeneration>(&seed.group, service.as_deref()).map_err(|error| {
+        let failed = CliError::failed(format!("the file proves no fork: {error}"));
+        match error {
+            ForkError::Root(RootError::Lineage) => failed
+                .hint("if the service was recovered, give the certificate that you have from its operator with --service-cert FILE"),
+            _ => failed,
+        }
+    })?;
+    let value =
+        json!({ "ok": true, "kind": "fork", "group_id": fork.group_id, "finding": fork.finding });
+    Ok(Report::new(value, format!("the proof holds: {}", describe(&fork))))
+}
+
+/// What a verified proof shows.
+pub(super) fn describe(fork: &Fork) -> String {
+    let (finding, of_service) = (&fork.finding, fork.is_of_service());
+    let side = |Side { height, view, hash, signers }: &Side| {
+        let signers = signers.join(", ");
+        if of_service {
+            format!("transaction {view}.{height}, root {hash}\n    signed by node {signers}")
+        } else {
+            format!("block {height} of view {view}, hash {hash}\n    signed by {signers}")
+        }
+    };
+    let both = match &finding.signed_both[..] {
+        [] if of_service => {
+            "no node signed both; the service as a whole has given up committed entries".to_owned()
+        }
+        [] => "no member signed both; the two certificates have different signers".to_owned(),
+        both => format!("signed both: {}", both.join(", ")),
+    };
+    let [one, other] = finding.sides.each_ref().map(side);
+    format!("group {} has two histories\n  {one}\n  {other}\n  {both}", fork.group_id)
+}

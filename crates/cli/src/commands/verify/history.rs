@@ -1,0 +1,268 @@
+//! `quorate verify history`: compares the ledger of a group with the records that another group has of it.
+
+mod ledger;
+mod source;
+
+use std::path::PathBuf;
+
+use quorate_crypto::hash::Digest;
+use quorate_ledger::ccf::signature::is_signature;
+use quorate_ledger::ccf::stamp::Stamp;
+use quorate_ledger::fork::Fork;
+use quorate_ledger::group::Encryption;
+use quorate_ledger::proto::TrxType;
+use quorate_ledger::trx::decrypt_payload;
+use quorate_ledger::witness::{RECORDS, Record};
+use quorate_node::waiting::utc;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use self::ledger::{Claim, Ledger, Verdict};
+use self::source::Source;
+use super::fork::describe;
+use crate::args::VerifyHistoryArgs;
+use crate::error::{CliError, Result};
+use crate::output::{self, Report};
+
+/// How many of the first and of the last contradicting heads the command tries to make a proof of.
+const TRIED: usize = 8;
+
+/// A head, and the first place at which the witness has it.
+#[derive(Clone, Serialize)]
+struct Witnessed {
+    height: u64,
+    hash: Digest,
+    /// The witness's time. A `cft` leader of an earlier release states none.
+    since: Option<String>,
+    /// The witness's block or seqno.
+    witness_height: u64,
+}
+
+impl Witnessed {
+    fn since(&self) -> String {
+        let time = self.since.as_deref().unwrap_or("an unknown time");
+        format!("{time} (height {} of the witness)", self.witness_height)
+    }
+}
+
+/// The number of recorded heads with each result.
+#[derive(Default, Serialize)]
+struct Counts {
+    agree: u64,
+    differ: u64,
+    beyond_the_end: u64,
+    before_the_beginning: u64,
+    invalid: u64,
+}
+
+/// The result of comparing all records.
+#[derive(Default)]
+struct Comparison {
+    counts: Counts,
+    /// Each agreeing head that is higher than all before it.
+    fixed: Vec<Witnessed>,
+    /// Heads that the ledger does not have. Those that differ come before those beyond its end.
+    missing: [Vec<(Claim, Witnessed)>; 2],
+}
+
+impl Comparison {
+    fn add(
+        &mut self,
+        ledger: &Ledger<'_>,
+        record: Record,
+        since: Option<&String>,
+        witness_height: u64,
+    ) {
+        for claim in ledger.claims(record.head) {
+            let Some(claim) = claim else {
+                self.counts.invalid += 1;
+                continue;
+            };
+            let (height, since) = (claim.height(), since.cloned());
+            let witnessed = Witnessed { height, hash: claim.hash(), since, witness_height };
+            let (count, missing) = match ledger.compare(&claim) {
+                Verdict::Agrees => {
+                    if self.fixed.last().is_none_or(|last| last.height < height) {
+                        self.fixed.push(witnessed.clone());
+                    }
+                    (&mut self.counts.agree, None)
+                }
+                Verdict::Before => (&mut self.counts.before_the_beginning, None),
+                Verdict::Differs => (&mut self.counts.differ, Some(&mut self.missing[0])),
+                Verdict::Beyond => (&mut self.counts.beyond_the_end, Some(&mut self.missing[1])),
+            };
+            *count += 1;
+            if let Some(missing) = missing {
+                if missing.len() == 2 * TRIED {
+                    missing.remove(TRIED);
+                }
+                missing.push((claim, witnessed));
+            }
+        }
+    }
+
+    /// Verifies the witness's ledger, and compares each of its records about `group`.
+    async fn of(group: &Source, ledger: &Ledger<'_>, witness: &Source) -> Result<Self> {
+        let mut found = Self::default();
+        let read =
+            |bytes: &[u8]| Record::read(bytes).filter(|record| record.group_id == group.group.id);
+        if witness.is_service() {
+            let mut unsigned = Vec::new();
+            witness.entries(|_, transaction| {
+                let since =
+                    || Stamp::read(&transaction.claims, None).map(|stamp| utc(stamp.time_ms));
+                let rows = transaction.writes.iter().filter(|(map, ..)| *map == RECORDS);
+                let records = rows.filter_map(|(_, _, value)| read(value?));
+                unsigned.extend(records.map(|record| (record, since(), transaction.id.seqno)));
+                if is_signature(&transaction.writes) {
+                    for (record, since, seqno) in unsigned.drain(..) {
+                        found.add(ledger, record, since.as_ref(), seqno);
+                    }
+                }
+            })?;
+            return Ok(found);
+        }
+        let blocks = witness.blocks(|block, _| {
+            let since = output::utc(block.header.timestamp);
+            let posts = block.trxs.iter().filter(|trx| trx.trx_type() == Some(TrxType::Post));
+            let opened =
+                posts.filter_map(|trx| decrypt_payload(&witness.group.cipher_key, &trx.data).ok());
+            for record in opened.filter_map(|post| read(&post)) {
+                found.add(ledger, record, Some(&since), block.header.id.0);
+            }
+        });
+        blocks.await?;
+        Ok(found)
+    }
+
+    /// Lines about the heads that were not compared.
+    fn left_out(&self, ledger: &Ledger<'_>) -> String {
+        let mut lines = String::new();
+        if let count @ 1.. = self.counts.before_the_beginning {
+            let first = ledger.first;
+            lines += &format!(
+                "\n  recorded heads not compared, because this copy begins at {first}: {count}"
+            );
+        }
+        if let count @ 1.. = self.counts.invalid {
+            lines += &format!(
+                "\n  recorded heads ignored, because their signatures do not verify: {count}"
+            );
+        }
+        lines
+    }
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// If a ledger does not verify, the group's ledger lacks a recorded head, or no record can be compared.
+pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
+    let group = Source::find(&args.group, &args.dir, args.service_cert.as_deref())?;
+    let witness_dir = args.witness_dir.as_ref().unwrap_or(&args.dir);
+    let witness = Source::find(&args.witness, witness_dir, args.witness_service_cert.as_deref())?;
+    let (id, witness_id) = (group.group.id, witness.group.id);
+    if id == witness_id || witness.group.encryption == Encryption::Private {
+        return Err(CliError::usage("the witness must be another group, and not a private one"));
+    }
+    let ledger = Ledger::read(&group).await?;
+    let found = Comparison::of(&group, &ledger, &witness).await?;
+    let anchored = group.anchored && witness.anchored;
+    let mut value = json!({
+        "ok": false,
+        "kind": "history",
+        "group_id": id,
+        "witness_id": witness_id,
+        "first": ledger.first,
+        "last": ledger.last,
+        "heads": found.counts,
+        "fixed": found.fixed,
+        "anchored": anchored,
+    });
+    let unit = if group.is_service() { "entry" } else { "block" };
+    if found.missing.iter().any(|missing| !missing.is_empty()) {
+        let claims = Vec::from_iter(found.missing.iter().flatten().map(|(claim, _)| claim));
+        // Only a `cft` ledger can contradict a head beyond its end.
+        let may_prove = group.is_service() || found.counts.differ > 0;
+        let fork = if may_prove { ledger.disprove(&claims).await? } else { None };
+        return Err(broken(&found, &ledger, fork, (unit, args.out.clone()), value));
+    }
+    let (Some(first), Some(last)) = (found.fixed.first(), found.fixed.last()) else {
+        let message = format!(
+            "group {witness_id} has no record that fixes group {id}{}",
+            found.left_out(&ledger)
+        );
+        value["result"] = json!("unwitnessed");
+        return Err(CliError::failed(message)
+            .hint("`quorate witness add GROUP --in OTHER` makes records")
+            .with(value));
+    };
+    let mut human = format!("the history of group {id} agrees with its witness {witness_id}");
+    for head in [first, last].into_iter().take(found.fixed.len()) {
+        human += &format!("\n  fixed up to {unit} {} since {}", head.height, head.since());
+    }
+    if ledger.last > last.height {
+        human += &format!("\n  not recorded yet: up to {unit} {}", ledger.last);
+    }
+    human += &format!(
+        "\n  recorded heads that agree: {}{}",
+        found.counts.agree,
+        found.left_out(&ledger)
+    );
+    if !anchored {
+        human += "\n  the seeds are from the data directory: give seed URLs that you know instead of ids";
+    }
+    (value["ok"], value["result"]) = (json!(true), json!("fixed"));
+    Ok(Report::new(value, human))
+}
+
+/// The error for a ledger that lacks a recorded head. It writes the proof to `out`, if there is one.
+fn broken(
+    found: &Comparison,
+    ledger: &Ledger<'_>,
+    fork: Option<Fork>,
+    (unit, out): (&str, Option<PathBuf>),
+    mut value: Value,
+) -> CliError {
+    let (_, head) = found.missing.iter().flatten().next().expect("a head is missing");
+    let is_rewritten = found.counts.differ > 0 || fork.is_some();
+    let (result, has) = match found.counts.differ {
+        0 => (
+            if is_rewritten { "rewritten" } else { "truncated" },
+            format!("ends at {unit} {}", ledger.last),
+        ),
+        _ => ("rewritten", "has something else there".to_owned()),
+    };
+    let mut message = format!(
+        "the history is {result}: the witness has {unit} {} since {}, and this ledger {has}",
+        head.height,
+        head.since()
+    );
+    if let Some(last) = found.fixed.iter().rfind(|fixed| fixed.height < head.height) {
+        message += &format!("\n  both agree up to {unit} {}", last.height);
+    }
+    for recovery in &ledger.recoveries {
+        message += &format!("\n  the service was recovered at {recovery}");
+    }
+    (value["result"], value["missing"]) = (json!(result), json!(head));
+    let hint = match fork {
+        Some(fork) => {
+            let name = || format!("fork-{}-{}.json", fork.group_id, fork.finding.height).into();
+            let out: PathBuf = out.unwrap_or_else(name);
+            message += &format!("\n{}", describe(&fork));
+            value["finding"] = json!(fork.finding);
+            match std::fs::write(&out, fork.to_json()) {
+                Ok(()) => {
+                    value["proof"] = json!(out.display().to_string());
+                    format!("anybody can check the proof: quorate verify fork {} --seed SEED", out.display())
+                }
+                Err(error) => format!("the proof cannot be written to {}: {error}; choose another --out", out.display()),
+            }
+        }
+        None if is_rewritten => "no two signatures prove a fork: a recovery has dropped committed entries, or this copy \
+                                 ends with entries that were never committed; try the copy of another node"
+            .to_owned(),
+        None => "if this copy is only older than the witness's, take a newer one".to_owned(),
+    };
+    CliError::failed(message).hint(hint).with(value)
+}

@@ -1,0 +1,142 @@
+//! Finds a ledger in a data directory or an archive, and verifies it while a visitor reads along.
+
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+
+use quorate_crypto::bls::BlsGeneration;
+use quorate_ledger::block::Block;
+use quorate_ledger::ccf::{Transaction, files};
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::ids::BlockId;
+use quorate_ledger::seed::Seed;
+use quorate_node::archive::BlockReader;
+use quorate_node::archive::place::ArchiveStore;
+use quorate_node::node::stored_groups;
+use quorate_replica::HistoryCheck;
+use quorate_storage::check::StoredStates;
+use quorate_storage::disk::RealDisk;
+
+use crate::commands::seed::anchor;
+use crate::commands::signed::{LedgerSummary, visit_ledger};
+use crate::commands::verify::certificate_of;
+use crate::error::{CliError, Result};
+
+/// A copy of a group's ledger.
+pub struct Source {
+    pub group: GroupDescriptor,
+    /// Whether the caller has given the seed. Otherwise it is from the data directory, like the ledger.
+    pub anchored: bool,
+    /// The certificate that a `cft` group must have at the end, PEM. It takes the place of the owner's signature.
+    certificate: Option<String>,
+    /// The group's own directory.
+    dir: PathBuf,
+    /// The archive that has this directory, if it is one.
+    archive: Option<PathBuf>,
+}
+
+impl Source {
+    /// Finds the ledger of the group with this seed or id.
+    pub fn find(name: &str, dir: &Path, certificate: Option<&Path>) -> Result<Self> {
+        let is_id = name.len() >= 4
+            && name.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
+            && !Path::new(name).is_file();
+        let group = if is_id { stored_group(name, dir)? } else { anchor(name)?.group };
+        let id = group.id.to_string();
+        let places = [dir.join("groups").join(&id), dir.join(&id)];
+        let own = places.into_iter().find(|place| place.is_dir());
+        let own = own.or_else(|| dir.canonicalize().ok().filter(|dir| dir.ends_with(&id)));
+        let own = own.ok_or_else(|| {
+            CliError::usage(format!("{} has no ledger of group {id}", dir.display()))
+                .hint("name a node's data directory, an archive, or a directory whose name is the group's id")
+        })?;
+        let archive = own.parent().filter(|_| own.join("manifest").is_dir()).map(Path::to_owned);
+        let certificate = certificate.map(certificate_of).transpose()?;
+        Ok(Self { group, anchored: !is_id, certificate, dir: own, archive })
+    }
+
+    pub const fn is_service(&self) -> bool {
+        self.group.consensus.is_service()
+    }
+
+    fn invalid(&self, why: impl Display) -> CliError {
+        CliError::failed(format!("the ledger in {} does not verify: {why}", self.dir.display()))
+            .hint("if a node is writing there, stop it or use an archive; `quorate doctor` finds damage")
+    }
+
+    /// Verifies all blocks of a `poa` or `bft` group, and shows each to `visit`.
+    pub async fn blocks(
+        &self,
+        mut visit: impl FnMut(&Block, &Certificate),
+    ) -> Result<HistoryCheck<BlsGeneration>> {
+        let mut add = |check: &mut HistoryCheck<_>, bytes| {
+            let (block, certificate) = check.add(&bytes).map_err(|e| self.invalid(e))?;
+            visit(&block, &certificate);
+            Ok::<_, CliError>(())
+        };
+        if let Some(archive) = &self.archive {
+            let place =
+                ArchiveStore::open(&archive.to_string_lossy()).map_err(|e| self.invalid(e))?;
+            let opened = BlockReader::open(&place, self.group.id).await;
+            let (mut reader, documents) = opened.map_err(|e| self.invalid(e))?;
+            let mut check =
+                HistoryCheck::new(&self.group, documents).map_err(|e| self.invalid(e))?;
+            while let Some(part) = reader.next().await.map_err(|e| self.invalid(e))? {
+                part.into_iter().try_for_each(|bytes| add(&mut check, bytes.into()))?;
+            }
+            return Ok(check);
+        }
+        let disk = RealDisk::read_only(&self.dir);
+        let stored = StoredStates::read(&disk).map_err(|e| self.invalid(e))?;
+        let mut check =
+            HistoryCheck::of_journal(&self.group, &stored.notes).map_err(|e| self.invalid(e))?;
+        if stored.range.start > 1 {
+            let id = stored.blocks.iter().copied().max();
+            let id =
+                id.ok_or_else(|| self.invalid("it has neither its first blocks nor a state"))?;
+            let (first, state) =
+                (BlockId(stored.range.start), stored.state(id).map_err(|e| self.invalid(e))?);
+            let skipped = check
+                .skip_to(first, &stored.notes, (BlockId(id), &state), |id| stored.certified(id.0));
+            skipped.map_err(|e| self.invalid(e))?;
+        }
+        for (id, bytes) in stored.all_certified() {
+            add(
+                &mut check,
+                bytes.ok_or_else(|| self.invalid(format!("block {id} cannot be read")))?,
+            )?;
+        }
+        Ok(check)
+    }
+
+    /// Verifies all entries of a `cft` group, and shows each to `visit` with its bytes and public writes. No signature
+    /// covers those after the last one.
+    pub fn entries(&self, mut visit: impl FnMut(&[u8], &Transaction)) -> Result<LedgerSummary> {
+        // An archive keeps the files that are not complete in a directory of their own.
+        let dirs = [self.dir.clone(), self.dir.join("newest")];
+        let dirs = Vec::from_iter(dirs.into_iter().filter(|dir| dir.is_dir()));
+        let ledger = visit_ledger(&dirs, |chunk| {
+            for entry in files::entries(chunk).map(|(entries, _)| entries).unwrap_or_default() {
+                if let Ok(transaction) = Transaction::decode_public(entry) {
+                    visit(entry, &transaction);
+                }
+            }
+        })?;
+        match &self.certificate {
+            None => ledger.belongs_to(&Seed::new(self.group.clone(), Vec::new(), None))?,
+            Some(pem) if pem.trim() == ledger.service_certificate.trim() => {}
+            Some(_) => return Err(self.invalid("the service has another certificate at its end")),
+        }
+        Ok(ledger)
+    }
+}
+
+/// The group of a data directory whose id begins with `id`.
+fn stored_group(id: &str, dir: &Path) -> Result<GroupDescriptor> {
+    let mut groups = stored_groups(dir);
+    groups.retain(|group| group.id.to_string().starts_with(id));
+    groups.pop().filter(|_| groups.is_empty()).ok_or_else(|| {
+        CliError::usage(format!("{} has no seed of exactly one group {id}", dir.display()))
+            .hint("give the group's seed URL instead of its id")
+    })
+}
