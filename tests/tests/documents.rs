@@ -100,6 +100,7 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
         "docs/use/running-nodes.md",
         "docs/use/tokens.md",
         "docs/use/two-machines.md",
+        "docs/use/witnesses.md",
     ] {
         let text = std::fs::read_to_string(root().join(name)).expect("a document can be read");
         for words in commands(&text) {
@@ -119,6 +120,7 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
                 "member",
                 "kv",
                 "tx",
+                "witness",
             ];
             let count = if groups.contains(&first) { 2 } else { 1 };
             if words.len() < count {
