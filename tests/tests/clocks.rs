@@ -13,29 +13,12 @@ use serde_json::Value;
 const LIMIT: Duration = Duration::from_secs(60);
 const DAY: i64 = 86_400;
 
-/// Shifts the time of day that a process sees by the seconds in the file `CLOCK`, which it reads once.
-const SHIFT: &str = r#"
-#include <stdio.h>
-#include <stdlib.h>
-#include <sys/syscall.h>
-#include <time.h>
-#include <unistd.h>
-static long shift;
-__attribute__((constructor)) static void begin(void) {
-    FILE *file = fopen(getenv("CLOCK"), "r");
-    if (file && fscanf(file, "%ld", &shift) != 1) abort();
-    if (file) fclose(file);
-}
-int clock_gettime(clockid_t clock, struct timespec *now) {
-    int result = syscall(SYS_clock_gettime, clock, now);
-    if (clock == CLOCK_REALTIME) now->tv_sec += shift;
-    return result;
-}
-"#;
+/// Source of the library that shifts the time of day of one process.
+const SHIFT: &str = include_str!("../clock.c");
 
 /// Sets how many seconds a node's clock is ahead from its next start on.
 fn set_clock(dir: &Path, name: &str, ahead: i64) {
-    std::fs::write(dir.join(format!("{name}.clock")), ahead.to_string()).expect("written");
+    std::fs::write(dir.join(format!("{name}.clock")), ahead.to_ne_bytes()).expect("written");
 }
 
 /// Starts nodes with clocks that are so many seconds ahead. The first one is a bootstrap node.

@@ -1,0 +1,171 @@
+"""Runs one seed after another, each on new nodes, until the time is over or one fails."""
+
+import argparse
+import json
+import os
+import shutil
+import sys
+import tempfile
+import time
+import traceback
+from collections import Counter
+from contextlib import suppress
+from dataclasses import asdict
+from pathlib import Path
+
+from . import audit, lab
+from .api import NO_ANSWER, Failure, NotYet
+from .clients import Clients
+from .cluster import Cluster
+from .faults import Faults
+from .lab import Machine
+from .plan import NODES, plan
+
+
+def duration(text: str) -> float:
+    """Seconds of `90s`, `30m` or `8h`."""
+    unit = {"s": 1, "m": 60, "h": 3600}.get(text[-1:])
+    return float(text[:-1]) * unit if unit else float(text)
+
+
+def program(text: str) -> str:
+    if not os.access(text, os.X_OK):
+        raise argparse.ArgumentTypeError(f"{text} is no program")
+    return os.path.abspath(text)
+
+
+def arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="torture", description=__doc__)
+    parser.add_argument("--program", type=program, required=True, help="the quorate under test")
+    parser.add_argument("--old", type=program, required=True, help="the quorate that nodes are updated from")
+    parser.add_argument("--seed", type=int, default=1, help="the first seed")
+    parser.add_argument("--duration", type=duration, default=0, help="no seed begins after this time, such as 8h")
+    parser.add_argument("--passes", type=int, default=4, help="how often a seed goes through all kinds of faults")
+    parser.add_argument("--rate", type=float, default=2, help="operations a second of each client, at most")
+    parser.add_argument("--out", type=Path, default="target/torture", help="where a failed seed leaves its files")
+    parser.add_argument("--plan", action="store_true", help="print the faults of the seed, and run nothing")
+    options = parser.parse_args()
+    if options.passes < 1 or options.rate <= 0:
+        parser.error("--passes and --rate must be greater than 0")
+    return options
+
+
+def keep(cluster: Cluster, folder: Path) -> None:
+    """Writes down the histories, and what each node says of each ledger."""
+    status: dict[str, object] = {}
+    for ledger in cluster.ledgers:
+        with (folder / f"{ledger.name}.history").open("w") as file:
+            operations = [*map(asdict, ledger.history.submissions), *map(asdict, ledger.history.reads)]
+            for operation in sorted(operations, key=lambda operation: operation["invoked"]):
+                print(json.dumps(operation), file=file)
+        with (folder / f"{ledger.name}.stream").open("w") as file:
+            for entry in list(ledger.history.streamed):
+                print(json.dumps(entry._asdict() | {"time": ledger.history.streamed_at.get(entry.token)}), file=file)
+        path = ledger.path + {"blocks": "/status", "cft": "/node/consensus", "chain": ""}[ledger.kind]
+        for machine in cluster.machines.values():
+            with suppress(NotYet, *NO_ANSWER):
+                status[f"{ledger.name} {ledger.group} on {machine.name}"] = machine.api.get(path, timeout=2)
+    (folder / "status.json").write_text(json.dumps(status, indent=1))
+
+
+def run(options: argparse.Namespace, seed: int, totals: dict[str, Counter[str]]) -> bool:
+    """Whether the seed has passed. If so, it adds to the totals and leaves no files."""
+    folder = Path(tempfile.mkdtemp(prefix=f"seed-{seed}-", dir=options.out)).resolve()
+    machines: dict[str, Machine] = {}
+    cluster, clients, failed = None, None, False
+
+    def say(text: str) -> None:
+        line = f"{time.strftime('%T', time.gmtime())} seed {seed}: {text}"
+        print(line, flush=True)
+        with (folder / "faults.log").open("a") as log:
+            print(f"{time.monotonic():.3f} {line}", file=log)
+
+    try:
+        lab.build_clock(folder)
+        for number, name in enumerate(NODES):
+            machines[name] = Machine(name, number + 1, folder, options.old if number % 4 else options.program)
+        cluster = Cluster(machines, folder)
+        say("forming the groups")
+        cluster.form()
+        clients = Clients(cluster, seed, options.rate)
+        clients.start()
+        clients.progress()
+        faults, rounds = Faults(cluster, clients, options.old, options.program), plan(seed, options.passes)
+        for number, step in enumerate(rounds):
+            # Rare enough that most backups are older than several consensus changes.
+            if number % 25 == 0:
+                for name in NODES[1:]:
+                    cluster.back_up(machines[name])
+            say(f"{number + 1}/{len(rounds)} {' + '.join(map(str, step.faults))}, {step.seconds} s")
+            faults.play(step)
+            audit.check_logs(cluster)
+        say("checking histories and ledgers")
+        clients.stop(readers=False)
+        clients.progress()
+        audit.check_histories(cluster)
+        clients.stop(readers=True)
+        clients.check()
+        audit.verify_offline(cluster, folder)
+        audit.check_logs(cluster)
+        totals["faults"] += faults.done
+        totals["answers"] += clients.answers
+        for ledger in cluster.ledgers:
+            totals["operations"].update(sent.kind for sent in ledger.history.submissions)
+            totals["operations"]["read"] += len(ledger.history.reads)
+            totals["entries"][ledger.name] += len(ledger.history.streamed)
+        say("passed")
+    except Exception as error:
+        failed = True
+        say(f"FAILED: {error if isinstance(error, Failure | NotYet) else traceback.format_exc()}")
+        if cluster:
+            keep(cluster, folder)
+        print(
+            f"Look in {folder}:\n"
+            "  faults.log       when each fault began, on the clock of the histories and in UTC\n"
+            "  status.json      what each node said of each ledger at the end\n"
+            "  n*.log, n*.data  the log and the data directory of each node (password: torture)\n"
+            "  *.history        every operation with its answers; *.stream has what the reader got\n"
+            f"The same faults again: make torture SEED={seed} PASSES={options.passes} DURATION=0"
+        )
+    finally:
+        for machine in machines.values():
+            machine.remove(keep_data=failed)
+        lab.drop_nothing()
+        if clients:
+            clients.stop(readers=True)
+        for machine in machines.values():
+            machine.close()
+        if not failed:
+            shutil.rmtree(folder)
+    return not failed
+
+
+def main() -> int:
+    options = arguments()
+    if options.plan:
+        for step in plan(options.seed, options.passes):
+            print(f"{' + '.join(map(str, step.faults))}, {step.seconds} s")
+        return 0
+    options.out.mkdir(parents=True, exist_ok=True)
+    lab.isolate()
+    totals: dict[str, Counter[str]] = {name: Counter() for name in ("operations", "entries", "faults", "answers")}
+    began, passed, seconds, code = time.monotonic(), 0, 0.0, 0
+    try:
+        while not code and (not passed or seconds < options.duration):
+            if run(options, options.seed + passed, totals):
+                passed, seconds = passed + 1, time.monotonic() - began
+            else:
+                code = 1
+    except KeyboardInterrupt:
+        print("interrupted; the seed that was under way does not count")
+        code = 130
+    if passed:
+        print(f"The seeds that have passed took {seconds / 60:.1f} minutes.")
+        for name, counts in totals.items():
+            print(f"{counts.total()} {name}: " + ", ".join(f"{n} {what}" for what, n in sorted(counts.items())))
+    print(f"{passed} passed, {int(code == 1)} failed")
+    return code
+
+
+if __name__ == "__main__":
+    sys.exit(main())

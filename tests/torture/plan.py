@@ -1,0 +1,69 @@
+"""The faults of a run, which follow from its seed alone."""
+
+import random
+from dataclasses import dataclass
+
+NODES = ("n1", "n2", "n3", "n4", "n5")
+OWNER = NODES[0]
+"""It always runs the new program and never loses its disk, so one node can tell each ledger from the beginning."""
+
+DISTURBANCES = ("kill", "kill_all", "freeze", "full_disk", "cut", "cut_one_way", "slow", "clock")
+PROCEDURES = ("restore", "update", "producers", "protocol")
+KINDS = DISTURBANCES + PROCEDURES
+
+
+@dataclass(frozen=True)
+class Fault:
+    kind: str
+    nodes: tuple[str, ...] = ()
+    """Those that it strikes. For `producers`, the one that the new committees leave out."""
+    amount: int = 0
+    """`clock`: seconds ahead. `slow`: kbit/s."""
+
+    def __str__(self) -> str:
+        return " ".join([self.kind, *self.nodes, *([str(self.amount)] if self.amount else [])])
+
+
+@dataclass(frozen=True)
+class Round:
+    """Faults that begin in this order, last together for some seconds, and are healed."""
+
+    faults: tuple[Fault, ...]
+    seconds: float
+
+
+def _fault(kind: str, rng: random.Random) -> Fault:
+    if kind in ("protocol", "upgrade"):
+        return Fault(kind)
+    if kind == "kill_all":
+        return Fault(kind, NODES)
+    if kind in (*PROCEDURES, "restart"):
+        return Fault(kind, (rng.choice([name for name in NODES if name != OWNER]),))
+    # Two nodes are more than a `poa` or `bft` group tolerates, and three more than a `cft` group does.
+    count = 1 if kind == "clock" else rng.choice((1, 1, 2, 3))
+    amounts = {"clock": (-43_200, -900, -45, 45, 900, 43_200), "slow": (64, 256, 1024)}.get(kind, (0,))
+    return Fault(kind, tuple(sorted(rng.sample(NODES, count))), rng.choice(amounts))
+
+
+def plan(seed: int, passes: int) -> list[Round]:
+    """Each pass has every kind of fault once. From the second on, rounds are longer and have a second fault.
+
+    In the middle, `upgrade` updates all nodes and raises the block format. No node can go back after that.
+    """
+    rng = random.Random(seed)
+    kinds = [(n, kind) for n in range(passes) for kind in rng.sample(KINDS, len(KINDS))]
+    middle = len(kinds) // 2
+    # A node goes to the other program and back while that is possible, also in a run of one pass.
+    kinds[:0] = [(0, "update")]
+    kinds.insert(middle, (0, "update"))
+    kinds.insert(middle + 1, (0, "upgrade"))
+    rounds: list[Round] = []
+    for place, (number, kind) in enumerate(kinds):
+        if kind == "update" and place > middle:
+            kind = "restart"
+        faults = [rounds[0].faults[0] if place == middle else _fault(kind, rng)]
+        if number > 0:
+            # A procedure needs its node and the owner to begin, so the second fault comes after it.
+            faults.append(_fault(rng.choice(DISTURBANCES), rng))
+        rounds.append(Round(tuple(faults), round(rng.uniform(2, 5) if number == 0 else rng.uniform(2, 15), 1)))
+    return rounds
