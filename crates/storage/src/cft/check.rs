@@ -72,7 +72,7 @@ fn validate<D: Disk>(disk: &D, archive: &Archive<D>) -> Result<(), StoreError> {
     let Some(generation) = Journal::read(disk, JOURNAL_SIZE)? else { return Ok(()) };
     let replayed = Replayed::new(&generation)?;
     let base = generation.checkpoint.base;
-    let files = Survey::read(disk, archive, base, replayed.stable, &[])?.files();
+    let files = Survey::read(disk, archive, base, replayed.stable, &[])?.files_as_found();
     let Some(mut validator) = validator_after(disk, base)? else { return Ok(()) };
     let mut next = validator.last().seqno + 1;
     let mut add = |bytes: &[u8]| match validator.add(bytes) {

@@ -209,6 +209,8 @@ pub struct SignedLog<D> {
     /// The chunk files may differ from `files`. They must be brought back to `stable` before
     /// anything else.
     suspect: bool,
+    /// The last [`SignedLog::settle`] has failed.
+    is_behind: bool,
     base: u64,
     last: u64,
     commit: u64,
@@ -404,8 +406,12 @@ impl<D: Disk> SignedLog<D> {
         if let Err(error) = &done {
             self.failed_housekeeping += 1;
             *self.corrupt_reads.get_mut() += u64::from(matches!(error, StoreError::Corrupt(_)));
-            tracing::warn!(%error, "chunk files of a log are behind; tried again later");
+            // Every turn tries again, and the log may be on the disk that is full.
+            if !self.is_behind {
+                tracing::warn!(%error, "chunk files of a log are behind; tried again later");
+            }
         }
+        self.is_behind = done.is_err();
         while self.cached_bytes > self.options.cache_size && self.first_cached() <= self.stable {
             let bytes = self.cache.pop_front().expect("there are bytes");
             self.cached_bytes -= bytes.len();

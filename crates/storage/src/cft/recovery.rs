@@ -175,6 +175,7 @@ impl<D: Disk> SignedLog<D> {
             appends: 0,
             failed_appends: 0,
             checkpoints: 0,
+            is_behind: false,
             failed_housekeeping: 0,
             corrupt_reads: AtomicU64::new(0),
         };

@@ -160,6 +160,20 @@ fn random_records(rng: &mut ChaCha20Rng, model: &Model) -> Vec<LogRecord> {
 }
 
 #[test]
+fn the_doctor_reads_a_chunk_that_was_completed_after_the_last_checkpoint() {
+    let disk = MemDisk::default();
+    let (mut log, _) = open(&disk, 1).expect("opens");
+    log.append(&[vote(2, "n0"), framed(1, 2, 0, 40)]).expect("appends");
+    log.checkpoint().expect("there is room");
+    log.append(&[framed(2, 2, 1, 50)]).expect("appends");
+    log.note_commit(2);
+    assert!(disk.files().contains_key("ledger/ledger_1-2.committed"));
+    // The entries of these tests are only framed, so whoever can read the first one finds it wrong.
+    let problem = crate::check::check_entries(&disk, Vec::new()).expect("the file is found");
+    assert_eq!(problem.expect("a problem").file, "ledger/ledger_1-2.committed");
+}
+
+#[test]
 fn a_new_log_is_empty_and_keeps_what_is_appended() {
     let disk = MemDisk::default();
     let (mut log, recovered) = open(&disk, 1).expect("opens");

@@ -275,6 +275,23 @@ impl Survey {
         Files::of(self.base, self.chunks.clone())
     }
 
+    /// The files for reading without applying the survey. The chunk with the last checkpoint may have
+    /// been completed since, and so have another name than it will get.
+    pub fn files_as_found(&self) -> Files {
+        let mut files = self.files();
+        if let Some(chunk) = files.chunks.last_mut().filter(|_| self.unfit) {
+            chunk.name = self.kept(chunk.name.first);
+        }
+        files
+    }
+
+    /// The name on the disk of the chunk that begins with an entry.
+    fn kept(&self, first: u64) -> ChunkName {
+        let mut names = self.found.iter().map(|(name, _)| *name);
+        let kept = names.find(|name| name.first == first && !self.surplus.contains(name));
+        kept.expect("one name of each chunk is kept")
+    }
+
     /// Brings the disk to what counts.
     pub fn apply(self, disk: &mut impl Disk) -> Result<Files, StoreError> {
         let mut files = self.files();
@@ -295,9 +312,7 @@ impl Survey {
         };
         let (first, last) = (chunk.name.first, chunk.last);
         let (open, target) = (ChunkName::open(first), chunk.name);
-        let mut kept = self.found.iter().map(|(name, _)| *name);
-        let kept = kept.find(|name| name.first == first && !self.surplus.contains(name));
-        let kept = kept.expect("one name of each chunk is kept");
+        let kept = self.kept(first);
         if kept != open {
             rename(disk, kept, open)?;
         }
