@@ -29,6 +29,10 @@ pub const MAX_IDEMPOTENCY: usize = 100_000;
 /// How long an idempotency key is remembered at least, unless there are too many of them.
 pub const IDEMPOTENCY_MS: u64 = 600_000;
 
+/// Most time between two turns that counts towards the age of an idempotency key, in milliseconds. More
+/// may be a jump of the clock.
+pub const MAX_AGE_STEP_MS: u64 = 10_000;
+
 /// How many old idempotency keys are removed with each new one. So a transaction never has to
 /// remove many at once.
 pub const IDEMPOTENCY_FORGET: usize = 2;

@@ -117,6 +117,7 @@ pub struct Member<K> {
     handed_over: Option<Time>,
     telling: AddressReport,
     now: Time,
+    ages: keyed::Ages,
     watch: waiting::Watch,
     /// An entry without bytes, to ask the protocol whether one may be appended.
     probe: NewEntry,
@@ -125,6 +126,7 @@ pub struct Member<K> {
 impl<K: Keys> Member<K> {
     /// Takes all inputs as one turn.
     pub fn turn(&mut self, env: &mut Env, inputs: Vec<Input>) -> MemberStep {
+        self.ages.note(env.now, self.raft.commit_idx());
         self.now = env.now;
         self.log.begin_turn();
         let was_stopped = self.stopped.is_some();

@@ -278,8 +278,9 @@ impl<K: Keys> Member<K> {
         let row = KeyedRow { tx, at_ms: now.0, request };
         writes.put(IDEMPOTENCY, key, row.to_value()).map_err(too_large)?;
         let known = self.log.keyed().0.len();
-        for (at, (old, at_ms)) in self.log.keyed().0.values().take(IDEMPOTENCY_FORGET).enumerate() {
-            let expired = at_ms.saturating_add(IDEMPOTENCY_MS) <= now.0;
+        let oldest = self.log.keyed().0.iter().take(IDEMPOTENCY_FORGET);
+        for (at, (seqno, (old, at_ms))) in oldest.enumerate() {
+            let expired = at_ms.saturating_add(IDEMPOTENCY_MS) <= now.0 && self.ages.is_old(*seqno);
             if expired || known + 1 - at > MAX_IDEMPOTENCY {
                 writes.delete(IDEMPOTENCY, old.as_slice()).map_err(too_large)?;
             }

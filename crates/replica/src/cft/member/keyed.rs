@@ -1,18 +1,53 @@
 //! Idempotency keys: the rows of their map, and the order of their age.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use quorate_consensus::core::Time;
 use quorate_consensus::raft::Seqno;
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::maps::IDEMPOTENCY;
 use quorate_ledger::state::{Value, WriteSet};
 
 use crate::cft::kv::Store;
+use crate::cft::limits::{IDEMPOTENCY_MS, MAX_AGE_STEP_MS};
 
 /// Idempotency keys in the order of their transactions, with the time of each.
 #[derive(Debug, Default)]
 pub struct Keyed(pub BTreeMap<Seqno, (Vec<u8>, u64)>);
+
+/// Finds the entries that this member has had for [`IDEMPOTENCY_MS`]. The time in a key's row cannot tell
+/// that: it may be of another leader's clock, or this clock may have jumped since.
+#[derive(Debug, Default)]
+pub struct Ages {
+    last_turn: u64,
+    /// Milliseconds that this member has run, without jumps.
+    elapsed: u64,
+    /// The commit index at earlier values of `elapsed`, [`MAX_AGE_STEP_MS`] or more apart.
+    marks: VecDeque<(u64, Seqno)>,
+    old: Seqno,
+}
+
+impl Ages {
+    /// Notes the time and the commit index of a turn.
+    pub fn note(&mut self, now: Time, commit: Seqno) {
+        self.elapsed += now.0.saturating_sub(self.last_turn).min(MAX_AGE_STEP_MS);
+        self.last_turn = now.0;
+        if self.marks.back().is_none_or(|(at, _)| at + MAX_AGE_STEP_MS <= self.elapsed) {
+            self.marks.push_back((self.elapsed, commit));
+        }
+        while let Some(&(at, commit)) = self.marks.front()
+            && at + IDEMPOTENCY_MS <= self.elapsed
+        {
+            self.old = commit;
+            self.marks.pop_front();
+        }
+    }
+
+    pub const fn is_old(&self, seqno: Seqno) -> bool {
+        seqno <= self.old
+    }
+}
 
 /// A row of the idempotency map: `view(8) seqno(8) time(8) digest of the operations(32)`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -69,5 +104,26 @@ impl Keyed {
                 self.0.insert(row.tx.seqno, (key.to_vec(), row.at_ms));
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_grow_old_with_time_and_not_with_a_jump_of_the_clock() {
+        let mut ages = Ages::default();
+        let day = 86_400_000;
+        ages.note(Time(day), 5);
+        for second in 0..500 {
+            ages.note(Time(2 * day + second * 1000), 6);
+        }
+        assert!(!ages.is_old(5));
+        for second in 500..700 {
+            ages.note(Time(2 * day + second * 1000), 7);
+        }
+        assert!(ages.is_old(6) && !ages.is_old(7));
+        assert!(ages.marks.len() as u64 <= IDEMPOTENCY_MS / MAX_AGE_STEP_MS);
     }
 }

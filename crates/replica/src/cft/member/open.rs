@@ -117,6 +117,7 @@ impl<K: Keys> Member<K> {
             handed_over: None,
             telling: super::AddressReport::default(),
             now: env.now,
+            ages: super::keyed::Ages::default(),
             watch: super::waiting::Watch::new(env.now),
             probe,
         }
