@@ -9,6 +9,7 @@
 //! crate `sha2` hashes short inputs.
 
 use std::fmt;
+use std::io::{self, BufRead};
 use std::str::FromStr;
 
 use aws_lc_rs::digest::{self, Context, SHA256};
@@ -139,6 +140,23 @@ fn sha256_long(parts: &[&[u8]]) -> Digest {
     let mut state = Context::new(&SHA256);
     parts.iter().for_each(|part| state.update(part));
     state.finish().into()
+}
+
+/// SHA-256 of everything that `input` gives, in constant memory.
+///
+/// # Errors
+/// The first error of `input`.
+pub fn sha256_read(mut input: impl BufRead) -> io::Result<Digest> {
+    let mut state = Context::new(&SHA256);
+    loop {
+        let part = input.fill_buf()?;
+        let length = part.len();
+        if length == 0 {
+            return Ok(state.finish().into());
+        }
+        state.update(part);
+        input.consume(length);
+    }
 }
 
 impl From<digest::Digest> for Digest {

@@ -208,7 +208,8 @@ pub fn password_of(config: &NodeConfig) -> Result<Secret, KeystoreError> {
 /// [`KeystoreError::PasswordFile`].
 pub fn password_in(path: &Path) -> Result<Secret, KeystoreError> {
     let refused = |why: String| KeystoreError::PasswordFile { path: path.to_owned(), why };
-    let bytes = fs::read(path).map_err(|error| refused(error.to_string()))?;
+    let bytes =
+        File::open(path).and_then(text::bytes).map_err(|error| refused(error.to_string()))?;
     let text = text::decode(&bytes).map_err(|error| refused(error.to_string()))?;
     let former = std::str::from_utf8(&bytes).ok().and_then(|text| text.lines().next());
     let password = Secret::password(&text, former.map(str::to_owned));

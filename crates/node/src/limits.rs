@@ -65,6 +65,10 @@ pub const MAX_GROUPS: usize = 256;
 /// Python, fail on texts that are much deeper.
 pub const MAX_DEPTH: usize = 128;
 
+/// Longest text that the program reads from a file or from standard input, in bytes: settings, a password,
+/// a certificate, a seed, a post or a value. The largest request fits, also in UTF-16.
+pub const MAX_TEXT: u64 = 4 * 1024 * 1024;
+
 /// Largest number of bytes of the log that wait to be written. That is thousands of lines, for a
 /// reader that pauses.
 pub const MAX_LOG_BACKLOG: usize = 1024 * 1024;

@@ -1,6 +1,6 @@
 //! `quorate kv`: reads and writes the maps of a group.
 
-use std::io::{IsTerminal as _, Read as _, Write as _};
+use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
@@ -90,10 +90,8 @@ fn bytes_of(value: String) -> Result<Vec<u8>> {
     if value != "-" {
         return Ok(value.into_bytes());
     }
-    let mut bytes = Vec::new();
-    let read = std::io::stdin().read_to_end(&mut bytes);
-    read.map_err(|e| CliError::usage(format!("cannot read standard input: {e}")))?;
-    Ok(bytes)
+    quorate_node::config::text::bytes(std::io::stdin())
+        .map_err(|e| CliError::usage(format!("cannot read standard input: {e}")))
 }
 
 fn options(flags: &WriteFlags, condition: Condition) -> WriteOptions {

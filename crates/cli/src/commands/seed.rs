@@ -1,6 +1,6 @@
 //! `quorate seed`: inspects seed URLs offline.
 
-use std::io::{self, IsTerminal as _, Read as _};
+use std::io::{self, IsTerminal as _};
 use std::path::Path;
 
 use quorate_ledger::seed::{Seed, SeedError};
@@ -10,9 +10,6 @@ use serde_json::{Value, json};
 use crate::args::SeedCommand;
 use crate::error::{CliError, Result};
 use crate::output::{Report, show};
-
-/// Maximum number of bytes read from standard input. A seed has about 700.
-const MAX_INPUT: u64 = 1 << 20;
 
 /// Runs the command.
 ///
@@ -74,9 +71,7 @@ fn from_input() -> io::Result<String> {
         let terminal = console::Term::stderr();
         return terminal.write_str("seed: ").and_then(|()| terminal.read_secure_line());
     }
-    let mut bytes = Vec::new();
-    io::stdin().take(MAX_INPUT).read_to_end(&mut bytes)?;
-    text::decode(&bytes)
+    text::decode(&text::bytes(io::stdin())?)
 }
 
 #[cfg(test)]

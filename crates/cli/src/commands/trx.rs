@@ -1,6 +1,5 @@
 //! `quorate trx`.
 
-use std::io::Read as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -38,10 +37,8 @@ pub async fn run(api: &Api, command: TrxCommand, format: Format) -> Result<Repor
 async fn post(api: &Api, group: &str, data: &str, wait: Option<Duration>) -> Result<Report> {
     let input;
     let data = if data == "-" {
-        let mut bytes = Vec::new();
-        let read = std::io::stdin().read_to_end(&mut bytes);
-        input = read
-            .and_then(|_| quorate_node::config::text::decode(&bytes))
+        input = quorate_node::config::text::bytes(std::io::stdin())
+            .and_then(|bytes| quorate_node::config::text::decode(&bytes))
             .map_err(|e| CliError::usage(format!("cannot read standard input: {e}")))?;
         input.as_str()
     } else {

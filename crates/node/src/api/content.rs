@@ -2,7 +2,8 @@
 
 use axum::Json;
 use axum::extract::{Path, State};
-use quorate_ledger::ids::TrxId;
+use axum::response::Response;
+use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::result::TrxResult;
 use quorate_replica::query::search::{FoundPost, SearchCriteria};
@@ -98,19 +99,18 @@ pub async fn list(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
     params: Params,
-) -> HandlerResult {
+) -> Result<Response, ApiError> {
     let group = ctx.group(&gid)?;
     // Clients of quorum may parse a post as a protobuf message, which has no such field.
     let with_block = params.flag("with_block", false)?;
-    let mut list = Vec::new();
-    for (block, post) in ctx.searches.with_blocks(&group, &params).await? {
+    let show = move |block: BlockId, post: FoundPost| {
         let mut post = plain(post)?;
         if with_block {
             post["BlockId"] = json!(block);
         }
-        list.push(post);
-    }
-    Ok(Json(Value::Array(list)))
+        Ok(post)
+    };
+    ctx.searches.pages(&group, &params)?.answer(show).await
 }
 
 /// A post with its content. Clients read `Data` as a JSON object, so a post that this node cannot

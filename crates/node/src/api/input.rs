@@ -9,7 +9,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use axum::body::{Body, Bytes, to_bytes};
+use axum::body::{Body, Bytes, HttpBody as _, to_bytes};
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::request::Parts;
 use percent_encoding::percent_decode_str;
@@ -19,7 +19,7 @@ use serde_json::{Map, Value};
 
 use super::routes::{Endpoint, Field, Method};
 use super::{ApiError, MAX_BODY};
-use crate::api::limits::MAX_FIELD_TEXT;
+use crate::api::limits::{MAX_BODY_VALUES, MAX_FIELD_TEXT};
 use crate::config::text;
 use crate::post;
 
@@ -87,6 +87,9 @@ pub struct JsonInput {
 /// # Errors
 /// If it is too large, or the connection breaks.
 pub async fn bytes_of(body: Body) -> Result<Bytes, ApiError> {
+    if body.size_hint().lower() > MAX_BODY as u64 {
+        return Err(ApiError::too_large());
+    }
     to_bytes(body, MAX_BODY).await.map_err(|error| {
         let mut cause: &dyn std::error::Error = &error;
         while let Some(next) = cause.source() {
@@ -112,11 +115,31 @@ async fn body(request: Request) -> Result<Bytes, ApiError> {
     }
 }
 
+/// Refuses JSON with too many values, before a parser allocates them.
+fn check_values(json: &[u8]) -> Result<(), ApiError> {
+    let (mut values, mut in_text, mut escaped) = (1, false, false);
+    for byte in json {
+        match byte {
+            b'"' if !escaped => in_text = !in_text,
+            // Each of these begins one value, or an empty array or object.
+            b',' | b'[' | b'{' if !in_text => values += 1,
+            _ => {}
+        }
+        escaped = *byte == b'\\' && !escaped;
+    }
+    if values > MAX_BODY_VALUES {
+        return Err(ApiError::body(format!("the JSON has more than {MAX_BODY_VALUES} values"))
+            .hint("split long lists over several requests"));
+    }
+    Ok(())
+}
+
 /// The JSON value of a body. An empty body stands for an empty object.
 fn value_of(body: &[u8]) -> Result<Value, ApiError> {
     if body.iter().all(u8::is_ascii_whitespace) {
         return Ok(Value::Object(Map::new()));
     }
+    check_values(body)?;
     serde_json::from_slice(body).map_err(|error| ApiError::body(format!("Syntax error: {error}")))
 }
 
@@ -233,6 +256,7 @@ impl JsonInput {
     /// # Errors
     /// If it is none.
     pub fn read(json: &[u8]) -> Result<Self, ApiError> {
+        check_values(json)?;
         match serde_json::from_slice(json) {
             Ok(Value::Object(map)) => Ok(Self { fields: fields(map) }),
             Ok(other) => Err(wrong_type("object", &other, "request")),
@@ -379,6 +403,7 @@ impl JsonInput {
     /// If it is absent or contains no object.
     pub fn nested(&self, name: &str) -> Result<Self, ApiError> {
         let text = self.required_text(name)?;
+        check_values(text.as_bytes())?;
         let value: Value = serde_json::from_str(&text)
             .map_err(|error| ApiError::invalid(format!("{name} is not JSON: {error}")))?;
         match value {

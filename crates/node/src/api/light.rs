@@ -1,5 +1,7 @@
 //! The light-node API, for clients that sign their trxs themselves.
 
+use std::sync::Arc;
+
 use axum::extract::{Path, State};
 use axum::http::HeaderName;
 use axum::response::{IntoResponse as _, Response};
@@ -27,7 +29,7 @@ pub const WITHHELD: HeaderName = HeaderName::from_static("quorate-withheld");
 pub async fn forward(
     ctx: &Context,
     pass: &Authorization,
-    group: &Group,
+    group: &Arc<Group>,
     trx: Trx,
 ) -> HandlerResult {
     seeds::check_sender(ctx, pass, group, &trx).await?;
@@ -114,9 +116,7 @@ pub async fn content(
     if seeds::check_reader(&pass, &group).is_err() {
         return Ok(([(WITHHELD, seeds::WITHHELD)], Json(json!([]))).into_response());
     }
-    let list = ctx.searches.posts(&group, &params).await?;
-    let list: Result<Vec<Value>, ApiError> = list.iter().map(|(trx, _)| trx_json(trx)).collect();
-    Ok(Json(list?).into_response())
+    ctx.searches.pages(&group, &params)?.answer(|_, (trx, _)| trx_json(&trx)).await
 }
 
 /// `GET /api/v1/node/:gid/info`

@@ -88,6 +88,10 @@ pub const MAX_FIELD_TEXT: usize = 512 * 1024;
 /// Largest request body, in bytes. A larger one is answered with 413.
 pub const MAX_BODY: usize = 1024 * 1024;
 
+/// Largest number of values in a request that the node reads into a tree, where a value of two bytes can
+/// take 600. The longest lists that handlers take have a tenth of it. Posts stay text, and have no such limit.
+pub const MAX_BODY_VALUES: usize = 65_536;
+
 /// Largest number of addresses that are dialed for one request.
 pub const MAX_DIALED_ADDRESSES: usize = 64;
 
@@ -111,6 +115,10 @@ pub const MAX_ACKNOWLEDGED: usize = 100_000;
 /// busy, and the groups' threads need cores, too.
 pub const MAX_SEARCHES: usize = 2;
 
+/// A search hands over what it has found when it has read so many bytes of blocks, and goes on when the
+/// client has taken that. The longest list of posts has 400 MB.
+pub const MAX_SEARCH_BYTES: usize = 4 * 1024 * 1024;
+
 /// Largest number of entries in an answer, and the number if the request does not say.
 pub const MAX_RANGE_ENTRIES: u32 = 1000;
 
@@ -126,6 +134,13 @@ pub const MAX_WAIT_MS: u64 = 600_000;
 /// Largest number of requests in progress on a stream. When it is reached, the node reads no
 /// further message.
 pub const MAX_UNDER_WAY: usize = 4096;
+
+/// A stream sends its answers when they have so many bytes, before it writes further ones.
+pub const MAX_UNSENT_BYTES: usize = 512 * 1024;
+
+/// Largest number of requests of a stream whose decrypted values, up to 4 MiB each, wait to be sent.
+/// Others wait before they read theirs.
+pub const MAX_OPENED_RESULTS: usize = 16;
 
 /// Largest number of parts of a streamed ledger that wait for the client. When there are so many,
 /// the node stops reading the ledger.

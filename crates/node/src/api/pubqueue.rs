@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, State};
+use axum::response::Response;
+use futures::stream;
 use parking_lot::Mutex;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::Trx;
@@ -18,6 +20,7 @@ use tokio::sync::broadcast;
 use super::content::trx_json;
 use super::input::{JsonInput, Params};
 use super::routes::{Endpoint, endpoint, may, must};
+use super::search::json_in_parts;
 use super::{ApiError, Context, HandlerResult};
 use crate::api::limits::{MAX_ACK_IDS, MAX_ACKNOWLEDGED, MAX_RECENT_POSTS};
 use crate::groups::AskError;
@@ -153,21 +156,24 @@ async fn arrived(group: &Group, id: TrxId) -> Result<Option<(Trx, Option<Reason>
     }
 }
 
+/// An item of the list. It becomes JSON only when the client is ready for it, because all can have 100 MB.
+type Item = Box<dyn FnOnce() -> Result<Value, ApiError> + Send>;
+
 /// `GET /api/v1/group/:gid/pubqueue`
 async fn list(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
     params: Params,
-) -> HandlerResult {
+) -> Result<Response, ApiError> {
     let group = ctx.group(&gid)?;
     let wanted = |state| params.get("status").is_none_or(|status| status == state);
     let only = params.get("trx");
-    let mut items = Vec::new();
+    let mut items: Vec<Item> = Vec::new();
     if wanted(PENDING) {
         let waiting = group.read(|ledger| ledger.waiting()).await?;
         for (trx, repeats) in waiting {
             if only.is_none_or(|id| id == trx.trx_id) {
-                items.push(item(&trx, PENDING, repeats)?);
+                items.push(Box::new(move || item(&trx, PENDING, repeats)));
             }
         }
     }
@@ -179,36 +185,45 @@ async fn list(
         if let Some((trx, Some(reason))) = &asked
             && !ctx.acknowledged.has(trx, FAIL)
         {
-            items.push(refused_item(trx, *reason)?);
+            let item = refused_item(trx, *reason);
+            items.push(Box::new(|| item));
         }
         for (dropped, is_final) in failed(&group, only.and_then(TrxId::from_canonical)).await? {
             if only.is_none_or(|id| id == dropped.trx.trx_id)
                 && !ctx.acknowledged.has(&dropped.trx, FAIL)
             {
-                let mut item = failed_item(&dropped)?;
-                item["Final"] = json!(is_final);
-                items.push(item);
+                items.push(Box::new(move || {
+                    let mut item = failed_item(&dropped)?;
+                    item["Final"] = json!(is_final);
+                    Ok(item)
+                }));
             }
         }
     }
     if wanted(SUCCESS) {
-        let found: Vec<Trx> = match only {
-            Some(_) => asked
-                .into_iter()
-                .filter_map(|(trx, refusal)| refusal.is_none().then_some(trx))
-                .collect(),
-            None => {
-                let sender = group.keys().member.public();
-                let latest = format!("senders={sender}&reverse=true&num={MAX_RECENT_POSTS}");
-                let found = ctx.searches.posts(&group, &Params::parse(&latest)).await?;
-                found.into_iter().map(|(trx, _)| trx).collect()
+        let mut add = |trx: Trx| {
+            if !ctx.acknowledged.has(&trx, SUCCESS) {
+                items.push(Box::new(move || item(&trx, SUCCESS, 0)));
             }
         };
-        for trx in found.iter().filter(|trx| !ctx.acknowledged.has(trx, SUCCESS)) {
-            items.push(item(trx, SUCCESS, 0)?);
+        if let Some((trx, None)) = asked {
+            add(trx);
+        } else if only.is_none() {
+            let sender = group.keys().member.public();
+            let latest = format!("senders={sender}&reverse=true&num={MAX_RECENT_POSTS}");
+            let mut pages = ctx.searches.pages(&group, &Params::parse(&latest))?;
+            while !pages.has_ended() {
+                pages.next().await?.into_iter().for_each(|(_, (trx, _))| add(trx));
+            }
         }
     }
-    Ok(Json(json!({ "GroupId": group.id(), "Data": items })))
+    let items = items.into_iter().enumerate().map(|(place, item)| {
+        let comma = if place == 0 { "" } else { "," };
+        Ok(format!("{comma}{}", item()?))
+    });
+    let (start, end) = (r#"{"Data":["#.to_owned(), format!(r#"],"GroupId":"{}"}}"#, group.id()));
+    let parts = [Ok(start)].into_iter().chain(items).chain([Ok(end)]);
+    Ok(json_in_parts(stream::iter(parts.map(|part| part.map(String::into_bytes)))))
 }
 
 /// The state of a trx of this node that waits no longer.

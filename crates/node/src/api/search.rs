@@ -1,21 +1,30 @@
 //! Runs searches for posts on threads of their own, so that the group's thread can order trxs
 //! meanwhile.
 
+use std::io;
 use std::sync::Arc;
 
+use axum::body::Body;
+use axum::http::header;
+use axum::response::{IntoResponse as _, Response};
+use futures::{Stream, StreamExt as _, stream};
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::stored::posts;
 use quorate_replica::api::QueryError;
-use quorate_replica::query::search::{FoundPost, Search};
+use quorate_replica::limits::MAX_CONTENT;
+use quorate_replica::query::search::{FoundPost, Search, SearchCriteria};
 use quorate_storage::disk::RealDisk;
 use quorate_storage::posts::{PostFinder, Tail};
+use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use super::ApiError;
 use super::content::query;
 use super::input::Params;
-use crate::api::limits::MAX_SEARCHES;
+use crate::api::limits::{MAX_SEARCH_BYTES, MAX_SEARCHES};
 use crate::groups::blocks::Group;
+
+const JSON: [(header::HeaderName, &str); 1] = [(header::CONTENT_TYPE, "application/json")];
 
 /// The searches of a node.
 pub struct Searches(Arc<Semaphore>);
@@ -26,38 +35,107 @@ impl Searches {
         Self(Arc::new(Semaphore::new(MAX_SEARCHES)))
     }
 
-    /// The posts that a content query asks for, with their plain content if this node can read it.
-    pub async fn posts(&self, group: &Group, params: &Params) -> Result<Vec<FoundPost>, ApiError> {
-        Ok(self.with_blocks(group, params).await?.into_iter().map(|(_, post)| post).collect())
+    /// Begins the search that a content query asks for.
+    pub fn pages(&self, group: &Arc<Group>, params: &Params) -> Result<Pages, ApiError> {
+        let (turns, group) = (Arc::clone(&self.0), Arc::clone(group));
+        Ok(Pages { turns, group, rest: Some(query(params)?) })
+    }
+}
+
+/// A search that finds its posts a few megabytes at a time.
+pub struct Pages {
+    turns: Arc<Semaphore>,
+    group: Arc<Group>,
+    /// What is still to be searched.
+    rest: Option<SearchCriteria>,
+}
+
+/// Posts with their blocks, and with their plain content if this node can read it.
+type Page = Vec<(BlockId, FoundPost)>;
+
+impl Pages {
+    /// Whether all posts have been handed over.
+    pub const fn has_ended(&self) -> bool {
+        self.rest.is_none()
     }
 
-    /// As [`Self::posts`], with the block of each post.
-    pub async fn with_blocks(
-        &self,
-        group: &Group,
-        params: &Params,
-    ) -> Result<Vec<(BlockId, FoundPost)>, ApiError> {
-        let wanted = query(params)?;
-        let search = group.read(|ledger| ledger.search(wanted)).await?;
-        let turn = Arc::clone(&self.0).acquire_owned().await;
-        let (disk, tail) = (RealDisk::existing(group.dir()), Arc::clone(&group.posts));
+    /// The next posts; none when the search has ended.
+    pub async fn next(&mut self) -> Result<Page, ApiError> {
+        let Some(wanted) = self.rest.take() else { return Ok(Vec::new()) };
+        let criteria = wanted.clone();
+        let search = self.group.read(|ledger| ledger.search(criteria)).await?;
+        let turn = Arc::clone(&self.turns).acquire_owned().await;
+        let (disk, tail) = (RealDisk::existing(self.group.dir()), Arc::clone(&self.group.posts));
         let found = tokio::task::spawn_blocking(move || {
             // Held until the search ends, even if the client has gone.
             let _turn = turn;
             run(&search, disk, &tail)
         });
         let ended = |error| ApiError::internal(format!("the search ended: {error}"));
-        Ok(found.await.map_err(ended)??)
+        let (page, is_cut) = found.await.map_err(ended)??;
+        let num = wanted.num.min(MAX_CONTENT) - page.len();
+        let start = page.last().and_then(|(_, (trx, _))| trx.id());
+        if is_cut && num > 0 && start.is_some() {
+            self.rest = Some(SearchCriteria { num, start, include_start: false, ..wanted });
+        }
+        Ok(page)
+    }
+
+    /// All posts as a JSON array.
+    pub async fn answer(
+        mut self,
+        show: impl Fn(BlockId, FoundPost) -> Result<Value, ApiError> + Copy + Send + Sync + 'static,
+    ) -> Result<Response, ApiError> {
+        let text = move |page: Page, before: u8, is_last: bool| {
+            let mut text = Vec::new();
+            for (block, post) in page {
+                text.push(if text.is_empty() { before } else { b',' });
+                serde_json::to_writer(&mut text, &show(block, post)?).expect("a vector takes all");
+            }
+            if text.is_empty() && before == b'[' {
+                text.push(before);
+            }
+            text.extend(is_last.then_some(b']'));
+            Ok::<_, ApiError>(text)
+        };
+        let first = text(self.next().await?, b'[', self.has_ended())?;
+        if self.has_ended() {
+            return Ok((JSON, first).into_response());
+        }
+        let further = stream::try_unfold(self, move |mut pages| async move {
+            if pages.has_ended() {
+                return Ok(None);
+            }
+            let page = pages.next().await?;
+            Ok::<_, ApiError>(Some((text(page, b',', pages.has_ended())?, pages)))
+        });
+        Ok(json_in_parts(stream::iter([Ok(first)]).chain(further)))
     }
 }
 
-fn run(
-    search: &Search,
-    disk: RealDisk,
-    tail: &Tail,
-) -> Result<Vec<(BlockId, FoundPost)>, QueryError> {
+/// An answer whose parts the node makes only as fast as the client reads. If one fails, it breaks the
+/// connection, so that the client does not take the beginning for the whole.
+pub fn json_in_parts(
+    parts: impl Stream<Item = Result<Vec<u8>, ApiError>> + Send + 'static,
+) -> Response {
+    let parts = parts.map(|part| part.map_err(|error| io::Error::other(format!("{error:?}"))));
+    // The layer that compresses answers polls the stream once more after its end.
+    (JSON, Body::from_stream(parts.fuse())).into_response()
+}
+
+/// Carries out a search. It ends early, and says so, if it has read [`MAX_SEARCH_BYTES`] and found a post.
+fn run(search: &Search, disk: RealDisk, tail: &Tail) -> Result<(Page, bool), QueryError> {
     let mut finder = PostFinder::new(disk, tail, senders_of, search.head(), search.senders());
-    search.posts(|id| finder.next(id, search.reverse()))
+    let (mut read, mut is_cut) = (0, false);
+    let page = search.posts(|id, found| {
+        is_cut = found > 0 && read >= MAX_SEARCH_BYTES;
+        if is_cut {
+            return Ok(None);
+        }
+        let block = finder.next(id, search.reverse());
+        block.inspect(|block| read += block.as_ref().map_or(0, |(_, bytes)| bytes.len()))
+    })?;
+    Ok((page, is_cut))
 }
 
 /// The senders of the posts in a block of the store.

@@ -4,8 +4,11 @@
 //! text.
 
 use std::borrow::Cow;
-use std::io::{Error, ErrorKind, Result};
+use std::fs::File;
+use std::io::{Error, ErrorKind, Read, Result};
 use std::path::Path;
+
+use crate::limits::MAX_TEXT;
 
 /// Reads a boolean in one of the spellings that Go accepts, and so quorum. `None` if it is none.
 #[must_use]
@@ -23,7 +26,20 @@ pub fn boolean(text: &str) -> Option<bool> {
 /// An error of the operating system, or a description of what is wrong with the text and what to
 /// do.
 pub fn read(path: &Path) -> Result<String> {
-    decode(&std::fs::read(path)?)
+    decode(&bytes(File::open(path)?)?)
+}
+
+/// Reads a file or pipe to its end.
+///
+/// # Errors
+/// An error of the operating system, or [`ErrorKind::FileTooLarge`] as soon as it has more than 4 MiB.
+pub fn bytes(input: impl Read) -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if input.take(MAX_TEXT + 1).read_to_end(&mut bytes)? as u64 > MAX_TEXT {
+        let why = format!("it has more than {} MiB", MAX_TEXT >> 20);
+        return Err(Error::new(ErrorKind::FileTooLarge, why));
+    }
+    Ok(bytes)
 }
 
 /// The text of a file's bytes, see [`read`].

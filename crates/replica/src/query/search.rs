@@ -120,15 +120,15 @@ impl Search {
         self.head
     }
 
-    /// Finds the posts, with their blocks and content. `next` takes a block id and returns the first
-    /// block from there on, in the direction of the search, that may have a wanted post. It returns
-    /// `None` if there is no such block.
+    /// Finds the posts, with their blocks and content. `next` takes a block id and the number of posts
+    /// found so far. It returns the first block from there on, in the direction of the search, that may
+    /// have a wanted post, or `None` to end the search.
     ///
     /// # Errors
     /// [`QueryError::Storage`] if `next` fails or returns something that is not a block.
     pub fn posts<E: Display>(
         &self,
-        mut next: impl FnMut(BlockId) -> Result<Option<StoredBlock>, E>,
+        mut next: impl FnMut(BlockId, usize) -> Result<Option<StoredBlock>, E>,
     ) -> Result<Vec<(BlockId, FoundPost)>, QueryError> {
         let SearchCriteria { num, include_start, reverse, ref senders, .. } = self.wanted;
         let end = if reverse { self.head } else { self.first };
@@ -138,7 +138,7 @@ impl Search {
             if found.len() >= num || id < self.first || id > self.head {
                 break;
             }
-            let Some((at, block)) = next(id).map_err(storage)? else { break };
+            let Some((at, block)) = next(id, found.len()).map_err(storage)? else { break };
             let start = self.start.filter(|(block, _)| *block == at);
             let mut posts = posts(&block).map_err(storage)?;
             posts.retain(|post| {
@@ -175,7 +175,7 @@ impl Search {
         journal: &J,
     ) -> Result<Vec<FoundPost>, QueryError> {
         let found =
-            self.posts(|id| journal.block(id).map(|block| block.map(|block| (id, block))))?;
+            self.posts(|id, _| journal.block(id).map(|block| block.map(|block| (id, block))))?;
         Ok(found.into_iter().map(|(_, post)| post).collect())
     }
 }

@@ -3,6 +3,8 @@
 //! Such a token does not tell the node which member holds it. So when the owner denies one member something, every
 //! seed from before that time may be in this member's hands, and loses the same right. Newer seeds have it.
 
+use std::sync::Arc;
+
 use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{Sender, TrxType};
 use serde_json::Map;
@@ -45,7 +47,7 @@ pub fn check_reader(pass: &Authorization, group: &Group) -> Result<(), ApiError>
 pub async fn check_sender(
     ctx: &Context,
     pass: &Authorization,
-    group: &Group,
+    group: &Arc<Group>,
     trx: &Trx,
 ) -> Result<(), ApiError> {
     // The group refuses a trx without these, and says why.
@@ -72,7 +74,7 @@ pub async fn check_sender(
     }
     let query = [("num", "1"), ("reverse", "true"), ("senders", &trx.sender_pubkey)];
     let query = Map::from_iter(query.map(|(name, value)| (name.to_owned(), value.into())));
-    if ctx.searches.posts(group, &Params::of(&query)).await?.is_empty() {
+    if ctx.searches.pages(group, &Params::of(&query))?.next().await?.is_empty() {
         return Err(ApiError::forbidden(
             "this seed admits no new senders, because the owner has denied a member since it was given out",
         )

@@ -20,6 +20,7 @@ use quorate_replica::cft::api::{Code, Consistency, Error, Op, TxStatus, Wait};
 use quorate_replica::cft::{check_ops, read_state};
 use quorate_replica::executor::SYSTEM;
 use quorate_replica::query::progress::Progress;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 pub use self::outcome::status;
@@ -44,19 +45,46 @@ fn deadline(wait: Wait) -> Instant {
     after(if let Wait::Committed { timeout_ms } = wait { timeout_ms } else { 0 })
 }
 
-/// Carries out a call.
-pub async fn call(group: &Arc<Group>, pass: &Authorization, call: Call) -> Result<Answer, Refusal> {
+/// Limits how many calls of one stream hold decrypted values. A call takes a permit just before it reads
+/// values, so one that waits for a block keeps no other waiting. The default has no limit.
+#[derive(Default)]
+pub struct ResultPermit {
+    permits: Option<Arc<Semaphore>>,
+    _held: Option<OwnedSemaphorePermit>,
+}
+
+impl ResultPermit {
+    /// One of these permits, not taken yet.
+    pub fn of(permits: &Arc<Semaphore>) -> Self {
+        Self { permits: Some(Arc::clone(permits)), _held: None }
+    }
+
+    async fn take(&mut self) {
+        if let Some(permits) = self.permits.take() {
+            *self = Self { permits: None, _held: permits.acquire_owned().await.ok() };
+        }
+    }
+}
+
+/// Carries out a call. The caller keeps `permit` as long as the answer.
+pub async fn call(
+    group: &Arc<Group>,
+    pass: &Authorization,
+    call: Call,
+    permit: &mut ResultPermit,
+) -> Result<Answer, Refusal> {
     let Call { ops, mode, session } = call;
     check_ops(&ops, matches!(mode, Mode::Read(_)), None)?;
     match mode {
         Mode::Read(consistency) => {
             catch_up(group, pass, consistency, session).await?;
+            permit.take().await;
             read(group, ops).await
         }
         Mode::Write { idempotency, wait } => {
             check_writer(group, pass)?;
             catch_up(group, pass, None, session).await?;
-            write(group, &ops, idempotency.as_deref(), wait).await
+            write(group, &ops, idempotency.as_deref(), wait, permit).await
         }
     }
 }
@@ -140,6 +168,7 @@ async fn write(
     ops: &[Op],
     key: Option<&[u8]>,
     wait: Wait,
+    permit: &mut ResultPermit,
 ) -> Result<Answer, Refusal> {
     let (deadline, plain) = (deadline(wait), Arc::new(values::entries(ops)?));
     let mut sealed = values::seal(group, &plain).await?;
@@ -166,6 +195,11 @@ async fn write(
         }
         known => known,
     };
+    if matches!(end, Some(Progress::Ordered(..)))
+        && ops.iter().any(|op| matches!(op, Op::Get { .. }))
+    {
+        permit.take().await;
+    }
     let answer =
         match end {
             Some(Progress::Ordered(block, place)) => sent.ordered(ops, &block, place).await,

@@ -1,7 +1,8 @@
 //! Serves ledger files and snapshots as they are on the disk, but only those that never change any
 //! more.
 
-use std::io::ErrorKind;
+use std::fs::File;
+use std::io::{BufReader, ErrorKind};
 use std::path::PathBuf;
 
 use axum::body::Body;
@@ -10,7 +11,7 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_crypto::hash::sha256;
+use quorate_crypto::hash::sha256_read;
 use quorate_storage::cft::SnapshotName;
 use tower::ServiceExt as _;
 use tower_http::services::ServeFile;
@@ -168,9 +169,10 @@ async fn serve(path: PathBuf, name: &str, request: Request) -> Served {
         return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, tag)]).into_response());
     }
     let digest = if wants_digest(request.headers()) && length <= MAX_DIGESTED {
-        let bytes = tokio::fs::read(&path).await.map_err(gone)?;
-        let digest = tokio::task::spawn_blocking(move || sha256(&bytes)).await;
-        digest.ok().map(|digest| format!("sha-256=:{}:", STANDARD.encode(digest.0)))
+        let path = path.clone();
+        let hash = move || sha256_read(BufReader::new(File::open(path)?));
+        let digest = tokio::task::spawn_blocking(hash).await.ok().transpose().map_err(gone)?;
+        digest.map(|digest| format!("sha-256=:{}:", STANDARD.encode(digest.0)))
     } else {
         None
     };

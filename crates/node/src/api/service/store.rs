@@ -242,7 +242,10 @@ impl Store {
     pub async fn call(&self, call: Call) -> Result<Answer, Refusal> {
         let service = match &self.group {
             // The box keeps this large future out of each request to a `cft` group.
-            Hosted::Group(group) => return Box::pin(blocks::call(group, &self.pass, call)).await,
+            Hosted::Group(group) => {
+                let permit = &mut blocks::ResultPermit::default();
+                return Box::pin(blocks::call(group, &self.pass, call, permit)).await;
+            }
             Hosted::Service(service) => service,
         };
         let compared = match call.ops.as_slice() {

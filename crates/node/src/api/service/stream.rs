@@ -8,9 +8,11 @@
 //!
 //! The requests of a stream are independent, and the node may carry them out in any order.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Bytes;
 use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
@@ -19,18 +21,20 @@ use quorate_ledger::ids::BlockId;
 use quorate_replica::cft::api::{Code, Command, Consistency, Error, Wait};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
+use super::blocks::{self, ResultPermit};
 use super::kv::redirection;
 use super::ops::{Encoding, Operation, Shown, Text, json_of, operations};
 use super::store::{Answer, Call, Mode, Position, Store, only_gets};
 use super::{COMMIT_WAIT_MS, MAX_WAIT_MS, Refusal, Served, good_idempotency_key, status_name};
-use crate::api::limits::MAX_UNDER_WAY;
+use crate::api::limits::{MAX_OPENED_RESULTS, MAX_UNDER_WAY, MAX_UNSENT_BYTES};
 use crate::api::watch::{KeepAlive, close, dismiss, stopped};
 use crate::api::{Context, MAX_BODY};
 use crate::groups::cft::{CommandResult, ReplyChannel, patience, unanswered};
+use crate::node::Hosted;
 
 /// How many bytes are read at once. The buffer for them is cleared each time.
 const READ: usize = 16 * 1024;
@@ -69,6 +73,9 @@ async fn serve(context: Context, store: Store, mut socket: WebSocket) {
         tasks: JoinSet::new(),
         under_way: HashMap::new(),
         next: 0,
+        unread: Bytes::new(),
+        permits: Arc::new(Semaphore::new(MAX_OPENED_RESULTS)),
+        decided: VecDeque::new(),
         unsaid: Vec::new(),
     };
     let mut pulse = KeepAlive::new(context.connections.limits());
@@ -76,6 +83,7 @@ async fn serve(context: Context, store: Store, mut socket: WebSocket) {
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
+            () = std::future::ready(()), if desk.has_backlog() => pulse.heard(),
             Some(batch) = outcomes.recv() => {
                 desk.answer(batch);
                 while let Ok(batch) = outcomes.try_recv() {
@@ -86,18 +94,18 @@ async fn serve(context: Context, store: Store, mut socket: WebSocket) {
                 let mut next = Some(done);
                 while let Some(done) = next {
                     // Only the end of the runtime or a panic ends a task without an answer.
-                    let Ok((id, encoding, answer)) = done else { return };
-                    desk.finish(id, encoding, answer);
+                    let Ok(decided) = done else { return };
+                    desk.decided.push_back(decided);
                     next = desk.tasks.try_join_next();
                 }
             }
-            message = socket.recv(), if !desk.is_full() => match message {
+            message = socket.recv(), if !desk.is_full() && !desk.has_backlog() => match message {
                 Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) => {
                     if !pass.still_holds(&context) {
                         return dismiss(socket).await;
                     }
                     pulse.heard();
-                    desk.take(&message.into_data());
+                    desk.unread = message.into_data();
                 }
                 Some(Ok(Message::Ping(_) | Message::Pong(_))) => pulse.heard(),
                 Some(Ok(Message::Close(_))) | None => return,
@@ -126,6 +134,7 @@ async fn serve(context: Context, store: Store, mut socket: WebSocket) {
                 return close(socket, close_code::AWAY, "the node is stopping").await;
             }
         }
+        desk.work();
         if desk.unsaid.is_empty() {
             continue;
         }
@@ -232,15 +241,27 @@ struct PendingRequest {
     until: Instant,
 }
 
+/// A completed request whose answer is not written yet.
+struct Decided {
+    id: u64,
+    encoding: Encoding,
+    answer: Result<Answer, Refusal>,
+    _permit: ResultPermit,
+}
+
 /// Takes the requests of a stream and collects the answers.
 struct Dispatcher {
     store: Store,
     /// Requests to a group with blocks. Each has a task that waits for its block.
-    tasks: JoinSet<(u64, Encoding, Result<Answer, Refusal>)>,
+    tasks: JoinSet<Decided>,
     line: ReplyChannel,
     /// Requests to a `cft` group, by the number under which the service knows them.
     under_way: HashMap<u64, PendingRequest>,
     next: u64,
+    /// The rest of the last message.
+    unread: Bytes,
+    permits: Arc<Semaphore>,
+    decided: VecDeque<Decided>,
     /// Answers that have not been sent, one per line.
     unsaid: Vec<u8>,
 }
@@ -250,15 +271,39 @@ impl Dispatcher {
         self.under_way.len() + self.tasks.len() >= MAX_UNDER_WAY
     }
 
-    /// Reads the requests in a message, and gives them to the service.
-    fn take(&mut self, message: &[u8]) {
+    fn has_backlog(&self) -> bool {
+        !self.unread.is_empty() || !self.decided.is_empty()
+    }
+
+    /// Writes answers and reads requests, until there is enough to send. A line of a few bytes can
+    /// have an answer of megabytes, so the node must not answer a whole message at once.
+    fn work(&mut self) {
+        while self.unsaid.len() < MAX_UNSENT_BYTES
+            && let Some(decided) = self.decided.pop_front()
+        {
+            self.finish(decided.id, decided.encoding, decided.answer);
+        }
+        if !self.unread.is_empty() {
+            self.take();
+        }
+    }
+
+    /// Reads requests, and gives them to the service.
+    fn take(&mut self) {
         let now = Instant::now();
         let mut commands = Vec::new();
-        for line in message.split(|byte| *byte == b'\n') {
+        let message = std::mem::take(&mut self.unread);
+        let mut read = 0;
+        for line in message.split_inclusive(|byte| *byte == b'\n') {
+            if self.unsaid.len() >= MAX_UNSENT_BYTES {
+                self.unread = message.slice(read..);
+                break;
+            }
+            read += line.len();
             if line.iter().all(u8::is_ascii_whitespace) {
                 continue;
             }
-            if let Some(command) = self.read(line, now) {
+            if let Some(command) = self.read(line.trim_ascii_end(), now) {
                 commands.push((self.next, command));
             }
         }
@@ -296,9 +341,13 @@ impl Dispatcher {
                 return None;
             }
         };
-        if self.store.has_blocks() {
-            let store = self.store.clone();
-            self.tasks.spawn(async move { (id, encoding, store.call(call).await) });
+        if let Hosted::Group(group) = &self.store.group {
+            let (group, pass) = (Arc::clone(group), self.store.pass.clone());
+            let mut permit = ResultPermit::of(&self.permits);
+            self.tasks.spawn(async move {
+                let answer = blocks::call(&group, &pass, call, &mut permit).await;
+                Decided { id, encoding, answer, _permit: permit }
+            });
             return None;
         }
         let (wait, command) = (call.wait(), self.store.command(call));
@@ -318,7 +367,13 @@ impl Dispatcher {
             let answer = outcome
                 .map_err(Refusal::from)
                 .and_then(|reply| Answer::of_reply(reply, request.wait));
-            self.finish(request.id, request.encoding, answer);
+            let PendingRequest { id, encoding, .. } = request;
+            self.decided.push_back(Decided {
+                id,
+                encoding,
+                answer,
+                _permit: ResultPermit::default(),
+            });
         }
     }
 
