@@ -20,6 +20,16 @@ TS_APP := target/typescript-app
 # Where `install` puts everything. Packagers set DESTDIR, too: a folder that stands for the root.
 PREFIX := /usr/local
 DESTDIR :=
+# The environment of tests/torture and tests/limits.
+HARNESS := target/harness
+HARNESS_PYTHON := PYTHONPATH=tests $(HARNESS)/bin/python
+# `make torture`: docs/develop/torture.md explains these.
+DURATION := 1h
+SEED := 1
+PASSES := 4
+RATE := 2
+LAST_RELEASE := d69be59
+OLD := target/release-$(LAST_RELEASE)/quorate
 # The program that `install` and `deb` take. quorate-lab is beside it. They build both unless another is named.
 PROGRAM := target/release/quorate
 
@@ -30,7 +40,7 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo install deb lab wheel npm-package program test-build test test-clients test-python test-typescript test-web test-network test-services lint bench sim-long fmt
+.PHONY: help demo install deb lab wheel npm-package program test-build test test-clients test-python test-typescript test-web test-network test-services test-torture test-limits torture limits lint bench sim-long fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -141,6 +151,38 @@ else
 	cargo build --release --locked --bin quorate
 	cd tests && QUORATE_BIN=$(CURDIR)/target/release/quorate $(SUITE) --ignored --test-threads 1 --nocapture network::
 endif
+
+$(HARNESS)/.installed: clients/python/pyproject.toml
+	.ci/setup python
+	python3 -m venv $(HARNESS)
+	$(HARNESS)/bin/pip install --quiet --disable-pip-version-check --no-compile --editable clients/python
+	touch $@
+
+target/release-%/quorate:
+	.ci/setup build git
+	rm -rf $(@D) && mkdir -p $(@D)/source
+	git archive $* | tar -x -C $(@D)/source
+	cd $(@D)/source && CARGO_TARGET_DIR=target cargo build --release --locked --bin quorate
+	mv $(@D)/source/target/release/quorate $@ && rm -rf $(@D)/source
+
+torture: program $(OLD) $(HARNESS)/.installed ## Nodes under faults for DURATION (1h), from SEED on. Needs root.
+	.ci/setup build network
+	$(HARNESS_PYTHON) -m torture --program $(PROGRAM) --old $(OLD) \
+	    --duration $(DURATION) --seed $(SEED) --passes $(PASSES) --rate $(RATE)
+
+test-torture: test-build $(HARNESS)/.installed $(LINTERS)/.installed ## Each fault of `make torture` once. Needs root.
+	.ci/setup build network
+	$(LINTERS)/bin/mypy --strict --python-executable $(HARNESS)/bin/python tests/torture
+	$(HARNESS_PYTHON) -m unittest torture.history_test torture.plan_test
+	$(HARNESS_PYTHON) -m torture --program $(TESTED) --old $(TESTED) --seed $(SEED) --passes 1 --rate 1
+
+limits: program $(HARNESS)/.installed ## All limits of docs/reference with 256 MB of memory, and the growth of work.
+	QUORATE_BIN=$(abspath $(PROGRAM)) $(HARNESS_PYTHON) -m unittest discover -t tests -s tests/limits -p '*_test.py' -v
+	QUORATE_BIN=$(abspath $(PROGRAM)) $(HARNESS_PYTHON) -m limits.growth
+
+test-limits: test-build $(HARNESS)/.installed ## The quick cases of `make limits`.
+	QUORATE_BIN=$(TESTED) QUORATE_TEST_FORM=short \
+	    $(HARNESS_PYTHON) -m unittest discover -t tests -s tests/limits -p '*_test.py' -v
 
 $(LINTERS)/.installed: .ci/linters.txt
 	.ci/setup python

@@ -1,0 +1,226 @@
+"""A real node that may use 256 MB of memory, and requests to it."""
+
+import http.client
+import json
+import os
+import re
+import resource
+import socket
+import struct
+import subprocess
+import tempfile
+import time
+import unittest
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any, TypeVar
+
+from torture.api import PATIENCE, Api, Refused, need, until
+
+T = TypeVar("T")
+
+PROGRAM = os.environ.get("QUORATE_BIN", str(Path(__file__).parents[2] / "target" / "debug" / "quorate"))
+CAP = 256_000_000
+CAPPED = ["prlimit", f"--data={CAP}:", "--core=0", PROGRAM]
+ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")} | {
+    "QUORATE_KEYSTORE_PASSWORD": "limits",
+    "QUORATE_KEYSTORE_WORK_FACTOR": "4",
+    # The cap also counts address space that is only reserved: the allocator's, and a stack for each core.
+    "MIMALLOC_ARENA_RESERVE": "0",
+    "TOKIO_WORKER_THREADS": "2",
+}
+
+# Some cases hold thousands of connections.
+resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+
+
+class Node:
+    """It ends when its standard input closes, so also with this process."""
+
+    def __init__(self, data: Path, **settings: str) -> None:
+        self.data, self._log = data, data.with_suffix(".log")
+        command = [*CAPPED, "node", "run", "--output", "json", "--exit-with-parent"]
+        command += ["--data-dir", str(data), "--api-listen", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"]
+        with self._log.open("ab") as log:
+            self.process = subprocess.Popen(
+                command, env=ENVIRONMENT | settings, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log
+            )
+        assert self.process.stdout
+        ready = json.loads(self.process.stdout.readline() or "null")
+        assert ready and "api" in ready, f"the node does not start: {ready} {self.log()}"
+        self.url, self.address = ready["api"], ready["listen"][0]
+        self.api = Api(int(self.url.rpartition(":")[2]))
+
+    def log(self) -> str:
+        return self._log.read_text(errors="replace")[-1500:]
+
+    def peak(self) -> int:
+        """The most bytes that it has had in memory, with the pages of the program itself."""
+        assert self.process.poll() is None, f"the node has ended with code {self.process.returncode}: {self.log()}"
+        found = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())
+        assert found, f"the node has ended: {self.log()}"
+        return int(found[1]) * 1024
+
+    def processor_seconds(self) -> float:
+        # The id that clock_getcpuclockid(3) gives on Linux.
+        return time.clock_gettime(~self.process.pid << 3 | 2)
+
+    def metric(self, name: str) -> float:
+        """The sum over all labels."""
+        text = self.api.raw("GET", "/metrics").decode()
+        return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", text, re.M)))
+
+    def group(self, kind: str = "bft") -> "Group":
+        return Group(self, kind)
+
+    def kill(self) -> None:
+        self.process.kill()
+        self.process.communicate()
+
+
+class Group:
+    def __init__(self, node: Node, kind: str) -> None:
+        request: dict[str, Any] = {"consensus_type": kind, "encryption_type": "public", "include_chain_url": False}
+        request |= {"group_name": "limits", "app_key": "limits"} | ({} if kind == "cft" else {"block_format": 4})
+        made = node.api.post("/api/v1/group", request)
+        self.api, self.id, self.seed = node.api, made["group_id"], made["seed"]
+        self.path = f"/api/v1/group/{self.id}"
+        self.key = self.api.get(self.path)["user_pubkey"]
+        until("the group", lambda: self.put("ready", b"1", "public:ready"))
+
+    def post(self, data: bytes) -> str:
+        return str(self.api.post(f"{self.path}/content", b'{"data":' + data + b"}")["trx_id"])
+
+    def put(self, key: str, value: bytes, map: str = "public:m", **options: Any) -> Any:
+        path = f"{self.path}/app/kv/{map}/{key}?wait=committed&timeout_ms=25000"
+        return json.loads(self.api.raw("PUT", path, value, **options))
+
+    def batch(self, ops: list[dict[str, str]]) -> Any:
+        body = json.dumps({"ops": ops}, separators=(",", ":")).encode()
+        return self.api.post(f"{self.path}/app/batch?wait=committed&timeout_ms=25000", body)
+
+    def ordered(self, trx: str) -> Any:
+        return until("a block", lambda: self.api.get(f"/api/v1/trx/{self.id}/{trx}"))
+
+    def settle(self) -> None:
+        until("an empty pool", lambda: need(not self.api.get(f"{self.path}/status")["pool"], "transactions wait"))
+
+
+def post_of(size: int) -> bytes:
+    return b'{"a":"' + b"x" * (size - 8) + b'"}'
+
+
+def at_once(work: Callable[[int], T], count: int, threads: int = 8) -> list[T]:
+    with ThreadPoolExecutor(threads) as pool:
+        return list(pool.map(work, range(count)))
+
+
+def answer_of(connection: socket.socket) -> bytes:
+    answer = http.client.HTTPResponse(connection)
+    answer.begin()
+    with answer:
+        body = answer.read()
+    if answer.status >= 300:
+        raise Refused(answer.status, body)
+    return body
+
+
+class Websocket:
+    def __init__(self, api: Api, path: str) -> None:
+        self.socket = api.connect(PATIENCE)
+        upgrade = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
+        key = "Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n"
+        self.socket.sendall(f"GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\n{upgrade}{key}\r\n".encode())
+        self._file = self.socket.makefile("rb")
+        assert b" 101 " in (line := self._file.readline()), line
+        while self._file.readline().strip():
+            pass
+        self.close_code: int | None = None
+
+    def announce(self, length: int) -> None:
+        """Sends the head of a text message. Its mask is zero, which leaves the text as it is."""
+        size = (
+            struct.pack(">B", 128 | length)
+            if length < 126
+            else struct.pack(">BH", 254, length)
+            if length < 65_536
+            else struct.pack(">BQ", 255, length)
+        )
+        self.socket.sendall(b"\x81" + size + bytes(4))
+
+    def send(self, text: bytes) -> None:
+        self.announce(len(text))
+        self.socket.sendall(text)
+
+    def lines(self) -> Iterator[bytes]:
+        """The answers, until the node closes the websocket."""
+        while head := self._file.read(2):
+            length = head[1] if head[1] < 126 else int.from_bytes(self._file.read(2 if head[1] == 126 else 8))
+            payload = self._file.read(length)
+            if head[0] == 0x88:
+                self.close_code = int.from_bytes(payload[:2])
+                return
+            if head[0] == 0x89:
+                self.socket.sendall(bytes([0x8A, 128 | length, 0, 0, 0, 0]) + payload)
+            else:
+                yield from payload.splitlines()
+
+    def close(self) -> None:
+        self._file.close()
+        self.socket.close()
+
+
+class Case(unittest.TestCase):
+    """Each test has a node of its own, which must still answer afterwards, and never have exceeded the cap."""
+
+    def setUp(self) -> None:
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="quorate-limits-")))
+        self.node = self.start("node")
+        self.api = self.node.api
+
+    def start(self, name: str, **settings: str) -> Node:
+        node = Node(self.folder / name, **settings)
+        self.addCleanup(node.kill)
+        return node
+
+    def tearDown(self) -> None:
+        self.assertLess(self.node.peak(), CAP)
+        self.api.get("/api/v1/node")
+        if os.environ.get("QUORATE_TEST_FORM") != "short":
+            print(f"{self.node.peak() / 1e6:.0f} MB ", end="", flush=True)
+
+    def websocket(self, path: str) -> Websocket:
+        opened = Websocket(self.api, path)
+        self.addCleanup(opened.close)
+        return opened
+
+    def refused(self, attempt: Callable[[], object], *codes: str) -> Refused:
+        """The refusal must be typed, short, and say what is wrong."""
+        with self.assertRaises(Refused) as caught:
+            attempt()
+        error = caught.exception
+        self.assertIn(error.code, codes, error)
+        self.assertTrue(error.status < 500 and error.hint and 0 < len(error.message) < 1000, error)
+        return error
+
+    def bounded(self, limit: int, attempt: Callable[[int], object], *codes: str) -> None:
+        """The attempt succeeds at the limit, and is refused just past it and at ten times the limit."""
+        attempt(limit)
+        for amount in (limit + 1, 10 * limit):
+            with self.subTest(amount=amount):
+                self.refused(lambda: attempt(amount), *codes)
+
+    def command(self, *words: object, feed: Iterable[bytes] = ()) -> tuple[int, Any, bool]:
+        """Runs a capped command. Returns its exit code, its output, and whether it has read all of `feed`."""
+        command = [*CAPPED, "--output", "json", "--api", self.node.url, *map(str, words)]
+        with subprocess.Popen(command, 0, env=ENVIRONMENT, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+            assert process.stdin
+            has_read_all = True
+            try:
+                process.stdin.writelines(feed)
+            except BrokenPipeError:
+                has_read_all = False
+            output = process.communicate(timeout=PATIENCE)[0]
+        self.assertGreaterEqual(process.returncode, 0, "a signal has ended the command")
+        return process.returncode, json.loads(output), has_read_all

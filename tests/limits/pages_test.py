@@ -1,0 +1,74 @@
+"""Every limit that docs/reference states has a case, or a reason here why it has none."""
+
+import re
+import unittest
+
+from . import ledger_test, maps_test, peers_test, requests_test  # noqa: F401 (they fill TRIED)
+from .documented import REFERENCE, TRIED, numbers
+
+LIMIT = re.compile(
+    r"\b(?:at most|up to|maximum of|more than|longer than|latest) \d[\d,^]*(?<!,)|\b\d[\d,]* (?:to \d+|[KMG]iB)",
+    re.IGNORECASE,
+)
+
+CELL = re.compile(r"(?<=\| )\d+")
+"""Under a heading `Limits`, each cell of a table that begins with a number is one."""
+
+NO_INPUT = "it bounds no input"
+OUTGOING = "it bounds what a node sends; crates/node/src/p2p/links.rs tests the queues"
+QUEUE = "only a node that is slower than its peers reaches it; crates/node/src/verify/queue.rs tests one such queue"
+CACHE = "it bounds what a program remembers, and refuses nothing"
+NOT_TRIED = [
+    ("api-kv.md", "The latest 16 votes", CACHE),
+    ("changes.md", "the latest 32,768 (4 MiB)", CACHE),
+    ("changes.md", "it remembers 64 MiB", CACHE),
+    ("changes.md", "each for at most 5 s", NO_INPUT),
+    ("consistency.md", "the latest 20,000 drops of a group, up to 8 MiB", CACHE),
+    ("consistency.md", "more than 30 s to catch up", NO_INPUT),
+    ("ledger-format.md", "larger than 128 MiB", NO_INPUT),
+    ("verification.md", "block format 1 to 3", NO_INPUT),
+    ("wire-format.md", "bits 30 to 16: audience; bits 15 to 0", NO_INPUT),
+    ("wire-format.md", "as many as cores, at most 8", NO_INPUT),
+    ("wire-format.md", "up to 16 peers for each group", NO_INPUT),
+    ("wire-format.md", "every 1 to 30 s", NO_INPUT),
+    ("wire-format.md", "Frames up to 64 KiB", OUTGOING),
+    ("wire-format.md", "one write of up to 256 KiB", OUTGOING),
+    ("wire-format.md", "A packet over 1 MiB", OUTGOING),
+    ("wire-format.md", "one of 64 KiB or more", OUTGOING),
+    ("wire-format.md", "8 MiB, 32 MiB, 512 KiB; 8192 frames", OUTGOING),
+    ("wire-format.md", "| peers with queues | 512 |", OUTGOING),
+    ("wire-format.md", "10 s to open, 30 s to write, 8 streams", OUTGOING),
+    ("wire-format.md", "wait to be checked | 8 MiB", QUEUE),
+    ("wire-format.md", "16384, and 64 MiB", QUEUE),
+]
+
+
+def untried(text, known):
+    """The limits in a text, with their surroundings, that lie in none of these passages."""
+    spans = [found.span() for words in known for found in re.finditer(re.escape(words), text)]
+    section = re.search(r"## Limits.*?(?=## |$)", text)
+    cells = CELL.finditer(text, *section.span()) if section else ()
+    return [
+        text[max(0, limit.start() - 50) : limit.end() + 30]
+        for limit in (*LIMIT.finditer(text), *cells)
+        if not any(start < limit.end() <= end for start, end in spans)
+    ]
+
+
+class Pages(unittest.TestCase):
+    maxDiff = None
+
+    def test_each_limit_has_a_case(self):
+        for page in sorted(REFERENCE.glob("*.md")):
+            text = " ".join(page.read_text().split())
+            known = [words for name, words, *_ in TRIED + NOT_TRIED if name == page.name]
+            with self.subTest(page.name):
+                self.assertEqual([words for words in known if words not in text], [], "the page has changed")
+                self.assertEqual(untried(text, known), [], "write a case with @tries, or add a line to NOT_TRIED")
+
+    def test_a_new_limit_is_noticed(self):
+        for sentence in ("at most 7 names", "a file of 3 MiB", "1 to 9 letters", "## Limits | open files | 40 |"):
+            self.assertEqual(len(untried(f"At most 5 keys. {sentence}", ["At most 5 keys"])), 1, sentence)
+
+    def test_numbers(self):
+        self.assertEqual(numbers("2 to 64 of 1,024, 300 KiB and 2^53"), [64, 1024, 300 * 1024, 2**53])

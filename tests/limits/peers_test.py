@@ -1,0 +1,188 @@
+"""Limits of what another node may send."""
+
+import struct
+import time
+import uuid
+
+from quorate.verify.hashes import hash_fields
+from quorate.verify.proto import field
+from torture.api import need, until
+from torture.light import Key
+
+from .capped import Case, at_once
+from .documented import KIB, MIB, slow, tries
+from .peer import Peer, varint
+
+PACKET, PRESENCE = 0, 1
+LATER = b"QRM\xfe"
+"""Begins a packet of a later version, which a node drops without blaming its sender."""
+FAULTS = "quorate_peer_misdeeds_total"
+
+
+class Peers(Case):
+    def setUp(self):
+        super().setUp()
+        self.group = self.node.group()
+        self.id = uuid.UUID(self.group.id).bytes
+
+    def peer(self, key=None):
+        peer = Peer(self.node.address, key)
+        self.addCleanup(peer.close)
+        return peer
+
+    def packets(self, peer):
+        def open():
+            stream = peer.open("packets/1")
+            need(stream.read(1) == b"\1", "the node drops new streams while others wait to be accepted")
+            return stream
+
+        return until("a stream", open)
+
+    def head(self, kind, size):
+        return struct.pack(">IB", 17 + size, kind) + self.id
+
+    def packet(self, size):
+        return self.head(PACKET, size) + LATER.ljust(size, b"\0")
+
+    def item(self, peer, addresses=(), size=0, ahead=0):
+        """The frame with the presence item of a new member. Its addresses are of no kind that a node could dial."""
+        member, now = Key(), time.time_ns() // 10**6 + 1000 * ahead
+        digest = hash_fields("quorate.presence.v1", self.id, member.point, peer.id, now, len(addresses), *addresses)
+        item = field(1, self.id) + field(2, member.point) + field(3, peer.id)
+        item += b"".join(field(4, address) for address in addresses) + field(5, now) + field(6, member.sign(digest))
+        if size:
+            item += next(
+                pad for n in range(2, 6) if len(item + (pad := field(15, bytes(size - len(item) - n)))) == size
+            )
+        return member.text, self.head(PRESENCE, len(item)) + item
+
+    def reaches(self, metric, value):
+        until(f"{metric} to be {value}", lambda: need((now := self.node.metric(metric)) >= value, now))
+
+    def members(self):
+        return {member["member"] for member in self.api.get("/api/v1/peers")["members"]}
+
+    def assert_closes(self, stream, frame):
+        before = self.node.metric(FAULTS)
+        stream.send(frame)
+        self.assertEqual(stream.read(1), b"")
+        self.reaches(FAULTS, before + 1)
+
+    @tries("wire-format.md", "| payload of a frame | 16 MiB |")
+    def test_frame(self, limit):
+        self.packets(self.peer()).send(self.packet(limit))
+        self.reaches("rex_in_bytes_total", limit)
+        self.assertEqual(self.node.metric(FAULTS), 0)
+        for size in (limit + 1, 10 * limit):
+            self.assert_closes(self.packets(self.peer()), self.head(PACKET, size))
+
+    @tries("wire-format.md", "| presence item | 8 KiB, 16 addresses of 256 bytes |")
+    def test_presence_item(self, size, count, length):
+        peer = self.peer()
+        member, frame = self.item(peer, [b"\xff" * length] * count, size)
+        self.packets(peer).send(frame)
+        until("the member", lambda: need(member in self.members(), "it is not known"))
+        for times, more in ((1, 1), (10, 0)):
+            self.assert_closes(self.packets(self.peer()), self.head(PRESENCE, times * size + more))
+            for addresses in ([b"\xff"] * (times * count + more), [b"\xff" * (times * length + more)]):
+                peer = self.peer()
+                self.assert_closes(self.packets(peer), self.item(peer, addresses)[1])
+
+    @slow
+    @tries("wire-format.md", "| members known for each group | 1024 |")
+    def test_members(self, limit):
+        peer = self.peer()
+        # A node connects anew to a peer that has members and no subscription.
+        self.subscribe(peer, 0)
+        stream = self.packets(peer)
+        for count in (limit, 9 * limit):
+            for _ in range(count):
+                member, frame = self.item(peer)
+                stream.send(frame)
+            until("the last member", lambda: need(member in self.members(), "it is not known"))
+            self.assertEqual(len(self.members() - {self.group.key}), limit)
+
+    @tries("wire-format.md", "| incoming streams of a peer | 8 |")
+    def test_streams(self, limit):
+        peer = self.peer()
+        answers = [peer.open("packets/1").read(1) for _ in range(10 * limit)]
+        self.assertEqual(answers, [b"\1"] * limit + [b""] * 9 * limit)
+
+    @slow
+    @tries("wire-format.md", "| a frame that has begun | 30 s |")
+    def test_a_frame_that_does_not_end(self, _seconds):
+        stream = self.packets(self.peer())
+        stream.send(self.packet(KIB)[:-1])
+        self.assertEqual(stream.read(1), b"")
+
+    @slow
+    @tries("wire-format.md", "| packets being checked, of one peer | 4 MiB |")
+    @tries("wire-format.md", "| packets being checked, of all peers | 64 MiB |")
+    def test_peers_that_send_without_pause(self, of_one, of_all):
+        peers, packet = of_all // of_one, self.packet(MIB)
+
+        def send(_):
+            stream = self.packets(self.peer())
+            for _ in range(10 * of_one // MIB):
+                stream.send(packet)
+
+        at_once(send, peers, threads=peers)
+        self.reaches("rex_in_bytes_total", 10 * of_all)
+
+    @tries("wire-format.md", "| connected peers (`network.max_peers`) | 50, with two connections each")
+    def test_connections(self, limit):
+        def connects(key):
+            try:
+                return self.peer(key).open("packets/1").read(1) == b"\1"
+            except ConnectionError:
+                return False
+
+        self.assertTrue(all(connects(key) and connects(key) for key in (Key() for _ in range(limit))))
+        self.assertFalse(any(connects(Key()) for _ in range(9 * limit)))
+        self.assertEqual(self.node.metric("quorate_peers"), limit)
+
+    @tries("wire-format.md", "counts 25 points against its sender")
+    @tries("wire-format.md", "At 100 points the node disconnects")
+    def test_faults(self, points, limit):
+        peer = self.peer()
+        for _ in range(limit // points - 1):
+            self.assert_closes(self.packets(peer), self.head(0xFF, 0))
+        with self.assertRaises(ConnectionError):
+            for _ in range(10 * limit // points):
+                stream = peer.open("packets/1")
+                stream.send(self.head(0xFF, 0))
+                stream.read(2)
+        self.reaches("quorate_peers_banned_total", 1)
+        with self.assertRaises(ConnectionError):
+            self.peer(peer.key).open("packets/1")
+
+    def subscribe(self, peer, others):
+        """Subscribes to other topics and then to the group's, and publishes there, to see that all was read."""
+        before, topic = self.node.metric("pubsub_in_bytes_total"), f"user_channel_{self.group.id}".encode()
+        stream = peer.open("meshsub/1.1.0")
+        names = [*(str(n).encode() for n in range(others)), topic]
+        rpcs = [field(1, field(1, 1) + field(2, name)) for name in names]
+        rpcs.append(field(2, field(2, bytes(5) + LATER + uuid.uuid4().bytes) + field(4, topic)))
+        stream.send(b"".join(varint(len(rpc)) + rpc for rpc in rpcs))
+        self.reaches("pubsub_in_bytes_total", before + 1)
+        return stream, topic
+
+    @tries("wire-format.md", "| topics of a peer | 1000 |")
+    def test_topics(self, limit):
+        def subscribed():
+            return self.api.get(f"{self.group.path}/status")["peers"]
+
+        for count in (limit + 1, 10 * limit):
+            self.subscribe(self.peer(), count - 1)
+        self.assertEqual(subscribed(), 0)
+        self.subscribe(self.peer(), limit - 1)
+        until("a peer of the group", lambda: need(subscribed() == 1, "there is none"))
+
+    @tries("wire-format.md", "| gossip message | 1 MiB |")
+    def test_gossip(self, limit):
+        stream, topic = self.subscribe(self.peer(), 0)
+        rpc = field(2, field(2, (bytes(5) + LATER).ljust(limit, b"\0")) + field(4, topic))
+        stream.send(varint(len(rpc)) + rpc)
+        self.reaches("pubsub_in_bytes_total", limit - 5)
+        stream.send(varint(10 * limit) + bytes(2 * limit))
+        self.assertEqual(stream.read(1), b"")
