@@ -254,6 +254,65 @@ fn a_witness_shows_that_a_service_has_given_up_committed_writes() {
 }
 
 #[test]
+fn nodes_of_a_service_notice_a_quorum_that_was_set_back() {
+    run(async {
+        let mut cluster = network();
+        cluster.start_peers(3).await.expect("nodes start");
+        let service = ServiceGroup::form(cluster.nodes(), "accounts").await.expect("a service");
+        let (apis, id) =
+            (Vec::from_iter(cluster.nodes().iter().map(|node| node.api())), &service.id);
+        service.level(&["p1", "p2", "p3"]).await.expect("all have the members");
+        for name in ["p1", "p2"] {
+            take_copy(&mut cluster, name).await;
+        }
+        put(&apis[2], id, "paid").await;
+        service.level(&["p1", "p2", "p3"]).await.expect("all have the write");
+        for api in &apis {
+            assert_eq!(
+                api.own(id, "status").await.expect("a status")["forks"],
+                json!([]),
+                "elections are no fork"
+            );
+        }
+        let view = apis[2].own(id, "status").await.expect("a status")["view"].as_u64();
+        stop(&mut cluster, "p3").await;
+        for name in ["p1", "p2"] {
+            set_back(&mut cluster, name).await;
+        }
+        for name in ["p1", "p2"] {
+            start(&mut cluster, name).await;
+        }
+        // The second history reaches the view of the first, so that its leader stays. If it has the same view, its
+        // entries have the same ids, and only a later signature shows the fork.
+        let led = |status: &Value| status["leader"].is_string();
+        while status_when(&apis[0], id, "a leader", led).await["view"].as_u64() < view {
+            for name in ["p1", "p2"] {
+                stop(&mut cluster, name).await;
+            }
+            for name in ["p1", "p2"] {
+                start(&mut cluster, name).await;
+            }
+        }
+        for value in ["unpaid", "still-unpaid", "never-paid"] {
+            put(&apis[0], id, value).await;
+        }
+        start(&mut cluster, "p3").await;
+        // Who sees the other history depends on who leads now.
+        let look = || async {
+            for (api, name) in apis.iter().zip(["p1", "p2", "p3"]) {
+                if api.own(id, "status").await.is_ok_and(|status| status["forks"][0].is_object()) {
+                    return Polled::Done(name);
+                }
+            }
+            Polled::NotYet("no node has a proof".to_owned())
+        };
+        let name = until("a fork", LIMIT, look).await.expect("a node notices");
+        proved_by(&cluster, name, id, &service.seed).await;
+        cluster.nodes_mut().iter_mut().for_each(|node| node.kill());
+    });
+}
+
+#[test]
 fn groups_that_witness_each_other_become_idle_and_a_liar_frames_nobody() {
     run(async {
         let mut cluster = network();

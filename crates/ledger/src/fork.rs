@@ -174,23 +174,22 @@ impl Fork {
         Ok(Self { kind: Version::First, group_id: group.id, finding, evidence })
     }
 
-    /// The proof that `foreign` contradicts `own`, whose Merkle tree is `tree`. If `foreign` has the lower seqno, the
-    /// tree must still have the leaf before it.
+    /// The proof that two roots contradict each other. `tree` is that of `other`. If `one` has the lower seqno, the
+    /// tree must still have the leaf of that seqno.
     ///
     /// # Errors
     /// [`ForkError::NoConflict`], [`ForkError::Root`].
     pub fn of_roots(
         group: GroupId,
         lineage: &Lineage,
-        foreign: &SignedRoot,
-        (own, tree): (&SignedRoot, &Tree),
+        one: &SignedRoot,
+        (other, tree): (&SignedRoot, &Tree),
     ) -> Result<Self, ForkError> {
-        let (prefix, size) = (foreign.transaction_id.seqno, own.transaction_id.seqno);
-        let path = prefix.checked_sub(1).filter(|_| prefix < size).and_then(|last| {
-            let siblings = tree.path(last, size).ok()?.iter().map(|step| step.digest).collect();
-            Some(PrefixPath { leaf: tree.leaf(last)?, siblings })
+        let (prefix, size) = (one.transaction_id.seqno, other.transaction_id.seqno);
+        let path = tree.path(prefix, size).ok().zip(tree.leaf(prefix)).map(|(steps, leaf)| {
+            PrefixPath { leaf, siblings: steps.iter().map(|step| step.digest).collect() }
         });
-        let roots = Box::new([foreign.clone(), own.clone()]);
+        let roots = Box::new([one.clone(), other.clone()]);
         let finding = Finding::of_roots(&roots, path.as_ref(), group, lineage.service())?;
         let evidence = Evidence::Service { roots, path, lineage: lineage.clone() };
         Ok(Self { kind: Version::First, group_id: group, finding, evidence })

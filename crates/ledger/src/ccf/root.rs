@@ -213,7 +213,7 @@ fn are_of_one_log(one: &SignedRoot, other: &SignedRoot) -> bool {
         }
 }
 
-/// The Merkle path from the last leaf below one root to a later root.
+/// The Merkle path from the first leaf after one root to a later root. Its left siblings cover all earlier leaves.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PrefixPath {
     /// The leaf, as the later tree has it.
@@ -225,11 +225,11 @@ pub struct PrefixPath {
 impl PrefixPath {
     /// The root of the first `prefix` leaves in the tree of `later`; `None` if the path does not lead to that root.
     fn root_of(&self, prefix: u64, later: &SignedRoot) -> Option<Digest> {
-        let (index, size) = (prefix.checked_sub(1)?, later.transaction_id.seqno);
+        let size = later.transaction_id.seqno;
         let sides: Vec<bool> = (0..u64::BITS)
             .take_while(|height| 1 << height < size)
             .filter_map(|height| {
-                let node = index >> height;
+                let node = prefix >> height;
                 let left = node & 1 == 1;
                 (left || (node + 1) << height < size).then_some(left)
             })
@@ -243,7 +243,7 @@ impl PrefixPath {
             return None;
         }
         steps.retain(|step| step.left);
-        Some(fold(self.leaf, &steps))
+        steps.split_first().map(|(lowest, higher)| fold(lowest.digest, higher))
     }
 }
 

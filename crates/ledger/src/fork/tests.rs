@@ -195,7 +195,7 @@ fn roots_of_one_log_never_contradict_and_no_other_path_makes_them() {
             let path = PrefixPath { leaf: service.tree.leaf(leaf).unwrap(), siblings };
             assert!(!contradicts(earlier, later, Some(&path)));
             if earlier.transaction_id.seqno < size {
-                let fits = leaf + 1 == earlier.transaction_id.seqno;
+                let fits = leaf == earlier.transaction_id.seqno;
                 assert_eq!(contradicts(&wrong, later, Some(&path)), fits, "{leaf} of {size}");
             }
         }
@@ -216,6 +216,20 @@ fn a_leader_that_lacks_a_committed_root_has_forked() {
         let finding = check(&fork.unwrap().to_json(), &group).unwrap();
         assert_eq!(finding.sides[1].signers, [second.id(leader).to_string()]);
         assert_eq!(finding.signed_both.len(), usize::from(leader == 0));
+    }
+}
+
+#[test]
+fn the_next_signature_shows_a_fork_with_the_same_transaction_ids() {
+    let (mut first, group, lineage) = service();
+    let (mut second, ..) = service();
+    let promised = write(&mut first, 3, "paid");
+    assert_eq!(write(&mut second, 3, "unpaid").signature.id, promised.signature.id);
+    let promised = committed(&first.nodes[1], &group, &promised, 2);
+    for (service, is_fork) in [(&mut first, false), (&mut second, true)] {
+        let next = write(service, 1, "more");
+        let fork = Fork::of_roots(group.id, &lineage, &promised, (&appended(&next), &next.tree));
+        assert_eq!(fork.and_then(|fork| check(&fork.to_json(), &group)).is_ok(), is_fork);
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::BlockInfo;
+use quorate_ledger::ccf::Tree;
 use quorate_ledger::ccf::root::SignedRoot;
 use quorate_ledger::fork::{Finding, Fork};
 use quorate_ledger::ids::{BlockId, GroupId};
@@ -170,7 +171,9 @@ impl Lookout {
     async fn compare_or_keep(&mut self, group: &Hosted, claim: Claim) -> bool {
         let verdict = match (group, &claim) {
             (Hosted::Group(group), Claim::Block(block)) => self.compare_block(group, block).await,
-            (Hosted::Service(service), Claim::Root(root)) => self.compare_root(service, root).await,
+            (Hosted::Service(service), Claim::Root(root)) => {
+                self.compare_root(service, root, None).await
+            }
             _ => Ok(Verdict::Closed),
         };
         let waits =
@@ -196,7 +199,10 @@ impl Lookout {
             }
             Hosted::Service(service) => {
                 for root in service.sightings.take().into_values().filter_map(|seen| seen.root) {
-                    let _ = self.compare_root(service, &root).await;
+                    let _ = self.compare_root(service, &root, None).await;
+                }
+                if let Some((root, tree)) = service.sightings.take_next() {
+                    let _ = self.compare_root(service, &root, Some(&tree)).await;
                 }
             }
         }
@@ -273,6 +279,7 @@ impl Lookout {
         &self,
         service: &Service,
         theirs: &SignedRoot,
+        their_tree: Option<&Tree>,
     ) -> Result<Verdict, AskError> {
         let (group, seqno) = (service.id(), theirs.transaction_id.seqno);
         let lineage = service.read(|ledger| ledger.lineage()).await?;
@@ -280,9 +287,14 @@ impl Lookout {
             return Ok(Verdict::Closed);
         }
         let (own, tree) = service.read(move |ledger| ledger.committed_root(seqno)).await?;
-        match Fork::of_roots(group, &lineage, theirs, (&own, &tree)) {
+        let is_ahead = own.transaction_id.seqno < seqno;
+        let fork = match their_tree.filter(|_| is_ahead) {
+            Some(tree) => Fork::of_roots(group, &lineage, &own, (theirs, tree)),
+            None => Fork::of_roots(group, &lineage, theirs, (&own, &tree)),
+        };
+        match fork {
             Ok(fork) => self.node.inner().forks.add(&fork),
-            Err(_) if own.transaction_id.seqno < seqno => return Ok(Verdict::Ahead),
+            Err(_) if is_ahead => return Ok(Verdict::Ahead),
             Err(_) => {}
         }
         Ok(Verdict::Closed)

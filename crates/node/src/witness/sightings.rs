@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_consensus::raft::{EntryKind, RaftMessage};
+use quorate_consensus::raft::{Entry, EntryKind, RaftMessage};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::{Block, BlockHeader, BlockInfo};
-use quorate_ledger::ccf::Transaction;
 use quorate_ledger::ccf::root::SignedRoot;
 use quorate_ledger::ccf::signature::Signature;
+use quorate_ledger::ccf::{Covering, Transaction, Tree};
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::BlockId;
@@ -20,6 +20,7 @@ use quorate_replica::api::PeerRef;
 use quorate_replica::cft::wire::Packet;
 use quorate_replica::wire::{CommitteeMessage, Inbound};
 
+use crate::groups::cft::Live;
 use crate::limits::MAX_SIGHTED_PEERS;
 
 /// What one peer has shown.
@@ -49,11 +50,16 @@ impl Sighting {
 
 /// The sightings of one group.
 #[derive(Default)]
-pub(crate) struct Sightings(Mutex<BTreeMap<PeerRef, Sighting>>);
+pub(crate) struct Sightings {
+    peers: Mutex<BTreeMap<PeerRef, Sighting>>,
+    /// The first signature after this node's commit. Its tree shows the leader's root at that commit. Nothing else
+    /// shows a history whose entries have the same ids, because Raft takes those for its own.
+    next: Mutex<Option<Entry>>,
+}
 
 impl Sightings {
     fn note(&self, peer: &PeerRef, change: impl FnOnce(&mut Sighting)) {
-        let mut peers = self.0.lock();
+        let mut peers = self.peers.lock();
         if peers.len() < MAX_SIGHTED_PEERS || peers.contains_key(peer) {
             change(peers.entry(peer.clone()).or_default());
         }
@@ -89,15 +95,35 @@ impl Sightings {
         }
     }
 
-    /// Looks at a packet of a `cft` group. `committed` returns this node's last committed seqno.
-    pub fn look_at_entries(&self, peer: &PeerRef, packet: &Packet, committed: impl Fn() -> u64) {
+    /// Looks at a packet of a `cft` group. `live` returns this node's status.
+    pub fn look_at_entries(
+        &self,
+        peer: &PeerRef,
+        packet: &Packet,
+        live: impl FnOnce() -> Arc<Live>,
+    ) {
         let Packet::Raft { messages, .. } = packet else { return };
         let entries = messages.iter().flat_map(|message| match message {
             RaftMessage::AppendEntries(append) => &append.entries[..],
             _ => &[],
         });
         let mut signatures = entries.filter(|entry| entry.kind == EntryKind::Signature);
-        if let Some(entry) = signatures.rfind(|entry| entry.seqno <= committed())
+        if signatures.clone().next().is_none() {
+            return;
+        }
+        // The status of a stopped member may count the signature that has stopped it as committed.
+        let status = &live().status;
+        let committed = if status.stopped.is_some() { 0 } else { status.committed.seqno };
+        if let Some(entry) = signatures.clone().find(|entry| entry.seqno > committed) {
+            let mut next = self.next.lock();
+            let stays = |held: &Entry| {
+                (committed + 1..entry.seqno).contains(&held.seqno) && held.view >= entry.view
+            };
+            if !next.as_ref().is_some_and(stays) {
+                *next = Some(entry.clone());
+            }
+        }
+        if let Some(entry) = signatures.rfind(|entry| entry.seqno <= committed)
             && let Ok(transaction) = Transaction::decode_public(&entry.bytes)
             && let Ok(Some(signature)) = Signature::read(&transaction)
         {
@@ -105,7 +131,14 @@ impl Sightings {
         }
     }
 
+    /// The first signature that a peer has sent after this node's commit, with its tree.
+    pub(super) fn take_next(&self) -> Option<(SignedRoot, Tree)> {
+        let entry = self.next.lock().take()?;
+        let covering = Covering::new(&Transaction::decode_public(&entry.bytes).ok()?).ok()?;
+        Some((SignedRoot::appended(&covering.signature)?, covering.tree))
+    }
+
     pub(super) fn take(&self) -> BTreeMap<PeerRef, Sighting> {
-        std::mem::take(&mut self.0.lock())
+        std::mem::take(&mut self.peers.lock())
     }
 }

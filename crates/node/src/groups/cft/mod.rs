@@ -234,8 +234,7 @@ impl Service {
             Ok((of, packet)) if of == group => {
                 let peer = source.peer();
                 network.judge(source, Verdict::Good);
-                self.sightings
-                    .look_at_entries(&peer, &packet, || self.live.load().committed().seqno);
+                self.sightings.look_at_entries(&peer, &packet, || self.live());
                 let class = if matches!(packet, Packet::Forward(_)) {
                     Class::Trxs
                 } else {

@@ -10,17 +10,25 @@ use quorate_ledger::ccf::root::{Lineage, SignedRoot};
 use quorate_ledger::ccf::signature::Identities;
 use quorate_ledger::ccf::{Transaction, Tree};
 
-use super::CftLedger;
+use super::{CftLedger, not_admitted};
 use crate::cft::api::{Error, Seqno};
 use crate::cft::keys::Keys;
+use crate::cft::member::Member;
 
 impl<K: Keys, L: Log<Error: Display>> CftLedger<'_, K, L> {
+    /// The member, also after it has stopped: a signature of another history stops it, and leaves what it has executed
+    /// as committed before unchanged.
+    fn witnessing(&self) -> Result<&Member<K>, Error> {
+        self.check(|| false)?;
+        self.0.member().ok_or_else(not_admitted)
+    }
+
     /// This node's statement that a signature is committed, with that signature's tree. It is the first signature from
     /// `seqno` on, or the last committed one if that is earlier.
     pub fn committed_root(&self, seqno: Seqno) -> Result<(SignedRoot, Tree), Error> {
-        let member = self.member(|_| false)?;
+        let member = self.witnessing()?;
         let (raft, keys) = (member.raft_state(), member.keys());
-        let seqno = seqno.min(raft.commit_idx());
+        let seqno = seqno.min(member.store().commit_idx());
         member.show(seqno)?;
         let (covering, _) = self.0.covering(member, seqno, &self.0.entry(member, seqno)?)?;
         let by = Identities { node: keys.certificate(), service: keys.service_certificate() };
@@ -34,7 +42,7 @@ impl<K: Keys, L: Log<Error: Display>> CftLedger<'_, K, L> {
     /// The service's certificates from the owner on. It has only the present one if a recovery lacks its handover, or
     /// this node lacks an entry with an earlier one.
     pub fn lineage(&self) -> Result<Lineage, Error> {
-        let member = self.member(|_| false)?;
+        let member = self.witnessing()?;
         let (state, present) = (member.store().committed(), member.keys().service_certificate());
         let owner = state.get(GENESIS, OWNER_SIGNATURE).map_or(&[][..], |row| &row[..]);
         let certificate_at = |seqno: Seqno| {
