@@ -140,6 +140,7 @@ pub(super) fn received<M>(inputs: &[Input<M>]) -> Vec<Tally> {
         let mut from = None;
         let name = match input {
             Input::Wake => "timer",
+            Input::Lag(_) => "lag of the node",
             Input::Connected(_) => "connection",
             Input::Command(_, command) => match command {
                 Command::Submit { .. } | Command::SubmitChecked(_) | Command::SubmitSigned(_) => {
