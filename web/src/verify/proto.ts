@@ -125,14 +125,20 @@ function initial(kind: Kind): unknown {
   return kind === "texts" || Array.isArray(kind) ? [] : undefined;
 }
 
+/** Changes the list itself, because a copy for each item would take time in the square of their number. */
+function append(list: unknown, item: unknown): unknown {
+  (list as unknown[]).push(item);
+  return list;
+}
+
 function read(reader: BinaryReader, kind: Kind, before: unknown): unknown {
   if (kind === "text") return reader.string(true);
-  if (kind === "texts") return [...(before as string[]), reader.string(true)];
+  if (kind === "texts") return append(before, reader.string(true));
   if (kind === "bytes" || kind === "optional bytes") return reader.bytes();
   if (kind === "i32") return reader.int32();
   if (kind === "i64") return BigInt(reader.int64());
   if (kind === "u64") return BigInt(reader.uint64());
-  if (Array.isArray(kind)) return [...(before as unknown[]), readAll(reader.bytes(), kind[0])];
+  if (Array.isArray(kind)) return append(before, readAll(reader.bytes(), kind[0]));
   return readAll(reader.bytes(), kind);
 }
 

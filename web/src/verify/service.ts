@@ -55,13 +55,16 @@ function parse(pem: string, what: string): Certificate {
   const wrong = (): never => refuse(`${what} is no certificate with a key on P-256 or P-384`);
   const found = /^\s*-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----\s*$/.exec(pem);
   const der = fromBase64((found?.[1] ?? wrong()).replace(/\s/g, ""), what);
-  let read: X509;
   try {
-    read = AsnConvert.parse(der, X509);
+    return fromDer(der, wrong);
   } catch {
     return wrong();
   }
-  const { tbsCertificate: body, tbsCertificateRaw, signatureValue } = read;
+}
+
+/** The library throws errors of its own for the certificate, for each extension, and for names that it cannot write. */
+function fromDer(der: Uint8Array, wrong: () => never): Certificate {
+  const { tbsCertificate: body, tbsCertificateRaw, signatureValue } = AsnConvert.parse(der, X509);
   const { algorithm, subjectPublicKey } = body.subjectPublicKeyInfo;
   const curve = CURVE_OF.get(toHex(new Uint8Array(algorithm.parameters ?? new ArrayBuffer(0)))) ?? wrong();
   const point = new Uint8Array(subjectPublicKey);

@@ -37,3 +37,12 @@ test("a receipt needs the certificate of its service", () => {
   const node = fileOf("cft/receipt")["cert"] as string;
   expect(() => check(fileOf("cft/receipt"), node)).toThrow("not that of a service");
 });
+
+test("a certificate with a damaged extension is refused", () => {
+  const file = fileOf("cft/receipt");
+  const der = Buffer.from(certificate.replace(/-----[A-Z ]+-----|\s/g, ""), "base64");
+  // The length of the sequence in basicConstraints.
+  der[der.indexOf(Buffer.from("30030101ff", "hex")) + 1] = 9;
+  const cert = `-----BEGIN CERTIFICATE-----\n${der.toString("base64")}\n-----END CERTIFICATE-----\n`;
+  expect(() => check({ ...file, cert })).toThrow("the node's certificate is no certificate");
+});
