@@ -425,7 +425,7 @@ pub fn repair(disk: &mut impl Disk) -> Result<Repaired, DiskError> {
         let number = notes.number.map_or(1, |number| number + 1);
         let salt = new_salt(disk, notes.number)?;
         // Above every number that a lost frame can have had.
-        next += 1 << 20;
+        next = (next + (1 << 20)).min(crate::limits::MAX_NUMBER);
         match NoteLog::create(disk, number, salt, next, live) {
             Ok(_) => {}
             Err(StoreError::Disk(error)) => return Err(error),
@@ -510,6 +510,13 @@ fn repair_chunks(
         if rewrite {
             put_aside(disk, prefix, &chunk, done)?;
             rewritten = Some(first);
+        }
+    }
+    if kept.start().is_none() {
+        // The walk passes over chunks before the ledger's beginning, which pruning had not removed yet.
+        // An empty ledger has no beginning, so the store would take them for entries that its journal has lost.
+        for name in list_chunks(disk, prefix)?.into_iter().filter(|name| name.last.is_some()) {
+            quarantine(disk, &name.text(prefix), done)?;
         }
     }
     Ok(kept)

@@ -5,6 +5,8 @@
 
 use quorate_ledger::mutants::{Mutant, mutated};
 
+use crate::limits::MAX_NUMBER;
+
 /// Bytes of a frame before its payload.
 const HEADER: usize = 16;
 
@@ -63,6 +65,7 @@ impl Framing {
         let number = u64::from_le_bytes(*header[8..].first_chunk()?);
         let payload = body.get(..len as usize)?;
         let good = payload.len() >= self.least_payload
+            && number <= MAX_NUMBER
             && (checksum(salt, len, number, payload) == crc || self.unchecked.is_some_and(mutated));
         good.then_some((
             number,

@@ -22,7 +22,7 @@ use crate::error::{Corruption, StoreError};
 use filter::{Filter, Probe};
 use joint::CHUNKS;
 
-use crate::limits::MAX_INDEX_FILE;
+use crate::limits::{MAX_INDEX_FILE, MAX_NUMBER};
 
 const MAGIC: &[u8; 8] = b"QRTEIDX1";
 const FIXED: usize = 36;
@@ -43,7 +43,8 @@ pub(crate) fn index_name(first: u64, last: u64) -> String {
 pub(crate) fn parse_name(text: &str) -> Option<(u64, u64)> {
     let (first, last) = text.strip_prefix("index_")?.split_once('-')?;
     let (first, last) = (first.parse().ok()?, last.parse().ok()?);
-    (index_name(first, last) == text).then_some((first, last))
+    (index_name(first, last) == text && first <= last && last <= MAX_NUMBER)
+        .then_some((first, last))
 }
 
 /// The index of removed blocks is bad. Nothing on this node can replace it.

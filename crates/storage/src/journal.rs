@@ -29,7 +29,7 @@ use crate::chunk::{Span, read_all, step};
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, StoreError};
 use crate::frame::{Framing, Salt};
-use crate::limits::MAX_JOURNAL_FILE;
+use crate::limits::{MAX_JOURNAL_FILE, MAX_NUMBER};
 use crate::snapshot::KEEP;
 use crate::witness;
 
@@ -280,7 +280,8 @@ fn parse_header(number: u64, bytes: &[u8]) -> Option<(u64, Salt)> {
     let first = u64::from_le_bytes(*bytes.get(16..24)?.first_chunk()?);
     let salt: Salt = *bytes.get(24..40)?.first_chunk()?;
     let header = encode_header(number, first, &salt);
-    (bytes.get(..SEGMENT_HEADER as usize)? == header).then_some((first, salt))
+    (bytes.get(..SEGMENT_HEADER as usize)? == header && first <= MAX_NUMBER)
+        .then_some((first, salt))
 }
 
 pub(crate) fn segment_name(number: u64) -> String {

@@ -52,3 +52,7 @@ pub const MAX_SECRET_FILE: u64 = 64 << 20;
 
 /// Longest name of a secret, in bytes.
 pub const MAX_SECRET_NAME: usize = 100;
+
+/// Highest number of a frame, a block or a version that a file may name. No group counts this far.
+/// Readers take a higher number for damage, so that counting on from any number cannot overflow.
+pub const MAX_NUMBER: u64 = 1 << 62;

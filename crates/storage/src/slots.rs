@@ -5,6 +5,7 @@
 //! operating system writes the file to the disk some time later.
 
 use crate::disk::{Disk, DiskError};
+use crate::limits::MAX_NUMBER;
 
 /// Distance of the two.
 pub(crate) const SLOT: u64 = 512;
@@ -31,7 +32,7 @@ impl Slots {
 
     fn decode(self, slot: &[u8]) -> Option<u64> {
         let number = u64::from_le_bytes(*slot.get(8..16)?.first_chunk()?);
-        (slot.get(..USED)? == self.encode(number)).then_some(number)
+        (slot.get(..USED)? == self.encode(number) && number <= MAX_NUMBER).then_some(number)
     }
 
     /// The highest number noted; 0 if nothing is known.

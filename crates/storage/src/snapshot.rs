@@ -107,7 +107,8 @@ fn payload(id: u64, bytes: &[u8]) -> Option<&[u8]> {
 /// Length of the payload according to the header.
 fn length(header: &[u8]) -> Option<usize> {
     let bytes = header.get(16..24)?.first_chunk()?;
-    usize::try_from(u64::from_le_bytes(*bytes)).ok()
+    let length = Some(u64::from_le_bytes(*bytes)).filter(|length| *length <= MAX_SNAPSHOT_FILE)?;
+    usize::try_from(length).ok()
 }
 
 /// The segments of a snapshot; `None` if an earlier release wrote it, or if their hashes are bad.

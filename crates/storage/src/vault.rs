@@ -15,7 +15,7 @@ use rand_core::{Rng, SeedableRng};
 use crate::chunk::read_all;
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, OpenError, StoreError};
-use crate::limits::{MAX_SECRET_FILE, MAX_SECRET_NAME};
+use crate::limits::{MAX_NUMBER, MAX_SECRET_FILE, MAX_SECRET_NAME};
 
 /// The vault's directory.
 pub(crate) const DIR: &str = "vault";
@@ -40,7 +40,7 @@ pub(crate) fn path(name: &str, version: u64) -> String {
 /// Name and version of a file in the vault.
 pub(crate) fn parse_name(file: &str) -> Option<(String, u64)> {
     let (name, version) = file.rsplit_once('_')?;
-    let version = version.parse().ok()?;
+    let version = version.parse().ok().filter(|version| *version <= MAX_NUMBER)?;
     (format!("{name}_{version}") == file).then(|| (name.to_owned(), version))
 }
 

@@ -31,7 +31,7 @@ use crate::error::{Corruption, StoreError};
 use crate::frame::{Framing, Salt};
 
 use super::entry;
-use crate::limits::{MAX_JOURNAL_FILE, MAX_KEPT_BUFFER};
+use crate::limits::{MAX_JOURNAL_FILE, MAX_KEPT_BUFFER, MAX_NUMBER};
 
 const MAGIC: &[u8; 8] = b"QRTERFT3";
 /// Distance of the two copies of the header.
@@ -118,7 +118,8 @@ fn decode_header(bytes: &[u8]) -> Option<Header> {
     let (view, voted_for) = take_vote(&mut input)?;
     let at = Checkpoint { base, last, commit, view, voted_for, sums: Vec::new() };
     let good = encode_header(generation, &salt, first, &at) == bytes;
-    (good && generation < u64::MAX && base <= last).then_some((generation, salt, first, at))
+    let is_in_range = [generation, first, last, commit].iter().all(|number| *number <= MAX_NUMBER);
+    (good && is_in_range && base <= last).then_some((generation, salt, first, at))
 }
 
 fn encode_frame(

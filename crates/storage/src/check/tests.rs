@@ -286,3 +286,17 @@ fn a_repair_cut_short_by_a_crash_can_be_run_again() {
     }
     panic!("the repair never came to its end");
 }
+
+#[test]
+fn a_ledger_that_is_repaired_to_nothing_opens_beside_chunks_that_were_pruned() {
+    let (mut disk, _) = group();
+    let pruned = disk.files()["ledger_1-3.committed"].clone();
+    let prune = Record::Prune { before: BlockId(4) };
+    open(&disk).expect("opens").0.append(&[prune]).expect("appends");
+    assert!(!disk.files().contains_key("ledger_1-3.committed"));
+    // A crash before the removal leaves the file.
+    disk.write("ledger_1-3.committed", 0, &pruned).expect("writes");
+    disk.tamper("ledger_4-6.committed", |bytes| bytes[30] ^= 1);
+    repair(&mut disk).expect("repairs");
+    assert_eq!(open(&disk).expect("opens after one repair").1.last_block, BlockId(0));
+}
