@@ -35,6 +35,7 @@ pub mod driver;
 pub mod dropped;
 pub mod executor;
 pub mod incident;
+mod fields;
 pub mod limits;
 pub mod machine;
 mod packing;

@@ -31,6 +31,7 @@ use super::execute::ReadState;
 use super::kv::Store;
 use crate::api::QueryError;
 use crate::executor::{self, Refusal, SYSTEM, parallel};
+use crate::fields::read_bool;
 use crate::parallel::{ChainRecord, MainGroup, MainHeights};
 use crate::query::parallel::{MAX_BLOCKS, MainLedger, standing};
 
@@ -150,7 +151,7 @@ impl Canonical for Row {
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let (previous, timestamp) = (Digest::read(reader)?, reader.i64()?);
         let at = TxId::new(reader.u64()?, reader.u64()?);
-        let (done, trx) = (reader.u8()? == 1, reader.bytes("trx", MAX_TRX)?.to_vec());
+        let (done, trx) = (read_bool(reader)?, reader.bytes("trx", MAX_TRX)?.to_vec());
         Ok(Self { previous, timestamp, at, done, trx })
     }
 }

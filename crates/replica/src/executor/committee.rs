@@ -38,6 +38,7 @@ use quorate_ledger::view::{MAX_COMMITTEE, Producer, View};
 
 use super::layout::{self, ViewEntry};
 use super::rules::{Refusal, RuleContext};
+use crate::fields::read_ascending;
 use crate::limits::MAX_MEMBERS;
 
 /// How long the members of an elected committee have to name their keys, in nanoseconds of block
@@ -128,26 +129,24 @@ impl Canonical for Roster {
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let member = MemberPublicKey::read;
-        let members = reader
-            .list("members", MAX_MEMBERS, |reader| Ok((member(reader)?, reader.u8()?)))?
-            .into_iter()
-            .collect();
+        let members = read_ascending(reader, "members", MAX_MEMBERS, |reader| {
+            Ok((member(reader)?, reader.u8()?))
+        })?;
         let (faulty, rotate_after) = (reader.u16()?, reader.u64()?);
         let admission = Admission::try_from(i32::from(reader.u8()?))
             .map_err(|_| CodecError::Invalid("admission"))?;
-        let votes = reader
-            .list("votes", MAX_COMMITTEE, |reader| Ok((member(reader)?, Digest::read(reader)?)))?
-            .into_iter()
-            .collect();
+        let votes = read_ascending(reader, "votes", MAX_COMMITTEE, |reader| {
+            Ok((member(reader)?, Digest::read(reader)?))
+        })?;
         let deadline = reader.i64()?;
         let committee = reader.list("elected", MAX_COMMITTEE, member)?;
+        if committee.is_empty() && deadline != 0 {
+            return Err(CodecError::Invalid("deadline"));
+        }
         let elected = (!committee.is_empty()).then_some(Elected { deadline, committee });
-        let keys = reader
-            .list("keys", MAX_MEMBERS, |reader| {
-                Ok((member(reader)?, ViewPublicKey::read(reader)?))
-            })?
-            .into_iter()
-            .collect();
+        let keys = read_ascending(reader, "keys", MAX_MEMBERS, |reader| {
+            Ok((member(reader)?, ViewPublicKey::read(reader)?))
+        })?;
         Ok(Self { members, faulty, rotate_after, admission, votes, elected, keys })
     }
 }

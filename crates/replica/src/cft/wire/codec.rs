@@ -17,6 +17,7 @@ use crate::cft::limits::{
     MAX_ERROR_TEXT, MAX_FORWARDS, MAX_IDEMPOTENCY_KEY, MAX_JOIN_FIELD, MAX_OPS,
     MAX_PACKET_MESSAGES, MAX_PEER, MAX_RANGE, SNAPSHOT_PART,
 };
+use crate::fields::read_bool;
 
 fn tag<T>(what: &'static str) -> Result<T, CodecError> {
     Err(CodecError::Invalid(what))
@@ -41,14 +42,6 @@ fn read_tx(reader: &mut Reader<'_>) -> Result<TxId, CodecError> {
 
 fn write_bool(writer: &mut Writer, value: bool) {
     writer.u8(u8::from(value));
-}
-
-fn read_bool(reader: &mut Reader<'_>) -> Result<bool, CodecError> {
-    match reader.u8()? {
-        0 => Ok(false),
-        1 => Ok(true),
-        _ => tag("yes or no"),
-    }
 }
 
 fn write_option<T>(writer: &mut Writer, value: Option<&T>, write: impl FnOnce(&mut Writer, &T)) {

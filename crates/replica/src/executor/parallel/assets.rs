@@ -20,6 +20,7 @@ use quorate_ledger::parallel::derive::Moved;
 use quorate_ledger::parallel::{MAX_TITLE, Payment, Results, Title, key};
 use quorate_ledger::state::{Maps, StateView, Value, WriteError};
 
+use crate::fields::read_bool;
 pub use crate::limits::MAX_TRANSFERS;
 
 /// The map with the balances.
@@ -131,7 +132,7 @@ impl Canonical for Transfers {
             let asset = reader.text("asset", MAX_TITLE)?;
             let asset = asset.parse().map_err(|_| CodecError::Invalid("asset"))?;
             let to = MemberPublicKey::read(reader)?;
-            Ok(Transfer { asset, to, amount: reader.u64()?, back: reader.u8()? == 1 })
+            Ok(Transfer { asset, to, amount: reader.u64()?, back: read_bool(reader)? })
         });
         Ok(Self(transfers?))
     }

@@ -13,6 +13,7 @@ use quorate_ledger::state::{Maps, StateView, Value, WriteError};
 use uuid::Uuid;
 
 use super::super::layout;
+use crate::fields::{read_ascending, read_bool};
 
 fn decode<T: Canonical>(value: &Value) -> T {
     T::from_bytes(value).expect("the executor writes what it can read")
@@ -170,12 +171,12 @@ impl Canonical for Proposal {
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let member = MemberPublicKey::read(reader)?;
-        let joins = reader.u8()? == 1;
+        let joins = read_bool(reader)?;
         let by = MemberPublicKey::read(reader)?;
-        let votes = reader.list("votes", MAX_MEMBERS, |reader| {
-            Ok((MemberPublicKey::read(reader)?, reader.u8()? == 1))
+        let votes = read_ascending(reader, "votes", MAX_MEMBERS, |reader| {
+            Ok((MemberPublicKey::read(reader)?, read_bool(reader)?))
         })?;
-        Ok(Self { member, joins, by, votes: votes.into_iter().collect() })
+        Ok(Self { member, joins, by, votes })
     }
 }
 
