@@ -95,7 +95,8 @@ impl<'a> Parts<'a> {
             return Err(damaged(format!("a later release has written format {}", part.format)));
         }
         let plain = !part.file.contains(['/', '\\']) && !part.file.is_empty();
-        if part.first != first || part.last < first || !plain {
+        // Readers go on at the height after the last one, so there must be one.
+        if part.first != first || !(first..u64::MAX).contains(&part.last) || !plain {
             return Err(damaged("its heights do not fit its name".to_owned()));
         }
         Ok(part)

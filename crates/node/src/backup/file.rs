@@ -174,7 +174,8 @@ impl<R: Read> Opener<R> {
     }
 
     fn take(&mut self, count: usize) -> Result<Vec<u8>, BackupError> {
-        let mut taken = Vec::with_capacity(count);
+        // The file says how long an item is, but it may end much earlier.
+        let mut taken = Vec::with_capacity(count.min(PIECE));
         while taken.len() < count {
             if self.read == self.piece.len() {
                 if self.last {
