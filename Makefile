@@ -40,7 +40,7 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo install deb lab wheel npm-package program test-build test test-clients test-python test-typescript test-web test-network test-services test-torture test-limits torture limits lint bench sim-long fmt
+.PHONY: help demo install deb lab wheel npm-package program test-build test test-clients test-python test-typescript test-web test-network test-services test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -183,6 +183,37 @@ limits: program $(HARNESS)/.installed ## All limits of docs/reference with 256 M
 test-limits: test-build $(HARNESS)/.installed ## The quick cases of `make limits`.
 	QUORATE_BIN=$(TESTED) QUORATE_TEST_FORM=short \
 	    $(HARNESS_PYTHON) -m unittest discover -t tests -s tests/limits -p '*_test.py' -v
+
+# `make fuzz TARGET="store http" TIME=600`. The time is in seconds for each target; without TARGET, all run.
+TARGET :=
+TIME := 60
+FUZZ_PYTHON := target/fuzz-python
+FUZZ_MODULES := web/fuzz/node_modules/.package-lock.json
+FUZZ_TOOLS := fuzz-build \
+    $(if $(filter web,$(or $(TARGET),web)),$(WEB_MODULES) $(FUZZ_MODULES)) \
+    $(if $(filter python,$(or $(TARGET),python)),$(FUZZ_PYTHON)/.installed)
+
+fuzz: $(FUZZ_TOOLS) ## Fuzz each decoder and parser for TIME seconds (60), or those in TARGET.
+	crates/fuzz/scripts/run fuzz $(TIME) $(TARGET)
+
+fuzz-corpus: $(FUZZ_TOOLS) ## Replace the committed corpus by a sample of what `make fuzz` has reached.
+	crates/fuzz/scripts/run pack $(TARGET)
+
+# With --workspace the dependencies have the features of the tests, so cargo does not build them again.
+fuzz-build:
+	.ci/setup build fuzz
+	RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/crates/fuzz/scripts/instrument \
+	    cargo build --locked --workspace --bin quorate-fuzz --features quorate-fuzz/libfuzzer
+
+$(FUZZ_PYTHON)/.installed: clients/python/requirements-fuzz.txt
+	.ci/setup python
+	python3 -m venv $(FUZZ_PYTHON)
+	$(FUZZ_PYTHON)/bin/pip install --quiet --disable-pip-version-check -r $<
+	touch $@
+
+$(FUZZ_MODULES): web/fuzz/package-lock.json
+	.ci/setup node
+	cd web/fuzz && npm ci
 
 $(LINTERS)/.installed: .ci/linters.txt
 	.ci/setup python

@@ -2,7 +2,7 @@ import js from "@eslint/js";
 import tseslint from "typescript-eslint";
 
 export default tseslint.config(
-  { ignores: ["node_modules"] },
+  { ignores: ["node_modules", "fuzz/build"] },
   js.configs.recommended,
   {
     files: ["**/*.ts", "**/*.tsx"],

@@ -7,7 +7,7 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 use quorate_tests::root;
 
 /// What each crate of ours may name. Everything else is forbidden.
-const ARROWS: [(&str, &[&str]); 13] = [
+const ARROWS: [(&str, &[&str]); 14] = [
     ("commit", &[]),
     ("derive", &[]),
     ("crypto", &[]),
@@ -28,6 +28,20 @@ const ARROWS: [(&str, &[&str]); 13] = [
             "consensus",
             "replica",
             "storage",
+            "simulator",
+            "node",
+            "cli",
+        ],
+    ),
+    (
+        "fuzz",
+        &[
+            "crypto",
+            "ledger",
+            "consensus",
+            "replica",
+            "storage",
+            "testbed",
             "simulator",
             "node",
             "cli",

@@ -13,12 +13,14 @@
 //! Several nodes can share an archive. Each also keeps a backup of itself there, without ledgers. The password of
 //! its keystore opens it.
 
-mod blocks;
+#[doc(hidden)]
+pub mod blocks;
 mod bucket;
 mod disk;
 mod files;
 mod identity;
-mod parts;
+#[doc(hidden)]
+pub mod parts;
 pub mod place;
 mod reader;
 mod states;

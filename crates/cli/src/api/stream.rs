@@ -113,7 +113,7 @@ impl Events {
 }
 
 /// Parses an event without its terminating blank line; `None` for a comment.
-fn parse(text: &[u8]) -> Option<StreamEvent> {
+pub fn parse(text: &[u8]) -> Option<StreamEvent> {
     let text = String::from_utf8_lossy(text);
     let mut event = StreamEvent::default();
     for line in text.lines() {

@@ -26,7 +26,8 @@ mod peer;
 mod recover;
 pub mod seed;
 pub mod signed;
-mod sink;
+#[doc(hidden)]
+pub mod sink;
 mod standing;
 mod stream;
 mod token;

@@ -9,9 +9,9 @@
 //! | [`nats`] | in a second stream, before it publishes the events |
 
 mod history;
-mod nats;
+pub mod nats;
 mod position;
-mod postgres;
+pub mod postgres;
 mod trouble;
 
 use std::time::{Duration, Instant};

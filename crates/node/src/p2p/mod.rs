@@ -17,17 +17,20 @@
 
 mod arrivals;
 mod behaviour;
-mod book;
+#[doc(hidden)]
+pub mod book;
 mod circuits;
 mod expected;
 mod followers;
-mod frame;
+#[doc(hidden)]
+pub mod frame;
 mod inbound;
 mod known;
 mod limits;
 mod links;
 mod peers;
-mod presence;
+#[doc(hidden)]
+pub mod presence;
 mod reach;
 mod refused;
 mod relays;

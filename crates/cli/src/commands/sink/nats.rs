@@ -6,7 +6,7 @@
 //! command was interrupted. Each message names the expected last number, and the server refuses it
 //! on a mismatch. So no event is lost or duplicated.
 
-mod record;
+pub mod record;
 mod session;
 
 use async_nats::header::NATS_MESSAGE_ID;

@@ -5,8 +5,8 @@
 
 mod rows;
 mod session;
-mod text;
-mod url;
+pub mod text;
+pub mod url;
 
 use std::time::Duration;
 

@@ -15,7 +15,8 @@
 mod cleanup;
 pub mod files;
 mod identity;
-mod keys;
+#[doc(hidden)]
+pub mod keys;
 mod known;
 mod log;
 mod open;

@@ -1,0 +1,252 @@
+//! Files that a node reads from its directory, and files that people give to `quorate verify`.
+
+use std::sync::{Arc, LazyLock};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use quorate_cli::args::{VerifyArgs, VerifyCommand, WrittenArgs};
+use quorate_cli::commands::verify;
+use quorate_crypto::mac::MacKey;
+use quorate_ledger::ccf::files::{self, ChunkName};
+use quorate_ledger::seed::Seed;
+use quorate_node::config::{NodeConfig, Overrides, Secret};
+use quorate_node::keystore::Keystore;
+use quorate_node::p2p::book::Book;
+use quorate_node::token::{Claims, NewToken, Revoke, Role, Tokens};
+use serde_json::{Value, json};
+
+use crate::fixtures::group::{self, GROUP};
+use crate::fixtures::node::{self, PASSWORD, TOKEN_KEY};
+use crate::fixtures::service::HISTORY;
+use crate::fixtures::{golden, scratch, write};
+use crate::input::{choose, join, parts, tagged};
+
+pub fn of_node(input: &[u8]) {
+    choose(&[settings, variables, token_register, token, address_book, descriptor], input);
+}
+
+/// This only reads settings. No node starts with them.
+fn settings(bytes: &[u8]) {
+    let dir = scratch();
+    let path = dir.path().join("quorate.toml");
+    write(&path, bytes);
+    if let Err(error) = NodeConfig::load(Some(&path), [], Overrides::default()) {
+        assert!(!error.to_string().is_empty());
+    }
+}
+
+fn variables(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    let pairs = text.lines().filter_map(|line| line.split_once('='));
+    let variables = pairs.map(|(name, value)| (format!("QUORATE_{name}"), value.to_owned()));
+    let _ = NodeConfig::load(None, variables, Overrides::default());
+}
+
+fn tokens(dir: &tempfile::TempDir) -> Option<Tokens> {
+    // The key of tokens is in the settings, so the keystore needs no directory after this.
+    static KEYSTORE: LazyLock<Arc<Keystore>> = LazyLock::new(|| {
+        Arc::new(
+            Keystore::open(scratch().path(), &Secret::new(PASSWORD), Some(2)).expect("a keystore"),
+        )
+    });
+    Tokens::of(&node::config(dir.path()), Arc::clone(&KEYSTORE)).ok()
+}
+
+fn claims() -> Claims {
+    let claims = Claims::new("name".to_owned(), Role::Node, vec![GROUP.to_string()], 4_000_000_000);
+    Claims { end: Some(4_000_000_000), by: Some(("id".to_owned(), 1)), dny: Some(1), ..claims }
+}
+
+fn token_register(bytes: &[u8]) {
+    let dir = scratch();
+    write(&dir.path().join("tokens.json"), bytes);
+    let Some(tokens) = tokens(&dir) else { return };
+    tokens.list().iter().for_each(|listed| drop(listed.to_json()));
+    let _ = tokens.check(&claims().sign(&MacKey::new(TOKEN_KEY.as_bytes())));
+    let _ = (tokens.for_seed(GROUP, None, None), tokens.revoke(&Revoke::Seeds(GROUP), false));
+}
+
+/// The input is a token, and also the claims of a token that the node's key signs.
+fn token(bytes: &[u8]) {
+    let dir = scratch();
+    let tokens = tokens(&dir).expect("an empty register");
+    let _ = tokens.check(&String::from_utf8_lossy(bytes));
+    let signed = [br#"{"alg":"HS256"}"#, bytes].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
+    let with_key = |key: &[u8]| {
+        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(MacKey::new(key).tag(signed.as_bytes())))
+    };
+    assert!(tokens.check(&with_key(b"another key")).is_err());
+    if let Ok(grant) = tokens.check(&with_key(TOKEN_KEY.as_bytes())) {
+        let _ = (grant.denials_before_seed(), tokens.refresh(grant));
+    }
+}
+
+/// What the node writes back has the same peers. This dials nobody.
+fn address_book(bytes: &[u8]) {
+    let dir = scratch();
+    let path = dir.path().join("peers.json");
+    write(&path, bytes);
+    let mut book = Book::open(path.clone());
+    book.changed = true;
+    if let Some((_, again)) = book.encode([(GROUP, vec![vec![1]])].into()) {
+        write(&path, again);
+        assert_eq!(Book::open(path).peers().count(), book.peers().count());
+    }
+}
+
+fn descriptor(bytes: &[u8]) {
+    let dir = scratch();
+    write(&dir.path().join(format!("descriptors/{GROUP}.json")), bytes);
+    assert!(quorate_node::node::stored_groups(dir.path()).len() <= 1);
+}
+
+/// One line for each setting that the reference names, with its value there.
+fn documented_settings() -> Vec<(String, String)> {
+    let page = String::from_utf8(golden::bytes("docs/reference/configuration.md")).expect("a text");
+    let row = |line: &str| {
+        let mut quoted = line.strip_prefix("| `")?.split('`').step_by(2);
+        Some((quoted.next()?.to_owned(), quoted.next().unwrap_or("1").to_owned()))
+    };
+    page.lines().filter_map(row).collect()
+}
+
+pub fn node_seeds() -> Vec<Vec<u8>> {
+    let dir = scratch();
+    let (groups, expires_at) = (vec![GROUP.to_string()], 4_000_000_000);
+    let new =
+        NewToken { name: "name".to_owned(), role: Role::Read, groups, expires_at, holder: None };
+    let register = tokens(&dir).expect("an empty register");
+    let (token, _) = register.create(new, None).expect("a token");
+    register.for_seed(GROUP, Some(1), None).expect("a token");
+    register.revoke(&Revoke::Seeds(GROUP), false).expect("a revocation");
+    let mut book = Book::open(dir.path().join("peers.json"));
+    let peer = "16Uiu2HAm9jJzdP9sRdS3diFyzpiBEhLvGZ438bzNNreyZ3JhPJgE".parse().expect("a peer id");
+    book.add(peer, "/ip4/127.0.0.1/tcp/1".parse().expect("an address"));
+    let seed = Seed::new(group::descriptor(), Vec::new(), None).to_url().expect("a seed");
+    let mut seeds = vec![
+        tagged(0, golden::bytes("packaging/debian/quorate.toml")),
+        tagged(2, std::fs::read(dir.path().join("tokens.json")).expect("the register")),
+        tagged(3, token),
+        tagged(3, serde_json::to_vec(&claims()).expect("claims are JSON")),
+        tagged(4, book.encode([(GROUP, vec![vec![1]])].into()).expect("a changed book").1),
+        tagged(5, json!({ "seed": seed, "create": true, "joined": true, "place": 1 }).to_string()),
+    ];
+    let settings = documented_settings();
+    assert!(settings.len() > 20, "the reference has a table of settings");
+    for (name, value) in settings {
+        let toml = if serde_json::from_str::<Value>(&value).is_ok() {
+            value.clone()
+        } else {
+            format!("{value:?}")
+        };
+        seeds.push(tagged(0, format!("{name} = {toml}")));
+        seeds.push(tagged(1, format!("{}={value}", name.to_uppercase().replace('.', "_"))));
+    }
+    seeds
+}
+
+/// A golden file, what its reader trusts, and the command that checks it.
+type Check =
+    (Value, String, fn(VerifyArgs, Option<std::path::PathBuf>, WrittenArgs) -> VerifyCommand);
+
+static CHECKS: LazyLock<Vec<Check>> = LazyLock::new(|| {
+    let (file, text) = (golden::proof, golden::proof_text);
+    let vectors = golden::json("vectors/value-proofs.json");
+    let value = json!({ "kind": "quorate.value.v1", "proof": vectors["valid"][0]["proof"], "views": vectors["views"] });
+    let value_seed = vectors["seed"].as_str().expect("a seed").to_owned();
+    vec![
+        (file("bft/block"), text("bft/seed.txt"), |args, _, _| VerifyCommand::Block(args)),
+        (file("poa/proof"), text("poa/seed.txt"), |args, _, _| VerifyCommand::Proof(args)),
+        (file("para/final"), text("para/seed.txt"), |args, service_cert, _| VerifyCommand::Final {
+            args,
+            service_cert,
+        }),
+        (file("poa/receipt"), text("poa/seed.txt"), |args, service_cert, written| {
+            VerifyCommand::Receipt { args, service_cert, written }
+        }),
+        (file("cft/receipt"), text("cft/service.pem"), |args, service_cert, written| {
+            VerifyCommand::Receipt { args, service_cert, written }
+        }),
+        (value, value_seed, |args, service_cert, written| VerifyCommand::Value {
+            args,
+            service_cert,
+            written,
+        }),
+        (file("cft/write"), text("cft/write.pem"), |args, service_cert, written| {
+            VerifyCommand::Value { args, service_cert, written }
+        }),
+    ]
+});
+
+pub fn of_verify(input: &[u8]) {
+    choose(&[proof_file, ledger_file], input);
+}
+
+/// The input names a golden file and has its JSON, without the long chain of views. Further parts
+/// are a field's name and its bytes, which the target encodes in base64.
+fn proof_file(input: &[u8]) {
+    let Some((Some((genuine, trusted, command)), rest)) =
+        input.split_first().map(|(at, rest)| (CHECKS.get(usize::from(*at)), rest))
+    else {
+        return;
+    };
+    let parts = parts(rest);
+    let mut bytes = parts[0].to_vec();
+    if let Ok(Value::Object(mut file)) = serde_json::from_slice(&bytes) {
+        if let Some(views) = genuine.get("views") {
+            file.entry("views").or_insert_with(|| views.clone());
+        }
+        for [name, field] in parts[1..].as_chunks().0 {
+            file.insert(String::from_utf8_lossy(name).into_owned(), STANDARD.encode(field).into());
+        }
+        bytes = Value::Object(file).to_string().into_bytes();
+    }
+    let dir = scratch();
+    let (file, certificate) = (dir.path().join("file"), dir.path().join("service.pem"));
+    write(&file, bytes);
+    write(&certificate, trusted);
+    let is_seed = trusted.starts_with("rum:");
+    let args = VerifyArgs { file, seed: is_seed.then(|| trusted.trim().to_owned()) };
+    let written = WrittenArgs { map: None, key: None, value: None };
+    run_verify(command(args, (!is_seed).then_some(certificate), written));
+}
+
+/// Runs `quorate verify`, which may accept or refuse its file.
+fn run_verify(command: VerifyCommand) {
+    let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+    let _ = runtime.block_on(verify::run(command));
+}
+
+/// The input has the name and the contents of the only file of a ledger, or of a stored state.
+fn ledger_file(input: &[u8]) {
+    let [name, contents] = parts(input)[..] else { return };
+    let Ok(name) = String::from_utf8_lossy(name).parse::<ChunkName>() else { return };
+    let dir = scratch();
+    let file = dir.path().join(name.to_string());
+    write(&file, contents);
+    run_verify(VerifyCommand::Ledger {
+        dirs: vec![dir.path().to_owned()],
+        seed: None,
+        service_cert: None,
+    });
+    run_verify(VerifyCommand::State { file, seed: CHECKS[0].1.trim().to_owned() });
+}
+
+pub fn verify_seeds() -> Vec<Vec<u8>> {
+    let mut seeds = Vec::new();
+    for (at, (file, ..)) in CHECKS.iter().enumerate() {
+        let mut file = file.as_object().expect("an object").clone();
+        file.remove("views");
+        let mut parts = Vec::new();
+        for name in ["block", "certificate", "receipt", "written", "proof", "entry"] {
+            if file.get(name).is_some_and(Value::is_string) {
+                parts.extend([name.into(), golden::decoded(&file.remove(name).expect("a field"))]);
+            }
+        }
+        parts.insert(0, Value::Object(file).to_string().into_bytes());
+        seeds.push(tagged(0, tagged(at, join(&parts))));
+    }
+    let chunk = files::chunk(HISTORY.entries[..3].iter().map(|entry| &**entry)).expect("entries");
+    seeds.push(tagged(1, join(&[ChunkName::complete(1, 3, true).to_string().into_bytes(), chunk])));
+    seeds
+}

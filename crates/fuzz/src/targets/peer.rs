@@ -1,0 +1,90 @@
+//! What arrives from other nodes, up to the point where a replica gets it.
+
+use futures::executor::block_on;
+use quorate_consensus::ordering::OrderingMessage;
+use quorate_ledger::ids::BlockId;
+use quorate_node::p2p::frame::{self, Frame, FrameKind};
+use quorate_node::p2p::presence::{self, Presence};
+use quorate_replica::cft::wire::Packet as CftPacket;
+use quorate_replica::wire::{self, Inbound, VerifyContext};
+
+use crate::fixtures::START_MS;
+use crate::fixtures::group::{self, GROUP};
+use crate::input::{choose, tagged};
+
+pub fn packets(input: &[u8]) {
+    choose(&[group_packet, cft_packet, frames, presence], input);
+}
+
+/// The fuzzer writes the packet, and a producer signs it. With one more changed bit it is refused.
+fn group_packet(text: &[u8]) {
+    thread_local!(static CONTEXT: VerifyContext = group::scenes()[0].begin().members[0].context());
+    let _signatures = group::fast_signatures();
+    let mut packet = group::scenes()[0].sign(text);
+    CONTEXT.with(|context| {
+        let Ok(inbound) = wire::verify::<OrderingMessage>(&packet, context) else { return };
+        assert_eq!(wire::group_of(&packet), Some(GROUP));
+        assert_eq!(wire::holds_trxs(&packet), matches!(inbound, Inbound::Trxs { .. }));
+        if let Inbound::Blocks(mut blocks) = inbound {
+            blocks.iter_mut().for_each(|block| block.check(context, BlockId(0)));
+        }
+        if packet.len() > text.len() {
+            packet[crc32fast::hash(text) as usize % text.len()] ^= 1;
+            let changed = wire::verify::<OrderingMessage>(&packet, context);
+            let is_signed = matches!(
+                changed,
+                Ok(Inbound::Committee(_)
+                    | Inbound::Member(_)
+                    | Inbound::Offer(_)
+                    | Inbound::Ids(_))
+            );
+            assert!(!is_signed, "a changed packet verifies");
+        }
+    });
+}
+
+fn cft_packet(bytes: &[u8]) {
+    let Ok((group, packet)) = CftPacket::decode(bytes) else { return };
+    assert_eq!(CftPacket::decode(&packet.encode(group)), Ok((group, packet)));
+}
+
+fn frames(bytes: &[u8]) {
+    let (mut stream, mut again) = (bytes, Vec::new());
+    while let Ok(head) = block_on(frame::read_head(&mut stream))
+        && let Ok(payload) = block_on(frame::read_payload(&mut stream, head.len))
+    {
+        Frame { kind: head.kind, group: head.group, payload: payload.into() }.encode(&mut again);
+    }
+    assert!(bytes.starts_with(&again), "a frame has one encoding");
+}
+
+fn signed_presence() -> Vec<u8> {
+    let peer = "16Uiu2HAm9jJzdP9sRdS3diFyzpiBEhLvGZ438bzNNreyZ3JhPJgE".parse().expect("a peer id");
+    let addresses = ["/ip4/127.0.0.1/tcp/1".parse().expect("an address")];
+    Presence::sign(GROUP, &group::member_key(0), peer, &addresses, START_MS)
+}
+
+/// Whatever verifies says what the member has signed.
+fn presence(bytes: &[u8]) {
+    let statement =
+        |item: Presence| (item.group, item.member, item.peer, item.addresses, item.stamp_ms);
+    if let Some(item) = Presence::open(bytes, START_MS) {
+        let genuine = Presence::open(&signed_presence(), START_MS).expect("it is signed");
+        assert_eq!(statement(item), statement(genuine));
+    }
+}
+
+pub fn packet_seeds() -> Vec<Vec<u8>> {
+    let mut seeds = vec![tagged(3, presence::with_clock(&signed_presence(), START_MS))];
+    seeds.extend(super::service::packets().iter().map(|packet| tagged(1, packet)));
+    let mut stream = Vec::new();
+    for kind in [FrameKind::Packet, FrameKind::Presence, FrameKind::Ask] {
+        Frame { kind, group: GROUP, payload: [1, 2, 3].into() }.encode(&mut stream);
+    }
+    seeds.push(tagged(2, stream));
+    let _signatures = group::fast_signatures();
+    for scene in group::scenes().iter() {
+        seeds.extend(scene.forgeable().iter().map(|(_, text)| tagged(0, text)));
+    }
+    seeds
+}

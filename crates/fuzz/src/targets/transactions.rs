@@ -1,0 +1,274 @@
+//! The payloads of transactions, from decoding to execution. Anybody who has a group's seed can
+//! sign them, so no payload may stop a producer.
+
+use std::convert::Infallible;
+
+use prost::Message as _;
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberKey;
+use quorate_crypto::threshold::NodeIndex;
+use quorate_ledger::announce::{self, Announcement};
+use quorate_ledger::block::{Block, BlockHeader, Roots, trx_tree};
+use quorate_ledger::format::Format;
+use quorate_ledger::group::{Encryption, GroupDescriptor};
+use quorate_ledger::ids::{BlockId, Epoch, TrxId};
+use quorate_ledger::proto::{
+    ActionType, AnnounceItem, AnnounceType, AppConfigItem, ChainConfigItem, ChainConfigType,
+    ChainSendTrxRuleListItem, CommitteeAction, CommitteeItem, MapWriteOp, ParallelAction,
+    ParallelItem, ParallelOutcome, ParallelPart, SetTrxAuthModeItem, TrxType, UpdGroupUserItem,
+    WritersItem,
+};
+use quorate_ledger::state::State;
+use quorate_ledger::trx;
+use quorate_ledger::view::View;
+use quorate_replica::executor::parallel::{self, Founded};
+use quorate_replica::executor::{self, LedgerLookup, Parent, RuleContext};
+use quorate_replica::proposal::Proposal;
+use quorate_testbed::keyed::KeyedGeneration;
+
+use crate::fixtures::group::{self, GROUP, member_key};
+use crate::fixtures::{START_MS, rng};
+use crate::input::{join, parts};
+
+const NOW_NS: i64 = START_MS as i64 * 1_000_000;
+
+thread_local! {
+    /// The view and the state of a `poa` and a `bft` group of four.
+    static STARTS: [(View, State); 2] = [0, 1].map(|scene| {
+        let net = group::scenes()[scene].begin();
+        let state = net.members[0].driver.ledger().state().expect("a state").clone();
+        (View::clone(&net.members[0].view()), state)
+    });
+}
+
+/// The input has a byte for the kind of group, and transactions: sender, type and payload.
+pub fn execute(input: &[u8]) {
+    let _signatures = group::fast_signatures();
+    state_after(input);
+}
+
+/// Makes a block of each transaction. A member that fetches the block must accept it.
+fn state_after(input: &[u8]) -> Option<State> {
+    let (&kind, trxs) = input.split_first()?;
+    let (mut view, mut state) = STARTS.with(|starts| starts[usize::from(kind & 1)].clone());
+    let mut descriptor = group::descriptor();
+    if kind & 2 != 0 {
+        descriptor.encryption = Encryption::Private;
+    }
+    view.format = Format(Format::NEWEST.0 - (kind >> 2 & 3)).max(view.protocol.first_format());
+    for (number, part) in (0..).zip(parts(trxs)) {
+        let Some(trx) = transaction(&descriptor, number, part) else { continue };
+        let ground = RuleContext { descriptor: &descriptor, state: &state };
+        let ledger = LedgerLookup::<Infallible> { pooled: &|_| None, packaged: &|_| Ok(false) };
+        let (id, epoch) = (BlockId(100 + u64::from(number)), Epoch(100));
+        let parent = || Parent { id, timestamp: NOW_NS, hash: Digest::default() };
+        let time_ns = NOW_NS + i64::from(number) * 1_000_000_000;
+        let batches = [(NodeIndex(0), Proposal { time_ns, trxs: vec![trx] }.encode())].into();
+        let Ok(plan) = executor::plan::<KeyedGeneration, _>(
+            &ground,
+            &view,
+            parent(),
+            epoch,
+            &batches,
+            &ledger,
+        );
+        if plan.trxs.is_empty() {
+            continue;
+        }
+        let header = BlockHeader {
+            group: GROUP,
+            id: id.next(),
+            epoch,
+            view: view.number,
+            previous: Digest::default(),
+            trx_root: trx_tree(&plan.trxs).root(),
+            trx_count: 1,
+            write_set: plan.writes.digest(),
+            last_checkpoint: BlockId(0),
+            last_view_change: view.parent.0,
+            timestamp: plan.timestamp,
+            roots: Roots::new(view.format, &plan.results, plan.next_view.as_ref()),
+        };
+        let block = Block { header, trxs: plan.trxs, results: plan.results };
+        let Ok(replayed) =
+            executor::replay::<KeyedGeneration, _>(&ground, &view, parent(), &block, &ledger);
+        assert_eq!(replayed.err(), None, "a follower refuses the block of a producer");
+        state.apply(&plan.writes);
+        view = plan.next_view.unwrap_or(view);
+    }
+    // The API decodes what the transactions have stored.
+    let _ = (executor::chain_config(&state), executor::app_config(&state));
+    let _ = (executor::writers::rules(&state), executor::writers::votes(&state, &view));
+    Some(state)
+}
+
+fn trx_id(number: u8) -> TrxId {
+    TrxId::from_random([number; 16])
+}
+
+fn transaction(descriptor: &GroupDescriptor, number: u8, part: &[u8]) -> Option<Vec<u8>> {
+    let (&[sender, kind], payload) = part.split_first_chunk()?;
+    let (key, kind) = (member_key(sender.into()), TrxType::try_from(i32::from(kind)).ok()?);
+    let payload = signed(&key, kind, payload).unwrap_or_else(|| payload.to_vec());
+    let data = trx::encrypt_payload(&descriptor.cipher_key, &mut rng(0), &payload);
+    Some(trx::build(&key, GROUP, kind, data, trx_id(number), NOW_NS, 0).encode_to_vec())
+}
+
+/// Signs the payloads that have a signature of their own.
+fn signed(key: &MemberKey, kind: TrxType, payload: &[u8]) -> Option<Vec<u8>> {
+    match kind {
+        TrxType::ChainConfig => {
+            let mut item = ChainConfigItem::decode(payload).ok()?;
+            executor::sign_chain_config(key, &mut item);
+            Some(item.encode_to_vec())
+        }
+        TrxType::AppConfig => {
+            let mut item = AppConfigItem::decode(payload).ok()?;
+            executor::sign_app_config(key, &mut item).then(|| item.encode_to_vec())
+        }
+        TrxType::Announce => {
+            let mut item = AnnounceItem::decode(payload).ok()?;
+            (item.hash, item.signature) =
+                (item.digest().0.to_vec(), key.sign(&item.digest()).0.to_vec());
+            Some(item.encode_to_vec())
+        }
+        _ => None,
+    }
+}
+
+fn part(sender: u8, kind: TrxType, payload: &impl prost::Message) -> Vec<u8> {
+    [&[sender, kind as u8], &payload.encode_to_vec()[..]].concat()
+}
+
+fn name(member: usize) -> String {
+    member_key(member).public().to_string()
+}
+
+/// The life of a parallel chain, with an asset. The first item founds the chain.
+pub fn parallel_items() -> Vec<ParallelItem> {
+    use ParallelAction as Action;
+    let item = |action: Action| ParallelItem {
+        group_id: GROUP.to_string(),
+        action: action as i32,
+        title: "side".to_owned(),
+        ..ParallelItem::default()
+    };
+    let of = |action, member| ParallelItem { members: vec![name(member)], ..item(action) };
+    let pay = |action| ParallelItem { asset: "coin".to_owned(), amount: 5, ..of(action, 0) };
+    let parts = vec![ParallelPart { title: "side".to_owned(), writes: Some(group::map_write()) }];
+    let (main_hash, hash) = (vec![0; 32], vec![1; 32]);
+    let outcome =
+        ParallelOutcome { height: 1, main_block: 102, main_hash, hash, trxs: 1, done: vec![1] };
+    let proposal = trx_id(8).to_string();
+    vec![
+        ParallelItem { empty_block_interval: 10, ..of(Action::Create, 0) },
+        ParallelItem { parts, title: String::new(), ..item(Action::Write) },
+        ParallelItem { title: String::new(), amount: 100, ..pay(Action::Issue) },
+        ParallelItem { title: String::new(), ..pay(Action::Pay) },
+        pay(Action::Deposit),
+        pay(Action::Pay),
+        pay(Action::Withdraw),
+        ParallelItem { outcomes: vec![outcome], ..item(Action::Commit) },
+        of(Action::Join, 1),
+        ParallelItem { proposal: proposal.clone(), approve: true, ..item(Action::Vote) },
+        ParallelItem { proposal, ..item(Action::Cancel) },
+        of(Action::Add, 2),
+        of(Action::Quit, 2),
+        of(Action::Remove, 2),
+    ]
+}
+
+/// The record that the main group keeps of a new chain.
+pub fn founded_chain() -> Founded {
+    let input = [&[0], &part(0, TrxType::Parallel, &parallel_items()[0])[..]].concat();
+    let state = state_after(&input).expect("the input is not empty");
+    parallel::founded(&state, &"side".parse().expect("a title")).expect("the chain is founded")
+}
+
+fn committee() -> Vec<Vec<u8>> {
+    let item = |action: CommitteeAction| CommitteeItem {
+        group_id: GROUP.to_string(),
+        view: 1,
+        action: action as i32,
+        ..CommitteeItem::default()
+    };
+    let votes =
+        |item: CommitteeItem| (0..3).map(move |sender| part(sender, TrxType::Committee, &item));
+    let keys = (0..5).map(|sender| {
+        let view_key = quorate_crypto::view::ViewKey::from_seed(&[sender; 32]).public().0.to_vec();
+        part(sender, TrxType::Committee, &CommitteeItem { view_key, ..item(CommitteeAction::Key) })
+    });
+    let add = CommitteeItem { member: name(4), weight: 1, ..item(CommitteeAction::Add) };
+    let remove = CommitteeItem { member: name(3), ..item(CommitteeAction::Remove) };
+    let settings = CommitteeItem { faulty: 1, rotate_after: 2, ..item(CommitteeAction::Settings) };
+    vec![
+        join(&votes(add).chain(keys.clone()).chain(votes(remove)).collect::<Vec<_>>()),
+        join(&votes(settings).chain(votes(item(CommitteeAction::Cancel))).collect::<Vec<_>>()),
+        join(&votes(item(CommitteeAction::Rotate)).chain(keys).collect::<Vec<_>>()),
+    ]
+}
+
+fn settings() -> Vec<Vec<u8>> {
+    let group_id = GROUP.to_string();
+    let config = |kind: ChainConfigType, data| {
+        let item = ChainConfigItem {
+            group_id: group_id.clone(),
+            r#type: kind as i32,
+            data,
+            ..Default::default()
+        };
+        part(0, TrxType::ChainConfig, &item)
+    };
+    let rule = ChainSendTrxRuleListItem { action: 0, pubkey: name(1), r#type: vec![0, 16] };
+    let mode = SetTrxAuthModeItem { r#type: 16, mode: 0 };
+    let (name_of_setting, value) = ("colour".to_owned(), "1".to_owned());
+    let app = AppConfigItem {
+        group_id: group_id.clone(),
+        name: name_of_setting,
+        value,
+        ..Default::default()
+    };
+    let encrypt_pubkey =
+        quorate_crypto::recipient::EncryptKey::generate(&mut rng(0)).public().to_string();
+    let (action, kind, memo) = (ActionType::Add, AnnounceType::AsUser, "memo".to_owned());
+    let announced = announce::build(
+        &member_key(1),
+        GROUP,
+        &Announcement { action, kind, encrypt_pubkey, memo },
+    );
+    let user =
+        UpdGroupUserItem { group_id: group_id.clone(), user_pubkey: name(1), ..Default::default() };
+    let writers = vec![member_key(1).public().as_bytes().to_vec()];
+    let writers = WritersItem {
+        map: "public:map".to_owned(),
+        prefix: "k".to_owned(),
+        writers,
+        ..Default::default()
+    };
+    let mut swap = group::map_write();
+    (swap.entries[0].op, swap.entries[0].expected) =
+        (MapWriteOp::CompareAndSet as i32, Some(b"value".to_vec()));
+    let swap = part(1, TrxType::MapWrite, &swap);
+    let votes = (0..3).map(|sender| part(sender, TrxType::Writers, &writers));
+    vec![
+        join(&[
+            config(ChainConfigType::UpdAlwList, rule.encode_to_vec()),
+            config(ChainConfigType::SetTrxAuthMode, mode.encode_to_vec()),
+            swap.clone(),
+        ]),
+        join(&[part(0, TrxType::AppConfig, &app), b"\x01\x00{}".to_vec()]),
+        join(&[part(1, TrxType::Announce, &announced), part(0, TrxType::User, &user)]),
+        join(&votes.chain([swap]).collect::<Vec<_>>()),
+    ]
+}
+
+pub fn seeds() -> Vec<Vec<u8>> {
+    let _signatures = group::fast_signatures();
+    let items: Vec<_> =
+        parallel_items().iter().map(|item| part(0, TrxType::Parallel, item)).collect();
+    let proofs = group::scenes()[0].begin().members[0].driver.ledger().proofs().expect("proofs");
+    let others = [join(&items[..8]), join(&items), part(0, TrxType::Consensus, &proofs[0])];
+    let stories: Vec<_> = committee().into_iter().chain(settings()).chain(others).collect();
+    let kinds = [0, 1, 2, 12].into_iter();
+    kinds.flat_map(|kind| stories.iter().map(move |story| [&[kind], &story[..]].concat())).collect()
+}

@@ -1,0 +1,50 @@
+//! Replays the seeds, the committed corpus and the findings of every target.
+
+use quorate_fuzz::{TARGETS, Target, corpus};
+
+/// Targets of one part share their fixtures, and the parts run side by side.
+fn replay(part: usize) {
+    for target in TARGETS.chunks(TARGETS.len().div_ceil(3)).nth(part).expect("three parts") {
+        let seeds = target.seeds();
+        assert!(!seeds.is_empty(), "{} has no seeds", target.name);
+        let seeds = seeds.into_iter().enumerate().map(|(at, seed)| (format!("seed {at}"), seed));
+        for (name, input) in seeds.chain(corpus::committed(target.name)) {
+            // The last line names the input even if it aborts the process.
+            eprintln!("{}: {name}", target.name);
+            target.run(&input);
+        }
+    }
+}
+
+#[test]
+fn the_first_targets_pass_their_stored_inputs() {
+    replay(0);
+}
+
+#[test]
+fn the_middle_targets_pass_their_stored_inputs() {
+    replay(1);
+}
+
+#[test]
+fn the_last_targets_pass_their_stored_inputs() {
+    replay(2);
+}
+
+#[test]
+fn every_stored_input_belongs_to_a_target() {
+    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/corpus")).unwrap() {
+        let path = entry.unwrap().path();
+        let name = path.file_stem().unwrap().to_str().unwrap();
+        assert!(Target::named(name).is_some(), "no test replays {}", path.display());
+    }
+}
+
+#[test]
+fn the_manual_has_a_row_for_every_target() {
+    let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/develop/fuzzing.md");
+    let manual = std::fs::read_to_string(manual).unwrap();
+    for target in TARGETS {
+        assert!(manual.contains(&format!("| `{}` |", target.name)), "{} is missing", target.name);
+    }
+}
