@@ -32,6 +32,9 @@ fn holds(options: &Options) -> Report {
     let (report, seeds) = (run(options, |_, _| {}), options.seeds);
     assert!(report.failures.is_empty(), "{:#?}", report.failures);
     assert!(report.decisions > seeds, "only {} blocks in {seeds} seeds", report.decisions);
+    for kind in ["turn_replayed", "memory_compared"] {
+        assert!(report.faults.get(kind) >= Some(&seeds), "too few {kind} in {:?}", report.faults);
+    }
     report
 }
 

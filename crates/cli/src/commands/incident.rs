@@ -252,9 +252,14 @@ fn summary(course: &Course, result: &Replayed) -> String {
     let held: Vec<String> =
         held.map(|(name, held, limit)| format!("{name} {held}/{limit}")).collect();
     if !held.is_empty() {
-        line("buffers", held.join(", "));
+        let when = if result.state.is_some() { "" } else { " (when last measured)" };
+        line("buffers", held.join(", ") + when);
     }
     text
+}
+
+fn counted(turns: u64) -> String {
+    if turns == 1 { "1 turn".to_owned() } else { format!("{turns} turns") }
 }
 
 /// The last lines of the report, or the error with which the command ends.
@@ -272,13 +277,14 @@ fn verdict(form: Form, until: Option<&Until>, result: &Replayed) -> Result<Strin
         return Err(CliError::failed(text).hint(hint));
     }
     if let Some(until) = until.filter(|_| !result.reached) {
-        return Err(CliError::failed(format!("none of the {turns} turns reaches {until}"))
+        return Err(CliError::failed(format!("no turn of the file reaches {until}"))
             .hint("`from` and `to` tell what the file covers"));
     }
     let mut lines = Vec::from_iter(until.map(|until| format!("Turn {turns} reaches {until}.")));
     if form == Form::Outline {
         lines.push(format!(
-            "Read {turns} turns and ran none: that takes a file of `quorate incident --secrets`."
+            "Read {} and ran none: that takes a file of `quorate incident --secrets`.",
+            counted(*turns)
         ));
         return Ok(lines.join("\n"));
     }
@@ -286,7 +292,7 @@ fn verdict(form: Form, until: Option<&Until>, result: &Replayed) -> Result<Strin
         result
             .not_run
             .iter()
-            .map(|(why, count)| format!("Did not run {count} turns: {}.", one_line(why))),
+            .map(|(why, count)| format!("Did not run {}: {}.", counted(*count), one_line(why))),
     );
     if *run == 0 {
         lines.insert(0, "no turn of the file can be run".to_owned());
@@ -295,7 +301,8 @@ fn verdict(form: Form, until: Option<&Until>, result: &Replayed) -> Result<Strin
         ));
     }
     lines.push(format!(
-        "Identical: ran {run} turns, and compared the whole memory {memories} times."
+        "Identical: ran {}. Comparisons of the whole memory: {memories}.",
+        counted(*run)
     ));
     Ok(lines.join("\n"))
 }
