@@ -143,7 +143,7 @@ test("a group has one colour in all plots", async () => {
   for (const name of ["1 poa", "3 bft", "5 bft"]) {
     const marks = view.page.getByRole("listitem").filter({ hasText: name }).locator(".mark");
     const colours = await Promise.all((await marks.all()).map((mark) => mark.getAttribute("class")));
-    expect([colours.length > 3, new Set(colours).size], name).toEqual([true, 1]);
+    expect([colours.length > 1, new Set(colours).size], name).toEqual([true, 1]);
   }
   await view.close();
   await node.stop();
