@@ -426,7 +426,11 @@ fn settings(config: &NodeConfig) -> String {
         of_archive.insert("interval".into(), Value::String(interval));
     }
     let max_size = Value::String(format!("{}B", config.max_ledger));
-    let of_ledger = Table::from_iter([("max_size".to_owned(), max_size)]);
+    let mut of_ledger = Table::from_iter([("max_size".to_owned(), max_size)]);
+    // Earlier releases refuse this setting, so a backup has it only if it is on.
+    if config.batch_signatures {
+        of_ledger.insert("batch_signatures".into(), Value::Boolean(true));
+    }
     let mut all = Table::from_iter([
         ("api".to_owned(), Value::Table(of_api)),
         ("archive".to_owned(), Value::Table(of_archive)),
@@ -463,6 +467,7 @@ mod tests {
         config.archive = ArchiveConfig { to: Some("s3://bucket/path".into()), interval_ms: 60_000 };
         config.max_ledger = 5 << 30;
         config.incident.max_size = 0;
+        config.batch_signatures = true;
         let relay = format!("/ip4/192.0.2.1/tcp/1/p2p/{}/p2p-circuit", libp2p::PeerId::random());
         config.network.relays = vec![relay.parse().expect("an address")];
         config.network.relay = true;
@@ -475,6 +480,7 @@ mod tests {
             let read = read.expect("good settings");
             assert_eq!((read.network, read.incident), (config.network, config.incident));
             assert_eq!((read.api, read.service), (config.api, config.service));
+            assert_eq!(read.batch_signatures, config.batch_signatures);
             assert_eq!((read.archive, read.max_ledger), (config.archive, config.max_ledger));
         }
     }
