@@ -200,6 +200,15 @@ class Files(Case):
             self.assert_refused(result)
             self.assertEqual("damaged" in result[1]["error"]["message"], count > limit, result)
 
+    @tries("witness-format.md", "at most 256 MiB")
+    def test_proof_of_a_fork(self, limit):
+        """Only past the limit: the command reads a file whole, so one at the limit needs more than the cap."""
+        seed = self.node.group().seed
+        for size in (limit + 1, 10 * limit):
+            with (self.folder / "fork").open("wb") as file:
+                file.truncate(size)
+            self.assert_refused(self.command("verify", "fork", self.folder / "fork", "--seed", seed), "256 MiB")
+
     @tries("configuration.md", "most heights in one commit, 1 to 20")
     def test_setting(self, limit):
         self.start("largest", QUORATE_PARALLEL_BATCH=str(limit))

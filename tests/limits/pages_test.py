@@ -17,6 +17,7 @@ CELL = re.compile(r"(?<=\| )\d+")
 NO_INPUT = "it bounds no input"
 OUTGOING = "it bounds what a node sends; crates/node/src/p2p/links.rs tests the queues"
 QUEUE = "only a node that is slower than its peers reaches it; crates/node/src/verify/queue.rs tests one such queue"
+RECORD = "a larger record is an ordinary post; crates/ledger/src/fork/tests.rs tests that"
 CACHE = "it bounds what a program remembers, and refuses nothing"
 NOT_TRIED = [
     ("api-kv.md", "The latest 16 votes", CACHE),
@@ -40,6 +41,8 @@ NOT_TRIED = [
     ("wire-format.md", "10 s to open, 30 s to write, 8 streams", OUTGOING),
     ("wire-format.md", "wait to be checked | 8 MiB", QUEUE),
     ("wire-format.md", "16384, and 64 MiB", QUEUE),
+    ("witness-format.md", "It has at most 256 KiB", RECORD),
+    ("witness-format.md", "1 to 8 certified headers", RECORD),
 ]
 
 

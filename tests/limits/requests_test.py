@@ -1,11 +1,13 @@
 """Limits of connections, bodies and fields."""
 
 import json
+import math
 import select
 import socket
 import uuid
 from collections import deque
 from contextlib import suppress
+from itertools import cycle, islice, permutations
 
 from torture.api import PATIENCE, Refused, need, until
 
@@ -174,6 +176,20 @@ class Fields(Case):
 
             with self.subTest(name):
                 self.bounded(limit, change, "invalid_request")
+
+    @slow
+    @tries("api.md", "A node has at most 256 witnesses")
+    def test_witnesses(self, limit):
+        pairs = list(permutations([self.node.group().id for _ in range(math.isqrt(limit) + 1)], 2))
+
+        def add(pair):
+            self.api.post("/api/v1/witnesses", {"group_id": pair[0], "witness_id": pair[1], "every_ms": 3_600_000})
+
+        for pair in pairs[:limit]:
+            add(pair)
+        for pair in islice(cycle(pairs[limit:]), 9 * limit):
+            self.refused(lambda: add(pair), "invalid_request")
+        self.assertEqual(len(self.api.get("/api/v1/witnesses")["witnesses"]), limit)
 
     @tries("api.md", "`TITLE` has 1 to 32 lower-case letters")
     def test_title(self, limit):
