@@ -25,7 +25,9 @@ impl<C: Core> Replica<C> {
     /// fault.
     pub(super) fn handover_due(&self) -> Option<Time> {
         let at = self.ordering.dead_at()?;
-        (self.config.is_owner() && self.pool.own().any(|id| self.is_consensus(id))).then_some(at)
+        // Every turn asks this, so it searches the pool only if that has a change.
+        let may_have = self.config.is_owner() && self.pool.has_change();
+        (may_have && self.pool.own().any(|id| self.is_consensus(id))).then_some(at)
     }
 
     fn is_consensus(&self, id: &TrxId) -> bool {
