@@ -32,8 +32,12 @@ fn holds(options: &Options) -> Report {
     let (report, seeds) = (run(options, |_, _| {}), options.seeds);
     assert!(report.failures.is_empty(), "{:#?}", report.failures);
     assert!(report.decisions > seeds, "only {} blocks in {seeds} seeds", report.decisions);
-    for kind in ["turn_replayed", "memory_compared"] {
-        assert!(report.faults.get(kind) >= Some(&seeds), "too few {kind} in {:?}", report.faults);
+    // Members of `cft` groups are not recorded.
+    if options.protocol != Protocol::Cft {
+        for kind in ["turn_replayed", "memory_compared"] {
+            let counts = &report.faults;
+            assert!(counts.get(kind) >= Some(&seeds), "too few {kind} in {counts:?}");
+        }
     }
     report
 }
