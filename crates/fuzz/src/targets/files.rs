@@ -81,7 +81,7 @@ fn token(bytes: &[u8]) {
     }
 }
 
-/// What the node writes back has the same peers. This dials nobody.
+/// What the node writes back has the same peers. This dials no peer.
 fn address_book(bytes: &[u8]) {
     let dir = scratch();
     let path = dir.path().join("peers.json");

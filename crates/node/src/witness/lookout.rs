@@ -31,7 +31,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// After this time the lookout may ask a peer again for a block of its other history.
 const ASK_AGAIN: Duration = Duration::from_secs(10);
 
-/// A head that somebody else shows.
+/// A head that a peer or a witness record shows.
 enum Claim {
     Block(Box<BlockInfo>),
     Root(Box<SignedRoot>),

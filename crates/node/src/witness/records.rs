@@ -1,4 +1,4 @@
-//! Finds the witness records that a group of this node has gained, whoever has posted them.
+//! Finds the witness records that a group of this node has gained, from any sender.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Verifies the blocks of a ledger that nobody vouches for, outside a replica.
+//! Verifies the blocks of an untrusted ledger, outside a replica.
 
 use std::fmt::Display;
 use std::marker::PhantomData;
