@@ -40,6 +40,7 @@ use crate::executor::committee::Roster;
 use crate::executor::{self, ChainConfig, ViewEntry};
 use crate::limits::MAX_CONTENT;
 use crate::replica::{Chain, Replica};
+use crate::wire::CheckedTrx;
 
 fn storage(error: impl Display) -> QueryError {
     QueryError::Storage(error.to_string())
@@ -153,10 +154,10 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
 
     /// The oldest trxs of this node's clients that wait for their block, each with how often this
     /// node has sent it again.
-    pub fn waiting(&self) -> Result<Vec<(Trx, u32)>, QueryError> {
+    pub fn waiting(&self) -> Result<Vec<(CheckedTrx, u32)>, QueryError> {
         self.stored_chain()?;
         let waiting = self.replica.pool.waiting().take(MAX_CONTENT);
-        Ok(waiting.map(|(own, sent)| (own.trx.clone(), sent)).collect())
+        Ok(waiting.map(|(own, sent)| (own.clone(), sent)).collect())
     }
 
     /// The dropped trx of this id, or without an id the latest ones, newest first.

@@ -171,9 +171,9 @@ async fn list(
     let mut items: Vec<Item> = Vec::new();
     if wanted(PENDING) {
         let waiting = group.read(|ledger| ledger.waiting()).await?;
-        for (trx, repeats) in waiting {
-            if only.is_none_or(|id| id == trx.trx_id) {
-                items.push(Box::new(move || item(&trx, PENDING, repeats)));
+        for (own, repeats) in waiting {
+            if only.is_none_or(|id| id == own.trx.trx_id) {
+                items.push(Box::new(move || item(&own.trx, PENDING, repeats)));
             }
         }
     }
