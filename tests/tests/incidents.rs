@@ -6,10 +6,12 @@ use std::process::Output;
 use std::time::Duration;
 
 use quorate_cli::api::{ChangeOptions, ConsensusChange};
-use quorate_cli::cluster::{Cluster, Group, note};
+use quorate_cli::cluster::{Cluster, Group, ServiceGroup, note};
 use quorate_cli::wait::{Polled, until};
 use quorate_tests::{json_of, network, quorate, quorate_with, run};
 use serde_json::{Value, json};
+
+use crate::parallel::{found, written};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const POST: &str = "the text of a confidential post";
@@ -219,6 +221,67 @@ fn a_small_ring_replays_its_last_turns_under_load_and_across_a_restart() {
 }
 
 #[test]
+fn cft_members_and_their_parallel_chain_are_replayed_through_an_election() {
+    run(async {
+        let mut cluster = network();
+        cluster.set_settings(&[
+            ("service.election_timeout", "500ms"),
+            ("service.message_timeout", "50ms"),
+            ("service.snapshots.tx_count", "10"),
+            ("parallel.send_interval", "100ms"),
+        ]);
+        cluster.start_peers(3).await.expect("the nodes start");
+        let group = ServiceGroup::form(cluster.nodes(), "incident").await.expect("a service");
+        let (id, all) = (group.id.clone(), ["p1", "p2", "p3"]);
+        found(&cluster, &id, &all).await;
+        written(&cluster, &id, "p2", POST, &all).await;
+        let leader = group.leader().await.expect("a leader").name.clone();
+        cluster.node_mut(&leader).kill();
+        let others: Vec<&str> = all.into_iter().filter(|name| *name != leader).collect();
+        let api = cluster.node(others[0]).info().api.clone();
+        until("the others elect a leader", LIMIT, || async {
+            let put = quorate(&["kv", "put", "m", KEY, POST, "--group", &id, "--api", &api]);
+            if put.status.success() { Polled::Done(()) } else { Polled::NotYet(errors(&put)) }
+        })
+        .await
+        .expect("in time");
+        let seqno = group.level(&others).await.expect("a commit");
+
+        let path = |name: &str| cluster.dir().join(name);
+        let [outline, password, cheap] = ["outline", "password", "cheap.toml"].map(path);
+        let save = ["incident", &id, "--file", text(&outline), "--api", &api, "--output", "json"];
+        let unknown = quorate(&[&save[..], &["--chain", "other"]].concat());
+        assert!(json_of(&unknown).to_string().contains("no recording of chain other"));
+        good(&quorate(&save));
+        assert!(!has(&outline, POST.as_bytes()) && !has(&outline, KEY.as_bytes()));
+        let shown = good(&replay(&outline, &["--until", &format!("seqno={seqno}")]));
+        assert!(shown["last"]["position"]["view"].as_u64() > Some(2), "{shown}");
+
+        fs::write(&password, "secret").expect("written");
+        fs::write(&cheap, "keystore.work_factor = 4").expect("written");
+        let sealed = ["--secrets", "--seal-with", text(&password), "--config", text(&cheap)];
+        for node in all {
+            for (chain, flags) in [(Value::Null, &[][..]), (json!("store"), &["--chain", "store"])]
+            {
+                let file = path(&format!("{node}-{}", flags.len()));
+                let arguments =
+                    [&[id.as_str(), "--file", text(&file)][..], &sealed, flags].concat();
+                good(&of_directory(&cluster, node, &arguments));
+                let result = good(&replay(&file, &["--password-file", text(&password)]));
+                assert_eq!(
+                    (&result["identical"], &result["run"]),
+                    (&json!(true), &result["turns"])
+                );
+                assert!(
+                    result["node"]["chain"] == chain && result["state"].is_string(),
+                    "{result}"
+                );
+            }
+        }
+    });
+}
+
+#[test]
 fn a_node_says_what_it_does_not_record() {
     run(async {
         let mut cluster = network();
@@ -226,13 +289,12 @@ fn a_node_says_what_it_does_not_record() {
         cluster.start_peers(1).await.expect("the node starts");
         let node = cluster.node("p1");
         let poa = Group::create(node, "unrecorded").await.expect("a group").id;
-        let cft =
-            quorate_cli::cluster::ServiceGroup::create(node, "raft").await.expect("a group").id;
+        let cft = ServiceGroup::create(node, "raft").await.expect("a group").id;
         let (api, file) = (node.info().api.clone(), cluster.dir().join("file"));
-        for (group, hint) in [(&poa, "incident.max_size"), (&cft, "only poa and bft")] {
+        for group in [&poa, &cft] {
             let refused = quorate(&["incident", group, "--api", &api, "--file", text(&file)]);
             assert!(
-                refused.status.code() == Some(4) && errors(&refused).contains(hint),
+                refused.status.code() == Some(4) && errors(&refused).contains("incident.max_size"),
                 "{refused:?}"
             );
             let refused = of_directory(&cluster, "p1", &[group, "--file", text(&file)]);

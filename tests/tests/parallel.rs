@@ -20,7 +20,7 @@ fn at(cluster: &Cluster, node: &str, arguments: &[&str]) -> Value {
 }
 
 /// Writes on one node and waits until others have the value, and until it is final there.
-async fn written(cluster: &Cluster, group: &str, on: &str, value: &str, seen_by: &[&str]) {
+pub async fn written(cluster: &Cluster, group: &str, on: &str, value: &str, seen_by: &[&str]) {
     at(cluster, on, &["para", "put", group, "store", "stock", "apples", value]);
     for node in seen_by {
         until("the value is everywhere and final", LIMIT, || async {

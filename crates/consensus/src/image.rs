@@ -6,14 +6,13 @@
 //!
 //! A type that is part of a replica's memory or of its inputs has `#[derive(Image)]`.
 
+mod ccf;
 mod foreign;
 mod standard;
 
 use std::sync::Arc;
 
 pub use quorate_derive::Image;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::state::State;
 
 /// A [`Saver`] keeps shared bytes of this length and more by reference, because that is faster than
 /// a copy.
@@ -70,7 +69,9 @@ impl ImageError {
 #[derive(Clone)]
 enum Shared {
     Bytes(Arc<[u8]>),
-    State(State),
+    Vector(Arc<Vec<u8>>),
+    /// Encodes the value.
+    Later(Arc<dyn Fn() -> Vec<u8> + Send + Sync>),
 }
 
 /// An image that is being saved. It keeps large shared values by reference, so the thread that calls
@@ -143,26 +144,46 @@ impl Saver {
         self.share(bytes.len() as u64, Shared::Bytes(Arc::clone(bytes)));
     }
 
+    /// As [`Self::bytes`], without a copy.
+    pub fn shared_vector(&mut self, bytes: &Arc<Vec<u8>>) {
+        self.number(bytes.len() as u64);
+        self.share(bytes.len() as u64, Shared::Vector(Arc::clone(bytes)));
+    }
+
+    /// As [`Self::bytes`] with the result of `encode`, which has about `size` bytes. Only [`Self::parts`] calls it.
+    pub fn later(&mut self, size: u64, encode: impl Fn() -> Vec<u8> + Send + Sync + 'static) {
+        self.share(size, Shared::Later(Arc::new(encode)));
+    }
+
+    /// Appends another image.
+    pub fn append(&mut self, other: Self) {
+        let start = self.bytes.len();
+        self.shared.extend(other.shared.into_iter().map(|(at, value)| (start + at, value)));
+        self.shared_bytes += other.shared_bytes;
+        self.bytes.extend_from_slice(&other.bytes);
+    }
+
     /// Calls `take` with the bytes of the image, as consecutive parts.
     pub fn parts<T>(&self, take: impl FnOnce(&[&[u8]]) -> T) -> T {
         let encode = |(_, shared): &(usize, Shared)| match shared {
-            Shared::Bytes(_) => None,
-            Shared::State(state) => {
-                let (mut length, bytes) = (Self::default(), state.to_bytes());
+            Shared::Bytes(_) | Shared::Vector(_) => None,
+            Shared::Later(encode) => {
+                let (mut length, bytes) = (Self::default(), encode());
                 length.number(bytes.len() as u64);
                 Some([length.bytes, bytes])
             }
         };
-        let states: Vec<[Vec<u8>; 2]> = self.shared.iter().filter_map(encode).collect();
-        let (mut states, mut done) = (states.iter(), 0);
+        let encoded: Vec<[Vec<u8>; 2]> = self.shared.iter().filter_map(encode).collect();
+        let (mut encoded, mut done) = (encoded.iter(), 0);
         let mut parts: Vec<&[u8]> = Vec::with_capacity(2 * self.shared.len() + 1);
         for (at, shared) in &self.shared {
             parts.push(&self.bytes[done..*at]);
             done = *at;
             match shared {
                 Shared::Bytes(bytes) => parts.push(bytes),
-                Shared::State(_) => {
-                    parts.extend(states.next().into_iter().flatten().map(Vec::as_slice));
+                Shared::Vector(bytes) => parts.push(bytes),
+                Shared::Later(_) => {
+                    parts.extend(encoded.next().into_iter().flatten().map(Vec::as_slice));
                 }
             }
         }
@@ -183,9 +204,14 @@ pub struct Loader<'a>(&'a [u8]);
 impl<'a> Loader<'a> {
     /// Loads a value that takes all of `bytes`.
     pub fn whole<T: Image>(bytes: &'a [u8]) -> Result<T, ImageError> {
+        let (value, rest) = Self::first(bytes)?;
+        if rest.is_empty() { Ok(value) } else { Err(ImageError::Length) }
+    }
+
+    /// Loads the value with which `bytes` begin, and returns it with the bytes after it.
+    pub fn first<T: Image>(bytes: &'a [u8]) -> Result<(T, &'a [u8]), ImageError> {
         let mut loader = Self(bytes);
-        let value = T::load(&mut loader)?;
-        if loader.0.is_empty() { Ok(value) } else { Err(ImageError::Length) }
+        Ok((T::load(&mut loader)?, loader.0))
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], ImageError> {

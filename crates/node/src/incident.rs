@@ -10,36 +10,43 @@
 mod ring;
 mod sealed;
 mod segments;
+mod subject;
 
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::recipient::{open_with_password, seal_with_password};
-use quorate_ledger::ids::GroupId;
 use quorate_replica::incident::{self, Entry, Event, Form, RecordingError, Replayed, Until};
 
 pub use self::ring::Ring;
 use self::sealed::{Seal, Unsealing};
-pub use self::segments::recorded_groups;
+pub use self::segments::recorded;
+pub use self::subject::Subject;
 use crate::config::Secret;
 use crate::groups::blocks::Ordering;
+use crate::groups::cft::keys::NodeKeys;
 
 /// The first bytes of an incident file.
 const MAGIC: &[u8; 7] = b"QRTEINC";
-/// The version of the files that this program writes and reads.
-const VERSION: u8 = 1;
+/// The version of the files that this program writes and reads. It rises if a start or an outline gets other fields.
+const VERSION: u8 = 2;
+/// The first bytes of a file without secrets.
+pub const OUTLINE_HEADER: [u8; 9] = {
+    let [a, b, c, d, e, f, g] = *MAGIC;
+    [a, b, c, d, e, f, g, VERSION, 0]
+};
 
 /// Why an incident file cannot be made or read.
 #[derive(Debug, thiserror::Error)]
 pub enum IncidentError {
-    /// The ring has no readable turn of the group.
-    #[error("the node has no recording of group {0}")]
-    NotRecorded(GroupId),
+    /// The ring has no readable turn of the group or chain.
+    #[error("the node has no recording of {0}")]
+    NotRecorded(Subject),
     /// The file is something else.
     #[error("this is no incident file")]
     NoIncident,
-    /// A later release has written the file.
+    /// Another release has written the file.
     #[error("the file has format {0}, and this program reads format {VERSION}")]
     Version(u8),
     /// The file has secrets, and the caller has given no password.
@@ -56,25 +63,29 @@ pub enum IncidentError {
     Write(#[from] io::Error),
 }
 
-/// What the ring has of one group. The node may run meanwhile.
+/// What the ring has of one group or chain. The node may run meanwhile.
 pub struct Recording {
     key: SymmetricKey,
     files: Vec<PathBuf>,
 }
 
 impl Recording {
-    /// Finds the segments of a group that its storage key opens.
+    /// Finds the segments of a subject that its group's storage key opens.
     ///
     /// # Errors
     /// [`IncidentError::NotRecorded`].
-    pub fn find(data_dir: &Path, group: GroupId, key: SymmetricKey) -> Result<Self, IncidentError> {
+    pub fn find(
+        data_dir: &Path,
+        subject: Subject,
+        key: SymmetricKey,
+    ) -> Result<Self, IncidentError> {
         let opens = |path: &PathBuf| {
             segments::read(path, &key).and_then(|mut entries| entries.read_exact(&mut [0])).is_ok()
         };
-        let files = segments::files_of(data_dir, group).into_iter().map(|(_, path)| path);
+        let files = segments::files_of(data_dir, &subject).into_iter().map(|(_, path)| path);
         let files: Vec<PathBuf> = files.filter(opens).collect();
         if files.is_empty() {
-            Err(IncidentError::NotRecorded(group))
+            Err(IncidentError::NotRecorded(subject))
         } else {
             Ok(Self { key, files })
         }
@@ -85,8 +96,7 @@ impl Recording {
     /// # Errors
     /// The writer's.
     pub fn write_outline(&self, out: &mut dyn Write) -> io::Result<()> {
-        out.write_all(MAGIC)?;
-        out.write_all(&[VERSION, 0])?;
+        out.write_all(&OUTLINE_HEADER)?;
         self.copy(Form::Outline, out)
     }
 
@@ -177,6 +187,6 @@ impl<'a> Incident<'a> {
         until: Option<&Until>,
         report: &mut dyn FnMut(Event<'_>),
     ) -> Result<Replayed, IncidentError> {
-        Ok(incident::replay::<Ordering>(&mut self.entries, until, report)?)
+        Ok(incident::replay::<Ordering, NodeKeys>(&mut self.entries, until, report)?)
     }
 }

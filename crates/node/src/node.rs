@@ -209,7 +209,7 @@ pub struct Inner {
     pub(crate) keystore: Arc<Keystore>,
     pub(crate) parallel: Arc<Followers>,
     pub(crate) archive: Arc<Archive>,
-    pub(crate) incidents: Ring,
+    pub(crate) incidents: Arc<Ring>,
     pub(crate) witnesses: Witnesses,
     pub(crate) forks: Forks,
     pub(crate) disk: Arc<DiskMonitor>,
@@ -284,10 +284,12 @@ impl Node {
         let verifier = Verifier::start(network.clone())
             .map_err(|source| NodeError::Io { path: PathBuf::from("threads"), source })?;
         let stop = watch::Sender::new(None);
-        let parallel = Followers::new(config.parallel.clone(), stop.clone());
         let archive = Arc::new(Archive::new(config.archive.clone(), &config.data_dir));
         let incidents = Ring::start(&config)
+            .map(Arc::new)
             .map_err(|source| NodeError::Io { path: PathBuf::from("threads"), source })?;
+        let parallel =
+            Followers::new(config.parallel.clone(), Arc::clone(&incidents), stop.clone());
         let inner = Arc::new(Inner {
             kind,
             disk: DiskMonitor::start(&config),

@@ -412,7 +412,7 @@ impl Silence {
 }
 
 /// What makes no progress because members are missing.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Image)]
 pub enum Awaited {
     /// `poa`: the epoch in progress lacks proposals, votes or key shares of producers.
     Epoch,
@@ -465,7 +465,7 @@ impl Awaited {
 }
 
 /// A member whose part is missing. `M` names it: by its key, or in `cft` groups by its node.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct MissingMember<M = MemberPublicKey> {
     /// The member.
     pub member: M,
@@ -474,7 +474,7 @@ pub struct MissingMember<M = MemberPublicKey> {
 }
 
 /// What a group waits for while it makes no progress.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct WaitingFor<M = MemberPublicKey> {
     /// What makes no progress.
     pub what: Awaited,

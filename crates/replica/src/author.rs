@@ -4,8 +4,7 @@
 //! order. So the node makes its clients' posts with the group's [`Author`] on other threads, and
 //! gives them to the group's thread with [`Command::SubmitChecked`](crate::api::Command::SubmitChecked).
 
-use std::cell::RefCell;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use quorate_consensus::image::Image;
@@ -45,28 +44,6 @@ pub struct Author {
     last_stamp: AtomicI64,
     /// Trxs that are made before this time get dated ids.
     dates_until: AtomicI64,
-}
-
-/// The TimeStamps that the replica has drawn from its [`Author`] in one turn. Other threads draw from the same
-/// author at any moment, so a replay cannot compute them and takes them from the recording.
-#[derive(Default)]
-pub(crate) struct Stamps {
-    pub(crate) drawn: RefCell<Vec<i64>>,
-    /// In a replay: those that the recorded turn has drawn.
-    pub(crate) given: RefCell<VecDeque<i64>>,
-}
-
-impl Stamps {
-    pub(crate) fn begin_turn(&mut self) {
-        self.drawn.get_mut().clear();
-    }
-
-    /// See [`Author::stamp`].
-    pub(crate) fn draw(&self, author: &Author, now_ns: i64) -> i64 {
-        let stamp = self.given.borrow_mut().pop_front().unwrap_or_else(|| author.stamp(now_ns));
-        self.drawn.borrow_mut().push(stamp);
-        stamp
-    }
 }
 
 impl Author {

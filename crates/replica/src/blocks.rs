@@ -1,6 +1,7 @@
 //! The [`Machine`] of `poa` and `bft` groups.
 
-use std::cell::RefCell;
+mod recording;
+
 use std::convert::Infallible;
 use std::fmt::Display;
 
@@ -12,8 +13,7 @@ use quorate_ledger::stored;
 
 use crate::api::{CommandError, GroupConfig, GroupStatus, Input, Notice, Output};
 use crate::driver::{Driver, TurnOutput};
-use crate::incident::reads::{Answer, Asked, Question, ask};
-use crate::incident::record::{Observed, Recorder};
+use crate::incident::journal::Reads;
 use crate::machine::Machine;
 use crate::query::BlockLedger;
 use crate::replica::{Assumed, OpenError, Replica};
@@ -30,26 +30,14 @@ pub struct Blocks<C: Core> {
     durable_drops: u64,
     /// The disk's error, while the state in memory differs from the durable one.
     unstored: Option<String>,
-    pub(crate) recorder: Option<Recorder>,
-    /// Present during a turn that is recorded or replayed.
-    pub(crate) observed: Option<RefCell<Observed>>,
 }
 
 impl<C: Core> Blocks<C> {
     pub(crate) fn new(replica: Replica<C>) -> Self {
         let durable = replica.status();
-        Self { replica, durable, durable_drops: 0, unstored: None, recorder: None, observed: None }
-    }
-
-    fn note_write(&mut self, error: Option<&str>) {
-        if let Some(observed) = &mut self.observed {
-            observed.get_mut().influences.writes.push(error.map(str::to_owned));
-        }
+        Self { replica, durable, durable_drops: 0, unstored: None }
     }
 }
-
-/// The journal as the replica reads it.
-type Reads<'a> = Asked<&'a dyn Fn(Question) -> Answer>;
 
 /// Whether all blocks among the records have only posts.
 fn has_posts_only(records: &[Record]) -> bool {
@@ -76,23 +64,10 @@ impl<C: Core, J: Journal<Error: Display>> Machine<J> for Blocks<C> {
         journal: &J,
         inputs: Self::Inputs<'_>,
     ) -> Step<Infallible, Output> {
-        let read = |question: Question| {
-            let answer = ask(journal, question);
-            if let Some(observed) = &self.observed {
-                observed.borrow_mut().read(question, &answer);
-            }
-            answer
-        };
-        let reads: Reads<'_> = Asked(&read);
-        let step = self.replica.turn(env, &reads, inputs);
-        if let Some(observed) = &mut self.observed {
-            observed.get_mut().step(step.records());
-        }
-        step
+        self.replica.turn(env, &Reads(journal), inputs)
     }
 
     fn stored(&mut self, evidence: Vec<Evidence>) -> Vec<Output> {
-        self.note_write(None);
         self.durable = self.replica.status();
         self.durable_drops = self.replica.pool.dropped().next_number();
         self.unstored = None;
@@ -100,7 +75,6 @@ impl<C: Core, J: Journal<Error: Display>> Machine<J> for Blocks<C> {
     }
 
     fn stalled(&mut self, records: &[Record], reason: &str) {
-        self.note_write(Some(reason));
         // Posts change no state, so callers can go on reading it.
         let differs = self.replica.status().head != self.durable.head && !has_posts_only(records);
         self.unstored = differs.then(|| reason.to_owned());
@@ -166,9 +140,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockDriver<C, J> {
         journal: J,
         assumed: Option<Assumed<<C::Generation as KeyGeneration>::Keys>>,
     ) -> Result<(Self, TurnOutput), OpenError> {
-        let read = |question: Question| ask(&journal, question);
-        let reads: Reads<'_> = Asked(&read);
-        let (replica, step) = Replica::open(env, config, recovered, &reads, assumed)?;
+        let (replica, step) = Replica::open(env, config, recovered, &Reads(&journal), assumed)?;
         let mut driver = Self::new(Blocks::new(replica), journal);
         let turn = driver.finish(env, step);
         Ok((driver, turn))

@@ -8,10 +8,13 @@
 use std::convert::Infallible;
 use std::fmt::Display;
 
-use quorate_consensus::core::{Env, Journal, Step, Time};
+use quorate_consensus::core::{Durable as _, Env, Journal, Step, Time};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::trace::Trace;
 
+use crate::incident::Sink;
+use crate::incident::journal::Appends;
+use crate::incident::record::Recorder;
 use crate::limits::STALL_RETRY_MS;
 use crate::machine::Machine;
 
@@ -60,11 +63,17 @@ pub struct Driver<M: Machine<J>, J> {
     pub(crate) journal: J,
     kept: Option<StalledStep<M::Output>>,
     stats: Stats,
+    pub(crate) recorder: Option<Recorder>,
 }
 
 impl<M: Machine<J>, J: Journal<Error: Display>> Driver<M, J> {
     pub(crate) fn new(machine: M, journal: J) -> Self {
-        Self { machine, journal, kept: None, stats: Stats::default() }
+        Self { machine, journal, kept: None, stats: Stats::default(), recorder: None }
+    }
+
+    /// Gives all later calls of `recorded_turn` to `sink`. From now on the caller must not call [`Self::turn`].
+    pub fn record(&mut self, sink: Box<dyn Sink>) {
+        self.recorder = Some(Recorder::new(sink));
     }
 
     /// Takes all inputs as one turn: merges their steps, writes once, then releases everything.
@@ -129,7 +138,7 @@ impl<M: Machine<J>, J: Journal<Error: Display>> Driver<M, J> {
         step: Step<Infallible, M::Output>,
     ) -> TurnOutput<M::Output> {
         let writes = !step.records().is_empty();
-        match self.journal.persist(step) {
+        match Appends(&mut self.journal).persist(step) {
             Ok(mut released) => {
                 self.stats.writes += u64::from(writes);
                 let reports = self.machine.stored(std::mem::take(&mut released.evidence));
@@ -138,9 +147,9 @@ impl<M: Machine<J>, J: Journal<Error: Display>> Driver<M, J> {
                 outputs.extend(reports);
                 TurnOutput { outputs, wake: self.machine.wake(), stalled: None, trace }
             }
-            Err((error, step)) => {
+            Err((reason, step)) => {
                 self.stats.failures += 1;
-                let (reason, retry_at) = (error.to_string(), env.now.after(STALL_RETRY_MS));
+                let retry_at = env.now.after(STALL_RETRY_MS);
                 self.machine.stalled(step.records(), &reason);
                 self.kept.insert(StalledStep { step, reason, retry_at }).turn(Vec::new())
             }

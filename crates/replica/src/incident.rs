@@ -1,4 +1,4 @@
-//! Records the turns of a `poa` or `bft` member, and runs them again.
+//! Records the turns of a member of a group or of a parallel chain, and runs them again.
 //!
 //! A recording is a sequence of [entries](Kind), in segments:
 //!
@@ -10,14 +10,16 @@
 //! causes and compares the result with the recorded outline. At the end of a segment it compares the
 //! whole memory with that of the next one.
 //!
-//! Node and simulator record with [`BlockDriver::recorded_turn`](crate::blocks::BlockDriver::recorded_turn)
-//! and differ only in their [`Sink`]. docs/develop/decisions/0025-a-replay-starts-from-an-image.md gives the
-//! reasons for this design.
+//! Each kind of driver has a module `recording`, which tells the recorder what its memory, inputs and outputs are.
+//! Node and simulator differ only in their [`Sink`]. docs/develop/decisions/0025-a-replay-starts-from-an-image.md
+//! gives the reasons for this design.
 
-mod outline;
-pub(crate) mod reads;
+pub(crate) mod journal;
+pub(crate) mod outline;
+mod position;
 pub(crate) mod record;
-mod replay;
+pub(crate) mod replay;
+pub(crate) mod tape;
 
 use std::io::{self, Read, Write};
 
@@ -25,9 +27,11 @@ use quorate_consensus::core::Core;
 use quorate_consensus::image::{Image, ImageError, Loader, Saver};
 use quorate_crypto::keygen::KeyGeneration;
 
-pub use self::outline::{Difference, Outline, Position, Start, Tally};
+pub use self::outline::{Difference, Outline, Start, Tally};
+pub use self::position::{Position, Until};
 pub use self::record::{SegmentLimits, Sink};
-pub use self::replay::{Event, Replayed, Until, replay};
+pub use self::replay::{Event, Replayed, replay};
+pub use self::tape::{Question, answer};
 
 /// A core whose memory and messages have images.
 pub trait Recordable: Core<Message: Image, Generation: KeyGeneration<Keys: Image>> + Image {}
@@ -42,7 +46,7 @@ impl<C> Recordable for C where
 pub enum Kind {
     /// A [`Start`].
     Start = 1,
-    /// The replica, with its keys, its state and the trxs that wait.
+    /// The member, with its keys, its state and the trxs that wait.
     Memory = 2,
     /// The inputs of a turn, and everything else that has influenced it. They have contents and secrets.
     Causes = 3,
@@ -85,7 +89,11 @@ impl Entry {
     }
 }
 
-fn write_entry(kind: Kind, parts: &[&[u8]], out: &mut dyn Write) -> io::Result<()> {
+/// Writes an entry whose image consists of these parts.
+///
+/// # Errors
+/// The writer's.
+pub fn write_entry(kind: Kind, parts: &[&[u8]], out: &mut dyn Write) -> io::Result<()> {
     let length: u64 = parts.iter().map(|part| part.len() as u64).sum();
     let mut header = [kind as u8; HEADER];
     header[1..9].copy_from_slice(&length.to_le_bytes());
@@ -180,4 +188,4 @@ pub fn copy_segment(from: &mut dyn Read, form: Form, out: &mut dyn Write) -> io:
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -47,8 +47,9 @@ use quorate_ledger::state::State;
 use quorate_ledger::view::View;
 
 use crate::api::{Address, GroupConfig, GroupStatus, Input, Output, PeerRef};
-use crate::author::{Author, Stamps};
+use crate::author::Author;
 use crate::executor::RuleContext;
+use crate::incident::{Question, answer};
 use crate::wire::{self, Inbound, Packet};
 use changing::Changing;
 use earlier_ids::IdFetch;
@@ -85,8 +86,6 @@ pub struct Replica<C: Core> {
     unreached: Option<Unreached>,
     watch: Watch,
     author: Arc<Author>,
-    #[unsaved]
-    pub(crate) stamps: Stamps,
     /// The time of the latest turn.
     now: Time,
 }
@@ -240,7 +239,8 @@ impl<C: Core> Replica<C> {
 
     /// The TimeStamp of the next own trx, in nanoseconds.
     fn stamp(&self, now: Time) -> i64 {
-        self.stamps.draw(&self.author, self.time(now))
+        // Other threads draw from the same author at any moment, so a replay cannot compute it.
+        answer(&Question::Stamp, || self.author.stamp(self.time(now)))
     }
 
     /// The [`Author`] that makes trxs of this node's member on any thread, for
@@ -269,7 +269,6 @@ impl<C: Core> Replica<C> {
         inputs: Vec<Input<C::Message>>,
     ) -> Out {
         let mut out = Step::new();
-        self.stamps.begin_turn();
         self.ledger.begin_turn();
         self.ledger.update_missing_ids(journal);
         self.now = env.now;

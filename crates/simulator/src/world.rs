@@ -21,6 +21,7 @@ mod network;
 mod nodes;
 pub mod play;
 pub mod poa;
+mod replays;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

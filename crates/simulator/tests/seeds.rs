@@ -32,12 +32,9 @@ fn holds(options: &Options) -> Report {
     let (report, seeds) = (run(options, |_, _| {}), options.seeds);
     assert!(report.failures.is_empty(), "{:#?}", report.failures);
     assert!(report.decisions > seeds, "only {} blocks in {seeds} seeds", report.decisions);
-    // Members of `cft` groups are not recorded.
-    if options.protocol != Protocol::Cft {
-        for kind in ["turn_replayed", "memory_compared"] {
-            let counts = &report.faults;
-            assert!(counts.get(kind) >= Some(&seeds), "too few {kind} in {counts:?}");
-        }
+    for kind in ["turn_replayed", "memory_compared"] {
+        let counts = &report.faults;
+        assert!(counts.get(kind) >= Some(&seeds), "too few {kind} in {counts:?}");
     }
     report
 }
@@ -209,7 +206,13 @@ fn one_traitor_too_many_is_seen() {
 fn parallel_chains_hold_over_each_kind_of_group() {
     for protocol in [Protocol::Poa, Protocol::Bft, Protocol::Cft] {
         let counts = holds(&crate::parallel::options(protocol, share(24))).faults;
-        for end in ["chain_trx_done", "chain_trx_failed", "chain_trx_failed_in_main"] {
+        for end in [
+            "chain_trx_done",
+            "chain_trx_failed",
+            "chain_trx_failed_in_main",
+            "chain_turn_replayed",
+            "chain_memory_compared",
+        ] {
             assert!(counts.contains_key(end), "no {end} over {protocol:?}");
         }
         assert_eq!(counts.contains_key("chain_rolled_back"), protocol == Protocol::Cft);

@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_consensus::image::Image;
 use quorate_crypto::hash::{Digest, Hasher, sha256, sha256_concat};
 use quorate_ledger::ccf::receipt::{ProofStep, Receipt};
 use quorate_ledger::ccf::signature::{Identities, NotaryError, ServiceSecrets};
@@ -20,7 +21,7 @@ const SERVICE: &str = "quorate.simulated-service.v1";
 const PROOF: &str = "quorate.simulated-proof.v1";
 
 /// The keys of one node.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct HashKeys {
     public: Vec<u8>,
     service: Option<ServiceSecrets>,

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use quorate_ledger::parallel::Title;
+
 use super::{Api, ApiError, refusal};
 
 /// Idle timeout of a backup download. The node opens all ledgers before it sends the first part,
@@ -23,8 +25,13 @@ impl Api {
     ///
     /// # Errors
     /// [`ApiError`].
-    pub async fn incident(&self, group: &str) -> Result<reqwest::Response, ApiError> {
-        self.download(format!("/api/v1/group/{group}/incident")).await
+    pub async fn incident(
+        &self,
+        group: &str,
+        chain: Option<&Title>,
+    ) -> Result<reqwest::Response, ApiError> {
+        let query = chain.map(|title| format!("?chain={title}")).unwrap_or_default();
+        self.download(format!("/api/v1/group/{group}/incident{query}")).await
     }
 
     async fn download(&self, path: String) -> Result<reqwest::Response, ApiError> {

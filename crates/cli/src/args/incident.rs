@@ -3,13 +3,17 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use quorate_ledger::parallel::Title;
 use quorate_replica::incident::Until;
 
 /// `quorate incident`.
 #[derive(Args, Clone, Debug)]
 pub struct IncidentArgs {
-    /// Id of a poa or bft group.
+    /// Id of the group.
     pub group: String,
+    /// Save the turns of this parallel chain instead of those of the group.
+    #[arg(long, value_name = "TITLE")]
+    pub chain: Option<Title>,
     /// The file to write, which must not exist. Default: the group's id and the time, with `.incident`.
     #[arg(long, value_name = "FILE")]
     pub file: Option<PathBuf>,
@@ -22,8 +26,8 @@ pub struct IncidentArgs {
     /// File with the keystore's password; otherwise QUORATE_KEYSTORE_PASSWORD is read.
     #[arg(long, value_name = "FILE", requires = "data_dir")]
     pub password_file: Option<PathBuf>,
-    /// Include the group's contents and this member's secret keys, so that a replay can run the turns. Whoever
-    /// opens the file can read the group and sign as this member.
+    /// Include the group's contents and this member's secret keys, so that a replay can run the turns. A person
+    /// who has the file and its password can read the group and sign as this member.
     #[arg(long, requires_all = ["data_dir", "seal_with"])]
     pub secrets: bool,
     /// File with the password that seals the secrets. Do not take the keystore's password.
@@ -39,7 +43,8 @@ pub struct ReplayArgs {
     /// File with the password, if the incident has secrets.
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
-    /// Stop after the first turn that reaches block=NUMBER, epoch=NUMBER, turn=NUMBER or rule=LABEL.
+    /// Stop after the first turn that reaches block=NUMBER, epoch=NUMBER, view=NUMBER, seqno=NUMBER (of a cft
+    /// group), turn=NUMBER or rule=LABEL.
     #[arg(long, value_name = "CONDITION")]
     pub until: Option<Until>,
     /// Print each turn with its inputs, its trace and its outputs.

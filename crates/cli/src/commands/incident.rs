@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_ledger::ids::GroupId;
 use quorate_node::config::Secret;
-use quorate_node::incident::{Incident, IncidentError, Recording, recorded_groups};
+use quorate_node::incident::{Incident, IncidentError, Recording, Subject, recorded};
 use quorate_node::keystore::{Keystore, password_in};
 use quorate_node::waiting::{now_ms, utc};
 use quorate_replica::incident::{
@@ -46,6 +46,9 @@ fn open(path: &Path, password: Option<&Secret>) -> Result<Incident<'static>> {
 }
 
 /// `quorate incident`.
+///
+/// # Errors
+/// If the node has no recording, or the file cannot be written.
 pub async fn save(api: &Api, args: &IncidentArgs) -> Result<Report> {
     let target = args.file.clone().unwrap_or_else(|| {
         let group: String = args.group.chars().filter(char::is_ascii_hexdigit).take(8).collect();
@@ -62,7 +65,7 @@ pub async fn save(api: &Api, args: &IncidentArgs) -> Result<Report> {
     match &args.data_dir {
         Some(data_dir) => of_directory(args, data_dir, part.as_file(), &target)?,
         None => {
-            let mut parts = api.incident(&args.group).await?;
+            let mut parts = api.incident(&args.group, args.chain.as_ref()).await?;
             while let Some(bytes) = api.backup_part(&mut parts).await? {
                 part.write_all(&bytes).map_err(unwritten)?;
             }
@@ -75,7 +78,7 @@ pub async fn save(api: &Api, args: &IncidentArgs) -> Result<Report> {
     let file = part.persist_noclobber(&target).map_err(|error| unwritten(error.error))?;
     let bytes = file.metadata().map_err(unwritten)?.len();
     let what = if args.secrets {
-        "It has the group's contents and this member's secret keys: whoever has it and its password can read the \
+        "It has the group's contents and this member's secret keys: a person who has it and its password can read the \
          group and sign as this member."
     } else {
         "It has no contents and no keys, so `quorate replay` shows its turns and does not run them."
@@ -95,7 +98,8 @@ fn of_directory(args: &IncidentArgs, dir: &Path, out: &File, target: &Path) -> R
     let group = group_in(dir, &args.group)?;
     let keystore = Keystore::open(keys, &super::keys::password(&config)?, None)
         .map_err(|error| CliError::failed(error.to_string()))?;
-    let recording = Recording::find(dir, group, keystore.storage_key(group))
+    let subject = Subject { group, chain: args.chain.clone() };
+    let recording = Recording::find(dir, subject, keystore.storage_key(group))
         .map_err(|error| CliError::failed(error.to_string()).hint(WHAT_IS_RECORDED))?;
     let mut out = BufWriter::new(out);
     let written = match &seal_with {
@@ -109,12 +113,12 @@ fn of_directory(args: &IncidentArgs, dir: &Path, out: &File, target: &Path) -> R
     Ok(())
 }
 
-const WHAT_IS_RECORDED: &str =
-    "a node records poa and bft groups, if incident.max_size is not 0 and its disk has room";
+const WHAT_IS_RECORDED: &str = "a node records if incident.max_size is not 0 and its disk has room";
 
 /// The recorded group whose id begins with `prefix`.
 fn group_in(dir: &Path, prefix: &str) -> Result<GroupId> {
-    let mut groups = recorded_groups(dir);
+    let mut groups: Vec<GroupId> = recorded(dir).into_iter().map(|subject| subject.group).collect();
+    groups.dedup();
     groups.retain(|group| group.to_string().starts_with(prefix));
     match groups[..] {
         [group] => Ok(group),
@@ -188,11 +192,19 @@ impl Course {
 }
 
 fn position_json(position: &Position) -> Value {
-    let Position { block, hash, epoch, view, pool, producing, leader } = position;
-    json!({
-        "block": block.0, "hash": hash, "epoch": epoch.0, "view": view.0, "pool": pool,
-        "producing": producing, "leader": leader,
-    })
+    match position {
+        Position::Blocks { block, hash, epoch, view, pool, producing, leader } => json!({
+            "block": block.0, "hash": hash, "epoch": epoch.0, "view": view.0, "pool": pool,
+            "producing": producing, "leader": leader,
+        }),
+        Position::Log { committed, last, view, role, leader } => json!({
+            "committed": committed.to_string(), "last": last.to_string(), "view": view,
+            "role": role.map(|role| role.name()), "leader": leader.map(|id| id.to_string()),
+        }),
+        Position::Chain { block, settled, main, reason } => {
+            json!({ "block": block, "final": settled, "main": main, "reason": reason })
+        }
+    }
 }
 
 fn summary_json(form: Form, course: &Course, result: &Replayed) -> Value {
@@ -234,6 +246,9 @@ fn summary(course: &Course, result: &Replayed) -> String {
     };
     let about = &course.about;
     line("group", show(about, "group_id"));
+    if about["chain"].is_string() {
+        line("chain", show(about, "chain"));
+    }
     line("node", format!("quorate {} on {}", show(about, "version"), show(about, "system")));
     line("settings", show(about, "settings"));
     if let Some((at, position)) = &result.first {
@@ -308,6 +323,9 @@ fn verdict(form: Form, until: Option<&Until>, result: &Replayed) -> Result<Strin
 }
 
 /// `quorate replay`.
+///
+/// # Errors
+/// If the file cannot be read, a turn differs, or no turn meets the condition.
 pub fn replay(args: &ReplayArgs, format: Format) -> Result<Report> {
     let incident = open(&args.file, password(args.password_file.as_deref())?.as_ref())?;
     let (form, mut course) = (incident.form, Course::default());

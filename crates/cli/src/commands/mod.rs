@@ -13,7 +13,7 @@ mod doctor;
 mod group;
 mod ids;
 mod import;
-mod incident;
+pub mod incident;
 mod join;
 mod keys;
 mod kv;

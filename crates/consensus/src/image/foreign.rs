@@ -15,15 +15,17 @@ use quorate_ledger::codec::Canonical;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::{BlockId, Day, Epoch, GroupId, TrxId, ViewNumber};
+use quorate_ledger::parallel::derive::{ChainTrx, MainBlock, MainTrx, Moved, Rules, Tip};
+use quorate_ledger::parallel::{Outcome, Point, Results, Title};
 use quorate_ledger::proto::{
     ActionType, AnnounceType, ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle,
-    Trx, TrxType,
+    MapWriteBatch, ParallelPart, Trx, TrxType,
 };
-use quorate_ledger::state::{State, WriteSet};
+use quorate_ledger::state::{Key, MapName, State, WriteSet};
 use quorate_ledger::view::{Protocol, View};
 use uuid::Uuid;
 
-use super::{Image, ImageError, Loader, Saver, Shared};
+use super::{Image, ImageError, Loader, Saver};
 
 /// Structs with public fields.
 macro_rules! fields {
@@ -49,7 +51,14 @@ fields! {
         hash, group, owner, req_id, nonce, producers, agreement_tick_length_ms,
         agreement_tick_count, start_epoch, epoch_tick_ms, contract
     }
+    ChainTrx { id, writes, moved }
+    MainBlock { point, previous, timestamp, busy, trxs }
+    MainTrx { id, done, parts, moved }
+    Moved { asset, from, to, amount }
+    Outcome { height, main, hash, results }
+    Point { block, hash } Results { 0 } Rules { title, interval } Tip { height, main }
 }
+pub(super) use fields;
 
 /// Types with one function that encodes them and one that decodes them.
 macro_rules! encoded {
@@ -73,7 +82,8 @@ encoded! {
     => |value| Canonical::to_bytes(value), |bytes| Canonical::from_bytes(bytes).ok()
 }
 encoded! {
-    ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle, Trx
+    ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle, MapWriteBatch,
+    ParallelPart, Trx
     => |value| prost::Message::encode_to_vec(value), |bytes| prost::Message::decode(bytes).ok()
 }
 encoded! {
@@ -81,6 +91,10 @@ encoded! {
     => |value| i32::from(*value).to_le_bytes(),
     |bytes| Self::try_from(i32::from_le_bytes(bytes.try_into().ok()?)).ok()
 }
+encoded! {
+    MapName, Title => |text| text.as_str().as_bytes(), |bytes| str::from_utf8(bytes).ok()?.parse().ok()
+}
+encoded!(Key => |key| key, |bytes| Some(bytes.into()));
 encoded!(Uuid => |id| id.as_bytes(), |bytes| Self::from_slice(bytes).ok());
 encoded!(MemberPublicKey => |key| key.as_bytes(), |bytes| Self::from_bytes(bytes).ok());
 encoded!(MemberKey => |key| key.to_bytes(), |bytes| Self::from_bytes(bytes.try_into().ok()?));
@@ -95,10 +109,13 @@ encoded! {
     |bytes| str::from_utf8(bytes).ok()?.parse().ok()
 }
 
+pub(super) use encoded;
+
 /// A clone of a state shares its entries, so the saving thread does not encode them.
 impl Image for State {
     fn save(&self, to: &mut Saver) {
-        to.share(self.size(), Shared::State(self.clone()));
+        let state = self.clone();
+        to.later(self.size(), move || state.to_bytes());
     }
 
     fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {

@@ -117,6 +117,24 @@ impl Image for Arc<[u8]> {
     }
 }
 
+impl Image for Arc<str> {
+    fn save(&self, to: &mut Saver) {
+        to.bytes(self.as_bytes());
+    }
+
+    fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+        String::load(from).map(Self::from)
+    }
+}
+
+impl Image for () {
+    fn save(&self, _: &mut Saver) {}
+
+    fn load(_: &mut Loader<'_>) -> Result<Self, ImageError> {
+        Ok(())
+    }
+}
+
 macro_rules! pointer {
     ($($pointer:ident),*) => {$(
         impl<T: Image> Image for $pointer<T> {

@@ -6,9 +6,10 @@ use super::message::NodeId;
 use super::retirement::Phase;
 use super::{Raft, Role, Seqno, StepContext};
 use crate::core::Time;
+use crate::image::Image;
 
 /// A set of nodes whose quorum counts.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Configuration {
     /// The entry that began it.
     pub idx: Seqno,
@@ -24,7 +25,7 @@ impl Configuration {
 }
 
 /// What a leader knows of a peer.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct Peer {
     /// Last entry sent. It may not have arrived.
     pub sent: Seqno,

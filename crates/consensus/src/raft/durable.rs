@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use super::{LogRecord, NodeId, Seqno, View};
 use crate::core::Durable;
+use crate::image::Image;
 
 /// What was on the disk when the member was opened.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Image)]
 pub struct Recovered {
     /// The last view written.
     pub view: View,

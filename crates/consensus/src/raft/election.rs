@@ -6,10 +6,11 @@ use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::message::{NodeId, RaftMessage, VoteRequest, VoteResponse};
 use super::{Output, Raft, Role, Seqno, StepContext, View};
+use crate::image::Image;
 use crate::limits::MAX_RAFT_VIEW;
 
 /// Votes of one active configuration.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub(super) struct Tally {
     /// The configuration.
     idx: Seqno,

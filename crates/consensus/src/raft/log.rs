@@ -6,9 +6,10 @@ use std::collections::VecDeque;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::{Seqno, View};
+use crate::image::Image;
 
 /// Where each view begins. Views without entries are not kept: they begin where the next one does.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Image)]
 pub struct ViewHistory {
     /// View and its first entry; both strictly ascending.
     starts: Vec<(View, Seqno)>,
@@ -86,7 +87,7 @@ impl ViewHistory {
 }
 
 /// The log, seen by the protocol.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Image)]
 pub struct Log {
     /// Last entry; 0 if there is none.
     pub(super) last_idx: Seqno,

@@ -13,13 +13,14 @@ use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 
 use super::{Seqno, View};
 use crate::core::Message;
+use crate::image::Image;
 use crate::limits::{
     MAX_RAFT_APPEND, MAX_RAFT_APPEND_ENTRIES, MAX_RAFT_ENTRY, MAX_RAFT_MEMBERS, MAX_RAFT_SEQNO,
     MAX_RAFT_VIEW,
 };
 
 /// The id of a node: the SHA-256 digest of its public key. Nodes are ordered by these bytes.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Image)]
 pub struct NodeId(pub [u8; 32]);
 
 impl NodeId {
@@ -63,7 +64,7 @@ impl fmt::Debug for NodeId {
 }
 
 /// What an entry means to the protocol.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum EntryKind {
     /// Nothing: a transaction of the application.
     Raw,
@@ -77,7 +78,7 @@ pub enum EntryKind {
 }
 
 /// One entry of the log.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Entry {
     /// The view it was created in.
     pub view: View,
@@ -108,7 +109,7 @@ const OVERHEAD: usize = 64;
 ///
 /// The protocol sends only the header. Whoever releases the message adds the entries from the
 /// sender's log ([`AppendEntries::fill`]), because only the driver has their bytes.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct AppendEntries {
     /// Last entry of the message; `prev_idx` if it has none.
     pub idx: Seqno,
@@ -159,7 +160,7 @@ impl AppendEntries {
 }
 
 /// A follower's answer to [`AppendEntries`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct AppendEntriesResponse {
     /// ACK and plain NACK: view of the follower. Mismatch NACK: view of the entry at
     /// `last_log_idx`.
@@ -174,7 +175,7 @@ pub struct AppendEntriesResponse {
 }
 
 /// A candidate asks for a vote, or whether it would get it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct VoteRequest {
     /// View of the candidate.
     pub term: View,
@@ -185,7 +186,7 @@ pub struct VoteRequest {
 }
 
 /// The answer to a [`VoteRequest`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct VoteResponse {
     /// View of the voter.
     pub term: View,
@@ -194,7 +195,7 @@ pub struct VoteResponse {
 }
 
 /// A message of signed Raft.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum RaftMessage {
     /// The leader extends the receiver's log.
     AppendEntries(AppendEntries),

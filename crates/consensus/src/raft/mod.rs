@@ -189,6 +189,7 @@ use self::replication::Batch;
 use self::retirement::Retirement;
 use self::turn::{StepContext, Timer};
 use crate::core::{Env, Time, Verified};
+use crate::image::Image;
 use crate::limits::{MAX_RAFT_MEMBERS, MAX_RAFT_SEQNO, MAX_RAFT_VIEW};
 
 /// A leader's term. The first one is 2; 0 is no view.
@@ -198,7 +199,7 @@ pub type View = u64;
 pub type Seqno = u64;
 
 /// The settings of a node.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Config {
     /// This node.
     pub me: NodeId,
@@ -245,7 +246,7 @@ impl Config {
 
 /// The role of a node. A node that knows no configuration and has heard nothing has none, nor has
 /// one that has retired for good.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub enum Role {
     /// Follows a leader, or waits for one.
     Follower,
@@ -271,7 +272,7 @@ impl Role {
 }
 
 /// An entry to append.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct NewEntry {
     /// What it means to the protocol.
     pub kind: EntryKind,
@@ -323,7 +324,7 @@ pub enum Event {
 }
 
 /// The status of a transaction at one node.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub enum Status {
     /// This node does not know it.
     Unknown,
@@ -336,7 +337,7 @@ pub enum Status {
 }
 
 /// One node of a `cft` group.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct Raft {
     config: Config,
     view: View,

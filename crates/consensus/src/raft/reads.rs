@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 
 use super::{Output, Raft, Refusal, Role, Seqno, StepContext};
+use crate::image::Image;
 use crate::limits::MAX_RAFT_READS;
 
 /// A read that waits until this node knows that it still led after the read came.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 struct Waiting {
     token: u64,
     round: u64,
@@ -14,7 +15,7 @@ struct Waiting {
 }
 
 /// Reads that wait, and the heartbeat rounds that confirm them.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Image)]
 pub(super) struct Reads {
     round: u64,
     waiting: VecDeque<Waiting>,

@@ -8,6 +8,7 @@ use super::message::{AppendEntries, AppendEntriesResponse, Entry, EntryKind, Nod
 use super::{
     Configuration, LogRecord, NewEntry, Output, Raft, Refusal, Role, Seqno, StepContext, View,
 };
+use crate::image::Image;
 use crate::limits::MAX_RAFT_APPEND_ENTRIES;
 
 /// Mean size of a message that the batch size aims at, in bytes. As soon as this much is appended
@@ -15,7 +16,7 @@ use crate::limits::MAX_RAFT_APPEND_ENTRIES;
 const APPEND_SIZE: u64 = 20_000;
 
 /// The most entries in one message. It follows the size of the entries.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub(super) struct Batch {
     size: u64,
     bytes: u64,

@@ -7,9 +7,10 @@ use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::message::{NodeId, RaftMessage};
 use super::{Output, Raft, Role, Seqno, StepContext};
+use crate::image::Image;
 
 /// The phase of a node's retirement. An active node has none.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Image)]
 pub enum Phase {
     /// A configuration without it is in its log.
     Ordered,
@@ -36,7 +37,7 @@ impl Phase {
 }
 
 /// The retirement of this node, and statements in the log about others.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Image)]
 pub(super) struct Retirement {
     /// How far this node's own is.
     pub(super) phase: Option<Phase>,

@@ -5,6 +5,7 @@ use rand::RngExt as _;
 use super::message::{Entry, NodeId, RaftMessage};
 use super::{Role, Seqno, View};
 use crate::core::{Env, Step, Time};
+use crate::image::Image;
 use crate::trace::Trace;
 
 /// What must be durable before a step's messages and outputs leave. In the order given.
@@ -104,7 +105,7 @@ pub enum Refusal {
 pub type RaftStep = Step<RaftMessage, Output, NodeId, LogRecord>;
 
 /// A timer that can be shortened.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Image)]
 pub(super) struct Timer {
     since: Time,
     head_start: u64,

@@ -11,30 +11,34 @@ use quorate_ledger::ids::GroupId;
 use tokio::sync::mpsc;
 
 use super::backup::BodyWriter;
-use super::routes::{Endpoint, endpoint};
+use super::input::Params;
+use super::parallel::title_of;
+use super::routes::{Endpoint, endpoint, may};
 use super::{ApiError, Context};
 use crate::api::limits::MAX_BACKUP_PARTS;
-use crate::groups::Hosted;
-use crate::incident::Recording;
+use crate::incident::{Recording, Subject};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![endpoint!(GET "/api/v1/group/{gid}/incident", Operate, take,
-        "The last turns of a poa or bft group on this node, without contents and keys", [],
+        "The last turns of a group or of one of its parallel chains on this node, without contents and keys",
+        [may("chain", "string")],
         "the file, which `quorate replay` reads")]
 }
 
 /// `GET /api/v1/group/:gid/incident`. It also serves a group that the node has left or cannot open.
-async fn take(State(ctx): State<Context>, Path(gid): Path<String>) -> Result<Response, ApiError> {
+async fn take(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> Result<Response, ApiError> {
     let group: GroupId = gid.parse().map_err(|_| ApiError::no_group())?;
-    if matches!(ctx.node.group(group), Some(Hosted::Service(_))) {
-        return Err(ApiError::wrong_protocol().hint("a node records only poa and bft groups"));
-    }
+    let subject = Subject { group, chain: params.get("chain").map(title_of).transpose()? };
     let node = ctx.node.clone();
     let find = move || {
         let inner = node.inner();
         inner.incidents.flush();
-        Recording::find(&inner.config.data_dir, group, inner.keystore.storage_key(group))
+        Recording::find(&inner.config.data_dir, subject, inner.keystore.storage_key(group))
     };
     let found = tokio::task::spawn_blocking(find).await;
     let recording = match found.map_err(|error| ApiError::internal(error.to_string()))? {

@@ -84,7 +84,7 @@ pub fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
-fn title_of(text: &str) -> Result<Title, ApiError> {
+pub(super) fn title_of(text: &str) -> Result<Title, ApiError> {
     text.parse().map_err(|error| ApiError::invalid(format!("{error}")))
 }
 

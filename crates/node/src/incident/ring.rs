@@ -13,10 +13,12 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::ids::GroupId;
+use quorate_ledger::parallel::Title;
 use quorate_replica::incident::{Entry, Kind, SegmentLimits, Sink};
 use quorate_replica::limits::TURNS_PER_MEMORY;
 use serde_json::{Value, json};
 
+use super::Subject;
 use super::segments::Segments;
 use crate::config::{IncidentConfig, NodeConfig};
 use crate::limits::{MAX_RING_BACKLOG, SMALLEST_RING};
@@ -35,7 +37,7 @@ const SEGMENTS: u64 = 4;
 
 /// What the sink of a group and the thread share.
 struct Lane {
-    group: GroupId,
+    subject: Subject,
     key: SymmetricKey,
     /// Set by the thread if it could not write entries of the current segment.
     lost: AtomicBool,
@@ -47,7 +49,9 @@ impl Lane {
     fn warn(&self, why: &dyn std::fmt::Display) {
         metrics::counter!("quorate_incident_gaps_total").increment(1);
         if !self.warned.swap(true, Relaxed) {
-            tracing::warn!(group = %self.group, %why, "some turns cannot be replayed");
+            let (group, chain) =
+                (self.subject.group, self.subject.chain.as_ref().map(Title::as_str));
+            tracing::warn!(%group, chain, %why, "some turns cannot be replayed");
         }
     }
 }
@@ -122,15 +126,15 @@ impl Ring {
         Ok(Self { shared, thread: Mutex::new(Some(thread)) })
     }
 
-    /// The sink for a group's driver, with the group's storage key. `None` if the node records nothing.
+    /// The sink for the driver of a group or chain, with the group's storage key. `None` if the node records nothing.
     #[must_use]
-    pub fn sink(&self, group: GroupId, key: &SymmetricKey) -> Option<Box<dyn Sink>> {
+    pub fn sink(&self, subject: Subject, key: &SymmetricKey) -> Option<Box<dyn Sink>> {
         if self.shared.config.max_size == 0 {
             return None;
         }
         self.shared.groups.fetch_add(1, Relaxed);
         let (lost, warned) = (AtomicBool::new(false), AtomicBool::new(false));
-        let lane = Arc::new(Lane { group, key: key.clone(), lost, warned });
+        let lane = Arc::new(Lane { subject, key: key.clone(), lost, warned });
         Some(Box::new(GroupSink { shared: Arc::clone(&self.shared), lane }))
     }
 
@@ -139,7 +143,7 @@ impl Ring {
         self.wait(None);
     }
 
-    /// Removes the recording of a group that no longer runs. Blocks as [`Self::flush`] does.
+    /// Removes the recordings of a group that no longer runs, and of its chains. Blocks as [`Self::flush`] does.
     pub fn remove(&self, group: GroupId) {
         self.wait(Some(group));
     }
@@ -225,9 +229,9 @@ impl Shared {
 
     /// Writes the entries with one append for each segment.
     fn write(&self, segments: &mut Segments, queued: Vec<(Arc<Lane>, Vec<Entry>)>) {
-        let mut groups = BTreeMap::<GroupId, Vec<(Arc<Lane>, Vec<Entry>)>>::new();
+        let mut groups = BTreeMap::<Subject, Vec<(Arc<Lane>, Vec<Entry>)>>::new();
         for (lane, entries) in queued {
-            let appends = groups.entry(lane.group).or_default();
+            let appends = groups.entry(lane.subject.clone()).or_default();
             match appends.last_mut() {
                 Some((_, earlier)) if !starts(&entries) => earlier.extend(entries),
                 _ => appends.push((lane, entries)),
@@ -235,7 +239,7 @@ impl Shared {
         }
         let limit = self.measure(segments);
         for (lane, entries) in groups.into_values().flatten() {
-            if let Err(error) = segments.append((lane.group, &lane.key), &entries, limit)
+            if let Err(error) = segments.append((&lane.subject, &lane.key), &entries, limit)
                 && !lane.lost.swap(true, Relaxed)
             {
                 lane.warn(&error);
@@ -270,7 +274,8 @@ impl Sink for GroupSink {
 
     fn about(&self) -> String {
         let about = json!({
-            "group_id": self.lane.group,
+            "group_id": self.lane.subject.group,
+            "chain": self.lane.subject.chain.as_ref().map(Title::as_str),
             "version": crate::release::version(),
             "commit": crate::release::commit(),
             "system": format!("{} {}", std::env::consts::OS, std::env::consts::ARCH),

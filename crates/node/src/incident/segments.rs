@@ -1,4 +1,4 @@
-//! The files of the ring: `incidents/GROUP/NUMBER` in the data directory, one for each segment.
+//! The files of the ring: `incidents/SUBJECT/NUMBER` in the data directory, one for each segment.
 //!
 //! A file is [`MAGIC`] and a [sealed stream](super::sealed) of entries, under the group's storage key. Nothing is
 //! synced, and no file is continued after an error or a restart. So only the end of a file can be torn.
@@ -14,12 +14,13 @@ use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::ids::GroupId;
 use quorate_replica::incident::{Entry, Kind};
 
+use super::Subject;
 use super::sealed::{Seal, Unsealing};
 
 /// The ring's directory in the data directory.
 pub(super) const DIR: &str = "incidents";
-/// The first bytes of a segment's file. The last one is the version.
-const MAGIC: &[u8; 8] = b"QRTERNG1";
+/// The first bytes of a segment's file. The last one is the version, which rises with that of incident files.
+const MAGIC: &[u8; 8] = b"QRTERNG2";
 
 fn names<T: std::str::FromStr + Ord>(dir: &Path) -> Vec<T> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
@@ -29,15 +30,15 @@ fn names<T: std::str::FromStr + Ord>(dir: &Path) -> Vec<T> {
     names
 }
 
-/// The groups that have a directory in the ring of this data directory.
+/// The groups and chains that have a directory in the ring of this data directory.
 #[must_use]
-pub fn recorded_groups(data_dir: &Path) -> Vec<GroupId> {
+pub fn recorded(data_dir: &Path) -> Vec<Subject> {
     names(&data_dir.join(DIR))
 }
 
-/// The numbers and files of a group's segments, oldest first.
-pub(super) fn files_of(data_dir: &Path, group: GroupId) -> Vec<(u64, PathBuf)> {
-    let dir = data_dir.join(DIR).join(group.to_string());
+/// The numbers and files of a subject's segments, oldest first.
+pub(super) fn files_of(data_dir: &Path, subject: &Subject) -> Vec<(u64, PathBuf)> {
+    let dir = data_dir.join(DIR).join(subject.directory());
     names::<u64>(&dir).into_iter().map(|number| (number, dir.join(number.to_string()))).collect()
 }
 
@@ -58,7 +59,7 @@ struct Segment {
     touched: Instant,
 }
 
-/// The segments of one group, oldest first.
+/// The segments of one group or chain, oldest first.
 #[derive(Default)]
 struct Group {
     segments: VecDeque<Segment>,
@@ -88,7 +89,7 @@ impl Group {
 /// The segments of all groups. One thread owns them.
 pub(super) struct Segments {
     dir: PathBuf,
-    groups: BTreeMap<GroupId, Group>,
+    groups: BTreeMap<Subject, Group>,
     /// The size of all files.
     bytes: u64,
     piece: Vec<u8>,
@@ -97,10 +98,10 @@ pub(super) struct Segments {
 impl Segments {
     /// Finds the segments that earlier runs have left.
     pub fn open(data_dir: &Path) -> Self {
-        let mut groups = BTreeMap::<GroupId, Group>::new();
-        for id in recorded_groups(data_dir) {
-            let group = groups.entry(id).or_default();
-            for (number, path) in files_of(data_dir, id) {
+        let mut groups = BTreeMap::<Subject, Group>::new();
+        for id in recorded(data_dir) {
+            let group = groups.entry(id.clone()).or_default();
+            for (number, path) in files_of(data_dir, &id) {
                 let bytes = fs::metadata(&path).map_or(0, |file| file.len());
                 group.segments.push_back(Segment { path, bytes, touched: Instant::now() });
                 group.next_number = number.saturating_add(1);
@@ -137,24 +138,29 @@ impl Segments {
         }
     }
 
-    /// Removes everything of a group.
+    /// Removes everything of a group and of its chains.
     pub fn remove(&mut self, id: GroupId) {
-        self.bytes -= self.groups.remove(&id).map_or(0, |group| group.bytes());
-        // The group may never have had a directory.
-        let _ = fs::remove_dir_all(self.dir.join(id.to_string()));
+        self.groups.retain(|subject, group| {
+            if subject.group == id {
+                self.bytes -= group.bytes();
+                // The subject may never have had a directory.
+                let _ = fs::remove_dir_all(self.dir.join(subject.directory()));
+            }
+            subject.group != id
+        });
     }
 
     /// Appends entries of one segment, after it has made room for them within `limit`. If the first entry is a
     /// start, they begin a file. After an error only a start can follow.
     pub fn append(
         &mut self,
-        (id, key): (GroupId, &SymmetricKey),
+        (id, key): (&Subject, &SymmetricKey),
         entries: &[Entry],
         limit: u64,
     ) -> io::Result<()> {
         let starts = entries.first().is_some_and(|entry| entry.kind == Kind::Start);
         let no_room = || Err(io::Error::other("the ring has no room"));
-        let group = self.groups.entry(id).or_default();
+        let group = self.groups.entry(id.clone()).or_default();
         group.seal.take_if(|_| starts);
         let left = limit.checked_sub(entries.iter().map(Entry::size).sum());
         let Some(left) = left.filter(|_| starts || group.seal.is_some()) else {
@@ -162,11 +168,11 @@ impl Segments {
             return no_room();
         };
         self.trim(left);
-        let group = self.groups.entry(id).or_default();
+        let group = self.groups.entry(id.clone()).or_default();
         let mut options = OpenOptions::new();
         options.append(true).create_new(starts).mode(0o600);
         if starts {
-            let dir = self.dir.join(id.to_string());
+            let dir = self.dir.join(id.directory());
             DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
             let path = dir.join(group.next_number.to_string());
             group.next_number = group.next_number.saturating_add(1);

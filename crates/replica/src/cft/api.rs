@@ -8,6 +8,7 @@ mod queries;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quorate_consensus::image::Image;
 pub use quorate_consensus::raft::{NodeId, Phase, Role, Seqno, Status as TxStatus, View};
 use quorate_crypto::hash::{Digest, sha256};
 use quorate_crypto::recipient::EncryptKey;
@@ -28,7 +29,7 @@ pub use crate::api::{Address, PeerRef, Ticket};
 pub use queries::*;
 
 /// The settings with which a member is opened, whatever its past.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Config {
     /// The group.
     pub group: GroupId,
@@ -102,7 +103,7 @@ pub enum Begin {
 }
 
 /// An event that a member handles.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub enum Input {
     /// A packet of a peer, decoded by [`Packet::decode`]. The network guarantees that it comes from
     /// this peer.
@@ -121,7 +122,7 @@ pub enum Input {
 
 /// One operation of a request on a named map. Maps with names like `public:...` are readable in the
 /// ledger; all others are encrypted. Later operations of a request see the writes of earlier ones.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum Op {
     /// Reads a key.
     Get {
@@ -176,7 +177,7 @@ pub enum Op {
 }
 
 /// The result of an [`Op`]. Results are in the order of the request.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum OpResult {
     /// Of [`Op::Get`].
     Value(Option<Value>),
@@ -187,7 +188,7 @@ pub enum OpResult {
 }
 
 /// When the caller of a write gets its answer.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Image)]
 pub enum Wait {
     /// As soon as the leader has the write on its disk, with the transaction id.
     #[default]
@@ -200,7 +201,7 @@ pub enum Wait {
 }
 
 /// How recent the state must be that a read sees.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Image)]
 pub enum Consistency {
     /// The read sees everything that was committed before it was requested. It goes through the
     /// leader.
@@ -213,7 +214,7 @@ pub enum Consistency {
 }
 
 /// A command of a caller. If only the leader can carry it out, other nodes forward it.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum Command {
     /// One transaction of the application.
     Write {
@@ -261,7 +262,7 @@ impl Command {
 }
 
 /// How an operator changes the members.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum MemberChange {
     /// Makes a pending node a learner, and a member as soon as it has received the log.
     Add(NodeId),
@@ -283,7 +284,7 @@ pub enum MemberChange {
 
 /// Answer to a [`Command`]. The caller receives it only after everything that it promises is
 /// durable.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum Reply {
     /// To [`Command::Write`], [`Command::Member`].
     Written {
@@ -316,7 +317,7 @@ pub enum Reply {
 }
 
 /// What went wrong. The API uses the same names.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Image)]
 pub enum Code {
     /// There is no such thing.
     ResourceNotFound,
@@ -453,7 +454,7 @@ impl Code {
 
 /// Why a command or query has no answer. Nothing has changed, unless the code says that this is
 /// unknown.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Image)]
 #[error("{}: {message}", code.name())]
 pub struct Error {
     /// The kind of error.
@@ -517,7 +518,7 @@ impl Encoding {
 }
 
 /// An encoded snapshot.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct Encoded {
     /// The last transaction in it.
     pub(super) seqno: Seqno,

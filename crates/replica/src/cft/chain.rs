@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::entry::{EntryError, leaf_of};
@@ -13,7 +14,7 @@ use quorate_ledger::ccf::{Flags, Head, LedgerSecret, Notary, Transaction, Tree, 
 use quorate_ledger::state::WriteSet;
 
 /// The Merkle tree, the signatures and the open chunk of one log.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub struct Chain {
     secret: LedgerSecret,
     tree: Tree,

@@ -1,6 +1,7 @@
 //! Fetches a snapshot from one node, part after part. Joiners do that, and members that are far
 //! behind. The receipt at the end of the snapshot proves all of it, so the caller checks the whole.
 
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 use quorate_consensus::raft::durable::SnapshotFile;
 
@@ -35,7 +36,7 @@ pub(super) enum Arrived {
 }
 
 /// A snapshot, as far as it has arrived.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub(super) struct SnapshotDownload {
     from: PeerRef,
     seqno: Seqno,

@@ -10,19 +10,23 @@
 mod filling;
 mod queries;
 mod receipts;
+mod recording;
+mod taped;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use quorate_consensus::core::{Env, Time};
+use quorate_consensus::core::{Durable as _, Env, Time};
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::message::AppendEntries;
 use quorate_consensus::raft::{NodeId, RaftMessage, RestartError, Seqno};
 use quorate_consensus::trace::Trace;
 
 use self::filling::{Withheld, fill};
 pub use self::queries::CftLedger;
+use self::taped::TapedLog;
 use super::api::{
     Address, Begin, Code, Config, Error, Input, LedgerSecret, Notice, Output, PeerRef, Status, TxId,
 };
@@ -31,6 +35,7 @@ use super::keys::Keys;
 use super::limits::{LOG_PACKET_BYTES, MAX_PACKET_MESSAGES, READ_BACK_BYTES};
 use super::member::{Member, MemberStep, Remains, cannot_write};
 use super::wire::{Packet, weight};
+use crate::incident::record::Recorder;
 use crate::limits::STALL_RETRY_MS;
 use crate::packing::Capacity;
 use quorate_consensus::raft::durable::{Log, Recovered, SnapshotFile};
@@ -136,7 +141,7 @@ pub enum OpenError {
     Setting(&'static str, &'static str),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Image)]
 enum Stage<K> {
     Joining(Box<Joining<K>>),
     /// The node is admitted and has everything that it begins with, but not on its disk yet.
@@ -147,7 +152,7 @@ enum Stage<K> {
 }
 
 /// A joiner that has everything that it needs to become a member.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 struct Installing<K> {
     config: Config,
     keys: K,
@@ -170,7 +175,7 @@ struct StalledStep {
 #[derive(Debug)]
 pub struct CftDriver<K, L> {
     stage: Stage<K>,
-    log: L,
+    log: TapedLog<L>,
     recovered: Recovered,
     kept: Option<StalledStep>,
     /// The member's status after the last durable turn.
@@ -182,6 +187,7 @@ pub struct CftDriver<K, L> {
     /// damaged here.
     unfit: bool,
     stats: Stats,
+    recorder: Option<Recorder>,
 }
 
 impl<K: Keys, L: Log> CftDriver<K, L>
@@ -208,12 +214,12 @@ where
             let at = (startup, recovered.last_idx);
             let joining = Joining::new(config, keys, encrypt, from_snapshot, at);
             let stage = Stage::Joining(Box::new(joining));
-            let mut driver = Self::at(stage, log, recovered);
-            let turn = driver.turn(env, Vec::new(), None);
+            let mut driver = Self::at(stage, TapedLog(log), recovered);
+            let turn = driver.take_turn(env, Vec::new(), None);
             return Ok((driver, turn));
         }
         let resumes = matches!(begin, Begin::Resume { .. });
-        let later = recovered.later.clone();
+        let (later, log) = (recovered.later.clone(), TapedLog(log));
         let (member, step) = Member::open(env, config, begin, keys, &recovered, &log)?;
         // What a member resumes from is durable in its log. So clients can read it even if the disk
         // is full from the beginning.
@@ -226,15 +232,19 @@ where
         Ok((driver, turn))
     }
 
-    fn at(stage: Stage<K>, log: L, recovered: Recovered) -> Self {
+    fn at(stage: Stage<K>, log: TapedLog<L>, recovered: Recovered) -> Self {
         let (kept, durable, unsettled, unfit) = (None, None, None, false);
-        Self { stage, log, recovered, kept, durable, unsettled, unfit, stats: Stats::default() }
+        let (stats, recorder) = (Stats::default(), None);
+        Self { stage, log, recovered, kept, durable, unsettled, unfit, stats, recorder }
     }
 
-    /// Takes all inputs as one turn: merges their steps, writes once, then releases everything.
-    /// Packets that may leave before the write go to `sender` at that time. Without a sender they
-    /// are in [`CftTurnOutput::ahead`].
-    pub fn turn(&mut self, env: &mut Env, inputs: Vec<Input>, sender: Sender<'_>) -> CftTurnOutput {
+    /// See [`Self::turn`].
+    fn take_turn(
+        &mut self,
+        env: &mut Env,
+        inputs: Vec<Input>,
+        sender: Sender<'_>,
+    ) -> CftTurnOutput {
         self.stats.turns += 1;
         let mut before = CftTurnOutput::default();
         if let Some(kept) = self.kept.take() {
@@ -308,7 +318,7 @@ where
     /// the driver stalls and tries again. If the data on the disk contradict themselves, the node
     /// ends.
     fn install(&mut self, env: &mut Env, inputs: Vec<Input>) -> CftTurnOutput {
-        self.settle(env.now);
+        self.do_deferred(env.now);
         let Stage::Installing(installing) = self.leave_stage() else {
             return CftTurnOutput::default();
         };
@@ -337,7 +347,7 @@ where
         if turn.stalled.is_some() {
             turn.outputs.extend(self.refuse(inputs).outputs);
         } else if !inputs.is_empty() {
-            let next = self.turn(env, inputs, None);
+            let next = self.take_turn(env, inputs, None);
             turn = turn.then(next);
         }
         turn
@@ -473,24 +483,25 @@ where
     /// The log, for endpoints that serve its files, for metrics, and for the simulator's checks.
     #[must_use]
     pub const fn log(&self) -> &L {
-        &self.log
+        &self.log.0
     }
 
     /// Closes the member and returns the log.
     #[must_use]
     pub fn into_log(self) -> L {
-        self.log
+        self.log.0
     }
 
     fn finish(&mut self, env: &Env, mut step: MemberStep, sender: Sender<'_>) -> CftTurnOutput {
         let records = step.records().len() as u64;
         let mut ahead = Vec::new();
         self.send_messages(step.take_ahead(), &mut ahead);
+        recording::note_ahead(&ahead);
         if let Some(send) = sender {
             ahead.drain(..).for_each(send);
         }
         if records > 0 {
-            self.settle(env.now);
+            self.do_deferred(env.now);
         }
         match self.log.persist(step) {
             Ok(mut released) => {
@@ -535,11 +546,8 @@ where
         }
     }
 
-    /// Does the work that turns have postponed because no caller waits for it: tells the log what
-    /// is committed, lets it tidy up, and stores committed snapshots. The caller does this after it
-    /// has dispatched the turn. Otherwise the next turn that writes does it first. If the disk
-    /// fails, returns when the next turn is needed at the latest.
-    pub fn settle(&mut self, now: Time) -> Option<Time> {
+    /// See [`Self::settle`].
+    fn do_deferred(&mut self, now: Time) -> Option<Time> {
         let committed = self.unsettled.take()?;
         if committed > 0 && self.log.commit(committed).is_err() {
             self.stats.housekeeping += 1;

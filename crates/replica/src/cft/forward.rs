@@ -12,13 +12,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
 
 use super::api::{Code, Command, Error, PeerRef, Ticket};
 use super::limits::{FORWARD_ATTEMPTS, FORWARD_RETRY_MS, MAX_REFUSALS};
 use super::waits::WaiterId;
 
 /// A command that waits for the leader.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Forward {
     /// The caller that waits for the answer.
     pub ticket: Ticket,
@@ -43,7 +44,7 @@ impl Forward {
 }
 
 /// All commands that wait for the leader.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Image)]
 pub struct Forwards {
     next: u64,
     waiting: BTreeMap<u64, Forward>,
@@ -182,7 +183,7 @@ impl Forwards {
 type ForwardId = (PeerRef, u64);
 
 /// Forwarded commands that this node has taken as the leader.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Image)]
 pub struct ReceivedForwards {
     /// Commands without an answer. Each of them is among the waiters or the reads.
     open: BTreeSet<ForwardId>,

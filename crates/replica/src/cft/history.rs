@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::durable::SnapshotFile;
 use quorate_consensus::raft::{EntryKind, Seqno};
 use quorate_crypto::hash::Digest;
@@ -35,7 +36,7 @@ pub struct History {
 }
 
 /// The result of [`History::examine`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct Examined {
     /// The log has entries from the one after this one on.
     pub(super) base: Seqno,

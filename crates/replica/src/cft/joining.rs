@@ -2,6 +2,7 @@
 //! opens the secrets that are sealed to it.
 
 use quorate_consensus::core::{Env, Time};
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::{NodeId, Seqno};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::recipient::{EncryptKey, open_sealed};
@@ -20,7 +21,7 @@ use crate::limits::STANDSTILL_MS;
 use quorate_consensus::raft::durable::SnapshotFile;
 
 /// A node that asks to join.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub(super) struct Joining<K> {
     pub(super) config: Config,
     pub(super) keys: K,

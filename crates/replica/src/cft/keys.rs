@@ -1,11 +1,15 @@
 //! What a member needs keys for: its node's own key and, after its admission, those of the service.
 
+use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::{Notary, snapshot};
 
 /// The keys of a node: a [`Notary`], which can also prove that it has the key with which the node
 /// joins. Nodes use real keys. The simulator uses keyed hashes in most of its seeds.
-pub trait Keys: Notary {
+///
+/// Keys whose signatures take random numbers must make them in [`crate::incident::answer`], so that a replay gets the
+/// same ones.
+pub trait Keys: Notary + Image {
     /// Signs a statement with the node's key.
     fn prove(&self, statement: &Digest) -> Vec<u8>;
 

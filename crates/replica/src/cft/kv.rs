@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::{Key, MapName, State, Value, WriteSet};
@@ -22,7 +23,7 @@ type Row<'a> = (&'a [u8], &'a Value);
 type Overlay = BTreeMap<Key, (Seqno, Option<Value>)>;
 
 /// The committed state, and the writes after it.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Image)]
 pub struct Store {
     committed: State,
     commit_idx: Seqno,
@@ -37,6 +38,7 @@ pub struct Store {
     /// The values that commits after [`Store::settled`] have replaced. `None` if the key did not
     /// exist.
     replaced: BTreeMap<MapName, BTreeMap<Key, Option<Value>>>,
+    #[unsaved]
     recent: RecentValues,
 }
 

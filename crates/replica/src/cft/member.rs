@@ -45,6 +45,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use quorate_consensus::core::{Env, Step, Time};
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::{
     EntryKind, Event, LogRecord, NewEntry, NodeId, Phase, Raft, RaftMessage, Refusal, Role, Seqno,
 };
@@ -85,7 +86,7 @@ pub type MemberStep = Step<RaftMessage, Output, NodeId, LogRecord>;
 const FEW: usize = 16;
 
 /// A member of a `cft` group.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub struct Member<K> {
     config: Config,
     keys: K,
@@ -106,6 +107,7 @@ pub struct Member<K> {
     /// Learners that have received the whole log, as far as this leader knows.
     caught_up: BTreeSet<NodeId>,
     clean_up: bool,
+    #[unsaved]
     step: MemberStep,
     raft_wake: Option<Time>,
     known_leader: Option<NodeId>,

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::{EntryKind, NodeId, Seqno};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::maps::node_of_key;
@@ -62,7 +63,7 @@ pub fn peer_of(row: &NodeInfo) -> Option<PeerRef> {
 }
 
 /// The rows after the last appended transaction, and the committed ones.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Image)]
 pub struct Nodes {
     /// The rows after the last appended transaction.
     pub head: NodeRows,

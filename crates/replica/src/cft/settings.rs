@@ -1,9 +1,11 @@
 //! What an operator can set for a member, with the defaults and the ranges.
 
+use quorate_consensus::image::Image;
+
 use super::limits::MAX_SIGNATURE_TX_COUNT;
 
 /// The keys of the section `service` that a member reads. Times are in milliseconds.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Settings {
     /// `service.message_timeout`: a leader sends something to each node at least this often.
     pub message_timeout_ms: u64,

@@ -7,6 +7,7 @@ mod changes;
 mod disasters;
 mod faults;
 mod parallel;
+mod replays;
 mod restarts;
 mod settling;
 mod stalled;

@@ -4,12 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 
 use super::api::{Error, OpResult, PeerRef, Ticket, TxId, TxStatus};
 
 /// The origin of a command, which gets the answer.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum Origin {
     /// A caller of this node.
     Local(Ticket),
@@ -18,7 +19,7 @@ pub enum Origin {
 }
 
 /// The answer that a caller will get.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum PendingAnswer {
     /// The result of a write.
     Written {
@@ -34,7 +35,7 @@ pub enum PendingAnswer {
 }
 
 /// A caller that waits for a transaction.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Waiter {
     /// The transaction.
     pub tx: TxId,
@@ -52,7 +53,7 @@ pub struct Waiter {
 pub type WaiterId = (Seqno, u64);
 
 /// All callers that wait.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Image)]
 pub struct Waits {
     next: u64,
     waiters: BTreeMap<WaiterId, Waiter>,

@@ -13,6 +13,7 @@ pub(super) mod codec;
 
 use std::sync::Arc;
 
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::{RaftMessage, Seqno};
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_ledger::codec::{Canonical, CodecError, Reader, VERSION, Writer};
@@ -29,7 +30,7 @@ pub const KIND_CFT: u8 = 32;
 pub type Forwarded = (u64, Result<Reply, Error>);
 
 /// A packet between nodes.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum Packet {
     /// Messages of the protocol, in order.
     Raft {
@@ -83,7 +84,7 @@ pub enum Packet {
 }
 
 /// The request of a node that asks to join.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct JoinRequest {
     /// Its public key (SPKI DER). The key's digest is the node's id.
     pub public_key: Vec<u8>,
@@ -117,7 +118,7 @@ impl JoinRequest {
 /// Proves a node's identity. A member that was down while another node joined and became the leader
 /// learns of that node only by this, because its own ledger names the node only after it has caught
 /// up.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Introduction {
     /// Its public key (SPKI DER). The key's digest is the node's id.
     pub public_key: Vec<u8>,
@@ -141,7 +142,7 @@ impl Introduction {
 }
 
 /// The answer to a joiner.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum JoinAnswer {
     /// The request is recorded, and the operator has not added the node yet.
     Pending,

@@ -3,60 +3,22 @@
 use std::borrow::Cow;
 use std::fmt::{self, Display};
 
-use quorate_consensus::core::{Record, Time};
+use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
-use quorate_crypto::hash::Digest;
-use quorate_ledger::ids::{BlockId, Epoch, ViewNumber};
+use quorate_consensus::trace::Trace;
 
-use crate::api::{Address, Command, GroupStatus, Input, Notice, Output, Reply};
-use crate::wire::Inbound;
+use super::Position;
+use crate::api::Address;
 
 /// The rules, and the families of rules before a hyphen, whose traces have only numbers, hashes, ids and public
 /// keys. The texts of other rules may quote a trx, for example the key of a refused write.
-const PLAIN_RULES: [&str; 22] = [
+const PLAIN_RULES: [&str; 23] = [
     "ACS", "AMN", "BA", "BLK", "CHG", "CMP", "CUP-1", "DEC", "EP", "FWD", "HND", "IDS", "NRM",
-    "OPEN", "PRF", "PRUNE", "RBC", "REC", "RST", "STA", "SYN", "VIEW",
+    "OPEN", "PRF", "PRUNE", "RAFT", "RBC", "REC", "RST", "STA", "SYN", "VIEW",
 ];
 
 /// What stands in place of a text that may have contents.
 const LEFT_OUT: &str = "(left out)";
-
-/// Where a member stands, as far as that is durable.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
-pub struct Position {
-    /// The last certified block.
-    pub block: BlockId,
-    /// Its hash.
-    pub hash: Digest,
-    /// The epoch in progress.
-    pub epoch: Epoch,
-    /// The view in force.
-    pub view: ViewNumber,
-    /// Number of trxs that wait.
-    pub pool: usize,
-    /// Whether the member is a producer.
-    pub producing: bool,
-    /// The leader's place in the committee, if there is one.
-    pub leader: Option<u16>,
-}
-
-impl Position {
-    pub(super) fn of(status: &GroupStatus) -> Self {
-        let GroupStatus { head: block, head_hash: hash, epoch, view, pool, producing, .. } =
-            *status;
-        let leader = status.leadership.map(|led| led.leader.0);
-        Self { block, hash, epoch, view, pool, producing, leader }
-    }
-}
-
-impl Display for Position {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { block, hash, epoch, view, pool, producing, leader } = self;
-        let role = if *producing { "producer" } else { "no producer" };
-        write!(f, "block {block} ({hash}), epoch {epoch}, view {view}, {pool} trxs wait, {role}")?;
-        leader.map_or(Ok(()), |leader| write!(f, ", producer {leader} leads"))
-    }
-}
 
 /// The beginning of a segment.
 #[derive(Clone, PartialEq, Eq, Debug, Image)]
@@ -111,7 +73,7 @@ impl Display for Tally {
 }
 
 /// Counts one thing. It adds `contents` to the size, and `contents` and `context` to the checksum.
-fn count(
+pub(crate) fn count(
     tallies: &mut Vec<Tally>,
     (name, from): (&'static str, Option<u16>),
     contents: &[u8],
@@ -133,95 +95,21 @@ fn count(
     }
 }
 
-/// Counts the inputs of a turn.
-pub(super) fn received<M>(inputs: &[Input<M>]) -> Vec<Tally> {
-    let mut tallies = Vec::new();
-    for input in inputs {
-        let mut from = None;
-        let name = match input {
-            Input::Wake => "timer",
-            Input::Lag(_) => "lag of the node",
-            Input::Connected(_) => "connection",
-            Input::Command(_, command) => match command {
-                Command::Submit { .. } | Command::SubmitChecked(_) | Command::SubmitSigned(_) => {
-                    "trx of a client"
-                }
-                Command::Announce { .. } => "command to announce",
-                Command::ChangeConsensus { .. } => "command to change the consensus",
-                Command::Leave => "command to stop",
-                _ => "command",
-            },
-            Input::Inbound(_, Inbound::Committee(frame)) => {
-                from = Some(frame.get().sender.0);
-                "frame"
-            }
-            Input::Inbound(_, Inbound::Member(_)) => "change message",
-            Input::Inbound(_, Inbound::Trxs { .. }) => "trxs",
-            Input::Inbound(_, Inbound::Blocks(_)) => "blocks",
-            Input::Inbound(_, Inbound::Head { .. }) => "head",
-            Input::Inbound(..) => "catch-up packet",
-        };
-        count(&mut tallies, (name, from), &[], &[]);
-    }
-    tallies
-}
-
-/// Counts the records of a step.
-pub(crate) fn stored(records: &[Record]) -> Vec<Tally> {
-    let mut tallies = Vec::new();
-    for record in records {
-        let mut add = |name, contents: &[u8], context: &[u8]| {
-            count(&mut tallies, (name, None), contents, context);
-        };
-        match record {
-            Record::Block { bytes, .. } => add("block", bytes, &[]),
-            Record::Writes { bytes, .. } => add("writes", bytes, &[]),
-            Record::Certificate { bytes, .. } => add("certificate", bytes, &[]),
-            Record::Note { key, bytes, .. } => add("note", bytes, key),
-            Record::Forget { prefix, .. } => add("removal of notes", &[], prefix),
-            Record::Secret { name, bytes } => {
-                add("secret", bytes.as_deref().unwrap_or_default(), name.as_bytes());
-            }
-            Record::Snapshot { id, .. } => add("snapshot", &[], &id.0.to_le_bytes()),
-            Record::Prune { before } => add("removal of blocks", &[], &before.0.to_le_bytes()),
-            Record::Skip { to } => add("skip of blocks", &[], &to.0.to_le_bytes()),
-            Record::EarlierIds { first, .. } => add("trx ids", &[], &first.0.to_le_bytes()),
-        }
-    }
-    tallies
-}
-
-/// Counts the packets of a turn, and its replies and notices.
-pub(super) fn released(outputs: &[Output]) -> (Vec<Tally>, Vec<Tally>) {
-    let (mut sent, mut reported) = (Vec::new(), Vec::new());
-    for output in outputs {
-        let mut report = |name, context: &[u8]| count(&mut reported, (name, None), &[], context);
-        match output {
-            Output::Send { to, packet } => {
-                let to: &[u8] = match to {
-                    Address::Member(member) => member.as_bytes(),
-                    Address::Peer(peer) => &peer.0,
-                    Address::Everybody => b"everybody",
-                    Address::Followers => b"followers",
-                    Address::Somebody => b"somebody",
-                };
-                count(&mut sent, (packet.name(), None), packet.text(), to);
-            }
-            Output::Reply(_, Ok(Reply::Accepted { trx_id })) => {
-                report("trx accepted", trx_id.0.as_bytes());
-            }
-            Output::Reply(_, Ok(_)) => report("command done", &[]),
-            Output::Reply(ticket, Err(_)) => report("command refused", &ticket.0.to_le_bytes()),
-            Output::Notice(Notice::Committed { .. }) => report("final block", &[]),
-            Output::Notice(Notice::Dropped(_)) => report("trx dropped", &[]),
-            Output::Notice(Notice::Evidence(evidence)) => {
-                let member = Some(evidence.member.0);
-                count(&mut reported, ("fault", member), &[], evidence.detail.as_bytes());
-            }
-            Output::Notice(_) => report("notice", &[]),
-        }
-    }
-    (sent, reported)
+/// Counts a packet, with its address in the checksum.
+pub(crate) fn count_packet(
+    tallies: &mut Vec<Tally>,
+    name: &'static str,
+    to: &Address,
+    packet: &[u8],
+) {
+    let to: &[u8] = match to {
+        Address::Member(member) => member.as_bytes(),
+        Address::Peer(peer) => &peer.0,
+        Address::Everybody => b"everybody",
+        Address::Followers => b"followers",
+        Address::Somebody => b"somebody",
+    };
+    count(tallies, (name, None), packet, to);
 }
 
 /// What a turn has done.
@@ -233,8 +121,8 @@ pub struct Outline {
     pub time: Time,
     /// The inputs.
     pub received: Vec<Tally>,
-    /// How often the member has read its journal.
-    pub reads: u64,
+    /// How often the member has asked its disk, its keys or its main group.
+    pub questions: u64,
     /// The rule and the text of each event of the trace.
     pub trace: Vec<(Cow<'static, str>, String)>,
     /// The records.
@@ -274,6 +162,12 @@ fn with_checksums(tallies: &[Tally]) -> String {
 }
 
 impl Outline {
+    /// Adds what every kind of driver returns from a turn.
+    pub(crate) fn note(&mut self, trace: &[Trace], wake: Option<Time>, stalled: Option<&str>) {
+        self.trace.extend(trace.iter().map(|event| (event.line.into(), event.text.to_string())));
+        (self.wake, self.stalled) = (wake, stalled.map(str::to_owned));
+    }
+
     /// The outline without everything that is derived from contents or secrets, except their sizes and the hash of
     /// the last block.
     #[must_use]
@@ -303,7 +197,7 @@ impl Outline {
                 ("the panic".to_owned(), or_none(it.panic.as_ref())),
                 ("the inputs".to_owned(), with_checksums(&it.received)),
                 (format!("event {} of the trace", same + 1), or_none(event)),
-                ("the number of reads".to_owned(), it.reads.to_string()),
+                ("the number of questions".to_owned(), it.questions.to_string()),
                 ("the records".to_owned(), with_checksums(&it.stored)),
                 ("the packets".to_owned(), with_checksums(&it.sent)),
                 ("the replies and notices".to_owned(), with_checksums(&it.reported)),

@@ -1,19 +1,18 @@
 //! Observes the turns of a driver, and gives them to a [`Sink`].
 
 use std::any::Any;
-use std::fmt::Display;
+use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use quorate_consensus::core::{Core, Env, Journal, Record, Time};
+use quorate_consensus::core::{Env, Time};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::{Image, Saver};
+use rand_chacha::ChaCha20Rng;
+use rand_core::SeedableRng as _;
 
-use super::outline::{self, Outline, Position, Start, Tally};
-use super::reads::{Answer, Question};
-use super::{Entry, Kind, Recordable};
-use crate::api::Input;
-use crate::blocks::BlockDriver;
-use crate::driver::TurnOutput;
+use super::outline::{Outline, Start, Tally};
+use super::tape::Tape;
+use super::{Entry, Kind, Position};
 use crate::limits::{RECORDING_PAUSE_MS, TURNS_PER_MEMORY};
 
 /// When a segment ends.
@@ -40,38 +39,43 @@ pub trait Sink: Send {
     fn append(&mut self, entries: Vec<Entry>) -> bool;
 }
 
-/// Everything besides its inputs and its time on which a turn depends.
-#[derive(Default, Image)]
-pub(crate) struct Influences {
-    /// Seed, stream and position of the generator before the turn, if the turn has used it.
-    pub(super) generator: Option<([u8; 32], u64, u64)>,
-    /// See [`Stamps`](crate::author::Stamps).
-    pub(super) stamps: Vec<i64>,
-    /// The reads that have found something or failed, each with the number of reads before it.
-    pub(super) answers: Vec<(u64, Question, Answer)>,
-    /// For each write: its error, if it has failed.
-    pub(crate) writes: Vec<Option<String>>,
+/// A driver whose turns a [`Recorder`] can record. Each call that changes its memory is a turn.
+pub(crate) trait Observed {
+    /// What the caller gives to a turn.
+    type Inputs: Image;
+    /// What the caller gets.
+    type Output;
+
+    /// Where the driver keeps its recorder.
+    fn recorder(&mut self) -> &mut Option<Recorder>;
+
+    /// The image of the memory. `None` while the driver keeps a step that the disk has refused.
+    fn memory(&self) -> Option<Saver>;
+
+    fn position(&self) -> Position;
+
+    fn fill(&self, footprint: &mut Footprint);
+
+    /// Counts the inputs of a turn.
+    fn received(inputs: &Self::Inputs) -> Vec<Tally>;
+
+    /// Adds the output of a turn to its outline.
+    fn released(output: &Self::Output, outline: &mut Outline);
+
+    /// Each buffer's name, how much it holds, and its limit.
+    fn buffers(&self) -> Vec<(String, u64, u64)> {
+        let mut footprint = Footprint::new();
+        self.fill(&mut footprint);
+        footprint.iter().map(|buffer| (buffer.name.to_owned(), buffer.held, buffer.limit)).collect()
+    }
 }
 
-/// What the machine notes while a turn is observed.
-#[derive(Default)]
-pub(crate) struct Observed {
-    pub(crate) influences: Influences,
-    reads: u64,
-    stored: Vec<Tally>,
-}
+/// Seed, stream and position of the generator before a turn, if the turn has used it.
+pub(super) type Generator = Option<([u8; 32], u64, u64)>;
 
-impl Observed {
-    pub(crate) fn read(&mut self, question: Question, answer: &Answer) {
-        if !matches!(answer, Answer::Nothing) {
-            self.influences.answers.push((self.reads, question, answer.clone()));
-        }
-        self.reads += 1;
-    }
-
-    pub(crate) fn step(&mut self, records: &[Record]) {
-        self.stored = outline::stored(records);
-    }
+/// The environment of a turn that draws no random numbers.
+pub(crate) fn at(now: Time) -> Env {
+    Env { now, rng: ChaCha20Rng::from_seed([0; 32]) }
 }
 
 /// The segment that a recorder is writing.
@@ -93,7 +97,40 @@ pub(crate) struct Recorder {
     paused_until: Time,
 }
 
+impl fmt::Debug for Recorder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Recorder").field("turns", &self.turns).finish_non_exhaustive()
+    }
+}
+
 impl Recorder {
+    pub(crate) fn new(sink: Box<dyn Sink>) -> Self {
+        Self { sink, opened: None, turns: 0, segment: None, paused_until: Time(0) }
+    }
+
+    fn begin_segment(&mut self, driver: &impl Observed, now: Time) {
+        let Some(limits) = self.sink.limits() else { return self.pause(now) };
+        // The segment before goes on until the disk takes writes again.
+        let Some(memory) = driver.memory() else { return };
+        let has_memory = memory.size() <= limits.memory_bytes;
+        let start = Start {
+            opened: *self.opened.get_or_insert(now),
+            number: self.turns,
+            time: now,
+            about: self.sink.about(),
+            position: driver.position(),
+            buffers: driver.buffers(),
+            memory_bytes: memory.size(),
+            has_memory,
+        };
+        let least = memory.size().min(limits.memory_bytes).saturating_mul(TURNS_PER_MEMORY);
+        let (room, ends) = (limits.turn_bytes.max(least), now.after(limits.age_ms));
+        self.segment = Some(Segment { room, ends, has_memory });
+        let mut entries = vec![Entry { kind: Kind::Start, image: Saver::of(&start) }];
+        entries.extend(has_memory.then_some(Entry { kind: Kind::Memory, image: memory }));
+        self.append(now, entries);
+    }
+
     fn append(&mut self, now: Time, entries: Vec<Entry>) {
         if !self.sink.append(entries) {
             self.pause(now);
@@ -113,122 +150,82 @@ impl Recorder {
     }
 }
 
-/// The result of a turn, or its panic.
-type Outcome = Result<TurnOutput, Box<dyn Any + Send>>;
-
 pub(super) fn message_of(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no message").to_owned()
 }
 
-impl<C: Core, J: Journal<Error: Display>> BlockDriver<C, J> {
-    /// Gives all later calls of [`Self::recorded_turn`] to `sink`. From now on the caller must take no turn in
-    /// another way.
-    pub fn record(&mut self, sink: Box<dyn Sink>) {
-        let (opened, segment, paused_until) = (None, None, Time(0));
-        self.machine.recorder = Some(Recorder { sink, opened, turns: 0, segment, paused_until });
+/// Takes a turn with a tape. Returns its output or its panic, its outline, and the answers that it has got. Recorder
+/// and replay both use this.
+pub(super) fn observe<D: Observed>(
+    driver: &mut D,
+    env: &mut Env,
+    inputs: D::Inputs,
+    (number, tape): (u64, Tape),
+    turn: impl FnOnce(&mut D, &mut Env, D::Inputs) -> D::Output,
+) -> (std::thread::Result<D::Output>, Outline, Saver) {
+    let received = D::received(&inputs);
+    let (outcome, tape) =
+        tape.during(|| catch_unwind(AssertUnwindSafe(|| turn(driver, env, inputs))));
+    let mut outline = Outline {
+        number,
+        time: env.now,
+        received,
+        questions: tape.questions,
+        trace: Vec::new(),
+        stored: tape.stored,
+        sent: tape.sent,
+        reported: Vec::new(),
+        wake: None,
+        stalled: None,
+        panic: None,
+        position: driver.position(),
+    };
+    match &outcome {
+        Ok(output) => D::released(output, &mut outline),
+        Err(panic) => outline.panic = Some(message_of(&**panic)),
     }
-
-    /// Takes a turn, and returns what has influenced it and what it has done. Recorder and replay both use this.
-    pub(super) fn observed_turn(
-        &mut self,
-        env: &mut Env,
-        inputs: Vec<Input<C::Message>>,
-        number: u64,
-    ) -> (Outcome, Influences, Outline) {
-        let (received, position) = (outline::received(&inputs), env.rng.get_word_pos());
-        self.machine.replica.stamps.begin_turn();
-        self.machine.observed = Some(Default::default());
-        let outcome = catch_unwind(AssertUnwindSafe(|| self.turn(env, inputs)));
-        let observed = self.machine.observed.take().unwrap_or_default().into_inner();
-        let Observed { mut influences, reads, stored } = observed;
-        influences.stamps = self.machine.replica.stamps.drawn.take();
-        if env.rng.get_word_pos() != position {
-            let position = u64::try_from(position).expect("no generator gives 2^64 words");
-            influences.generator = Some((env.rng.get_seed(), env.rng.get_stream(), position));
-        }
-        let turn = outcome.as_ref().ok();
-        let (sent, reported) = outline::released(turn.map_or(&[][..], |turn| &turn.outputs));
-        let trace = turn.iter().flat_map(|turn| &turn.trace);
-        let outline = Outline {
-            number,
-            time: env.now,
-            received,
-            reads,
-            trace: trace.map(|event| (event.line.into(), event.text.to_string())).collect(),
-            stored,
-            sent,
-            reported,
-            wake: turn.and_then(|turn| turn.wake),
-            stalled: turn.and_then(|turn| turn.stalled.clone()),
-            panic: outcome.as_ref().err().map(|panic| message_of(&**panic)),
-            position: Position::of(&self.machine.durable),
-        };
-        (outcome, influences, outline)
-    }
-
-    /// Each buffer's name, how much it holds, and its limit.
-    pub(super) fn buffers(&self) -> Vec<(String, u64, u64)> {
-        let mut footprint = Footprint::new();
-        self.footprint(&mut footprint);
-        footprint.iter().map(|buffer| (buffer.name.to_owned(), buffer.held, buffer.limit)).collect()
-    }
+    (outcome, outline, tape.answers)
 }
 
-impl<C: Recordable, J: Journal<Error: Display>> BlockDriver<C, J> {
-    /// As [`Self::turn`]. If the driver has a [sink](Self::record), that gets the turn, also one that panics.
-    ///
-    /// The recording has the seed of `env.rng` if the turn has drawn from it. Then the caller should seed it anew, so
-    /// that no recording reveals keys that the member makes later.
-    pub fn recorded_turn(&mut self, env: &mut Env, inputs: Vec<Input<C::Message>>) -> TurnOutput {
-        let Some(mut recorder) = self.machine.recorder.take() else {
-            return self.turn(env, inputs);
-        };
-        // An image has no place for the step that a stalled driver keeps.
-        if recorder.wants_segment(env.now) && !self.is_stalled() {
-            self.begin_segment(&mut recorder, env.now);
-        }
-        let outcome = match &mut recorder.segment {
-            None => Ok(self.turn(env, inputs)),
-            Some(segment) => {
-                let causes = segment.has_memory.then(|| Saver::of(&inputs));
-                let (outcome, influences, outline) =
-                    self.observed_turn(env, inputs, recorder.turns);
-                let mut entries = Vec::with_capacity(2);
-                if let Some(mut image) = causes {
-                    influences.save(&mut image);
-                    entries.push(Entry { kind: Kind::Causes, image });
-                }
-                entries.push(Entry { kind: Kind::Outline, image: Saver::of(&outline) });
-                segment.room = segment.room.saturating_sub(entries.iter().map(Entry::size).sum());
-                recorder.append(env.now, entries);
-                outcome
+/// Takes a turn. If the driver has a recorder, that gets the turn, also one that panics.
+///
+/// The recording has the seed of `env.rng` if the turn has drawn from it. Then the caller should seed it anew, so that
+/// no recording reveals keys that the member makes later.
+pub(crate) fn recorded<D: Observed>(
+    driver: &mut D,
+    env: &mut Env,
+    inputs: D::Inputs,
+    turn: impl FnOnce(&mut D, &mut Env, D::Inputs) -> D::Output,
+) -> D::Output {
+    let Some(mut recorder) = driver.recorder().take() else { return turn(driver, env, inputs) };
+    if recorder.wants_segment(env.now) {
+        recorder.begin_segment(driver, env.now);
+    }
+    let outcome = match &mut recorder.segment {
+        None => Ok(turn(driver, env, inputs)),
+        Some(segment) => {
+            let causes = segment.has_memory.then(|| Saver::of(&inputs));
+            let position = env.rng.get_word_pos();
+            let (outcome, outline, answers) =
+                observe(driver, env, inputs, (recorder.turns, Tape::default()), turn);
+            let mut entries = Vec::with_capacity(2);
+            if let Some(mut image) = causes {
+                let generator: Generator = (env.rng.get_word_pos() != position).then(|| {
+                    let position = u64::try_from(position).expect("no generator gives 2^64 words");
+                    (env.rng.get_seed(), env.rng.get_stream(), position)
+                });
+                generator.save(&mut image);
+                image.append(answers);
+                entries.push(Entry { kind: Kind::Causes, image });
             }
-        };
-        recorder.turns += 1;
-        self.machine.recorder = Some(recorder);
-        outcome.unwrap_or_else(|panic| resume_unwind(panic))
-    }
-
-    fn begin_segment(&self, recorder: &mut Recorder, now: Time) {
-        let Some(limits) = recorder.sink.limits() else { return recorder.pause(now) };
-        let memory = Saver::of(&self.machine.replica);
-        let has_memory = memory.size() <= limits.memory_bytes;
-        let start = Start {
-            opened: *recorder.opened.get_or_insert(now),
-            number: recorder.turns,
-            time: now,
-            about: recorder.sink.about(),
-            position: Position::of(&self.machine.durable),
-            buffers: self.buffers(),
-            memory_bytes: memory.size(),
-            has_memory,
-        };
-        let least = memory.size().min(limits.memory_bytes).saturating_mul(TURNS_PER_MEMORY);
-        let (room, ends) = (limits.turn_bytes.max(least), now.after(limits.age_ms));
-        recorder.segment = Some(Segment { room, ends, has_memory });
-        let mut entries = vec![Entry { kind: Kind::Start, image: Saver::of(&start) }];
-        entries.extend(has_memory.then_some(Entry { kind: Kind::Memory, image: memory }));
-        recorder.append(now, entries);
-    }
+            entries.push(Entry { kind: Kind::Outline, image: Saver::of(&outline) });
+            segment.room = segment.room.saturating_sub(entries.iter().map(Entry::size).sum());
+            recorder.append(env.now, entries);
+            outcome
+        }
+    };
+    recorder.turns += 1;
+    *driver.recorder() = Some(recorder);
+    outcome.unwrap_or_else(|panic| resume_unwind(panic))
 }

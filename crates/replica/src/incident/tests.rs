@@ -9,23 +9,25 @@ use quorate_consensus::image::{Loader, Saver};
 use quorate_ledger::proto::AnnounceType;
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::Protocol;
+use quorate_testbed::notary::HashKeys;
 
-use super::reads::{Answer, Asked, Question, Source};
+use super::journal::EmptyDisk;
+use super::record::recorded;
 use super::*;
-use crate::api::{Command, Input, Ticket};
+use crate::api::{Command, Input};
 use crate::blocks::BlockDriver;
 use crate::testing::{Core, Net, START, config, env};
 
 /// A sink whose behaviour a test changes.
 #[derive(Default)]
-struct Tape {
+pub(crate) struct TestSink {
     bytes: Mutex<Vec<u8>>,
     age_ms: AtomicU64,
     full: AtomicBool,
     no_memory: AtomicBool,
 }
 
-impl Sink for Arc<Tape> {
+impl Sink for Arc<TestSink> {
     fn limits(&self) -> Option<SegmentLimits> {
         let memory_bytes = if self.no_memory.load(Relaxed) { 10 } else { u64::MAX };
         Some(SegmentLimits { turn_bytes: 1 << 20, age_ms: self.age_ms.load(Relaxed), memory_bytes })
@@ -41,18 +43,18 @@ impl Sink for Arc<Tape> {
     }
 }
 
-impl Tape {
-    fn new(age_ms: u64) -> Arc<Self> {
+impl TestSink {
+    pub(crate) fn new(age_ms: u64) -> Arc<Self> {
         Arc::new(Self { age_ms: age_ms.into(), ..Self::default() })
     }
 
     fn of(net: &mut Net, node: usize, age_ms: u64) -> Arc<Self> {
-        let tape = Self::new(age_ms);
-        net.nodes[node].driver.as_mut().expect("it runs").record(Box::new(Arc::clone(&tape)));
-        tape
+        let sink = Self::new(age_ms);
+        net.nodes[node].driver.as_mut().expect("it runs").record(Box::new(Arc::clone(&sink)));
+        sink
     }
 
-    fn file(&self, form: Form) -> Vec<u8> {
+    pub(crate) fn file(&self, form: Form) -> Vec<u8> {
         let (bytes, mut file) = (self.bytes.lock().expect("not poisoned"), Vec::new());
         copy_segment(&mut bytes.as_slice(), form, &mut file).expect("written");
         Entry::end().write(&mut file).expect("written");
@@ -60,13 +62,13 @@ impl Tape {
     }
 }
 
-fn replayed(mut file: &[u8], until: Option<&str>) -> Result<Replayed, RecordingError> {
+pub(crate) fn replayed(mut file: &[u8], until: Option<&str>) -> Result<Replayed, RecordingError> {
     let until = until.map(|text| text.parse().expect("a condition"));
-    replay::<Core>(&mut file, until.as_ref(), &mut |_| {})
+    replay::<Core, HashKeys>(&mut file, until.as_ref(), &mut |_| {})
 }
 
-fn identical(tape: &Tape) -> Replayed {
-    let result = replayed(&tape.file(Form::Secrets), None).expect("readable");
+pub(crate) fn identical(sink: &TestSink) -> Replayed {
+    let result = replayed(&sink.file(Form::Secrets), None).expect("readable");
     assert_eq!(result.differences, [], "turn {}", result.turns);
     result
 }
@@ -77,11 +79,11 @@ fn order(net: &mut Net, node: usize, text: &str) {
 }
 
 /// A sole producer that has ordered three posts.
-fn alone(age_ms: u64) -> (Net, Arc<Tape>) {
+fn alone(age_ms: u64) -> (Net, Arc<TestSink>) {
     let mut net = Net::with_newest_format(1, 1);
-    let tape = Tape::of(&mut net, 0, age_ms);
+    let sink = TestSink::of(&mut net, 0, age_ms);
     (0..3).for_each(|n| order(&mut net, 0, &format!("{{\"n\":{n}}}")));
-    (net, tape)
+    (net, sink)
 }
 
 /// The file after `edit` has changed its entries.
@@ -97,32 +99,35 @@ fn edited(mut file: &[u8], mut edit: impl FnMut(Kind, &mut Vec<u8>)) -> Vec<u8> 
 #[test]
 fn a_replay_is_identical_through_key_generations_and_both_protocols() {
     let mut net = Net::with_committee(4, 1, 1);
-    let tapes = [0, 2].map(|node| Tape::of(&mut net, node, 1_000));
+    let sinks = [0, 2].map(|node| TestSink::of(&mut net, node, 1_000));
     for node in 1..4 {
         let id = net.announce(node, AnnounceType::AsProducer);
         net.run_until("announced", |net| net.everywhere(&id));
     }
     for protocol in [Protocol::Poa, Protocol::Bft] {
         // So short that images fall between the dealings.
-        tapes[1].age_ms.store(10, Relaxed);
+        sinks[1].age_ms.store(10, Relaxed);
         net.run_for(1_100);
         let id = net.change_to(vec![0, 1, 2, 3], 1, Some(protocol));
         net.run_for(100);
-        tapes[1].age_ms.store(300, Relaxed);
+        sinks[1].age_ms.store(300, Relaxed);
         net.run_until("changed", |net| net.everywhere(&id));
         order(&mut net, 2, "{}");
     }
-    for (tape, node) in tapes.iter().zip([0, 2]) {
-        let (result, driver) = (identical(tape), net.nodes[node].driver());
+    for (sink, node) in sinks.iter().zip([0, 2]) {
+        let (result, driver) = (identical(sink), net.nodes[node].driver());
         assert!(result.run == result.turns && result.memories > 2, "{result:?}");
         assert_eq!(result.state, driver.replica().state().map(|state| state.digest()));
-        assert_eq!(result.last.expect("a turn").position.hash, driver.status().head_hash);
+        let position = result.last.expect("a turn").position;
+        assert!(
+            matches!(position, Position::Blocks { hash, .. } if hash == driver.status().head_hash)
+        );
     }
 }
 
 #[test]
 fn failed_writes_failed_reads_and_the_stamps_of_other_threads_are_replayed() {
-    let (mut net, tape) = alone(700);
+    let (mut net, sink) = alone(700);
     net.nodes[0]
         .driver()
         .replica()
@@ -138,7 +143,7 @@ fn failed_writes_failed_reads_and_the_stamps_of_other_threads_are_replayed() {
     net.command(0, Command::Submit { kind: TrxType::Post, payload: b"{}".to_vec() });
     net.nodes[0].journal.set_full(false);
     net.run_until("ordered", |net| net.everywhere(&id));
-    let result = identical(&tape);
+    let result = identical(&sink);
     assert_eq!(result.run, result.turns);
     let trace = net.nodes[0].trace.join("\n");
     assert!(trace.contains("the journal cannot be read"), "{trace}");
@@ -146,27 +151,28 @@ fn failed_writes_failed_reads_and_the_stamps_of_other_threads_are_replayed() {
 
 #[test]
 fn a_replay_stops_at_a_block_an_epoch_a_rule_or_a_turn() {
-    let (_, tape) = alone(700);
+    let (_, sink) = alone(700);
     for form in [Form::Secrets, Form::Outline] {
-        let file = tape.file(form);
+        let file = sink.file(form);
         let at = |until| replayed(&file, Some(until)).expect("readable");
         let position = |until| at(until).last.expect("a turn").position;
-        assert_eq!(position("block=2").block.0, 2);
-        assert_eq!(position("epoch=2").epoch.0, 2);
+        assert!(matches!(position("block=2"), Position::Blocks { block, .. } if block.0 == 2));
+        assert!(matches!(position("epoch=2"), Position::Blocks { epoch, .. } if epoch.0 == 2));
+        assert!(!at("seqno=1").reached, "only cft members have transactions with numbers");
         assert_eq!(at("rule=blk-4").turns, at("block=1").turns);
         assert_eq!((at("turn=2").turns, at("turn=2").reached), (2, true));
         assert!(!at("block=4").reached && !at("block=0").reached && !at("rule=NONE").reached);
         assert_eq!(at("block=2").state.is_some(), form == Form::Secrets);
     }
-    for wrong in ["", "block", "block=", "block=-1", "turn=0", "rule=", "view=1"] {
+    for wrong in ["", "block", "block=", "block=-1", "turn=0", "rule=", "height=1"] {
         assert!(wrong.parse::<Until>().is_err(), "{wrong}");
     }
 }
 
 #[test]
 fn a_difference_names_its_turn_and_what_differs() {
-    let (_, tape) = alone(700);
-    let file = tape.file(Form::Secrets);
+    let (_, sink) = alone(700);
+    let file = sink.file(Form::Secrets);
     let turn = replayed(&file, Some("block=2")).expect("readable").turns;
     let other = edited(&file, |kind, image| {
         if kind == Kind::Outline {
@@ -198,8 +204,8 @@ fn a_difference_names_its_turn_and_what_differs() {
 
 #[test]
 fn turns_with_a_memory_of_another_version_are_shown_and_not_run() {
-    let (_, tape) = alone(700);
-    let other = edited(&tape.file(Form::Secrets), |kind, image| {
+    let (_, sink) = alone(700);
+    let other = edited(&sink.file(Form::Secrets), |kind, image| {
         if kind == Kind::Memory {
             image[0] ^= 1;
         }
@@ -212,56 +218,45 @@ fn turns_with_a_memory_of_another_version_are_shown_and_not_run() {
 
 #[test]
 fn a_sink_without_room_makes_a_gap_and_the_member_goes_on() {
-    let (mut net, tape) = alone(700);
-    tape.full.store(true, Relaxed);
+    let (mut net, sink) = alone(700);
+    sink.full.store(true, Relaxed);
     order(&mut net, 0, "{\"lost\":1}");
-    tape.full.store(false, Relaxed);
-    tape.no_memory.store(true, Relaxed);
+    sink.full.store(false, Relaxed);
+    sink.no_memory.store(true, Relaxed);
     net.run_for(crate::limits::RECORDING_PAUSE_MS + 1_000);
-    tape.no_memory.store(false, Relaxed);
+    sink.no_memory.store(false, Relaxed);
     net.run_for(1_000);
     order(&mut net, 0, "{\"recorded\":1}");
     let mut gaps = 0;
     let mut count = |event: Event<'_>| {
         gaps += u64::from(matches!(event, Event::Start { follows: false, .. }));
     };
-    replay::<Core>(&mut tape.file(Form::Secrets).as_slice(), None, &mut count).expect("readable");
+    replay::<Core, HashKeys>(&mut sink.file(Form::Secrets).as_slice(), None, &mut count)
+        .expect("readable");
     assert_eq!(gaps, 2, "the first segment, and the one after the gap");
-    let result = identical(&tape);
+    let result = identical(&sink);
     assert_eq!(Vec::from_iter(result.not_run.keys()), ["the memory was too large for the ring"]);
     assert_eq!(result.state, net.nodes[0].driver().replica().state().map(|state| state.digest()));
 }
 
 #[test]
 fn a_turn_that_panics_is_recorded() {
-    struct Broken;
-    impl Source for Broken {
-        fn answer(&self, question: Question) -> Answer {
-            assert!(!matches!(question, Question::FindTrx(_)), "a broken index");
-            Answer::Nothing
-        }
-
-        fn write(&mut self) -> Result<(), String> {
-            Ok(())
-        }
-    }
-    let (mut env, tape) = (env(1, START), Tape::new(1_000));
-    let opened =
-        BlockDriver::<Core, _>::open(&mut env, config(0), Recovered::default(), Asked(Broken));
+    let (mut env, sink) = (env(1, START), TestSink::new(1_000));
+    let opened = BlockDriver::<Core, _>::open(&mut env, config(0), Recovered::default(), EmptyDisk);
     let (mut driver, _) = opened.expect("it opens");
-    driver.record(Box::new(Arc::clone(&tape)));
-    let post = Command::Submit { kind: TrxType::Post, payload: b"{}".to_vec() };
-    let turn = || driver.recorded_turn(&mut env, vec![Input::Command(Ticket(1), post)]);
+    driver.record(Box::new(Arc::clone(&sink)));
+    let turn =
+        || recorded(&mut driver, &mut env, vec![Input::Wake], |_, _, _| panic!("a broken index"));
     assert!(catch_unwind(AssertUnwindSafe(turn)).is_err(), "the caller still gets the panic");
-    let result = replayed(&tape.file(Form::Secrets), None).expect("readable");
+    let result = replayed(&sink.file(Form::Secrets), None).expect("readable");
     assert_eq!((result.run, result.differences[0].recorded.as_str()), (1, "a broken index"));
-    let outline = replayed(&tape.file(Form::Outline), None).expect("readable").last;
+    let outline = replayed(&sink.file(Form::Outline), None).expect("readable").last;
     assert_eq!(outline.expect("a turn").panic.as_deref(), Some("(left out)"));
 }
 
 #[test]
 fn an_outline_has_no_keys_no_contents_and_no_checksums_of_them() {
-    let (mut net, tape) = alone(700);
+    let (mut net, sink) = alone(700);
     let memo = "a memo that the state holds";
     let (action, kind) = (quorate_ledger::proto::ActionType::Add, AnnounceType::AsUser);
     net.command(0, Command::Announce { action, kind, memo: memo.to_owned() });
@@ -278,7 +273,7 @@ fn an_outline_has_no_keys_no_contents_and_no_checksums_of_them() {
         node.config.descriptor.cipher_key.as_bytes(),
         &view_key[..32],
     ];
-    let (whole, outline) = (tape.file(Form::Secrets), tape.file(Form::Outline));
+    let (whole, outline) = (sink.file(Form::Secrets), sink.file(Form::Outline));
     let has = |file: &[u8], secret| memchr::memmem::find(file, secret).is_some();
     for (n, secret) in secrets.into_iter().enumerate() {
         assert!(has(&whole, secret) && !has(&outline, secret), "secret {n}");
@@ -307,4 +302,13 @@ fn a_cut_or_changed_file_is_refused() {
         changed[at] ^= 0x10;
         assert!(replayed(&changed, None).is_err(), "{at}");
     }
+}
+
+#[test]
+fn a_turn_that_runs_inside_the_question_of_another_does_not_touch_its_tape() {
+    let ask = |value: u64| answer(&Question::Stamp, || answer(&Question::Proof, || value));
+    let (_, tape) = tape::Tape::default().during(|| (ask(1), ask(2)));
+    assert_eq!(tape.questions, 2);
+    let (answers, _) = tape::Tape::playing(tape.answers.to_bytes()).during(|| [7, 8, 9].map(ask));
+    assert_eq!(answers, [1, 2, 9], "a replay asks only where the recording has no answer");
 }

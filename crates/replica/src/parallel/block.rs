@@ -1,5 +1,6 @@
 //! A block of a parallel chain, and how it is executed.
 
+use quorate_consensus::image::Image;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::block::{MAX_CONTENT, MAX_TRXS};
@@ -15,7 +16,7 @@ use crate::executor::parallel::assets;
 use crate::executor::{log_writes, maps};
 
 /// A block of a parallel chain.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug, Image)]
 pub struct Block {
     /// Its height. The first block has height 1.
     pub height: u64,

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::changes::BlockWrites;
 use quorate_ledger::ids::TrxId;
@@ -13,6 +14,7 @@ use quorate_ledger::state::{State, WriteSet};
 use super::block::{Block, root, undoes};
 
 /// A block that the main group can still take back.
+#[derive(Image)]
 struct UnsettledBlock {
     block: Block,
     writes: WriteSet,
@@ -21,6 +23,7 @@ struct UnsettledBlock {
 
 /// A parallel chain: its state, its last settled block, and the later blocks, which can still be
 /// taken back.
+#[derive(Image)]
 pub struct Chain {
     rules: Rules,
     state: State,

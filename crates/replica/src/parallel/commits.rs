@@ -6,13 +6,14 @@
 //! took blocks back.
 
 use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
 
 use super::MainHeights;
 use crate::executor::parallel::AHEAD;
 
 /// When and how much a member commits. The defaults are for a main group with a block every few
 /// seconds.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct Settings {
     /// Largest number of outcomes in one commit, from 1 to 20.
     pub batch: usize,
@@ -49,7 +50,7 @@ impl Default for Settings {
 }
 
 /// A commit that the main group has not ordered yet, as far as the member knows.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct PendingCommit {
     /// The last height in it.
     pub last: u64,
@@ -58,7 +59,7 @@ pub struct PendingCommit {
 }
 
 /// What a member has committed, and when it acts next.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct CommitQueue {
     settings: Settings,
     /// All heights up to this one are final or committed by this member.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Record, Topic};
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_ledger::ids::TrxId;
 
 use crate::limits::MAX_FAILED;
@@ -16,6 +17,7 @@ use crate::limits::MAX_FAILED;
 type Note = (Topic, Vec<u8>, Arc<[u8]>);
 
 /// The ids of the latest failed trxs, oldest first.
+#[derive(Image)]
 pub(super) struct FailedTrxs(VecDeque<[u8; 16]>);
 
 impl FailedTrxs {

@@ -1,6 +1,7 @@
 //! One member of a parallel chain.
 
 mod ledger;
+mod recording;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use quorate_consensus::core::{Env, Journal, Record, Recovered, Step, Time, Topic};
 use quorate_consensus::evidence::Evidence;
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::changes::BlockWrites;
@@ -28,6 +30,7 @@ use super::failed::FailedTrxs;
 use super::{MainGroup, MainHeights};
 use crate::driver::Driver;
 use crate::executor::parallel::Commits;
+use crate::incident::journal::Reads;
 use crate::machine::Machine;
 
 /// The member stores a snapshot of the state every so many settled blocks, so that a restart need
@@ -37,7 +40,7 @@ const SNAPSHOT_BLOCKS: u64 = 1_000;
 const REFILL_BLOCKS: usize = 64;
 
 /// What is needed to open a member.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Image)]
 pub struct Config {
     /// The rules by which the chain is derived from the main group.
     pub rules: Rules,
@@ -57,7 +60,7 @@ pub enum Output {
 }
 
 /// What a member is doing, or what keeps it from committing.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub enum Reason {
     /// Everything is final.
     UpToDate,
@@ -182,7 +185,7 @@ impl fmt::Display for Reason {
 }
 
 /// The status of a member.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Status {
     /// The last block of the chain on this node.
     pub produced: u64,
@@ -215,6 +218,7 @@ pub enum OpenError {
 pub type ChainDriver<J> = Driver<Member, J>;
 
 /// A member of a parallel chain.
+#[derive(Image)]
 pub struct Member {
     config: Config,
     chain: Option<Chain>,
@@ -297,18 +301,6 @@ impl<J: Journal<Error: Display>> ChainDriver<J> {
     pub const fn status(&self) -> &Status {
         &self.machine.status
     }
-
-    /// Notes that the key that signs commits has been unlocked or locked.
-    pub fn set_key(&mut self, key: Option<MemberPublicKey>) {
-        self.machine.config.key = key;
-        self.machine.queue.ask_soon();
-    }
-
-    /// Notes that the main group has refused the last commit.
-    pub fn refused(&mut self, now: Time, why: String) {
-        self.machine.queue.refused(now);
-        self.machine.status.reason = Reason::Refused(why);
-    }
 }
 
 impl<J: Journal<Error: Display>> Machine<J> for Member {
@@ -328,7 +320,7 @@ impl<J: Journal<Error: Display>> Machine<J> for Member {
         main: Self::Inputs<'_>,
     ) -> Step<Infallible, Output> {
         let (now, mut step, before) = (env.now, Step::new(), self.status.main);
-        match self.advance(journal, now, main, &mut step) {
+        match self.advance(&Reads(journal), now, main, &mut step) {
             // The member will try the failed commit again. Until then the status shows the
             // cause, which tells more than [`Reason::Committing`].
             Ok(Reason::Committing)

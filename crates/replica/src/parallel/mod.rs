@@ -18,6 +18,7 @@ pub mod member;
 
 use std::fmt::Display;
 
+use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::MainBlock;
@@ -26,7 +27,7 @@ pub use self::member::{ChainDriver, ChainLedger, Config, Output};
 use crate::executor::parallel::{Commits, Founded};
 
 /// How far the ledger of a main group goes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub struct MainHeights {
     /// The last block.
     pub last: u64,
@@ -35,7 +36,7 @@ pub struct MainHeights {
 }
 
 /// What the main group's state has about a parallel chain.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct ChainRecord {
     /// The chain's record.
     pub founded: Founded,

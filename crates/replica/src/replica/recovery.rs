@@ -33,7 +33,7 @@ use super::sync::Syncer;
 use super::waiting::Watch;
 use super::{Out, Replica};
 use crate::api::{GroupConfig, Notice, Output};
-use crate::author::{Author, Stamps};
+use crate::author::Author;
 use crate::block_maker::Pending;
 use crate::wire::Spoken;
 
@@ -281,7 +281,6 @@ impl<C: Core> Replica<C> {
             ordering: Ordering::new(&config, pending),
             sync: Syncer::new(now, &config, ledger.chain()),
             author: Arc::new(Author::new(&config)),
-            stamps: Stamps::default(),
             id_fetch: IdFetch::default(),
             changing: Changing::new(),
             succession: Succession::default(),

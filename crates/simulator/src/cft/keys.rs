@@ -3,6 +3,7 @@
 //! Real keys are the production ones: ECDSA on P-256, X.509 certificates, COSE. They must be made
 //! in a thread that signs deterministically ([`quorate_crypto::made::repeat`]).
 
+use quorate_consensus::image::Image;
 use quorate_crypto::ec::{EcKey, EcPublic};
 use quorate_crypto::hash::{Digest, sha256, sha256_concat};
 use quorate_ledger::ccf::notary::NodeNotary;
@@ -22,7 +23,7 @@ pub enum KeyScheme {
 }
 
 /// The keys of one node.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub enum NodeKeys {
     /// Keyed hashes.
     Hashed(HashKeys),

@@ -17,7 +17,7 @@ use quorate_replica::incident::Recordable;
 use super::{Attack, role_of};
 
 /// A protocol core that the simulator can observe.
-pub trait ObservedCore: Recordable {
+pub trait ObservedCore: Recordable + 'static {
     /// Checks a message of a correct member when another member receives it.
     fn overheard(group: GroupId, view: &View, from: NodeIndex, message: &Self::Message);
 }
@@ -60,7 +60,7 @@ impl<C: Core, A: Adversary<C>> Traitor<C, A> {
     }
 }
 
-impl<C: Recordable, A: Adversary<C>> ObservedCore for Traitor<C, A> {
+impl<C: Recordable + 'static, A: Adversary<C> + 'static> ObservedCore for Traitor<C, A> {
     fn overheard(group: GroupId, view: &View, from: NodeIndex, message: &C::Message) {
         A::overheard(group, view, from, message);
     }

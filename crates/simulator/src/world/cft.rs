@@ -45,6 +45,7 @@ use rand_chacha::ChaCha20Rng;
 use self::second_life::SecondLife;
 use super::network::Packet;
 use super::play::{SimulatedProtocol, StartResult};
+use super::replays::{AnyCore, OF_GROUP, Recording};
 use super::{BEGIN, MemberId, Plan, World, peer};
 use crate::cft::Checker;
 use crate::cft::history::History;
@@ -82,6 +83,7 @@ pub struct Cft {
     begun: usize,
     /// Number of operations that began before the group was recovered.
     former_begun: usize,
+    recording: Recording,
 }
 
 /// The sender of a command.
@@ -147,7 +149,14 @@ impl CftWorld {
     #[must_use]
     pub fn new(seed: u64, plan: Plan, kind: KeyScheme) -> Self {
         Self::build(seed, plan, |plan, machines, keys| {
-            let cft = Cft::new(plan, machines.len(), kind, keys, SecondLife::new(seed));
+            let cft = Cft::new(
+                plan,
+                machines.len(),
+                kind,
+                keys,
+                SecondLife::new(seed),
+                Recording::new(seed, machines.len()),
+            );
             Cft { leader_lost_after: founder::is_lost_after(seed), ..cft }
         })
     }
@@ -160,6 +169,7 @@ impl Cft {
         kind: KeyScheme,
         keys: &mut ChaCha20Rng,
         second_life: SecondLife,
+        recording: Recording,
     ) -> Self {
         let mut uuid = [0u8; 16];
         keys.fill_bytes(&mut uuid);
@@ -213,6 +223,7 @@ impl Cft {
             asked: BTreeMap::new(),
             begun: 0,
             former_begun: 0,
+            recording,
         }
     }
 }
@@ -351,6 +362,9 @@ impl SimulatedProtocol for Cft {
 
     fn examine(world: &mut CftWorld) {
         world.examine();
+        if world.violation.is_none() {
+            world.check_replay::<AnyCore>(world.play.recording.clone(), OF_GROUP);
+        }
     }
 
     fn came_to(&self) -> (u64, Digest) {

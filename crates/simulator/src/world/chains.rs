@@ -36,6 +36,7 @@ pub use self::checks::PROPERTIES;
 pub use self::hosts::Host;
 pub use self::story::run_seed;
 use super::play::SimulatedProtocol;
+use super::replays::Recording;
 use super::{MS, MemberId, World, WorldEvent};
 use crate::properties::Violation;
 
@@ -95,6 +96,8 @@ pub struct ChainWorld<P: MainProtocol> {
     /// The final heights that any member's node has shown.
     finals: BTreeMap<u64, Final>,
     rng: ChaCha8Rng,
+    /// The turns of the first member.
+    recording: Recording,
 }
 
 fn title() -> Title {
@@ -123,6 +126,7 @@ impl<P: MainProtocol> ChainWorld<P> {
             clients: [(); 3].map(|()| MemberKey::generate(&mut keys)),
             finals: BTreeMap::new(),
             rng: ChaCha8Rng::from_rng(&mut keys),
+            recording: Recording::of(0),
         };
         let nodes = this.serving().into_iter().cycle();
         let host = |(node, interval): (usize, &u32)| Host::new(node, *interval, &mut keys);

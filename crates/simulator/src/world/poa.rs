@@ -26,7 +26,6 @@ mod late;
 mod main_group;
 mod maps;
 mod members;
-mod replays;
 mod set_back;
 mod story;
 mod watch;
@@ -54,6 +53,7 @@ use rand_chacha::ChaCha20Rng;
 
 use super::network::Packet;
 use super::play::{SimulatedProtocol, StartResult};
+use super::replays;
 use super::{BEGIN, MemberId, Plan, World};
 use crate::disk::FaultyDisk;
 use crate::faults::DiskDamage;
@@ -262,7 +262,7 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
     fn examine(world: &mut World<Self>) {
         world.examine();
         if world.violation.is_none() {
-            world.check_replay();
+            world.check_replay::<C>(world.play.recording.clone(), replays::OF_GROUP);
         }
     }
 

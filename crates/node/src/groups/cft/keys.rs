@@ -1,5 +1,6 @@
 //! The keys of a member of a `cft` group.
 
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::NodeId;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::ec::{EcKey, EcPublic};
@@ -8,6 +9,7 @@ use quorate_ledger::ccf::notary::NodeNotary;
 use quorate_ledger::ccf::signature::{Identities, NotaryError, ServiceSecrets, Signed};
 use quorate_ledger::ccf::{self, LedgerSecret, Notary, TxId};
 use quorate_replica::cft::keys::Keys;
+use quorate_replica::incident::{Question, answer};
 
 use crate::keystore::Membership;
 
@@ -31,8 +33,9 @@ fn host_of(address: &str) -> &str {
     authority.rsplit_once(':').map_or(authority, |(host, _)| host)
 }
 
-/// The keys of one member of one `cft` group.
-#[derive(Debug)]
+/// The keys of one member of one `cft` group. Their signatures take random numbers of the system, so a recorded turn
+/// keeps each one.
+#[derive(Debug, Image)]
 pub struct NodeKeys(NodeNotary);
 
 impl NodeKeys {
@@ -121,7 +124,7 @@ impl Notary for NodeKeys {
     }
 
     fn sign(&self, root: &Digest, id: TxId, at_ms: u64) -> Signed {
-        self.0.sign(root, id, at_ms)
+        answer(&Question::Signature, || self.0.sign(root, id, at_ms))
     }
 
     fn verify(&self, root: &Digest, id: TxId, signed: &Signed, by: Identities<'_>) -> bool {
@@ -129,7 +132,7 @@ impl Notary for NodeKeys {
     }
 
     fn endorse(&self, public_key: &[u8], address: &str, at_ms: u64) -> Result<String, NotaryError> {
-        self.0.endorse(public_key, host_of(address), at_ms)
+        answer(&Question::Endorsement, || self.0.endorse(public_key, host_of(address), at_ms))
     }
 
     fn service_key(&self) -> Result<Vec<u8>, NotaryError> {
@@ -143,7 +146,7 @@ impl Notary for NodeKeys {
 
 impl Keys for NodeKeys {
     fn prove(&self, statement: &Digest) -> Vec<u8> {
-        self.0.key().sign_digest(statement)
+        answer(&Question::Proof, || self.0.key().sign_digest(statement))
     }
 
     fn check(&self, public_key: &[u8], statement: &Digest, proof: &[u8]) -> bool {

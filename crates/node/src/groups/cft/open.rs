@@ -21,6 +21,7 @@ use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
 use quorate_replica::cft::api::{Begin, Config, PeerRef};
 use quorate_replica::cft::{CftDriver, OpenError as MemberError};
+use quorate_replica::incident::Sink;
 use quorate_storage::cft::{self, Options, Reader};
 use quorate_storage::disk::{DiskError, RealDisk};
 use quorate_storage::error::{OpenError as LogError, StoreError};
@@ -162,6 +163,8 @@ pub struct Opening {
     pub keys: GroupKeys,
     /// Whether this node has made the group, and its service is not durable yet.
     pub create: bool,
+    /// Takes the recording of its turns, if the node records.
+    pub recording: Option<Box<dyn Sink>>,
     /// Directory of its log.
     pub dir: PathBuf,
     /// The key that encrypts the secrets of the log on the disk.
@@ -215,10 +218,14 @@ pub(super) fn start(opening: Opening) -> Result<Started, ServiceError> {
     let peer = PeerRef(opening.network.peer_id().to_bytes().into());
     let config = Config {
         settings: opening.config.member.clone(),
+        trace: opening.recording.is_some(),
         ..Config::new(group, peer, opening.rpc_address)
     };
-    let (driver, first) = CftDriver::open(&mut timer.env, config, begin, keys, recovered, log)
+    let (mut driver, first) = CftDriver::open(&mut timer.env, config, begin, keys, recovered, log)
         .map_err(|source| ServiceError::Member { group, source })?;
+    if let Some(sink) = opening.recording {
+        driver.record(sink);
+    }
     let live = Arc::new(ArcSwap::from_pointee(worker::first(&driver)));
     let (answers, to_deliver) = mpsc::unbounded_channel();
     tokio::spawn(worker::deliver(to_deliver));

@@ -1,6 +1,5 @@
 //! A parallel chain on this node: its handle, and the worker that dispatches its driver's outputs.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +10,7 @@ use quorate_ledger::parallel::{Outcome, Title};
 use quorate_ledger::proto::{ParallelAction, ParallelItem};
 use quorate_replica::api::QueryError;
 use quorate_replica::executor::parallel::Founded;
+use quorate_replica::incident::Sink;
 use quorate_replica::parallel::block::trx_ids;
 use quorate_replica::parallel::member::{OpenError, Reason, Status};
 use quorate_replica::parallel::{ChainDriver, ChainLedger, Config, Output};
@@ -74,10 +74,11 @@ impl Follower {
         main: Main,
         title: Title,
         founded: &Founded,
-        dir: PathBuf,
         sealing_key: SymmetricKey,
+        recording: Option<Box<dyn Sink>>,
         died: Died,
     ) -> Result<Self, String> {
+        let dir = super::dir_of(&main.group).join(title.as_str());
         let disk = RealDisk::open(&dir).map_err(|error| error.to_string())?;
         let options = Options::new(sealing_key, rng(), trx_ids);
         let (store, recovered) =
@@ -100,7 +101,10 @@ impl Follower {
         let mut timer = Timer::start();
         timer.wake = Some(timer.env.now);
         let driver = ChainDriver::open(timer.env.now, config, recovered, store);
-        let driver = driver.map_err(|error| error.to_string())?;
+        let mut driver = driver.map_err(|error| error.to_string())?;
+        if let Some(sink) = recording {
+            driver.record(sink);
+        }
         let status = Arc::new(ArcSwap::from_pointee(driver.status().clone()));
         let (compared, finality) = watch::channel(Finality::Unknown);
         let (host, group) = (Host::new(LIMITS), main.group.id());
@@ -184,7 +188,7 @@ impl Worker for ChainWorker {
         if !self.timer.tick() && pokes.is_empty() {
             return;
         }
-        let turn = self.driver.turn(&mut self.timer.env, &self.main);
+        let turn = self.driver.recorded_turn(&mut self.timer.env, &self.main);
         self.timer.wake = turn.wake;
         for Output::Commit(outcomes) in turn.outputs {
             if let Err(error) = self.commit(&outcomes) {

@@ -29,6 +29,7 @@ pub use self::pruning::PruneError;
 use crate::config::ParallelConfig;
 use crate::groups::AskError;
 use crate::groups::blocks::Committed;
+use crate::incident::{Ring, Subject};
 use crate::limits::MAX_CHAINS;
 use crate::node::{ExitReason, Hosted, ends_node};
 
@@ -98,6 +99,7 @@ struct Watched {
 pub struct Followers {
     groups: Mutex<BTreeMap<GroupId, Watched>>,
     config: ParallelConfig,
+    incidents: Arc<Ring>,
     /// Held while a chain is opened or its data are replaced, and while a group is pruned.
     opening: tokio::sync::Mutex<()>,
     /// Ends the node if the thread of a chain panics.
@@ -146,11 +148,21 @@ fn remove_chain(dir: &Path) -> std::io::Result<()> {
 impl Followers {
     /// The chains of a node that follows none yet.
     #[must_use]
-    pub fn new(config: ParallelConfig, stop: watch::Sender<Option<ExitReason>>) -> Self {
+    pub fn new(
+        config: ParallelConfig,
+        incidents: Arc<Ring>,
+        stop: watch::Sender<Option<ExitReason>>,
+    ) -> Self {
         if config.wrong_results {
             tracing::warn!("parallel.wrong_results is set: this node computes wrong results");
         }
-        Self { groups: Mutex::default(), config, opening: tokio::sync::Mutex::default(), stop }
+        Self {
+            groups: Mutex::default(),
+            config,
+            incidents,
+            opening: tokio::sync::Mutex::default(),
+            stop,
+        }
     }
 
     /// Begins to follow the chains of a group. Must be called in a runtime.
@@ -306,8 +318,7 @@ impl Followers {
         {
             return Err(FollowError::Full);
         }
-        let dir = dir_of(group).join(title.as_str());
-        if !dir.exists() {
+        if !dir_of(group).join(title.as_str()).exists() {
             check_derivable(group, founded).await?;
         }
         let (group_, title_, founded, key) =
@@ -315,7 +326,9 @@ impl Followers {
         let runtime = tokio::runtime::Handle::current();
         let main = Main { group: group_, runtime, config: self.config.clone() };
         let died = ends_node(&self.stop);
-        let open = move || Follower::open(main, title_, &founded, dir, key, died);
+        let subject = Subject { group: group.id(), chain: Some(title.clone()) };
+        let recording = self.incidents.sink(subject, &key);
+        let open = move || Follower::open(main, title_, &founded, key, recording, died);
         let opened = tokio::task::spawn_blocking(open).await;
         let opened = opened.unwrap_or_else(|error| Err(error.to_string()));
         let follower = opened.map_err(FollowError::Open)?;

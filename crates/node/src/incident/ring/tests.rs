@@ -11,8 +11,8 @@ use crate::incident::segments::{self, files_of};
 
 const KEY: SymmetricKey = SymmetricKey([7; 32]);
 
-fn group(number: u128) -> GroupId {
-    GroupId(uuid::Uuid::from_u128(number))
+fn group(number: u128) -> Subject {
+    GroupId(uuid::Uuid::from_u128(number)).into()
 }
 
 fn ring(dir: &Path, max_size: u64) -> Ring {
@@ -34,12 +34,12 @@ fn turn(bytes: usize) -> Vec<Entry> {
 }
 
 /// How many turns each segment of a group has.
-fn turns(dir: &Path, group: GroupId, key: &SymmetricKey) -> Vec<u64> {
+fn turns(dir: &Path, group: Subject, key: &SymmetricKey) -> Vec<u64> {
     let count = |(_, path): (u64, PathBuf)| {
         let Ok(mut entries) = segments::read(&path, key) else { return 0 };
         copy_segment(&mut entries, Form::Secrets, &mut std::io::sink()).expect("written")
     };
-    files_of(dir, group).into_iter().map(count).collect()
+    files_of(dir, &group).into_iter().map(count).collect()
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn a_segment_is_sealed_and_a_torn_one_has_its_whole_turns() {
         first.flush();
     }
     drop(first);
-    let path = &files_of(dir, group(1))[0].1;
+    let path = &files_of(dir, &group(1))[0].1;
     let file = fs::read(path).expect("a file");
     assert!(!file.windows(8).any(|bytes| bytes == b"xxxxxxxx"));
     assert_eq!(turns(dir, group(1), &SymmetricKey([8; 32])), [0]);
@@ -76,8 +76,12 @@ fn a_segment_is_sealed_and_a_torn_one_has_its_whole_turns() {
     assert!(sink.append(start()) && sink.append(turn(600_000)));
     second.flush();
     assert_eq!(turns(dir, group(1), &KEY), [2, 1]);
-    second.remove(group(1));
-    assert_eq!(segments::recorded_groups(dir), []);
+    let chain = Subject { chain: "store".parse().ok(), ..group(1) };
+    assert!(second.sink(chain.clone(), &KEY).expect("it records").append(start()));
+    second.flush();
+    assert_eq!(segments::recorded(dir), [group(1), chain]);
+    second.remove(group(1).group);
+    assert_eq!(segments::recorded(dir), []);
 }
 
 #[test]
@@ -86,8 +90,8 @@ fn the_ring_keeps_its_size_and_a_busy_group_does_not_push_out_a_quiet_one() {
     let (dir, limit) = (dir.path(), 1 << 20);
     let mut segments = Segments::open(dir);
     let mut append = |number, entries: Vec<Entry>| {
-        let result = segments.append((group(number), &KEY), &entries, limit);
-        let files = [1, 2].into_iter().flat_map(|number| files_of(dir, group(number)));
+        let result = segments.append((&group(number), &KEY), &entries, limit);
+        let files = [1, 2].into_iter().flat_map(|number| files_of(dir, &group(number)));
         let bytes: u64 = files.map(|(_, path)| fs::metadata(path).expect("a file").len()).sum();
         assert!(bytes == segments.bytes() && bytes <= limit, "{bytes}");
         result.is_ok()
@@ -108,7 +112,7 @@ fn the_ring_keeps_its_size_and_a_busy_group_does_not_push_out_a_quiet_one() {
     segments.expire(Instant::now(), hour);
     assert_ne!(segments.bytes(), 0);
     segments.expire(Instant::now() + hour, hour);
-    assert_eq!((segments.bytes(), files_of(dir, group(1)).len()), (0, 0));
+    assert_eq!((segments.bytes(), files_of(dir, &group(1)).len()), (0, 0));
 }
 
 #[test]
@@ -146,9 +150,9 @@ fn a_node_that_records_nothing_removes_earlier_recordings() {
     let first = ring(dir.path(), 8 << 20);
     assert!(first.sink(group(1), &KEY).expect("it records").append(start()));
     drop(first);
-    assert_eq!(files_of(dir.path(), group(1)).len(), 1);
+    assert_eq!(files_of(dir.path(), &group(1)).len(), 1);
     let second = ring(dir.path(), 0);
     assert!(second.sink(group(1), &KEY).is_none());
     second.flush();
-    assert_eq!(files_of(dir.path(), group(1)), []);
+    assert_eq!(files_of(dir.path(), &group(1)), []);
 }

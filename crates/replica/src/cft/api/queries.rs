@@ -1,5 +1,7 @@
 //! What the reads of a `cft` group return.
 
+use quorate_consensus::image::Image;
+
 use super::*;
 
 /// A node according to the committed state.
@@ -148,7 +150,7 @@ pub struct Plan {
 }
 
 /// A summary of a member's status.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Status {
     /// This node.
     pub node_id: NodeId,

@@ -9,6 +9,7 @@
 //! (RAFT-20), so the row begins no new configuration, in any release.
 
 use quorate_consensus::core::{Env, Time};
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::NodeId;
 use quorate_crypto::hash::sha256;
 use quorate_ledger::ccf::maps::{self, NodeInfo, NodeStatus};
@@ -22,7 +23,7 @@ use crate::cft::nodes::{digest, peer_text};
 use crate::cft::wire::{JoinRequest, Packet};
 
 /// Whether and when this node has to report its address to the leader.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Image)]
 pub(super) struct AddressReport {
     /// Whether the ledger has another address for this node.
     differs: bool,

@@ -17,6 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_consensus::core::{Env, Time};
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::NodeId;
 use quorate_ledger::ccf::maps::{ENDORSED_CERTIFICATES, NODES_INFO, NodeStatus};
 use quorate_ledger::state::{WriteError, WriteSet};
@@ -31,7 +32,7 @@ use crate::cft::nodes::peer_text;
 use crate::cft::wire::{JoinRequest, Packet};
 
 /// When this node last heard nodes that want to be members.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub(super) struct Applicants {
     /// When each node was last heard: pending nodes of the ledger, and some that are not in it yet.
     heard: BTreeMap<NodeId, Time>,

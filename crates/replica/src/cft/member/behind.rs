@@ -9,6 +9,7 @@
 //! vote.
 
 use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::{NodeId, View};
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::snapshot::Snapshot;
@@ -21,7 +22,7 @@ use crate::cft::wire::Packet;
 use quorate_consensus::raft::durable::SnapshotFile;
 
 /// The snapshot that a member which is far behind fetches.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Image)]
 pub(super) struct Behind {
     /// The offered snapshot, while it arrives.
     download: Option<(TxId, SnapshotDownload)>,

@@ -1,5 +1,6 @@
 //! The member's part in examining entries that it has not executed ([`History`]).
 
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 
 use super::Member;
@@ -8,7 +9,7 @@ use crate::cft::history::{Examined, History};
 use crate::cft::keys::Keys;
 
 /// Which entries of the log the member can give to others.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Image)]
 pub(super) struct VerifiedRange {
     /// Those after this one.
     after: Seqno,

@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::NodeId;
 use quorate_crypto::hash::sha256;
 
@@ -20,7 +21,7 @@ use crate::cft::nodes::{REMOVED, digest};
 use crate::cft::wire::{Introduction, Packet};
 
 /// The nodes with which this node is in contact.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Image)]
 pub(super) struct Contacts {
     /// When this node last heard each node of the ledger, or introduced itself to it.
     last: BTreeMap<NodeId, Time>,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::maps::IDEMPOTENCY;
@@ -13,12 +14,12 @@ use crate::cft::kv::Store;
 use crate::cft::limits::{IDEMPOTENCY_MS, MAX_AGE_STEP_MS};
 
 /// Idempotency keys in the order of their transactions, with the time of each.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Image)]
 pub struct Keyed(pub BTreeMap<Seqno, (Vec<u8>, u64)>);
 
 /// Finds the entries that this member has had for [`IDEMPOTENCY_MS`]. The time in a key's row cannot tell
 /// that: it may be of another leader's clock, or this clock may have jumped since.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Image)]
 pub struct Ages {
     last_turn: u64,
     /// Milliseconds that this member has run, without jumps.

@@ -14,6 +14,7 @@ use std::ops::BitOrAssign;
 
 use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::{Entry, EntryKind, NodeId, Seqno, View};
 use quorate_ledger::ccf::Transaction;
 use quorate_ledger::ccf::maps::{NodeStatus, SERVICE_INFO, SINGLE, ServiceInfo, read_row};
@@ -30,7 +31,7 @@ use crate::cft::parallel;
 use recent::Recent;
 
 /// Which of the things that the node watches a change of the log has touched.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Image)]
 pub(super) struct Touched {
     /// Rows of nodes.
     pub(super) nodes: bool,
@@ -46,7 +47,7 @@ impl BitOrAssign for Touched {
 }
 
 /// The log of a member, executed.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub(super) struct LogState {
     store: Store,
     chain: Chain,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_consensus::limits::MAX_RAFT_READS;
 use quorate_ledger::ccf::TxId;
 
@@ -11,7 +12,7 @@ use crate::cft::limits::MAX_READS;
 use crate::cft::waits::Origin;
 
 /// What to do for a linearizable read when this node knows that it has led since the read arrived.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub(super) enum AfterConfirmation {
     /// Read the committed state.
     Read { ops: Vec<Op>, session: Option<TxId> },
@@ -20,14 +21,14 @@ pub(super) enum AfterConfirmation {
 }
 
 /// A linearizable read that waits.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub(super) struct PendingRead {
     pub(super) origin: Origin,
     pub(super) then: AfterConfirmation,
 }
 
 /// All reads that wait. Each waits either for the protocol's answer or for a commit.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Image)]
 pub(super) struct Reads {
     /// Reads that the protocol has to confirm, by their tokens. No token is used twice.
     asked: BTreeMap<u64, PendingRead>,

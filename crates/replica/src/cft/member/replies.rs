@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
 use quorate_ledger::ccf::TxId;
 
 use super::packets::FORWARDS;
@@ -17,7 +18,7 @@ use crate::cft::waits::Origin;
 use crate::cft::wire::{Forwarded, Packet};
 
 /// What a member remembers of commands in order to answer them.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Image)]
 pub(super) struct Replies {
     /// Commands of other nodes.
     taken: ReceivedForwards,

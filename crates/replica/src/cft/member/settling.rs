@@ -12,6 +12,7 @@
 //! report it as committed.
 
 use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 use quorate_ledger::ccf::maps::{self, SINGLE, read_row};
 use quorate_ledger::state::{Value, WriteError, WriteSet};
@@ -21,7 +22,7 @@ use crate::cft::keys::Keys;
 use crate::cft::nodes::SETTLED;
 
 /// The only configuration that is in force at this node.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Image)]
 pub(super) struct SoleConfiguration {
     /// The entry that began it; 0 if the member has seen no other configuration since it was opened.
     began: Seqno,

@@ -19,6 +19,7 @@
 use std::sync::Arc;
 
 use quorate_consensus::core::{Env, Time};
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 use quorate_consensus::raft::durable::SnapshotFile;
 use quorate_crypto::hash::Digest;
@@ -40,7 +41,7 @@ use crate::cft::wire::Packet;
 const ENCODING_MS: u64 = 600_000;
 
 /// A snapshot that is not complete yet.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 struct PendingSnapshot {
     seqno: Seqno,
     /// Its digest and bytes, once it is encoded.
@@ -52,7 +53,7 @@ struct PendingSnapshot {
 }
 
 /// The snapshot in progress, the complete ones that are not stored yet, and the latest one.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub(super) struct Snapshots {
     /// The last transaction at which a snapshot was due.
     last: Seqno,

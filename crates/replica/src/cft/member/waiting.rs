@@ -7,13 +7,14 @@
 use std::collections::BTreeMap;
 
 use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
 use quorate_consensus::raft::{Configuration, NodeId, Raft, Role, Seqno};
 
 use super::Member;
 use crate::api::{Awaited, MissingMember, WaitingFor};
 
 /// The progress that this node last saw.
-#[derive(Debug)]
+#[derive(Debug, Image)]
 pub(super) struct Watch {
     /// When this process began to watch.
     opened: Time,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::ids::{BlockId, TrxId};
@@ -20,7 +21,7 @@ fn decode<T: Canonical>(value: &Value) -> T {
 }
 
 /// A parallel chain, as the main group knows it.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
 pub struct Founded {
     /// The main block that founded the chain. The chain is derived from later blocks.
     pub start: BlockId,
@@ -79,7 +80,7 @@ impl Canonical for Founded {
 ///
 /// Each member's outcome is a separate entry, so that a commit writes only what its sender has
 /// committed.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Image)]
 pub struct Commits(pub BTreeMap<MemberPublicKey, Outcome>);
 
 impl Commits {

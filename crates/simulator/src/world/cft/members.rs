@@ -90,7 +90,10 @@ impl CftWorld {
                 self.play.checker.doubt(node);
                 StartResult::Later
             }
-            Ok((driver, turn)) => {
+            Ok((mut driver, turn)) => {
+                if let Some(sink) = self.play.recording.sink(place) {
+                    driver.record(sink);
+                }
                 seat.member = Some(driver);
                 StartResult::Up(vec![(place, turn)])
             }

@@ -1,7 +1,7 @@
 //! Runs the members of the chain as a node does: a turn whenever the main ledger changes or a timer is
 //! due, and none while a commit waits for the main group's answer.
 
-use quorate_consensus::core::Env;
+use quorate_consensus::core::{Env, Time};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::parallel::derive::{MainBlock, Rules};
@@ -50,6 +50,8 @@ pub struct Host {
     life: u64,
     /// When its next turn is due, in microseconds of the world's clock.
     wake: u64,
+    /// The time of its last turn, by its own clock.
+    time: Time,
     /// The main ledger when it last looked.
     seen: Option<MainHeights>,
     /// The ticket of the commit whose answer it waits for.
@@ -73,6 +75,7 @@ impl Host {
             enabled: false,
             life: 0,
             wake: 0,
+            time: Time(0),
             seen: None,
             awaits: None,
         }
@@ -91,7 +94,7 @@ impl Host {
     pub fn lock(&mut self, locked: bool) {
         self.locked = locked;
         if let Some(member) = &mut self.member {
-            member.set_key((!locked).then(|| self.key.public()));
+            member.set_key(self.time, (!locked).then(|| self.key.public()));
         }
     }
 
@@ -159,7 +162,11 @@ impl<P: MainProtocol> ChainWorld<P> {
                 .map_err(|e| e.to_string())
         });
         match member {
-            Ok(member) => {
+            Ok(mut member) => {
+                if index == 0 {
+                    member.record(Box::new(self.recording.clone()));
+                }
+                host.time = now;
                 host.member = Some(member);
                 (host.life, host.wake) = (self.main.nodes[host.node].life, self.main.now);
             }
@@ -204,6 +211,7 @@ impl<P: MainProtocol> ChainWorld<P> {
     fn turn(&mut self, index: usize) {
         let host = &mut self.hosts[index];
         let (node, now) = (host.node, self.main.clock(host.node));
+        host.time = now;
         let member = host.member.as_mut().expect("it runs");
         let before = member.status().clone();
         let tip = |member: &ChainDriver<GroupStore<FaultyDisk>>| {
@@ -216,7 +224,7 @@ impl<P: MainProtocol> ChainWorld<P> {
         let turn = {
             let ledger = P::ledger(replica(&self.main, node).expect("its machine runs"));
             let mut env = Env { now, rng: ChaCha20Rng::from_rng(&mut self.rng) };
-            member.turn(
+            member.recorded_turn(
                 &mut env,
                 &Link { ledger: ledger.filter(|_| !host.link_down), wrong: host.wrong },
             )

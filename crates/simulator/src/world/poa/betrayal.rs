@@ -18,6 +18,7 @@ use crate::traitor::purse::TraitorKeys;
 use crate::traitor::twins::Twins;
 use crate::traitor::{self, Attack, ObservedCore};
 use crate::world::network::Packet;
+use crate::world::replays::Recording;
 use crate::world::{MS, Machine, WorldEvent};
 
 /// A traitor's keys and recorded packets in one group.
@@ -180,5 +181,20 @@ impl<C: ObservedCore> PoaWorld<C> {
                 self.put(place, &to, &Packet::new(packet));
             }
         }
+    }
+
+    /// Records the owner instead, from its next turn on, if the recorded member has become Byzantine. A traitor's
+    /// turns depend on its adversary, which no recording has.
+    fn record_no_traitor(&mut self) {
+        let place = self.play.recording.place;
+        if !self.nodes[place.node].traitor {
+            return;
+        }
+        let owner = MemberId { node: 0, ..place };
+        let recording = Recording::of(owner.node);
+        if let Some(driver) = &mut self.seat_mut(owner).member {
+            driver.record(Box::new(recording.clone()));
+        }
+        self.play.recording = recording;
     }
 }

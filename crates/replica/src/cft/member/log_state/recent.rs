@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::{Image, ImageError, Loader, Saver};
 use quorate_consensus::raft::{Entry, Seqno};
 
 use crate::cft::limits::RECENT_BYTES;
@@ -46,5 +47,19 @@ impl Recent {
             let Some(newest) = self.entries.pop_back() else { break };
             self.bytes -= newest.bytes.len();
         }
+    }
+}
+
+/// The entries are most of a busy member's memory. Their clones share the bytes, which another thread then copies.
+impl Image for Recent {
+    fn save(&self, to: &mut Saver) {
+        (self.bytes, self.most).save(to);
+        let entries = self.entries.clone();
+        to.later(self.bytes as u64, move || Saver::of(&entries).to_bytes());
+    }
+
+    fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
+        let (bytes, most) = Image::load(from)?;
+        Ok(Self { entries: Loader::whole(from.bytes()?)?, bytes, most })
     }
 }

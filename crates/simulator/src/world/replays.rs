@@ -2,19 +2,27 @@
 
 use std::sync::{Arc, Mutex};
 
-use quorate_replica::incident::{self, Entry, SegmentLimits, Sink};
+use quorate_replica::incident::{self, Entry, Recordable, SegmentLimits, Sink};
+use quorate_testbed::keyed::KeyedGeneration;
 
-use super::{MemberId, PoaWorld};
-use crate::traitor::ObservedCore;
+use super::{MemberId, SimulatedProtocol, World};
+use crate::cft::keys::NodeKeys;
+use crate::traitor::BlockTraitor;
+
+/// The core for a recording without a `poa` or `bft` member. Other worlds have compiled it already.
+pub(super) type AnyCore = BlockTraitor<KeyedGeneration>;
 
 /// Segments are short, so that a seed has several images of the memory.
 const LIMITS: SegmentLimits =
     SegmentLimits { turn_bytes: 256 << 10, age_ms: 3_000, memory_bytes: u64::MAX };
 
+/// The counters for the replay of a group's member.
+pub(super) const OF_GROUP: [&str; 2] = ["turn_replayed", "memory_compared"];
+
 /// The recording of one member, through all its restarts.
 #[derive(Clone)]
 pub(super) struct Recording {
-    place: MemberId,
+    pub(super) place: MemberId,
     bytes: Arc<Mutex<Vec<u8>>>,
 }
 
@@ -23,6 +31,11 @@ impl Recording {
     pub(super) fn new(seed: u64, nodes: usize) -> Self {
         // Other choices depend on the seed's low bits.
         let node = (seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as usize % nodes;
+        Self::of(node)
+    }
+
+    /// The recording of a node's member of the first group.
+    pub(super) fn of(node: usize) -> Self {
         Self { place: MemberId { node, group: 0 }, bytes: Arc::default() }
     }
 
@@ -47,37 +60,26 @@ impl Sink for Recording {
     }
 }
 
-impl<C: ObservedCore> PoaWorld<C> {
-    /// Replays the recording.
-    pub(super) fn check_replay(&mut self) {
-        let mut recording = self.play.recording.clone();
+impl<P: SimulatedProtocol> World<P> {
+    /// Replays a recording, and counts its turns and memories under these names. `C` is the core of a `poa` or `bft`
+    /// member.
+    pub(super) fn check_replay<C: Recordable + 'static>(
+        &mut self,
+        mut recording: Recording,
+        [turns, memories]: [&'static str; 2],
+    ) {
         recording.append(vec![Entry::end()]);
         let bytes = std::mem::take(&mut *recording.bytes.lock().expect("one thread uses it"));
         let place = recording.place;
-        match incident::replay::<C>(&mut bytes.as_slice(), None, &mut |_| {}) {
+        match incident::replay::<C, NodeKeys>(&mut bytes.as_slice(), None, &mut |_| {}) {
             Ok(replayed) if replayed.differences.is_empty() && replayed.not_run.is_empty() => {
-                self.counts.add_many("turn_replayed", replayed.run);
-                self.counts.add_many("memory_compared", replayed.memories);
+                self.counts.add_many(turns, replayed.run);
+                self.counts.add_many(memories, replayed.memories);
             }
             Ok(incident::Replayed { turns, differences, not_run, .. }) => {
                 self.fail("replay", format!("{place}, turn {turns}: {differences:#?} {not_run:?}"));
             }
             Err(error) => self.fail("replay", format!("{place}: {error}")),
         }
-    }
-
-    /// Records the owner instead, from its next turn on, if the recorded member has become Byzantine. A traitor's
-    /// turns depend on its adversary, which no recording has.
-    pub(super) fn record_no_traitor(&mut self) {
-        let place = self.play.recording.place;
-        if !self.nodes[place.node].traitor {
-            return;
-        }
-        let owner = MemberId { node: 0, ..place };
-        let recording = Recording { place: owner, bytes: Arc::default() };
-        if let Some(driver) = &mut self.seat_mut(owner).member {
-            driver.record(Box::new(recording.clone()));
-        }
-        self.play.recording = recording;
     }
 }
