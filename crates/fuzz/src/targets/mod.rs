@@ -8,12 +8,14 @@ mod crypto;
 mod files;
 mod group;
 mod http;
+mod incident;
 mod peer;
 mod proofs;
 mod service;
 mod store;
 mod text;
 mod transactions;
+mod witness;
 
 use crate::Target;
 
@@ -45,6 +47,8 @@ targets! {
     "text": text::parse, text::seeds;
     "node-files": files::of_node, files::node_seeds;
     "verify-files": files::of_verify, files::verify_seeds;
+    "witness": witness::check, witness::seeds;
+    "incident": incident::check, incident::seeds;
     "http": http::request, http::request_seeds;
     "websocket": http::websocket, http::websocket_seeds;
 }

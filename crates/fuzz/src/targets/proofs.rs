@@ -22,10 +22,10 @@ use crate::fixtures::group::{self, GROUP};
 use crate::input::{choose, join, parts, tagged};
 
 /// A golden file with its verified views.
-struct Golden {
+pub(super) struct Golden {
     file: Value,
-    chain: ViewChain,
-    views: Vec<View>,
+    pub(super) chain: ViewChain,
+    pub(super) views: Vec<View>,
 }
 
 impl Golden {
@@ -34,13 +34,14 @@ impl Golden {
         Self { views: chain.verify::<BlsGeneration>().expect("a valid chain"), chain, file }
     }
 
-    fn part<T: Canonical>(&self, field: &str) -> T {
+    pub(super) fn part<T: Canonical>(&self, field: &str) -> T {
         T::from_bytes(&golden::decoded(&self.file[field])).expect("a golden value")
     }
 }
 
 static RECEIPT: LazyLock<Golden> = LazyLock::new(|| Golden::new(golden::proof("poa/receipt")));
-static BLOCK: LazyLock<Golden> = LazyLock::new(|| Golden::new(golden::proof("bft/block")));
+pub(super) static BLOCK: LazyLock<Golden> =
+    LazyLock::new(|| Golden::new(golden::proof("bft/block")));
 static FINAL: LazyLock<Golden> = LazyLock::new(|| Golden::new(golden::proof("para/final")));
 static VALUES: LazyLock<Golden> =
     LazyLock::new(|| Golden::new(golden::json("vectors/value-proofs.json")));
