@@ -481,7 +481,7 @@ fn repair_chunks(
     let mut rewritten = None;
     for mut chunk in chunks {
         let first = chunk.name.first;
-        if rewritten == Some(first) {
+        if rewritten == Some(first) && chunk.name.last.is_none() {
             // Left by a repair that a crash cut short, and just written again.
             continue;
         }

@@ -300,3 +300,13 @@ fn a_ledger_that_is_repaired_to_nothing_opens_beside_chunks_that_were_pruned() {
     repair(&mut disk).expect("repairs");
     assert_eq!(open(&disk).expect("opens after one repair").1.last_block, BlockId(0));
 }
+
+#[test]
+fn a_second_chunk_with_the_same_beginning_does_not_outlast_the_repair() {
+    let (mut disk, model) = group();
+    // Chunks end elsewhere on other nodes, so a file that an operator copies here may have such a name.
+    let stray = disk.files()["ledger_4-6.committed"].clone();
+    disk.write("ledger_4-5.committed", 0, &stray).expect("writes");
+    repair(&mut disk).expect("repairs");
+    heal(&disk, &model, "two chunks begin with block 4");
+}
