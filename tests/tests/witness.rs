@@ -168,6 +168,7 @@ fn a_witness_shows_that_the_only_producer_has_cut_and_rewritten_its_ledger() {
             "{log}"
         );
         assert!(shown(&api, &format!("group status {id}")).contains("FORK"));
+        assert_eq!(outcome(&format!("group status {id} --check --api {}", api.url())).0, 1);
         metric_shows(&api, &format!("quorate_forks{{group=\"{id}\"}} 1")).await;
         cluster.stop().await.expect("the nodes stop well");
     });

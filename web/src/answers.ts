@@ -80,6 +80,8 @@ export interface Status {
   syncing: boolean;
   stalled: string | null;
   waiting_for: WaitingFor | null;
+  /** The proofs of forks that the node has found. Earlier releases do not look for any. */
+  forks?: { number: number; height: number; signed_both: string[] }[];
   clock?: { wrong: string | null };
   /** Not of `cft` groups. */
   epoch?: number;

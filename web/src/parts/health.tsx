@@ -39,6 +39,7 @@ const WAITS: Readonly<Record<string, readonly [what: string, remedy: string]>> =
 
 /** A group's state in a word, the worst first. */
 export function summary(status: Status): readonly [Mood, string] {
+  if (status.forks?.length) return ["bad", "forked"];
   if (status.stalled) return ["bad", "cannot store"];
   if (status.stopped) return ["bad", "stopped"];
   if (status.waiting_for?.what === "join") return ["warn", "waits to join"];
@@ -92,6 +93,21 @@ export function Health({ status }: { status: Status }): JSX.Element {
   ].filter((text) => typeof text === "string");
   return (
     <div class="health">
+      {status.forks?.map(({ number, height, signed_both }) => (
+        <div key={number} class="banner bad">
+          <p class="strong">The group has two histories at height {height}</p>
+          {signed_both.map((signer) => (
+            <p key={signer}>
+              <Key value={signer} /> has signed both.
+            </p>
+          ))}
+          <p>
+            <Prose
+              text={`Save the proof with \`quorate witness fork GROUP --number ${String(number)}\`. The members must decide which history counts.`}
+            />
+          </p>
+        </div>
+      ))}
       {troubles.map((text) => (
         <p key={text} class="banner bad">
           <Foreign>{text}</Foreign>

@@ -89,6 +89,21 @@ test("members, changes, epochs and parallel chains have their pages", async () =
   await wrong.close();
 });
 
+test("a group with a fork is not shown as working", async () => {
+  await visit(`group/${network.group}`, async (view) => {
+    const forks = [{ number: 2, height: 7, signed_both: ["a key"] }];
+    await view.page.route("**/status", async (route) => {
+      const status = (await (await route.fetch()).json()) as object;
+      await route.fulfill({ json: { ...status, forks } });
+    });
+    await view.page.reload();
+    await text(view, "The group has two histories at height 7");
+    await text(view, "--number 2");
+    await text(view, "forked");
+    await view.page.unrouteAll({ behavior: "ignoreErrors" });
+  });
+});
+
 test("all pages fit a phone, in the dark", async () => {
   const view = await look(browser, api, { width: 360, dark: true });
   const group = `group/${network.group}`;

@@ -54,7 +54,7 @@ pub enum GroupCommand {
     Status {
         /// Group id.
         group: String,
-        /// Exit with code 1 unless the group works on this node.
+        /// Exit with code 1 if the group does not work on this node, or if the node has found a fork.
         #[arg(long)]
         check: bool,
     },

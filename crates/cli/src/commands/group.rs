@@ -71,7 +71,8 @@ async fn status(api: &Api, group: &str, check: bool) -> Result<Report> {
     }
     status["works"] = works.into();
     status["unreachable"] = json!(absent);
-    if check && !works {
+    let has_fork = status["forks"].as_array().is_some_and(|forks| !forks.is_empty());
+    if check && (!works || has_fork) {
         return Err(CliError::failed(human).with(status));
     }
     Ok(Report::new(status, human))
