@@ -22,12 +22,14 @@ T = TypeVar("T")
 
 PROGRAM = os.environ.get("QUORATE_BIN", str(Path(__file__).parents[2] / "target" / "debug" / "quorate"))
 CAP = 256_000_000
-CAPPED = ["prlimit", f"--data={CAP}:", "--core=0", PROGRAM]
+RESERVED = 128_000_000
+"""A node's address space beyond the cap. Stacks and the allocator's pages reserve what they never use."""
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")} | {
     "QUORATE_KEYSTORE_PASSWORD": "limits",
     "QUORATE_KEYSTORE_WORK_FACTOR": "4",
-    # The cap also counts address space that is only reserved: the allocator's, and a stack for each core.
-    "MIMALLOC_ARENA_RESERVE": "0",
+    # By default the allocator reserves a gigabyte, and the runtime a stack for each core.
+    # This is the smallest arena. Without arenas the allocator does not reuse the freed parts of large pages.
+    "MIMALLOC_ARENA_RESERVE": "32MiB",
     "TOKIO_WORKER_THREADS": "2",
 }
 
@@ -35,12 +37,16 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.sta
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 
 
+def capped(size: int) -> list[str]:
+    return ["prlimit", f"--data={size}:", "--core=0", PROGRAM]
+
+
 class Node:
     """It ends when its standard input closes, so also with this process."""
 
     def __init__(self, data: Path, **settings: str) -> None:
         self.data, self._log = data, data.with_suffix(".log")
-        command = [*CAPPED, "node", "run", "--output", "json", "--exit-with-parent"]
+        command = [*capped(CAP + RESERVED), "node", "run", "--output", "json", "--exit-with-parent"]
         command += ["--data-dir", str(data), "--api-listen", "127.0.0.1:0", "--listen", "/ip4/127.0.0.1/tcp/0"]
         with self._log.open("ab") as log:
             self.process = subprocess.Popen(
@@ -213,7 +219,7 @@ class Case(unittest.TestCase):
 
     def command(self, *words: object, feed: Iterable[bytes] = ()) -> tuple[int, Any, bool]:
         """Runs a capped command. Returns its exit code, its output, and whether it has read all of `feed`."""
-        command = [*CAPPED, "--output", "json", "--api", self.node.url, *map(str, words)]
+        command = [*capped(CAP), "--output", "json", "--api", self.node.url, *map(str, words)]
         with subprocess.Popen(command, 0, env=ENVIRONMENT, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
             assert process.stdin
             has_read_all = True
