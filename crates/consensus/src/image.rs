@@ -13,6 +13,8 @@ mod standard;
 use std::sync::Arc;
 
 pub use quorate_derive::Image;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::state::State;
 
 /// A [`Saver`] keeps shared bytes of this length and more by reference, because that is faster than
 /// a copy.
@@ -70,8 +72,7 @@ impl ImageError {
 enum Shared {
     Bytes(Arc<[u8]>),
     Vector(Arc<Vec<u8>>),
-    /// Encodes the value.
-    Later(Arc<dyn Fn() -> Vec<u8> + Send + Sync>),
+    State(State),
 }
 
 /// An image that is being saved. It keeps large shared values by reference, so the thread that calls
@@ -136,23 +137,16 @@ impl Saver {
         self.shared_bytes += size;
     }
 
-    fn shared_bytes(&mut self, bytes: &Arc<[u8]>) {
-        if bytes.len() < SHARED_FROM {
-            return self.bytes(bytes);
-        }
+    /// As [`Self::bytes`], without a copy.
+    pub fn shared_bytes(&mut self, bytes: &Arc<[u8]>) {
         self.number(bytes.len() as u64);
         self.share(bytes.len() as u64, Shared::Bytes(Arc::clone(bytes)));
     }
 
-    /// As [`Self::bytes`], without a copy.
+    /// As [`Self::shared_bytes`].
     pub fn shared_vector(&mut self, bytes: &Arc<Vec<u8>>) {
         self.number(bytes.len() as u64);
         self.share(bytes.len() as u64, Shared::Vector(Arc::clone(bytes)));
-    }
-
-    /// As [`Self::bytes`] with the result of `encode`, which has about `size` bytes. Only [`Self::parts`] calls it.
-    pub fn later(&mut self, size: u64, encode: impl Fn() -> Vec<u8> + Send + Sync + 'static) {
-        self.share(size, Shared::Later(Arc::new(encode)));
     }
 
     /// Appends another image.
@@ -165,10 +159,13 @@ impl Saver {
 
     /// Calls `take` with the bytes of the image, as consecutive parts.
     pub fn parts<T>(&self, take: impl FnOnce(&[&[u8]]) -> T) -> T {
+        if self.shared.is_empty() {
+            return take(&[&self.bytes]);
+        }
         let encode = |(_, shared): &(usize, Shared)| match shared {
             Shared::Bytes(_) | Shared::Vector(_) => None,
-            Shared::Later(encode) => {
-                let (mut length, bytes) = (Self::default(), encode());
+            Shared::State(state) => {
+                let (mut length, bytes) = (Self::default(), state.to_bytes());
                 length.number(bytes.len() as u64);
                 Some([length.bytes, bytes])
             }
@@ -182,7 +179,7 @@ impl Saver {
             match shared {
                 Shared::Bytes(bytes) => parts.push(bytes),
                 Shared::Vector(bytes) => parts.push(bytes),
-                Shared::Later(_) => {
+                Shared::State(_) => {
                     parts.extend(encoded.next().into_iter().flatten().map(Vec::as_slice));
                 }
             }

@@ -27,9 +27,17 @@ impl Trace {
     }
 }
 
+impl Text {
+    /// Formats the words. `to_string` would copy them once more.
+    #[must_use]
+    pub fn words(&self) -> String {
+        (self.0)()
+    }
+}
+
 impl fmt::Display for Text {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&(self.0)())
+        f.write_str(&self.words())
     }
 }
 

@@ -25,7 +25,7 @@ use quorate_ledger::state::{Key, MapName, State, WriteSet};
 use quorate_ledger::view::{Protocol, View};
 use uuid::Uuid;
 
-use super::{Image, ImageError, Loader, Saver};
+use super::{Image, ImageError, Loader, Saver, Shared};
 
 /// Structs with public fields.
 macro_rules! fields {
@@ -114,8 +114,7 @@ pub(super) use encoded;
 /// A clone of a state shares its entries, so the saving thread does not encode them.
 impl Image for State {
     fn save(&self, to: &mut Saver) {
-        let state = self.clone();
-        to.later(self.size(), move || state.to_bytes());
+        to.share(self.size(), Shared::State(self.clone()));
     }
 
     fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {

@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use super::{Image, ImageError, Loader, Saver};
+use super::{Image, ImageError, Loader, SHARED_FROM, Saver};
 
 impl Image for u8 {
     fn save(&self, to: &mut Saver) {
@@ -109,7 +109,7 @@ impl Image for &'static str {
 
 impl Image for Arc<[u8]> {
     fn save(&self, to: &mut Saver) {
-        to.shared_bytes(self);
+        if self.len() < SHARED_FROM { to.bytes(self) } else { to.shared_bytes(self) }
     }
 
     fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {

@@ -53,7 +53,9 @@ impl fmt::Display for NodeId {
         if let Some(name) = self.name() {
             return f.write_str(name);
         }
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        // Traces name a node for each answer, and two numbers format much faster than 32.
+        let (halves, _) = self.0.as_chunks();
+        halves.iter().try_for_each(|half| write!(f, "{:032x}", u128::from_be_bytes(*half)))
     }
 }
 

@@ -213,6 +213,11 @@ impl<K: Keys> Member<K> {
         self.log.store().pending() > FEW || self.may_change_snapshot()
     }
 
+    /// Completes a member that was loaded from an image, which leaves out what follows from the store.
+    pub(in crate::cft) fn complete_image(&mut self) {
+        self.log.reload_keyed();
+    }
+
     /// When the next turn is needed at the latest.
     pub fn wake(&self) -> Option<Time> {
         if self.stopped.is_some() {

@@ -164,7 +164,7 @@ fn with_checksums(tallies: &[Tally]) -> String {
 impl Outline {
     /// Adds what every kind of driver returns from a turn.
     pub(crate) fn note(&mut self, trace: &[Trace], wake: Option<Time>, stalled: Option<&str>) {
-        self.trace.extend(trace.iter().map(|event| (event.line.into(), event.text.to_string())));
+        self.trace.extend(trace.iter().map(|event| (event.line.into(), event.text.words())));
         (self.wake, self.stalled) = (wake, stalled.map(str::to_owned));
     }
 

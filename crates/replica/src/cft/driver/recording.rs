@@ -5,12 +5,14 @@ use std::fmt::Display;
 use quorate_consensus::core::{Env, Time};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::{Image, ImageError, Loader, Saver};
+use quorate_consensus::raft::Seqno;
 use quorate_consensus::raft::durable::Log;
 use quorate_crypto::hash::Digest;
 
-use super::{CftDriver, CftTurnOutput, Sender, TapedLog};
+use super::{CftDriver, CftTurnOutput, Sender, Stage, TapedLog};
 use crate::cft::api::{Command, Input, Notice, Output, Reply, Status};
 use crate::cft::keys::Keys;
+use crate::cft::member::Member;
 use crate::cft::wire::Packet;
 use crate::incident::journal::EmptyDisk;
 use crate::incident::outline::{count, count_packet};
@@ -19,15 +21,17 @@ use crate::incident::replay::Replayable;
 use crate::incident::tape::with_tape;
 use crate::incident::{Outline, Position, Sink, Tally};
 
-/// A call of the method with this name.
+/// A call of [`CftDriver::turn`] or [`CftDriver::settle`].
 #[derive(Image)]
-pub(crate) enum Call {
-    Turn(Vec<Input>),
-    Settle,
+pub(crate) struct Call {
+    /// The driver's deferred work before the call. Most calls of `settle` change only that, and are not recorded.
+    unsettled: Option<Seqno>,
+    /// `None` for `settle`.
+    inputs: Option<Vec<Input>>,
 }
 
 impl<K: Keys, L: Log<Error: Display>> CftDriver<K, L> {
-    /// Gives all later calls of [`Self::turn`] and [`Self::settle`] to `sink`, with the seed of `env.rng` if a turn has
+    /// Gives all later turns to `sink`, with the seed of `env.rng` if a turn has
     /// drawn from it.
     pub fn record(&mut self, sink: Box<dyn Sink>) {
         self.recorder = Some(Recorder::new(sink));
@@ -37,7 +41,8 @@ impl<K: Keys, L: Log<Error: Display>> CftDriver<K, L> {
     /// Packets that may leave before the write go to `sender` at that time. Without a sender they
     /// are in [`CftTurnOutput::ahead`].
     pub fn turn(&mut self, env: &mut Env, inputs: Vec<Input>, sender: Sender<'_>) -> CftTurnOutput {
-        recorded(self, env, Call::Turn(inputs), |driver, env, call| driver.call(env, call, sender))
+        let call = Call { unsettled: self.unsettled, inputs: Some(inputs) };
+        recorded(self, env, call, |driver, env, call| driver.call(env, call, sender))
     }
 
     /// Does the work that turns have postponed because no caller waits for it: tells the log what
@@ -45,17 +50,18 @@ impl<K: Keys, L: Log<Error: Display>> CftDriver<K, L> {
     /// has dispatched the turn. Otherwise the next turn that writes does it first. If the disk
     /// fails, returns when the next turn is needed at the latest.
     pub fn settle(&mut self, now: Time) -> Option<Time> {
-        self.unsettled?;
-        recorded(self, &mut at(now), Call::Settle, |driver, env, call| driver.call(env, call, None))
-            .wake
+        if self.unsettled.is_none() || !self.member().is_some_and(Member::has_snapshots) {
+            return self.do_deferred(now);
+        }
+        let call = Call { unsettled: self.unsettled, inputs: None };
+        recorded(self, &mut at(now), call, |driver, env, call| driver.call(env, call, None)).wake
     }
 
     fn call(&mut self, env: &mut Env, call: Call, sender: Sender<'_>) -> CftTurnOutput {
-        match call {
-            Call::Turn(inputs) => self.take_turn(env, inputs, sender),
-            Call::Settle => {
-                CftTurnOutput { wake: self.do_deferred(env.now), ..CftTurnOutput::default() }
-            }
+        self.unsettled = call.unsettled;
+        match call.inputs {
+            Some(inputs) => self.take_turn(env, inputs, sender),
+            None => CftTurnOutput { wake: self.do_deferred(env.now), ..CftTurnOutput::default() },
         }
     }
 }
@@ -106,7 +112,7 @@ impl<K: Keys, L: Log<Error: Display>> Observed for CftDriver<K, L> {
             recovered,
             kept: None,
             durable,
-            unsettled,
+            unsettled: _,
             unfit,
             log: _,
             stats: _,
@@ -117,7 +123,7 @@ impl<K: Keys, L: Log<Error: Display>> Observed for CftDriver<K, L> {
         };
         let mut memory = Saver::of(stage);
         recovered.save(&mut memory);
-        (durable.clone(), *unsettled, *unfit).save(&mut memory);
+        (durable.clone(), *unfit).save(&mut memory);
         Some(memory)
     }
 
@@ -133,9 +139,9 @@ impl<K: Keys, L: Log<Error: Display>> Observed for CftDriver<K, L> {
     fn received(call: &Call) -> Vec<Tally> {
         let mut tallies = Vec::new();
         let mut add = |name| count(&mut tallies, (name, None), &[], &[]);
-        match call {
-            Call::Turn(inputs) => inputs.iter().map(name_of).for_each(add),
-            Call::Settle => add("deferred work"),
+        match &call.inputs {
+            Some(inputs) => inputs.iter().map(name_of).for_each(add),
+            None => add("snapshot to store"),
         }
         tallies
     }
@@ -170,8 +176,11 @@ impl<K: Keys, L: Log<Error: Display>> Observed for CftDriver<K, L> {
 
 impl<K: Keys> Replayable for CftDriver<K, EmptyDisk> {
     fn load(memory: &[u8]) -> Result<Self, ImageError> {
-        let (stage, recovered, (durable, unsettled, unfit)) = Loader::whole(memory)?;
-        Ok(Self { durable, unsettled, unfit, ..Self::at(stage, TapedLog(EmptyDisk), recovered) })
+        let (mut stage, recovered, (durable, unfit)) = Loader::whole(memory)?;
+        if let Stage::Running(member) = &mut stage {
+            member.complete_image();
+        }
+        Ok(Self { durable, unfit, ..Self::at(stage, TapedLog(EmptyDisk), recovered) })
     }
 
     fn run(&mut self, env: &mut Env, call: Call) -> CftTurnOutput {

@@ -56,6 +56,7 @@ pub(super) struct LogState {
     /// few of them.
     kinds: BTreeMap<Seqno, EntryKind>,
     nodes: Nodes,
+    #[unsaved]
     keyed: Keyed,
     service: Option<ServiceInfo>,
     /// The last view in which this member has verified a signature with keys.
@@ -182,6 +183,11 @@ impl LogState {
 
     pub(super) const fn keyed(&self) -> &Keyed {
         &self.keyed
+    }
+
+    /// Builds the index of idempotency keys from the store.
+    pub(super) fn reload_keyed(&mut self) {
+        self.keyed.reload(&self.store);
     }
 
     /// The service's row after the last appended transaction.

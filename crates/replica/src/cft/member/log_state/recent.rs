@@ -50,16 +50,21 @@ impl Recent {
     }
 }
 
-/// The entries are most of a busy member's memory. Their clones share the bytes, which another thread then copies.
+/// The entries are most of a busy member's memory, so the image copies none of them, however short.
 impl Image for Recent {
     fn save(&self, to: &mut Saver) {
-        (self.bytes, self.most).save(to);
-        let entries = self.entries.clone();
-        to.later(self.bytes as u64, move || Saver::of(&entries).to_bytes());
+        (self.most, self.entries.len()).save(to);
+        for Entry { view, seqno, kind, bytes } in &self.entries {
+            (*view, *seqno).save(to);
+            kind.save(to);
+            to.shared_bytes(bytes);
+        }
     }
 
     fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
-        let (bytes, most) = Image::load(from)?;
-        Ok(Self { entries: Loader::whole(from.bytes()?)?, bytes, most })
+        let (most, entries): (usize, VecDeque<_>) = Image::load(from)?;
+        let entry = |((view, seqno), kind, bytes)| Entry { view, seqno, kind, bytes };
+        let entries: VecDeque<Entry> = entries.into_iter().map(entry).collect();
+        Ok(Self { bytes: entries.iter().map(|entry| entry.bytes.len()).sum(), entries, most })
     }
 }
