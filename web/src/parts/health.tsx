@@ -103,7 +103,7 @@ export function Health({ status }: { status: Status }): JSX.Element {
           ))}
           <p>
             <Prose
-              text={`Save the proof with \`quorate witness fork GROUP --number ${String(number)}\`. The members must decide which history counts.`}
+              text={`Save the proof with \`quorate witness fork GROUP --number ${String(number)} --out fork.json\`. The members must decide which history counts.`}
             />
           </p>
         </div>

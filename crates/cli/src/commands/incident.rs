@@ -77,7 +77,9 @@ pub async fn save(api: &Api, args: &IncidentArgs) -> Result<Report> {
     part.as_file().sync_all().map_err(unwritten)?;
     let file = part.persist_noclobber(&target).map_err(|error| unwritten(error.error))?;
     let bytes = file.metadata().map_err(unwritten)?.len();
-    let what = if args.secrets {
+    let what = if args.secrets && args.chain.is_some() {
+        "It has the chain's contents and no keys: a person who has it and its password can read the chain."
+    } else if args.secrets {
         "It has the group's contents and this member's secret keys: a person who has it and its password can read the \
          group and sign as this member."
     } else {
@@ -113,7 +115,7 @@ fn of_directory(args: &IncidentArgs, dir: &Path, out: &File, target: &Path) -> R
     Ok(())
 }
 
-const WHAT_IS_RECORDED: &str = "a node records if incident.max_size is not 0 and its disk has room";
+const WHAT_IS_RECORDED: &str = "a node records its groups and the chains that it follows, if incident.max_size is not 0 and its disk has room";
 
 /// The recorded group whose id begins with `prefix`.
 fn group_in(dir: &Path, prefix: &str) -> Result<GroupId> {
