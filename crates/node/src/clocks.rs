@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::thread::JoinHandle;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use libp2p::PeerId;
@@ -85,13 +86,17 @@ struct Peers {
     asked: Option<Uptime>,
     /// When the log last mentioned a wrong clock.
     said: Option<Uptime>,
-    /// The directory in which the last comparison is stored, and the comparison that is there.
+    /// The directory in which the last comparison is stored, and the comparison that belongs there.
     keep_in: Option<PathBuf>,
     kept: Option<Comparison>,
+    /// Whether a thread is writing the file. A second one could replace a newer comparison by an older one.
+    writing: bool,
 }
 
 /// One for the whole process, because all its nodes use the same clock.
 static PEERS: Mutex<Peers> = Mutex::new(Peers::new());
+/// The last thread that was started to write the file.
+static WRITER: Mutex<Option<JoinHandle<()>>> = Mutex::new(None);
 
 #[cfg(target_os = "linux")]
 const UPTIME: ClockId = ClockId::Boottime;
@@ -115,7 +120,22 @@ fn at_start(clock_ms: u64, now: Uptime) -> i64 {
 
 impl Peers {
     const fn new() -> Self {
-        Self { clocks: BTreeMap::new(), asked: None, said: None, keep_in: None, kept: None }
+        let clocks = BTreeMap::new();
+        Self { clocks, asked: None, said: None, keep_in: None, kept: None, writing: false }
+    }
+
+    /// Takes a comparison for the file if it says something new. Returns the directory if the caller has to start
+    /// [`write_kept`].
+    fn keep(&mut self, found: Comparison) -> Option<PathBuf> {
+        let same = |kept: Comparison| {
+            kept.is_wrong() == found.is_wrong()
+                && kept.ahead_ms.abs_diff(found.ahead_ms) <= WRONG_MS
+        };
+        if self.kept.is_some_and(same) {
+            return None;
+        }
+        self.kept = Some(found);
+        self.keep_in.clone().filter(|_| !std::mem::replace(&mut self.writing, true))
     }
 
     fn hear(&mut self, peer: PeerId, clock_ms: u64, now: Uptime) {
@@ -169,21 +189,39 @@ pub(crate) fn hear(peer: PeerId, clock_ms: u64) {
     } else if !found.is_wrong() && peers.said.take().is_some() {
         tracing::info!("{found} again");
     }
-    let same = |kept: Comparison| {
-        kept.is_wrong() == found.is_wrong() && kept.ahead_ms.abs_diff(found.ahead_ms) <= WRONG_MS
-    };
-    if peers.kept.is_some_and(same) {
-        return;
-    }
-    peers.kept = Some(found);
-    if let Some(path) = peers.keep_in.as_ref().map(|dir| dir.join(FILE)) {
-        let text = serde_json::to_vec(&found).expect("numbers are JSON");
+    if let Some(dir) = peers.keep(found) {
         // The caller is the network's thread, which must not wait for a disk.
-        std::thread::spawn(move || {
-            if let Err(error) = std::fs::write(path, text) {
-                tracing::debug!(%error, "the comparison of clocks is not kept");
-            }
-        });
+        let write = move || write_kept(&PEERS, |found| store(&dir, found));
+        *WRITER.lock() = Some(std::thread::spawn(write));
+    }
+}
+
+/// Blocks until the file has the last comparison.
+pub(crate) fn flush() {
+    let writer = WRITER.lock().take();
+    // The thread has already reported any panic.
+    let _ = writer.map(JoinHandle::join);
+}
+
+/// Writes the comparison that belongs into the file, and again if it has changed meanwhile.
+fn write_kept(peers: &Mutex<Peers>, mut write: impl FnMut(Comparison)) {
+    let mut written = None;
+    loop {
+        let mut peers = peers.lock();
+        let Some(found) = peers.kept.filter(|kept| Some(*kept) != written) else {
+            peers.writing = false;
+            return;
+        };
+        drop(peers);
+        write(found);
+        written = Some(found);
+    }
+}
+
+fn store(dir: &Path, found: Comparison) {
+    let text = serde_json::to_vec(&found).expect("numbers are JSON");
+    if let Err(error) = crate::private_file::replace(dir, FILE, &text) {
+        tracing::debug!(%error, "the comparison of clocks is not kept");
     }
 }
 
@@ -267,7 +305,7 @@ pub(crate) fn fault(last_block: i64) -> Option<String> {
 mod tests {
     use libp2p::PeerId;
 
-    use super::{Comparison, MAX_PEER_CLOCKS, Peers, STALE_MS, span};
+    use super::{Comparison, MAX_PEER_CLOCKS, Mutex, Peers, STALE_MS, span, write_kept};
 
     const NOW: u64 = 1_700_000_000_000;
     /// Uptime at [`NOW`].
@@ -324,6 +362,23 @@ mod tests {
         let later = UP + STALE_MS;
         assert!(peers.is_hopeless(NOW, later - 1) && !peers.is_hopeless(NOW, later));
         assert_eq!(peers.compare(NOW, later), None);
+    }
+
+    /// Each of the first peers can turn the median, and they all connect at once.
+    #[test]
+    fn the_file_ends_with_the_newest_comparison_however_slow_the_disk_is() {
+        let peers = Mutex::new(Peers { keep_in: Some("data".into()), ..Peers::new() });
+        let found = |ahead_ms| Comparison { ahead_ms, peers: 1, at_ms: NOW };
+        assert!(peers.lock().keep(found(86_400_000)).is_some());
+        let (mut meanwhile, mut file) = (vec![found(0), found(-45_000)], Vec::new());
+        write_kept(&peers, |written| {
+            for found in meanwhile.drain(..) {
+                assert_eq!(peers.lock().keep(found), None, "a second thread would write");
+            }
+            file.push(written);
+        });
+        assert_eq!(file, [found(86_400_000), found(-45_000)]);
+        assert!(peers.lock().keep(found(0)).is_some(), "the thread has ended");
     }
 
     #[test]

@@ -470,6 +470,7 @@ impl Node {
         let _ = tokio::task::spawn_blocking(move || {
             inner.verifier.stop();
             inner.incidents.stop();
+            crate::clocks::flush();
         })
         .await;
         self.inner.files.unlock();
