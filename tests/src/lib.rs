@@ -36,8 +36,10 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::OnceLock;
+use std::time::Duration;
 
-use quorate_cli::cluster::Cluster;
+use quorate_cli::cluster::{Cluster, NodeProcess};
+use quorate_cli::wait::{Polled, until};
 use serde_json::Value;
 
 /// The `quorate` program under test: `QUORATE_BIN`, or freshly built by cargo.
@@ -102,6 +104,21 @@ pub fn run(test: impl Future<Output = ()>) {
         .build()
         .expect("an event queue can be made")
         .block_on(test);
+}
+
+/// The log of a running node, as soon as one line has all these words. A node writes its log from a thread of its own,
+/// so its API can tell of an event before the log does.
+///
+/// # Panics
+/// If no such line comes within a minute.
+pub async fn log_with(node: &NodeProcess, words: &[&str]) -> String {
+    let read = || async {
+        let log = std::fs::read_to_string(node.log_path()).expect("a node has a log");
+        let has = log.lines().any(|line| words.iter().all(|word| line.contains(word)));
+        if has { Polled::Done(log) } else { Polled::NotYet(log) }
+    };
+    let log = until("a line of the log", Duration::from_secs(60), read).await;
+    log.unwrap_or_else(|error| panic!("no line has {words:?}: {error}"))
 }
 
 /// Runs the program under test with these arguments, and nothing of the caller's settings.

@@ -90,12 +90,12 @@ fn members_a_day_behind_and_ahead_post_and_their_clocks_are_named() {
             assert_eq!(said["wrong"].is_string(), ahead != 0, "{name}: {said}");
             let seconds = said["ahead_of_peers_ms"].as_i64().expect("a number") / 1000;
             assert!((seconds - ahead).abs() < 60, "{name}: {said}");
-            let log = std::fs::read_to_string(cluster.node(name).log_path()).expect("a log");
-            assert_eq!(log.contains("this machine's clock is"), ahead != 0, "{name}:\n{log}");
-            assert!(!log.contains("banned"), "{name}:\n{log}");
         }
         cluster.stop().await.expect("all stop well");
         for (name, ahead) in nodes {
+            let log = std::fs::read_to_string(cluster.node(name).log_path()).expect("a log");
+            assert_eq!(log.contains("this machine's clock is"), ahead != 0, "{name}:\n{log}");
+            assert!(!log.contains("banned"), "{name}:\n{log}");
             let dir = cluster.node(name).dir().display().to_string();
             let found = json_of(&quorate(&["doctor", "--data-dir", &dir, "--output", "json"]));
             let named = found["clock"].as_array().is_some_and(|list| !list.is_empty());

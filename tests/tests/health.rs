@@ -8,7 +8,7 @@ use quorate_cli::api::{Api, ConsensusChange};
 use quorate_cli::cluster::{Cluster, Group, Role, ServiceGroup};
 use quorate_cli::output::text;
 use quorate_cli::wait::{Polled, until};
-use quorate_tests::{binary, json_of, network, quorate, run};
+use quorate_tests::{binary, json_of, log_with, network, quorate, run};
 use serde_json::{Value, json};
 
 use crate::operations::Terminal;
@@ -111,7 +111,7 @@ fn one_of_two_producers_gone_is_named_everywhere() {
         cluster.ready().await.expect("it is ready");
         waits(&owner, &group.id, false).await;
         assert_eq!(get(&owner, "/readyz").await.0, 200);
-        let log = std::fs::read_to_string(cluster.node("p1").log_path()).expect("a log");
+        let log = log_with(cluster.node("p1"), &["no longer waits for members"]).await;
         let lines = |what: &str| log.lines().filter(|line| line.contains(what)).count();
         assert_eq!(lines("the group stands still"), 1, "it is said once");
         assert_eq!(lines("no longer waits for members"), 1);
@@ -161,18 +161,7 @@ fn a_change_that_timed_out_names_who_did_not_answer() {
         assert!(text.contains(&format!("no answer of {}", key("p3"))), "{text}");
         assert_eq!(status(&api, &group.id).await["waiting_for"], Value::Null, "it is over");
         // Meanwhile the log has named the member as well, with the reason.
-        let gone = key("p3");
-        let line = until("the missing member in the log", LIMIT, || async {
-            let log = std::fs::read_to_string(cluster.node("p1").log_path()).expect("a log");
-            let named = |line: &&str| line.contains("cannot be reached") && line.contains(&gone);
-            match log.lines().find(named) {
-                Some(line) => Polled::Done(line.to_owned()),
-                None => Polled::NotYet("not named".to_owned()),
-            }
-        })
-        .await
-        .expect("the log says who cannot be reached");
-        assert!(line.contains("refused"), "{line}");
+        log_with(cluster.node("p1"), &["cannot be reached", &key("p3"), "refused"]).await;
         cluster.stop().await.expect("every node stops well");
     });
 }
@@ -216,8 +205,7 @@ fn a_service_without_its_quorum_is_not_ready() {
         let (_, metrics) = get(&left, "/metrics").await;
         let line = format!("quorate_members_missing{{group=\"{}\"}} 2", group.id);
         assert!(metrics.contains(&line), "no {line}");
-        let log = std::fs::read_to_string(cluster.node("p1").log_path()).expect("a log");
-        assert!(log.lines().any(|l| l.contains("stands still") && l.contains(&gone[0])), "{log}");
+        log_with(cluster.node("p1"), &["stands still", &gone[0]]).await;
         let shown = quorate(&["group", "status", &group.id, "--api", left.url()]);
         let text = String::from_utf8_lossy(&shown.stdout);
         assert!(text.contains("stands still") && text.contains(&gone[0]), "{text}");

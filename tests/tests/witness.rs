@@ -8,7 +8,7 @@ use quorate_cli::api::Api;
 use quorate_cli::cluster::{Cluster, Group, ServiceGroup};
 use quorate_cli::output::text;
 use quorate_cli::wait::{Polled, until};
-use quorate_tests::{json_of, network, quorate, quorate_with, run};
+use quorate_tests::{json_of, log_with, network, quorate, quorate_with, run};
 use serde_json::{Value, json};
 
 use crate::auditor::{object, shown};
@@ -162,11 +162,7 @@ fn a_witness_shows_that_the_only_producer_has_cut_and_rewritten_its_ledger() {
 
         // No peer has this group, so only the records can tell the node.
         assert_eq!(proved_by(&cluster, "p1", id, seed).await, finding);
-        let log = std::fs::read_to_string(cluster.node("p1").log_path()).expect("a log");
-        assert!(
-            log.lines().any(|line| line.contains("ERROR") && line.contains("two histories")),
-            "{log}"
-        );
+        log_with(cluster.node("p1"), &["ERROR", "two histories"]).await;
         assert!(shown(&api, &format!("group status {id}")).contains("FORK"));
         assert_eq!(outcome(&format!("group status {id} --check --api {}", api.url())).0, 1);
         metric_shows(&api, &format!("quorate_forks{{group=\"{id}\"}} 1")).await;
@@ -223,6 +219,10 @@ fn a_witness_shows_that_a_service_has_given_up_committed_writes() {
             Group::create_of("poa", cluster.node("p2"), "notary").await.expect("a group");
         witness.join(cluster.node("p1")).await.expect("it joins");
         let (api, id, seed) = (cluster.node("p1").api(), &service.id, &service.seed);
+        let (first, path) =
+            (cluster.dir().join("first.pem"), format!("/api/v1/group/{id}/node/network"));
+        let identity = api.get::<Value>(&path).await.expect("the service's identity");
+        std::fs::write(&first, text(&identity, "service_certificate")).expect("written");
         // After a recovery the seed vouches for the service only through the handover.
         stop(&mut cluster, "p1").await;
         let recover = ["recover", "--data-dir", &dir(&cluster, "p1"), "--group", id, "--yes"];
@@ -250,6 +250,20 @@ fn a_witness_shows_that_a_service_has_given_up_committed_writes() {
         assert_eq!((code, text(&report, "result")), (1, "rewritten"), "{report}");
         assert_eq!(proved(&cluster, seed), report["finding"]);
         assert_eq!(report["finding"]["signed_both"], json!([node]));
+
+        // A certificate that the auditor gives replaces the lineage. The service's first one has signed neither head.
+        let (own, top) = (dir(&cluster, "p1"), cluster.dir().display());
+        let with = |certificate: &str| {
+            let fork = format!("verify fork {top}/fork.json --seed {seed}");
+            let ledgers = format!("--witness {} --dir {own} --out {top}/again.json", witness.seed);
+            [fork, format!("verify history {seed} {ledgers} --witness-dir {}", dir(&cluster, "p2"))]
+                .map(|command| outcome(&format!("{command} --service-cert {certificate}")))
+        };
+        let [fork, history] = with(&format!("{own}/groups/{id}/service_cert.pem"));
+        assert_eq!((fork.0, text(&history.1, "result")), (0, "rewritten"), "{fork:?} {history:?}");
+        let [fork, history] = with(&first.display().to_string());
+        assert_eq!(fork.0, 1, "{fork:?}");
+        assert!(history.1.to_string().contains("another certificate"), "{history:?}");
         cluster.stop().await.expect("the node stops well");
     });
 }
