@@ -3,7 +3,7 @@
 import re
 import unittest
 
-from . import ledger_test, maps_test, peers_test, requests_test  # noqa: F401 (they fill TRIED)
+from . import ledger_test, maps_test, peers_test, queues_test, requests_test, witness_test  # noqa: F401 (for TRIED)
 from .documented import REFERENCE, TRIED, numbers
 
 LIMIT = re.compile(
@@ -16,8 +16,6 @@ CELL = re.compile(r"(?<=\| )\d+")
 
 NO_INPUT = "it bounds no input"
 OUTGOING = "it bounds what a node sends; crates/node/src/p2p/links.rs tests the queues"
-QUEUE = "only a node that is slower than its peers reaches it; crates/node/src/verify/queue.rs tests one such queue"
-RECORD = "a larger record is an ordinary post; crates/ledger/src/fork/tests.rs tests that"
 CACHE = "it bounds what a program remembers, and refuses nothing"
 NOT_TRIED = [
     ("api-kv.md", "The latest 16 votes", CACHE),
@@ -39,10 +37,6 @@ NOT_TRIED = [
     ("wire-format.md", "8 MiB, 32 MiB, 512 KiB; 8192 frames", OUTGOING),
     ("wire-format.md", "| peers with queues | 512 |", OUTGOING),
     ("wire-format.md", "10 s to open, 30 s to write, 8 streams", OUTGOING),
-    ("wire-format.md", "wait to be checked | 8 MiB", QUEUE),
-    ("wire-format.md", "16384, and 64 MiB", QUEUE),
-    ("witness-format.md", "It has at most 256 KiB", RECORD),
-    ("witness-format.md", "1 to 8 certified headers", RECORD),
 ]
 
 

@@ -19,7 +19,9 @@ LATER = b"QRM\xfe"
 FAULTS = "quorate_peer_misdeeds_total"
 
 
-class Peers(Case):
+class PeerCase(Case):
+    """A node with a group, and peers that send it frames."""
+
     def setUp(self):
         super().setUp()
         self.group = self.node.group()
@@ -41,6 +43,11 @@ class Peers(Case):
     def head(self, kind, size):
         return struct.pack(">IB", 17 + size, kind) + self.id
 
+    def reaches(self, metric, value):
+        until(f"{metric} to be {value}", lambda: need((now := self.node.metric(metric)) >= value, now))
+
+
+class Peers(PeerCase):
     def packet(self, size):
         return self.head(PACKET, size) + LATER.ljust(size, b"\0")
 
@@ -55,9 +62,6 @@ class Peers(Case):
                 pad for n in range(2, 6) if len(item + (pad := field(15, bytes(size - len(item) - n)))) == size
             )
         return member.text, self.head(PRESENCE, len(item)) + item
-
-    def reaches(self, metric, value):
-        until(f"{metric} to be {value}", lambda: need((now := self.node.metric(metric)) >= value, now))
 
     def members(self):
         return {member["member"] for member in self.api.get("/api/v1/peers")["members"]}

@@ -78,6 +78,8 @@ type GroupDriver = BlockDriver<Ordering, GroupStore<RealDisk>>;
 const LIMITS: QueueLimits = QueueLimits {
     packets: 16_384,
     packet_bytes: 64 * 1024 * 1024,
+    // A checked trx is decoded and decrypted, and takes three to five times its bytes in the network.
+    trx_bytes: 16 * 1024 * 1024,
     commands: 8192,
     queries: 4096,
     turn_inputs: 4096,

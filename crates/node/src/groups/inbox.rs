@@ -25,8 +25,10 @@ pub enum Class {
 pub struct QueueLimits {
     /// Largest number of waiting packets of each class. Further ones are dropped.
     pub packets: usize,
-    /// Largest sum of the bytes of waiting packets of each class.
+    /// Largest sum of the bytes of waiting packets of the protocol.
     pub packet_bytes: usize,
+    /// Largest sum of the bytes of waiting packets with trxs.
+    pub trx_bytes: usize,
     /// Largest number of waiting commands. Further ones are refused.
     pub commands: usize,
     /// Largest number of waiting queries. Further ones are refused.
@@ -108,10 +110,9 @@ impl<I> Packets<I> {
         Self { queue: VecDeque::new(), bytes: 0 }
     }
 
-    /// Adds a packet. Returns `false` if there is no room.
-    fn push(&mut self, input: I, size: usize, limits: &QueueLimits) -> bool {
-        let fits = self.queue.len() < limits.packets
-            && self.bytes.saturating_add(size) <= limits.packet_bytes;
+    /// Adds a packet. Returns `false` if there would be more than so many packets or bytes.
+    fn push(&mut self, input: I, size: usize, (packets, bytes): (usize, usize)) -> bool {
+        let fits = self.queue.len() < packets && self.bytes.saturating_add(size) <= bytes;
         if fits {
             self.queue.push_back((input, size));
             self.bytes += size;
@@ -377,11 +378,11 @@ impl<I, C, Q> Inbox<I, C, Q> {
     fn put_packet(&self, class: Class, input: I, size: usize) -> MutexGuard<'_, Queues<I, C, Q>> {
         let mut queues = self.queues.lock();
         let closed = queues.closed;
-        let packets = match class {
-            Class::Protocol => &mut queues.protocol,
-            Class::Trxs => &mut queues.trxs,
+        let (packets, bytes) = match class {
+            Class::Protocol => (&mut queues.protocol, self.limits.packet_bytes),
+            Class::Trxs => (&mut queues.trxs, self.limits.trx_bytes),
         };
-        if closed || !packets.push(input, size, &self.limits) {
+        if closed || !packets.push(input, size, (self.limits.packets, bytes)) {
             metrics::counter!("quorate_frames_dropped_total", "reason" => "group_queue")
                 .increment(1);
         }

@@ -33,6 +33,7 @@ use crate::p2p::Network;
 pub const LIMITS: QueueLimits = QueueLimits {
     packets: 16_384,
     packet_bytes: 64 * 1024 * 1024,
+    trx_bytes: 64 * 1024 * 1024,
     commands: 16_384,
     queries: 4096,
     turn_inputs: 32_768,

@@ -19,6 +19,7 @@ impl<I, C, Q> Inbox<I, C, Q> {
 const LIMITS: QueueLimits = QueueLimits {
     packets: 100,
     packet_bytes: 1000,
+    trx_bytes: 500,
     commands: 50,
     queries: 2,
     turn_inputs: 40,
@@ -95,7 +96,7 @@ fn queues_are_bounded_and_drained_in_turns() {
 fn trxs_neither_push_out_nor_delay_the_protocol() {
     let inbox: Inbox<usize, (), ()> = Inbox::new(LIMITS);
     for n in 0..LIMITS.packets + 10 {
-        inbox.packet(Class::Trxs, n, LIMITS.packet_bytes / LIMITS.packets);
+        inbox.packet(Class::Trxs, n, LIMITS.trx_bytes / LIMITS.packets);
     }
     for n in 0..5 {
         inbox.packet(Class::Protocol, 1_000 + n, LIMITS.packet_bytes / 5);
@@ -116,6 +117,9 @@ fn bytes_of_packets_are_bounded_and_given_back() {
     assert_eq!(inbox.take(IDLE).expect("work").inputs, [1]);
     inbox.packet(Class::Protocol, 3, 1000);
     assert_eq!(inbox.take(IDLE).expect("work").inputs, [3]);
+    inbox.packet(Class::Trxs, 4, 501);
+    inbox.packet(Class::Trxs, 5, 500);
+    assert_eq!(inbox.take(IDLE).expect("work").inputs, [5]);
 }
 
 #[test]

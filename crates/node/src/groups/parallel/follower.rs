@@ -25,6 +25,7 @@ use crate::groups::{AskError, AtOnce, Died, Host, NextTurn, QueueLimits, Timer, 
 const LIMITS: QueueLimits = QueueLimits {
     packets: 0,
     packet_bytes: 0,
+    trx_bytes: 0,
     commands: 1,
     queries: 256,
     turn_inputs: 2,
