@@ -256,6 +256,7 @@ fn cft_members_and_their_parallel_chain_are_replayed_through_an_election() {
         assert!(!has(&outline, POST.as_bytes()) && !has(&outline, KEY.as_bytes()));
         let shown = good(&replay(&outline, &["--until", &format!("seqno={seqno}")]));
         assert!(shown["last"]["position"]["view"].as_u64() > Some(2), "{shown}");
+        assert_eq!(shown["node"]["settings"]["service"]["election_timeout_ms"], 500, "{shown}");
 
         fs::write(&password, "secret").expect("written");
         fs::write(&cheap, "keystore.work_factor = 4").expect("written");

@@ -106,6 +106,12 @@ impl Saver {
         self.bytes.len() as u64 + self.shared_bytes
     }
 
+    /// How many of these bytes are not shared.
+    #[must_use]
+    pub const fn copied(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// Appends the hash that identifies a struct or a variant.
     pub fn tag(&mut self, tag: u16) {
         self.bytes.extend_from_slice(&tag.to_le_bytes());

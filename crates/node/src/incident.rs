@@ -7,6 +7,7 @@
 //! ```
 //! [`quorate_replica::incident`] has the entries, the recorder and the replay.
 
+mod batch;
 mod ring;
 mod sealed;
 mod segments;

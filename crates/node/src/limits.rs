@@ -89,6 +89,9 @@ pub const REMEMBERED_TRXS: usize = 16_384;
 /// pause for seconds under the heaviest load before a recording has a gap.
 pub const MAX_RING_BACKLOG: u64 = 64 * 1024 * 1024;
 
+/// Largest number of bytes in buffers that the ring keeps for the next turns.
+pub const MAX_RING_SPARE: usize = 8 * 1024 * 1024;
+
 /// Largest piece of a recording that is encrypted at once, in bytes. It stays in the processor's cache.
 pub const MAX_RING_PIECE: usize = 256 * 1024;
 

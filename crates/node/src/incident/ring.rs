@@ -3,7 +3,6 @@
 //! A group's thread only puts entries into the queue. If the queue is full or a write fails, the group's recording
 //! gets a gap, and the group goes on.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, mpsc};
@@ -19,9 +18,10 @@ use quorate_replica::limits::TURNS_PER_MEMORY;
 use serde_json::{Value, json};
 
 use super::Subject;
+use super::batch::Batch;
 use super::segments::Segments;
 use crate::config::{IncidentConfig, NodeConfig};
-use crate::limits::{MAX_RING_BACKLOG, SMALLEST_RING};
+use crate::limits::{MAX_RING_BACKLOG, MAX_RING_SPARE, SMALLEST_RING};
 
 /// How long the thread collects entries before it writes them. A node that is killed loses these.
 const GATHER: Duration = Duration::from_millis(50);
@@ -58,8 +58,10 @@ impl Lane {
 
 #[derive(Default)]
 struct Queue {
-    entries: Vec<(Arc<Lane>, Vec<Entry>)>,
-    /// Callers that wait until these entries are written, each with a group to remove after that.
+    batches: Vec<(Arc<Lane>, Batch)>,
+    /// The buffers of batches that the thread has written. New memory would cost page faults.
+    spare: Vec<Vec<u8>>,
+    /// Callers that wait until these batches are written, each with a group to remove after that.
     waiting: Vec<(Option<GroupId>, mpsc::Sender<()>)>,
     /// The bytes that are queued or being written: of turns, and of starts. They have separate limits, so that a large
     /// memory does not push out the turns that follow it.
@@ -70,6 +72,27 @@ struct Queue {
 impl Queue {
     const fn is_urgent(&self) -> bool {
         self.closed || !self.waiting.is_empty()
+    }
+
+    /// Keeps buffers for the next batches. If the thread had nothing to write, the ring keeps none.
+    fn give_back(&mut self, buffers: Vec<Vec<u8>>) {
+        let mut room = if buffers.is_empty() { 0 } else { MAX_RING_SPARE };
+        self.spare.extend(buffers);
+        self.spare.retain(|buffer| {
+            let fits = (1..=room).contains(&buffer.capacity());
+            room -= if fits { buffer.capacity() } else { 0 };
+            fits
+        });
+    }
+
+    /// The batch that takes the next entries of a group. A start begins a new one.
+    fn batch(&mut self, lane: &Arc<Lane>, starts: bool) -> &mut Batch {
+        let last = self.batches.iter().rposition(|(of, _)| Arc::ptr_eq(of, lane));
+        let at = last.filter(|_| !starts).unwrap_or_else(|| {
+            self.batches.push((Arc::clone(lane), Batch::new(self.spare.pop().unwrap_or_default())));
+            self.batches.len() - 1
+        });
+        &mut self.batches[at].1
     }
 }
 
@@ -99,6 +122,7 @@ impl Ring {
     /// # Errors
     /// The error of the operating system if no thread can be started.
     pub fn start(config: &NodeConfig) -> std::io::Result<Self> {
+        let member = &config.service.member;
         let settings = json!({
             "incident.max_size": config.incident.max_size,
             "incident.keep_ms": config.incident.keep_ms,
@@ -107,6 +131,19 @@ impl Ring {
             "network.max_peers": config.network.max_peers,
             "network.relay": config.network.relay,
             "archive": config.archive.to.is_some(),
+            "service": {
+                "message_timeout_ms": member.message_timeout_ms,
+                "election_timeout_ms": member.election_timeout_ms,
+                "max_uncommitted_tx_count": member.max_uncommitted_tx_count,
+                "signatures.tx_count": member.signature_tx_count,
+                "signatures.delay_ms": member.signature_delay_ms,
+                "signatures.adaptive": member.signature_adaptive,
+                "signatures.max_in_flight": member.signature_max_in_flight,
+                "ledger.chunk_size": member.chunk_size,
+                "snapshots.tx_count": member.snapshot_tx_count,
+                "snapshots.min_tx_count": member.snapshot_min_tx_count,
+                "snapshots.time_interval_ms": member.snapshot_interval_ms,
+            },
         });
         let shared = Arc::new(Shared {
             data_dir: config.data_dir.clone(),
@@ -178,14 +215,6 @@ impl Drop for Ring {
     }
 }
 
-fn starts(entries: &[Entry]) -> bool {
-    entries.first().is_some_and(|entry| entry.kind == Kind::Start)
-}
-
-fn size(entries: &[Entry]) -> u64 {
-    entries.iter().map(Entry::size).sum()
-}
-
 impl Shared {
     /// Sets the limit from the free space of the disk, and returns it. It is 0 if the ring has too little room.
     fn measure(&self, segments: &Segments) -> u64 {
@@ -201,18 +230,20 @@ impl Shared {
     fn run(&self, mut segments: Segments) {
         loop {
             let mut queue = self.queue.lock();
-            if queue.entries.is_empty() && !queue.is_urgent() {
+            if queue.batches.is_empty() && !queue.is_urgent() {
                 self.wake.wait_for(&mut queue, IDLE);
             }
-            if !queue.entries.is_empty() && !queue.is_urgent() {
+            if !queue.batches.is_empty() && !queue.is_urgent() {
                 self.wake.wait_for(&mut queue, GATHER);
             }
-            let (entries, waiting) =
-                (std::mem::take(&mut queue.entries), std::mem::take(&mut queue.waiting));
+            let (batches, waiting) =
+                (std::mem::take(&mut queue.batches), std::mem::take(&mut queue.waiting));
             let (taken, closed) = (queue.backlog, queue.closed);
             drop(queue);
-            self.write(&mut segments, entries);
+            self.write(&mut segments, &batches);
+            let buffers = batches.into_iter().map(|(_, batch)| batch.into_buffer()).collect();
             let mut queue = self.queue.lock();
+            queue.give_back(buffers);
             queue.backlog = [0, 1].map(|kind| queue.backlog[kind] - taken[kind]);
             drop(queue);
             for (remove, done) in waiting {
@@ -227,19 +258,10 @@ impl Shared {
         }
     }
 
-    /// Writes the entries with one append for each segment.
-    fn write(&self, segments: &mut Segments, queued: Vec<(Arc<Lane>, Vec<Entry>)>) {
-        let mut groups = BTreeMap::<Subject, Vec<(Arc<Lane>, Vec<Entry>)>>::new();
-        for (lane, entries) in queued {
-            let appends = groups.entry(lane.subject.clone()).or_default();
-            match appends.last_mut() {
-                Some((_, earlier)) if !starts(&entries) => earlier.extend(entries),
-                _ => appends.push((lane, entries)),
-            }
-        }
+    fn write(&self, segments: &mut Segments, batches: &[(Arc<Lane>, Batch)]) {
         let limit = self.measure(segments);
-        for (lane, entries) in groups.into_values().flatten() {
-            if let Err(error) = segments.append((&lane.subject, &lane.key), &entries, limit)
+        for (lane, batch) in batches {
+            if let Err(error) = segments.append((&lane.subject, &lane.key), batch, limit)
                 && !lane.lost.swap(true, Relaxed)
             {
                 lane.warn(&error);
@@ -287,7 +309,7 @@ impl Sink for GroupSink {
     }
 
     fn append(&mut self, entries: Vec<Entry>) -> bool {
-        let (starts, size) = (starts(&entries), size(&entries));
+        let starts = entries.first().is_some_and(|entry| entry.kind == Kind::Start);
         if self.lane.lost.load(Relaxed) {
             if !starts {
                 return false;
@@ -303,9 +325,9 @@ impl Sink for GroupSink {
             self.lane.warn(&"the disk is too slow");
             return false;
         }
-        queue.backlog[usize::from(starts)] += size;
-        queue.entries.push((Arc::clone(&self.lane), entries));
-        let first = queue.entries.len() == 1;
+        queue.backlog[usize::from(starts)] += entries.iter().map(Entry::size).sum::<u64>();
+        let first = queue.batches.is_empty();
+        queue.batch(&self.lane, starts).extend(entries);
         drop(queue);
         if first {
             self.shared.wake.notify_one();

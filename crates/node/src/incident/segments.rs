@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::ids::GroupId;
-use quorate_replica::incident::{Entry, Kind};
 
 use super::Subject;
+use super::batch::Batch;
 use super::sealed::{Seal, Unsealing};
 
 /// The ring's directory in the data directory.
@@ -155,14 +155,14 @@ impl Segments {
     pub fn append(
         &mut self,
         (id, key): (&Subject, &SymmetricKey),
-        entries: &[Entry],
+        batch: &Batch,
         limit: u64,
     ) -> io::Result<()> {
-        let starts = entries.first().is_some_and(|entry| entry.kind == Kind::Start);
+        let starts = batch.starts();
         let no_room = || Err(io::Error::other("the ring has no room"));
         let group = self.groups.entry(id.clone()).or_default();
         group.seal.take_if(|_| starts);
-        let left = limit.checked_sub(entries.iter().map(Entry::size).sum());
+        let left = limit.checked_sub(batch.size());
         let Some(left) = left.filter(|_| starts || group.seal.is_some()) else {
             group.seal = None;
             return no_room();
@@ -189,7 +189,7 @@ impl Segments {
                 None => file.write_all(MAGIC).and_then(|()| Seal::begin(key, &mut file))?,
             };
             let mut out = seal.writer(&mut self.piece, &mut file);
-            entries.iter().try_for_each(|entry| entry.write(&mut out))?;
+            batch.write(&mut out)?;
             out.flush().map(|()| seal)
         };
         let written = write();

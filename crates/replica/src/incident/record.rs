@@ -15,6 +15,9 @@ use super::tape::Tape;
 use super::{Entry, Kind, Position};
 use crate::limits::{RECORDING_PAUSE_MS, TURNS_PER_MEMORY};
 
+/// The causes of a turn begin with at most this much room, in bytes.
+const USUAL_AT_MOST: usize = 128 * 1024;
+
 /// When a segment ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SegmentLimits {
@@ -84,6 +87,8 @@ struct Segment {
     room: u64,
     ends: Time,
     has_memory: bool,
+    /// The room with which the causes of a turn begin, in bytes: what recent turns needed. Growing would copy them.
+    usual: usize,
 }
 
 /// Divides the turns of one driver into segments.
@@ -125,7 +130,7 @@ impl Recorder {
         };
         let least = memory.size().min(limits.memory_bytes).saturating_mul(TURNS_PER_MEMORY);
         let (room, ends) = (limits.turn_bytes.max(least), now.after(limits.age_ms));
-        self.segment = Some(Segment { room, ends, has_memory });
+        self.segment = Some(Segment { room, ends, has_memory, usual: 0 });
         let mut entries = vec![Entry { kind: Kind::Start, image: Saver::of(&start) }];
         entries.extend(has_memory.then_some(Entry { kind: Kind::Memory, image: memory }));
         self.append(now, entries);
@@ -205,7 +210,11 @@ pub(crate) fn recorded<D: Observed>(
     let outcome = match &mut recorder.segment {
         None => Ok(turn(driver, env, inputs)),
         Some(segment) => {
-            let causes = segment.has_memory.then(|| Saver::of(&inputs));
+            let causes = segment.has_memory.then(|| {
+                let mut image = Saver::with_capacity(segment.usual);
+                inputs.save(&mut image);
+                image
+            });
             let position = env.rng.get_word_pos();
             let (outcome, outline, answers) =
                 observe(driver, env, inputs, (recorder.turns, Tape::default()), turn);
@@ -217,6 +226,8 @@ pub(crate) fn recorded<D: Observed>(
                 });
                 generator.save(&mut image);
                 image.append(answers);
+                segment.usual =
+                    (segment.usual - segment.usual / 8).max(image.copied().min(USUAL_AT_MOST));
                 entries.push(Entry { kind: Kind::Causes, image });
             }
             entries.push(Entry { kind: Kind::Outline, image: Saver::of(&outline) });

@@ -85,12 +85,39 @@ fn a_segment_is_sealed_and_a_torn_one_has_its_whole_turns() {
 }
 
 #[test]
+fn small_and_large_entries_of_two_groups_keep_their_order() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (dir, ring) = (dir.path(), ring(dir.path(), 64 << 20));
+    let mut sinks = [1, 2].map(|n| (ring.sink(group(n), &KEY).expect("it records"), Vec::new()));
+    for round in 0..2 {
+        for size in [0, 5, 200_000, 300_000, 7, 2000] {
+            for (number, (sink, sent)) in sinks.iter_mut().enumerate() {
+                let entries = if round + size == 0 { start() } else { turn(size + number) };
+                entries.iter().for_each(|entry| entry.write(sent).expect("written"));
+                assert!(sink.append(entries));
+            }
+        }
+        // The second round gets the buffers of the first.
+        ring.flush();
+    }
+    for (number, (_, sent)) in (1..).zip(sinks) {
+        let mut entries =
+            segments::read(&files_of(dir, &group(number))[0].1, &KEY).expect("a file");
+        let mut stored = Vec::new();
+        copy_segment(&mut entries, Form::Secrets, &mut stored).expect("written");
+        assert!(stored == sent);
+    }
+}
+
+#[test]
 fn the_ring_keeps_its_size_and_a_busy_group_does_not_push_out_a_quiet_one() {
     let dir = tempfile::tempdir().expect("a directory");
     let (dir, limit) = (dir.path(), 1 << 20);
     let mut segments = Segments::open(dir);
     let mut append = |number, entries: Vec<Entry>| {
-        let result = segments.append((&group(number), &KEY), &entries, limit);
+        let mut batch = Batch::default();
+        batch.extend(entries);
+        let result = segments.append((&group(number), &KEY), &batch, limit);
         let files = [1, 2].into_iter().flat_map(|number| files_of(dir, &group(number)));
         let bytes: u64 = files.map(|(_, path)| fs::metadata(path).expect("a file").len()).sum();
         assert!(bytes == segments.bytes() && bytes <= limit, "{bytes}");
