@@ -22,6 +22,7 @@ MAP = "torture"
 _KEYS = ("a", "b", "c")
 _TIMEOUT = 6.0
 """Seconds after which a client gives up on a node."""
+_ON_THE_LEDGER = "trx is on the ledger already"
 _CLIENTS = {"blocks": ("post", "light", "write", "read"), "cft": ("write", "write", "read"), "chain": ("chain",)}
 _PROBE = {"blocks": "post", "cft": "write", "chain": "chain"}
 
@@ -153,6 +154,8 @@ class Clients:
         except NO_ANSWER:
             return "open", "no answer"
         except Refused as error:
+            if (error.status, error.message) == (400, _ON_THE_LEDGER):
+                return "accepted", "on the ledger already"
             no_effect = error.status in (412, 429) or error.code == "stalled"
             return "refused" if no_effect else "open", f"{error.status} {error.code}"
         if "trx_id" in answer:
