@@ -43,6 +43,12 @@ def entries(ledger: Ledger, machine: Machine, query: str, timeout: float) -> Ite
         yield name, entry, event.get("hash", "")
 
 
+def _summary(error: Refused) -> str:
+    """The code of an internal error does not say what has happened."""
+    why = f" ({error.message[:80]})" if error.code in ("InternalError", "internal") else ""
+    return f"{error.status} {error.code}{why}"
+
+
 class Clients:
     def __init__(self, cluster: Cluster, seed: int, rate: float) -> None:
         """`rate` is the mean number of operations a second of each client that does not have to wait."""
@@ -157,7 +163,7 @@ class Clients:
             if (error.status, error.message) == (400, _ON_THE_LEDGER):
                 return "accepted", "on the ledger already"
             no_effect = error.status in (412, 429) or error.code == "stalled"
-            return "refused" if no_effect else "open", f"{error.status} {error.code}"
+            return "refused" if no_effect else "open", _summary(error)
         if "trx_id" in answer:
             return "accepted", "accepted"
         # A pending write may still fail its condition, or be lost in an election.
@@ -172,7 +178,7 @@ class Clients:
             return
         except Refused as error:
             if error.code != "ResourceNotFound":
-                self.answers[f"read: {error.status} {error.code}"] += 1
+                self.answers[f"read: {_summary(error)}"] += 1
                 return
         ledger.history.reads.append(Read(key, token, invoked, time.monotonic(), linearizable, machine.name))
         self._last[ledger.name, key] = token
