@@ -53,6 +53,7 @@ export function readSeed(input: string): Seed {
   const time = fromBase64Url(field("t"), "seed field t");
   if (time.length === 0 || time.length > 8 || time[0] === 0) refuse("seed field t is no time");
   const timestamp = time.reduce((sum, byte) => (sum << 8n) | BigInt(byte), 0n);
+  if (timestamp >= 1n << 63n) refuse("seed field t is no time");
   const genesis = genesisOf(toUuid(bytes("g", 16)), toBase64Url(owner), timestamp, bytes("s", 65));
   try {
     checkGenesis(genesis);

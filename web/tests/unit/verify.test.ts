@@ -168,6 +168,7 @@ describe("seeds", () => {
   });
   test.each([
     ["not a seed", (seed: string) => seed.slice(3), "this is no seed"],
+    ["a time beyond 2^63", (seed: string) => seed.replace(/&t=[^&]*/, "&t=vGPL-08Nf4o"), "t is no time"],
     ["a part of one", (seed: string) => seed.slice(0, 150), "seed field|not complete"],
     [
       "another name",
