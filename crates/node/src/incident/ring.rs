@@ -1,7 +1,7 @@
 //! The thread that writes the recordings of all groups, and the queue in front of it.
 //!
-//! A group's thread only puts entries into the queue. If the queue is full or a write fails, the group's recording
-//! gets a gap, and the group goes on.
+//! A group's thread puts entries into the queue, and [encodes](super::batch) the small ones while it holds the queue's
+//! lock. If the queue is full or a write fails, the group's recording gets a gap, and the group goes on.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
