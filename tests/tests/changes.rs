@@ -148,9 +148,9 @@ fn blocks_of_every_format_tell_each_write_also_when_it_is_overwritten() {
         let owner = cluster.node("p1");
         let mut histories = Vec::new();
         for group in [
-            Group::create_of("poa", owner, "first format").await,
-            Group::create_of("bft", owner, "third format").await,
-            Group::create_newest("bft", owner, "newest format").await,
+            Group::create_in(Some(1), "poa", owner, "first format").await,
+            Group::create_in(Some(3), "bft", owner, "third format").await,
+            Group::create_of("bft", owner, "newest format").await,
         ] {
             let mut group = group.expect("a group");
             group.join(cluster.node("u1")).await.expect("it joins");
@@ -220,7 +220,7 @@ fn a_write_that_has_waited_for_a_chain_names_its_own_transaction() {
         cluster.set_settings(&[("parallel.send_interval", "100ms")]);
         cluster.start(1, 1).await.expect("the network starts");
         let mut group =
-            Group::create_newest("bft", cluster.node("p1"), "waits").await.expect("a group");
+            Group::create_of("bft", cluster.node("p1"), "waits").await.expect("a group");
         group.join(cluster.node("u1")).await.expect("it joins");
         let [p1, u1] = ["p1", "u1"].map(|node| Client::of(&cluster, node, &group.id));
         p1.run(&format!("para create G side --member {}", group.member("p1").key));

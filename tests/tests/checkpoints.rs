@@ -130,8 +130,7 @@ fn a_pruned_group_grows_by_a_node_that_has_its_state_from_one_follower() {
         let archive = cluster.dir().join("archive").display().to_string();
         cluster.set_settings(&[("archive.to", &archive)]);
         cluster.start(1, 2).await.expect("the network starts");
-        let mut group =
-            Group::create_newest("bft", cluster.node("p1"), "long").await.expect("a group");
+        let mut group = Group::create_of("bft", cluster.node("p1"), "long").await.expect("a group");
         group.join(cluster.node("u1")).await.expect("it joins");
         let api = cluster.node("p1").api();
         let (path, first) = (format!("/api/v1/node/{}/trx", group.id), light_post(&group));
@@ -169,8 +168,7 @@ fn a_pruned_group_grows_by_a_node_that_has_its_state_from_one_follower() {
         let file = cluster.dir().join("state").display().to_string();
         at(&cluster, "u2", &["group", "checkpoint", &group.id, "--out", &file]);
         only_the_true_state_verifies(&file, &file, &group.seed);
-        let other =
-            at(&cluster, "u1", &["group", "create", "--name", "other", "--block-format", "4"]);
+        let other = at(&cluster, "u1", &["group", "create", "--name", "other"]);
         assert_eq!(
             at(&cluster, "u1", &["group", "status", text(&other, "group_id")])["block_format"],
             4

@@ -169,7 +169,7 @@ fn a_small_ring_replays_its_last_turns_under_load_and_across_a_restart() {
         let mut cluster = network();
         cluster.set_settings(&[("incident.max_size", "2MB")]);
         cluster.start_peers(1).await.expect("the node starts");
-        let group = Group::create_newest("bft", cluster.node("p1"), "ring").await.expect("a group");
+        let group = Group::create_of("bft", cluster.node("p1"), "ring").await.expect("a group");
         let api = cluster.node("p1").api();
         let post = async |count: usize| {
             let large = note(&"x".repeat(8_000));

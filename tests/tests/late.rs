@@ -39,7 +39,8 @@ fn a_node_joins_with_a_state_and_another_removes_old_blocks() {
         let archive = cluster.dir().join("archive").display().to_string();
         cluster.set_settings(&[("archive.to", &archive)]);
         cluster.start(1, 2).await.expect("the network starts");
-        let group = Group::create_of("bft", cluster.node("p1"), "long").await.expect("a group");
+        let group =
+            Group::create_in(Some(3), "bft", cluster.node("p1"), "long").await.expect("a group");
         let api = cluster.node("p1").info().api.clone();
         // A file of blocks is removed as a whole, and has 4 MiB.
         let text = "x".repeat(20_000);

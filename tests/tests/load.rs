@@ -16,8 +16,7 @@ fn only_a_node_with_the_setting_signs_posts_together() {
         cluster.set_settings(&[("ledger.batch_signatures", "true")]);
         cluster.spawn("u1", quorate_cli::cluster::Role::User).expect("u1 starts");
         cluster.ready().await.expect("u1 is ready");
-        let mut group =
-            Group::create_newest("poa", cluster.node("p1"), "load").await.expect("a group");
+        let mut group = Group::create_of("poa", cluster.node("p1"), "load").await.expect("a group");
         group.join(cluster.node("u1")).await.expect("u1 joins");
         let (follower, receipt) = (&group.member("u1").api, cluster.dir().join("receipt.json"));
         let receipt = receipt.to_str().expect("UTF-8");

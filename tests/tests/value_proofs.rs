@@ -51,9 +51,8 @@ fn a_follower_proves_values_and_deletions_after_a_crash() {
         cluster.start_peers(2).await.expect("started");
         let mut files = Vec::new();
         for protocol in ["poa", "bft"] {
-            let mut group = Group::create_newest(protocol, cluster.node("p1"), "proofs")
-                .await
-                .expect("created");
+            let mut group =
+                Group::create_of(protocol, cluster.node("p1"), "proofs").await.expect("created");
             group.join(cluster.node("p2")).await.expect("joined");
             let app = format!("/api/v1/group/{}/app", group.id);
             let put = |key| json!({ "op": "put", "map": "stock", "key": key, "value": "7" });
@@ -79,6 +78,37 @@ fn a_follower_proves_values_and_deletions_after_a_crash() {
             assert_eq!((&said["present"], &said["value"]), (&json!(!value.is_null()), value));
         }
         assert_eq!(verify(&files[0].0, &files[2].1, &[]).status.code(), Some(1), "another seed");
+    });
+}
+
+#[test]
+fn new_and_upgraded_groups_prove_values_before_any_write() {
+    run(async {
+        let mut cluster = network();
+        cluster.start_peers(1).await.expect("started");
+        let (api, url) = (cluster.node("p1").api(), cluster.node("p1").info().api.clone());
+        let command = |line: String| {
+            let line = format!("{line} --output json --api {url}");
+            json_of(&quorate(&line.split(' ').collect::<Vec<_>>()))
+        };
+        let head = async |id: &str| api.own(id, "status").await.expect("a status")["head"].as_u64();
+        for flags in ["", " --consensus bft", " --consensus bft --block-format 3"] {
+            let made = command(format!("group create --name shop{flags}"));
+            let [id, seed] = ["group_id", "seed"].map(|name| made[name].as_str().expect("text"));
+            let mut blocks = Some(1);
+            if flags.ends_with('3') {
+                command(format!("group upgrade {id}"));
+                blocks = head(id).await;
+            }
+            let path = format!("/api/v1/group/{id}/app/kv/orders/1001?prove=true");
+            let readers = (0..4).map(|_| api.get::<Value>(&path));
+            for answer in futures::future::try_join_all(readers).await.expect("proofs") {
+                let said = json_of(&verify(&answer["proof"], seed, &["--output", "json"]));
+                assert_eq!(said["present"], false, "{said}");
+            }
+            assert_eq!(head(id).await, blocks, "one block serves all readers:{flags}");
+        }
+        cluster.stop().await.expect("stopped");
     });
 }
 

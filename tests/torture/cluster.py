@@ -12,7 +12,7 @@ from .plan import NODES, OWNER
 
 CHAIN = "side"
 OLD_FORMAT = 3
-"""The newest block format that the last release reads."""
+"""The block format with which the groups begin, so that the fault `upgrade` has one to raise."""
 
 
 @dataclass
@@ -78,7 +78,8 @@ class Cluster:
 
     def _create(self, protocol: str) -> Ledger:
         request = {"group_name": protocol, "consensus_type": protocol, "encryption_type": "public", "app_key": "test"}
-        made = self.owner.api.post("/api/v1/group", request | {"include_chain_url": False})
+        blocks = {} if protocol == "cft" else {"block_format": OLD_FORMAT}
+        made = self.owner.api.post("/api/v1/group", {**request, **blocks, "include_chain_url": False})
         ledger = Ledger(protocol, "cft" if protocol == "cft" else "blocks", made["group_id"], made["seed"])
         ledger.protocol = protocol
         for name, machine in self.machines.items():

@@ -41,6 +41,9 @@ impl Format {
     pub const WITH_REFUSALS: Self = Self(4);
     /// The newest one that this release reads and writes.
     pub const NEWEST: Self = Self::WITH_REFUSALS;
+    /// The format of a new group whose owner names none: the newest that the last release knows, so that
+    /// its nodes can join during an update.
+    pub const OF_NEW_GROUPS: Self = Self::WITH_REFUSALS;
 
     /// Whether headers have the root of the state after their block.
     #[must_use]

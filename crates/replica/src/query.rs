@@ -221,6 +221,13 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
         Receipt::new(&block, &certificate, id).ok_or(QueryError::NotFound("trx"))
     }
 
+    /// The head, if the view's format has state roots and no block has one yet.
+    pub fn head_before_first_root(&self) -> Result<Option<BlockId>, QueryError> {
+        let (chain, head) = (self.stored_chain()?, self.head()?);
+        let has_root = chain.header.is_some() && chain.tree.is_some();
+        Ok((chain.view().format.has_state_root() && !has_root).then_some(head))
+    }
+
     /// Proves the value of a key after [`Self::head`], or that it has none. Fails with
     /// [`QueryError::NoStateRoot`] if that block has a format before 4, and with
     /// [`QueryError::NotFound`] if the map's name or the key is longer than a state allows.

@@ -59,7 +59,7 @@ fn a_producer_of_a_private_group_decides_conditions_on_values_that_it_cannot_rea
 #[test]
 fn tokens_and_lists_limit_readers_and_writers() {
     run(async {
-        let mut db = Database::new("--consensus bft --block-format 4", 1).await;
+        let mut db = Database::new("--consensus bft", 1).await;
         db.exits(0, "u1", "kv put m k secret-1");
         let token = |name: &str, flags: &str| {
             let made = db.exits(
@@ -116,7 +116,7 @@ fn tokens_and_lists_limit_readers_and_writers() {
 #[test]
 fn a_block_records_the_refusal_of_a_write_whose_node_lacked_the_rule() {
     run(async {
-        let mut db = Database::new("--consensus poa --block-format 4", 1).await;
+        let mut db = Database::new("--consensus poa", 1).await;
         assert!(
             db.exits(4, "u1", "kv writers set m --everyone").to_string().contains(db.key("p1"))
         );

@@ -25,8 +25,8 @@ pub enum GroupCommand {
         /// Leave this node's URL and token out of the seed.
         #[arg(long)]
         no_chain_url: bool,
-        /// Format of the blocks. 4 has all features, but nodes of earlier releases cannot follow the group.
-        /// Default: 1 for poa, 3 for bft; `quorate group upgrade` raises it later.
+        /// Format of the blocks (default: 4). An older one admits nodes of older releases, but proves no values
+        /// and has no rules about writers until `quorate group upgrade`.
         #[arg(long, value_name = "NUMBER")]
         block_format: Option<u8>,
     },

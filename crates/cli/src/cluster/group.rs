@@ -66,31 +66,30 @@ impl Group {
     /// # Errors
     /// If the node refuses.
     pub async fn create_of(protocol: &str, owner: &NodeProcess, name: &str) -> Result<Self> {
-        let api = owner.api();
-        let created = api.create_group(name, "quorate_dev", protocol, true).await?;
-        Self::created(&created, owner).await
+        Self::create_in(None, protocol, owner, name).await
     }
 
-    /// As [`Self::create_of`], with the newest block format from the start.
+    /// As [`Self::create_of`], in a block format other than that of new groups.
     ///
     /// # Errors
     /// If the node refuses.
-    pub async fn create_newest(protocol: &str, owner: &NodeProcess, name: &str) -> Result<Self> {
+    pub async fn create_in(
+        format: Option<u8>,
+        protocol: &str,
+        owner: &NodeProcess,
+        name: &str,
+    ) -> Result<Self> {
         let body = serde_json::json!({
             "group_name": name,
             "consensus_type": protocol,
             "encryption_type": "public",
             "app_key": "quorate_dev",
-            "block_format": quorate_ledger::format::Format::NEWEST,
+            "block_format": format,
         });
         let created: Value = owner.api().post("/api/v1/group", &body).await?;
-        Self::created(&created, owner).await
-    }
-
-    async fn created(created: &Value, owner: &NodeProcess) -> Result<Self> {
         let mut group = Self {
-            id: text(created, "group_id").to_owned(),
-            seed: text(created, "seed").to_owned(),
+            id: text(&created, "group_id").to_owned(),
+            seed: text(&created, "seed").to_owned(),
             members: Vec::new(),
         };
         group.add(owner).await?;

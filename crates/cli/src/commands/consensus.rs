@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorate_ledger::format::Format;
 use quorate_ledger::proto::Admission;
+use quorate_ledger::trx::MARKERS;
 use quorate_replica::change::limits::MAX_ATTEMPT_TICKS;
 use serde_json::{Value, json};
 
@@ -15,6 +16,7 @@ use crate::api::{Api, ApiError, ChangeOptions, ConsensusChange};
 use crate::args::{ChangeArgs, ConsensusCommand};
 use crate::error::{CliError, Result};
 use crate::output::{Report, plain, print_note, show, spinner, table, text};
+use crate::service::Service;
 use crate::wait::{Polled, TimedOut, until};
 
 /// How long the command retries a change whose producer "is not announced". The announcement's
@@ -153,6 +155,15 @@ pub async fn upgrade(api: &Api, group: &str) -> Result<Report> {
         );
         let hint = "update the nodes of all producers, and repeat the command";
         return Err(CliError::failed(message).hint(hint).with(value));
+    }
+    if now != before {
+        // The request for a proof orders the first block with a state root. The node of a member that
+        // may not write could not do that.
+        if let Err(error) =
+            Service::new(api.clone(), Some(group)).prove(MARKERS, "root", None).await
+        {
+            print_note(&format!("values have proofs after the next write or post: {error}"));
+        }
     }
     let when = if now == before { "already" } else { "from now on" };
     Ok(Report::new(value, format!("the blocks of group {group} have format {now} {when}")))

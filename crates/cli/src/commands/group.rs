@@ -27,6 +27,11 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
                 "created group {group}\n\nothers join with\n  quorate group join '{}'",
                 text(&created, "seed"),
             );
+            if consensus == "poa" {
+                human += "\n\nthe group is ordered by poa, in epochs of 500 ms and without a leader; other kinds are\n  \
+                          --consensus bft    a leader orders each write at once: for a database of several parties\n  \
+                          --consensus cft    the fastest, for the nodes of one operator";
+            }
             if private {
                 human += &format!(
                     "\n\nthey ask to read posts with\n  quorate announce {group} --as user\n\

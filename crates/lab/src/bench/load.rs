@@ -182,7 +182,8 @@ pub(super) async fn form_group(
     epoch_tick: u64,
     options: &ChangeOptions,
 ) -> Result<Group> {
-    let mut group = Group::create_of(protocol, cluster.node("p1"), "bench load").await?;
+    let mut group =
+        Group::create_in(options.block_format, protocol, cluster.node("p1"), "bench load").await?;
     let names: Vec<String> = (1..=producers).map(|n| format!("p{n}")).collect();
     for name in &names[1..] {
         group.join(cluster.node(name)).await?;

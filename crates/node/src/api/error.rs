@@ -317,7 +317,7 @@ impl From<QueryError> for ApiError {
             QueryError::Storage(_) => Self::internal(message),
             QueryError::NoStateRoot { format } => {
                 let hint = if format.has_state_root() {
-                    "write or post anything to the group, and ask again"
+                    "this node could not get that block ordered: ask a node whose member may write, or see `quorate group status GROUP`"
                 } else {
                     "the owner can raise the block format with `quorate group upgrade GROUP`"
                 };

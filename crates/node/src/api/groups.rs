@@ -54,9 +54,12 @@ pub async fn create(
     Ok(Json(json!({ "seed": seed, "group_id": group.id() })))
 }
 
-/// The block format that the caller asks for, unless a new group has it anyway.
+/// The block format for the genesis request. The request names none for the protocol's first format, as
+/// the releases that know only that format expect.
 fn genesis_format(input: &JsonInput, protocol: Protocol) -> Result<Option<Format>, ApiError> {
-    let Some(number) = input.number("block_format")? else { return Ok(None) };
+    let Some(number) = input.number("block_format")? else {
+        return Ok((!protocol.is_service()).then_some(Format::OF_NEW_GROUPS));
+    };
     if protocol.is_service() {
         return Err(ApiError::invalid("a cft group has no blocks").hint("leave block_format out"));
     }

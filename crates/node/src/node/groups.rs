@@ -8,6 +8,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::format::Format;
 use quorate_ledger::genesis::GenesisBlock;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::GroupId;
@@ -92,7 +93,8 @@ impl Node {
                     "this node lacks the owner's key; run `quorate import keys` with the owner's keystore",
                 ));
             }
-            let new = NewGroup { name, app_key, encryption, consensus: Protocol::Poa, format: None };
+            let (consensus, format) = (Protocol::Poa, Some(Format::OF_NEW_GROUPS));
+            let new = NewGroup { name, app_key, encryption, consensus, format };
             node.create_alone(new, id, cipher_key).await
         })
         .await

@@ -12,7 +12,7 @@ use prost::Message as _;
 use quorate_crypto::hash::Hasher;
 use quorate_ledger::block::Block;
 use quorate_ledger::ccf::maps::is_reserved;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use quorate_ledger::trx::MARKERS;
 use quorate_replica::api::CommandError;
@@ -135,13 +135,36 @@ pub async fn catch_up(
     Ok(())
 }
 
-/// Orders a trx that changes nothing. Its block follows every block that was final before.
-async fn barrier(group: &Group, deadline: Instant) -> Result<(), Refusal> {
+/// The payload of a MAP_WRITE trx that changes nothing.
+fn marker() -> Vec<u8> {
     let op = MapWriteOp::Delete as i32;
     let entries = vec![MapWrite { map: MARKERS.to_owned(), op, ..MapWrite::default() }];
+    MapWriteBatch { entries }.encode_to_vec()
+}
+
+/// Makes a group that is new or just upgraded order its first block with a state root, which proofs need.
+///
+/// A caller that may only read can cause this: the trx's id follows from the head, so all callers
+/// together add one trx to the ledger.
+pub async fn reach_a_state_root(group: &Group) -> Result<(), Refusal> {
+    let Some(head) = group.read(|ledger| ledger.head_before_first_root()).await? else {
+        return Ok(());
+    };
+    // An idempotency key has no spaces, so no caller's write has this id.
+    let id = id_of(group, format!("state root after {head}").as_bytes());
+    let ordered = group.write_maps(id, &marker()).await;
+    // Another request may have submitted the trx. If the lists deny it, the proof fails with a hint.
+    if !matches!(ordered, Err(AskError::Command(CommandError::Forbidden(_)))) {
+        group.reaches(BlockId(head.0 + 1), after(COMMIT_WAIT_MS)).await;
+    }
+    Ok(())
+}
+
+/// Orders a trx that changes nothing. Its block follows every block that was final before.
+async fn barrier(group: &Group, deadline: Instant) -> Result<(), Refusal> {
     let id = group.fresh_id();
     let mut awaited = group.await_trx(id)?;
-    group.write_maps(id, &MapWriteBatch { entries }.encode_to_vec()).await?;
+    group.write_maps(id, &marker()).await?;
     if let Some(Progress::Ordered(..)) = awaited.until(deadline).await {
         return Ok(());
     }

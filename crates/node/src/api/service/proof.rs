@@ -40,6 +40,7 @@ pub async fn serve(
         ));
     }
     blocks::catch_up(group, &store.pass, consistency, session).await?;
+    blocks::reach_a_state_root(group).await?;
     let map = map.to_owned();
     let proven = group.read(move |ledger| Ok((ledger.prove(&map, &key)?, ledger.view_chain()?)));
     let (proof, views) = proven.await.map_err(|error| match error {

@@ -5,16 +5,8 @@ use serde_json::{Value, json};
 
 use super::TestNode;
 
-/// A group whose blocks have the format that parallel chains need.
 async fn group(host: &TestNode) -> String {
-    let (gid, _) = host.create_of("poa").await;
-    let owner = host.good("/api/v1/groups").await["groups"][0]["owner_pubkey"].clone();
-    let change = json!({ "group_id": gid, "start_from_epoch": 1, "trx_epoch_tick": 500,
-        "agreement_tick_length": 1000, "agreement_tick_count": 10, "producer_pubkey": [owner] });
-    host.good_post("/api/v1/group/updconsensus", change).await;
-    let status = format!("/api/v1/group/{gid}/status");
-    host.until(&status, |value| value["block_format"].as_u64() >= Some(3)).await;
-    gid
+    host.create_of("poa").await.0
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
