@@ -20,7 +20,7 @@ TS_APP := target/typescript-app
 # Where `install` puts everything. Packagers set DESTDIR, too: a folder that stands for the root.
 PREFIX := /usr/local
 DESTDIR :=
-# The environment of tests/torture and tests/limits.
+# The environment of tests/compat, tests/torture and tests/limits.
 HARNESS := target/harness
 HARNESS_PYTHON := PYTHONPATH=tests $(HARNESS)/bin/python
 # `make torture`: docs/develop/torture.md explains these.
@@ -28,7 +28,7 @@ DURATION := 1h
 SEED := 1
 PASSES := 4
 RATE := 2
-LAST_RELEASE := d69be59
+LAST_RELEASE := 38c8407
 OLD := target/release-$(LAST_RELEASE)/quorate
 # The program that `install` and `deb` take. quorate-lab is beside it. They build both unless another is named.
 PROGRAM := target/release/quorate
@@ -40,7 +40,7 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo install deb lab wheel npm-package program test-build test test-clients test-python test-typescript test-web test-network test-services test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
+.PHONY: help demo install deb lab wheel npm-package program test-build test check-long test-compat test-clients test-python test-typescript test-web test-network test-services test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -158,6 +158,9 @@ $(HARNESS)/.installed: clients/python/pyproject.toml
 	$(HARNESS)/bin/pip install --quiet --disable-pip-version-check --no-compile --editable clients/python
 	touch $@
 
+test-compat: test-build npm-package $(HARNESS)/.installed ## What earlier releases stored and offered.
+	QUORATE_BIN=$(TESTED) $(HARNESS)/bin/python -m unittest discover -s tests/compat -p '*_test.py' -v
+
 target/release-%/quorate:
 	.ci/setup build git
 	rm -rf $(@D) && mkdir -p $(@D)/source
@@ -167,6 +170,7 @@ target/release-%/quorate:
 
 torture: program $(OLD) $(HARNESS)/.installed ## Nodes under faults for DURATION (1h), from SEED on. Needs root.
 	.ci/setup build network
+	python3 tests/compat/mixed.py $(OLD) $(PROGRAM)
 	$(HARNESS_PYTHON) -m torture --program $(PROGRAM) --old $(OLD) \
 	    --duration $(DURATION) --seed $(SEED) --passes $(PASSES) --rate $(RATE)
 

@@ -53,10 +53,10 @@ def key(node, group):
     return node.get(f"/api/v1/group/{group}")["user_pubkey"]
 
 
-def create(owner, others, name, protocol="poa"):
+def create(owner, others, name, protocol="poa", **more):
     made = owner.post(
         "/api/v1/group",
-        {"group_name": name, "consensus_type": protocol, "encryption_type": "public", "app_key": "mixed"},
+        {"group_name": name, "consensus_type": protocol, "encryption_type": "public", "app_key": "mixed", **more},
     )
     group = made["group_id"]
     for node in others:
@@ -157,7 +157,7 @@ def reader_is_updated(old, new, scratch, binaries, newest):
     reader = old
     try:
         connect(reader, new, third)
-        group = create(new, [third, reader], "raised")
+        group = create(new, [third, reader], "raised", block_format=1)
         everywhere([new, third, reader], group, [post(reader, group, "before")])
         seconds = change(new, [new, third], [reader], group, 100)
         shown = new.get(f"/api/v1/group/{group}/status")["block_format"]

@@ -1,0 +1,121 @@
+#!/usr/bin/env python3
+"""Do the clients go on from what applications have stored with an earlier release (since 38c8407)?
+
+  positions.py make BINARY DIR [MODULE]     note in DIR/positions.json what the clients give to applications
+  positions.py check BINARY DIR [MODULE]    exit 1 and name what they no longer take
+
+The clients keep no files. Applications store positions, `seen`, idempotency keys and proofs. DIR is a folder of
+`fixture.py`. This Python must have the package `quorate`; MODULE is `dist/index.js` of the built TypeScript client.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import maps
+import quorate
+from node import Node, difference, until
+
+Question = dict[str, Any]
+"""`url`, `seed`, `map`, `key`, and what an earlier run has given: `seen` and `after`."""
+
+KEYS = {"maps-bft": ("orders", "1001"), "maps-poa": ("public:stock", "twice"), "cft": ("public:stamps", "k")}
+TYPESCRIPT = """
+const { Client } = await import(process.argv[1]);
+const { url, seed, map, key, seen, after } = JSON.parse(process.argv[2]);
+const group = new Client(url).group(seed, { seen: seen ?? undefined });
+const hex = (bytes) => bytes && Buffer.from(bytes).toString("hex");
+const { value, proof } = await group.get(map, key);
+const [events, newest] = [[], group.seen];
+for await (const change of group.watch(map, { after: after ?? undefined, live: false }))
+  events.push([change.position, change.trxId, hex(change.key), hex(change.value)]);
+console.log(JSON.stringify({ events, value: hex(value), proof, seen: newest }));
+"""
+
+
+def ask_python(question: Question) -> Any:
+    def hexed(data: bytes | None) -> str | None:
+        return None if data is None else data.hex()
+
+    with quorate.Client(question["url"]) as client:
+        group = client.group(question["seed"], seen=question.get("seen"))
+        # Before the watch, which also sees the entries that a `cft` node has added to this copy at its start.
+        found, seen = group.get(question["map"], question["key"]), group.seen
+        changes = group.watch(question["map"], after=question.get("after"), live=False)
+        events = [[change.position, change.trx_id, change.key.hex(), hexed(change.value)] for change in changes]
+        return {"events": events, "value": hexed(found.value), "proof": found.proof, "seen": seen}
+
+
+def ask_typescript(module: str, question: Question) -> Any:
+    command = ["node", "--input-type=module", "-e", TYPESCRIPT, Path(module).resolve().as_uri(), json.dumps(question)]
+    run = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    if run.returncode:
+        raise quorate.QuorateError(" ".join(line for line in run.stderr.splitlines() if "hint:" in line) or run.stderr)
+    return json.loads(run.stdout)
+
+
+def differs(node: Node, ask: Callable[[Question], Any], question: Question, want: Any, folder: str) -> str | None:
+    """The same events from the beginning and after two stored positions, the same value, and the proof verifies."""
+    events = want["events"]
+    for done in (0, 1, len(events)):
+        have = ask({**question, "seen": want["seen"], "after": events[done - 1][0] if done else None})
+        if have["events"] != events[done:]:
+            return str(difference(events[done:], have["events"], f"after {done} events") or "an event comes twice")
+        if have["value"] != want["value"]:
+            return "the value has changed"
+    Path(folder, "client.value").write_text(json.dumps(want["proof"]))
+    is_cft = want["proof"]["kind"] == "quorate.write.v1"
+    anchor = ("--service-cert", "proofs/service.pem") if is_cft else ("--seed", question["seed"])
+    maps.verdict(node.binary, folder, "verify", "value", "client.value", *anchor)
+    return None
+
+
+def main(verb: str, binary: str, source: str, module: str = "") -> bool:
+    file, faults = Path(source, "positions.json"), []
+    askers: dict[str, Callable[[Question], Any]] = {"python": ask_python}
+    if module:
+        askers["typescript"] = lambda question: ask_typescript(module, question)
+    stored = json.loads(file.read_text()) if verb == "check" else {}
+    with tempfile.TemporaryDirectory() as scratch:
+        copy = shutil.copytree(source, os.path.join(scratch, "copy"))
+        ids = json.loads(Path(copy, "expected.json").read_text())
+        groups = {**ids, **ids["maps"]}
+        with Node(binary, os.path.join(copy, "data")) as node:
+            maps.wait_ready(node, ids)
+            until(lambda: node.get(f"/api/v1/group/{ids['cft']}/app/kv/public:stamps/k", raw=True))
+            for name, (map, key) in KEYS.items():
+                seed = stored.setdefault(name, {}).setdefault("seed", seed_of(node, groups[name]))
+                question = {"url": f"http://127.0.0.1:{node.port}", "seed": seed, "map": map, "key": key}
+                for language, ask in askers.items():
+                    try:
+                        if verb == "make":
+                            stored[name][language] = ask(question)
+                        elif found := differs(node, ask, question, stored[name][language], copy):
+                            faults.append(f"{language}, {name}: {found}")
+                    except (quorate.QuorateError, SystemExit) as error:
+                        faults.append(f"{language}, {name}: {error}")
+            with quorate.Client(f"http://127.0.0.1:{node.port}") as client:
+                group = client.group(stored["maps-bft"]["seed"])
+                again = group.put(
+                    "orders", "1001", "ordered", expected=None, idempotency_key=maps.ONCE["Idempotency-Key"]
+                )
+                if again.trx_id != ids["maps"]["trxs"]["maps-bft"]["once"]:
+                    faults.append("python: an idempotency key has written twice")
+    if verb == "make" and not faults:
+        file.write_text(json.dumps(stored, indent=1, sort_keys=True))
+    print("positions of the earlier release: " + ("; ".join(faults) or f"the clients go on ({', '.join(askers)})"))
+    return bool(faults)
+
+
+def seed_of(node: Node, group: str) -> Any:
+    return node.run("group", "seed", group, "--no-chain-url")["seed"]
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:5]))
