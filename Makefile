@@ -33,6 +33,10 @@ OLD := target/release-$(LAST_RELEASE)/quorate
 # The program that `install` and `deb` take. quorate-lab is beside it. They build both unless another is named.
 PROGRAM := target/release/quorate
 
+# Tests run in their short form, as in CI. `make check-long` runs the long forms.
+export QUORATE_TEST_FORM ?= short
+if_short = $(if $(filter short,$(QUORATE_TEST_FORM)),$(1))
+
 # Tests are built once and whole. While you edit, plain cargo commands build incrementally.
 export CARGO_INCREMENTAL ?= 0
 export CARGO_PROFILE_DEV_CODEGEN_UNITS ?= 1
@@ -85,6 +89,10 @@ test: test-build ## Every test, those with real processes included.
 	    QUORATE_BIN=$(TESTED) cargo test --locked --workspace --tests; \
 	fi
 
+check-long: test-build ## The long forms of simulator, services and torture, which CI leaves out. Needs root.
+	QUORATE_TEST_FORM=long cargo test --locked --workspace --test simulation
+	$(MAKE) --assume-old=test-build QUORATE_TEST_FORM=long test-services test-torture
+
 test-clients: test-build $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python and JavaScript against real nodes.
 	QUORATE_BIN=$(TESTED) $(VENV)/bin/python -m unittest discover \
 	    --start-directory tests/clients --pattern '*_test.py' --verbose
@@ -136,9 +144,13 @@ test-web: test-build ## The dashboard: lints, its checks of proofs, and a browse
 	cd web && npm ci && npm run lint && npm run check-build && \
 	    QUORATE_BIN=$(TESTED) npm run test-all
 
+# These wait for pauses and failovers. The short form keeps the crashes of each kind of server.
+LONG_SERVICE_TESTS := outlasts leader_of_a_cluster_dies slow_transfers
+
 test-services: test-build ## PostgreSQL, NATS and MinIO (needs micromamba) under kills, pauses and failovers.
 	.ci/setup services buckets
-	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --test-threads 1 services::
+	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --test-threads 1 services:: \
+	    $(call if_short,$(addprefix --skip ,$(LONG_SERVICE_TESTS)))
 
 # The short form mostly waits for cuts to end. The long form loads fifteen nodes at once, which
 # needs the optimised program and all cores.
@@ -174,12 +186,14 @@ torture: program $(OLD) $(HARNESS)/.installed ## Nodes under faults for DURATION
 	$(HARNESS_PYTHON) -m torture --program $(PROGRAM) --old $(OLD) \
 	    --duration $(DURATION) --seed $(SEED) --passes $(PASSES) --rate $(RATE)
 
-test-torture: test-build $(HARNESS)/.installed $(LINTERS)/.installed ## Each fault of `make torture` once. Needs root.
+test-torture: test-build $(HARNESS)/.installed $(LINTERS)/.installed ## Three faults of `make torture`; in the long form each once. Needs root.
 	.ci/setup build network
 	$(LINTERS)/bin/mypy --strict --python-executable $(HARNESS)/bin/python tests/torture
 	$(HARNESS_PYTHON) -m unittest torture.history_test torture.plan_test
-	$(HARNESS_PYTHON) -m torture --program $(TESTED) --old $(TESTED) --seed $(SEED) --passes 1 --rate 1
+	$(HARNESS_PYTHON) -m torture --program $(TESTED) --old $(TESTED) --seed $(SEED) --passes 1 --rate 1 \
+	    $(call if_short,--only kill cut full_disk)
 
+limits: export QUORATE_TEST_FORM := long
 limits: program $(HARNESS)/.installed ## All limits of docs/reference with 256 MB of memory, and the growth of work.
 	QUORATE_BIN=$(abspath $(PROGRAM)) $(HARNESS_PYTHON) -m unittest discover -t tests -s tests/limits -p '*_test.py' -v
 	QUORATE_BIN=$(abspath $(PROGRAM)) $(HARNESS_PYTHON) -m limits.growth
@@ -252,7 +266,7 @@ bench: program ## The figures of docs/develop/benchmarks.md.
 	$(PROGRAM) bench state --proof target/proof.json --write docs/develop/benchmarks.md
 	cd web && npm ci && npm run bench -- ../target/proof.json --write ../docs/develop/benchmarks.md
 
-sim-long: program ## Ten thousand seeds of the simulator for each protocol, and the long forms of tests.
+sim-long: program ## Ten thousand seeds of the simulator for each protocol, and the large models.
 	$(PROGRAM) sim --protocol poa --nodes 4 --faulty 1 --seeds 5000 --seed 10000
 	$(PROGRAM) sim --protocol poa --nodes 7 --faulty 2 --seeds 5000
 	$(PROGRAM) sim --protocol bft --nodes 4 --faulty 1 --seeds 5000 --seed 10000
@@ -262,5 +276,4 @@ sim-long: program ## Ten thousand seeds of the simulator for each protocol, and 
 	$(PROGRAM) sim --protocol poa --chains --seeds 1000
 	$(PROGRAM) sim --protocol bft --chains --seeds 1000
 	$(PROGRAM) sim --protocol cft --chains --seeds 1000
-	QUORATE_TEST_FORM=long cargo test --locked --workspace --test simulation
 	cargo test --locked --workspace --tests -- model:: --ignored --nocapture

@@ -2,8 +2,8 @@
 //! lose the bootstrap node through which they met. After each fault no acknowledged post is missing, and
 //! every group orders again within 15 s.
 //!
-//! Each test prints how long that took. `make test-network` runs the long form; `QUORATE_TEST_FORM=short`
-//! chooses one with shorter cuts, less load and no limit of time, for machines of any speed.
+//! Each test prints how long that took. `make test-network` runs the short form, with shorter cuts, less load
+//! and no limit of time, for machines of any speed; `QUORATE_TEST_FORM=long` chooses the long one.
 
 mod lab;
 

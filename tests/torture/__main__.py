@@ -19,7 +19,7 @@ from .clients import Clients
 from .cluster import Cluster
 from .faults import Faults
 from .lab import Machine
-from .plan import NODES, plan
+from .plan import KINDS, NODES, Round, plan
 
 
 def duration(text: str) -> float:
@@ -44,10 +44,15 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--rate", type=float, default=2, help="operations a second of each client, at most")
     parser.add_argument("--out", type=Path, default="target/torture", help="where a failed seed leaves its files")
     parser.add_argument("--plan", action="store_true", help="print the faults of the seed, and run nothing")
+    parser.add_argument("--only", nargs="+", choices=KINDS, help="run only the rounds that begin with these faults")
     options = parser.parse_args()
     if options.passes < 1 or options.rate <= 0:
         parser.error("--passes and --rate must be greater than 0")
     return options
+
+
+def rounds_of(options: argparse.Namespace, seed: int) -> list[Round]:
+    return [step for step in plan(seed, options.passes) if not options.only or step.faults[0].kind in options.only]
 
 
 def keep(cluster: Cluster, folder: Path) -> None:
@@ -90,7 +95,7 @@ def run(options: argparse.Namespace, seed: int, totals: dict[str, Counter[str]])
         clients = Clients(cluster, seed, options.rate)
         clients.start()
         clients.progress()
-        faults, rounds = Faults(cluster, clients, options.old, options.program), plan(seed, options.passes)
+        faults, rounds = Faults(cluster, clients, options.old, options.program), rounds_of(options, seed)
         for number, step in enumerate(rounds):
             # Rare enough that most backups are older than several consensus changes.
             if number % 25 == 0:
@@ -143,7 +148,7 @@ def run(options: argparse.Namespace, seed: int, totals: dict[str, Counter[str]])
 def main() -> int:
     options = arguments()
     if options.plan:
-        for step in plan(options.seed, options.passes):
+        for step in rounds_of(options, options.seed):
             print(f"{' + '.join(map(str, step.faults))}, {step.seconds} s")
         return 0
     options.out.mkdir(parents=True, exist_ok=True)

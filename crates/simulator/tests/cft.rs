@@ -101,15 +101,18 @@ fn one_member() {
 
 #[test]
 fn three_members() {
-    let report = hold(3, 1, 200);
+    let report = hold(3, 1, crate::share(200));
+    let lives = |kind| report.faults.get(kind).copied().unwrap_or_default();
+    assert_eq!(lives("second_life"), lives("second_life_lived"));
+    if !crate::is_long() {
+        return;
+    }
     // Members read their disks too rarely to be sure of a read error.
     for (kind, _) in KINDS.iter().filter(|(kind, _)| *kind != "read_error") {
         assert!(report.faults.contains_key(kind), "no {kind} in 200 seeds");
     }
     assert!(report.faults.contains_key("node_lost"), "no node has lost its disk");
-    let lives = |kind| report.faults.get(kind).copied().unwrap_or_default();
     assert!(lives("second_life") > 20, "only {} groups were recovered", lives("second_life"));
-    assert_eq!(lives("second_life"), lives("second_life_lived"));
 }
 
 #[test]

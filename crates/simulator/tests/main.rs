@@ -14,12 +14,12 @@ mod seeds;
 mod set_back;
 mod treasons;
 
-/// Whether the tests run in their long form, as in `make sim-long`.
+/// Whether the tests run in their long form, as in `make check-long`.
 fn is_long() -> bool {
     std::env::var("QUORATE_TEST_FORM").as_deref() == Ok("long")
 }
 
-/// How many of `seeds` a test runs: all in the long form, otherwise a quarter.
+/// How many of `seeds` a test runs: all in the long form, otherwise a sixteenth.
 fn share(seeds: u64) -> u64 {
-    if is_long() { seeds } else { seeds.div_ceil(4) }
+    if is_long() { seeds } else { seeds.div_ceil(16) }
 }

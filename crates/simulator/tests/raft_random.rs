@@ -10,7 +10,7 @@ use crate::raft_play::{RandomScenario, play};
 /// The seeds to run. `QUORATE_RAFT_SEEDS` overrides their number.
 fn seeds(usual: u64) -> std::ops::Range<u64> {
     let wanted = std::env::var("QUORATE_RAFT_SEEDS").ok().and_then(|text| text.parse().ok());
-    0..wanted.unwrap_or(usual)
+    0..wanted.unwrap_or_else(|| crate::share(usual))
 }
 
 #[test]

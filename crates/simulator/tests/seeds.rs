@@ -3,7 +3,7 @@
 
 use quorate_simulator::{Crypto, Options, Protocol, Report, run};
 
-use crate::share;
+use crate::{is_long, share};
 
 fn options(nodes: usize, faulty: usize, first: u64, seeds: u64) -> Options {
     Options {
@@ -69,18 +69,19 @@ fn three_producers() {
 #[test]
 fn four_honest_producers() {
     // Without a traitor a producer may lose its disk, too.
-    let report = hold(4, 0, 1, 200);
+    let report = hold(4, 0, 1, share(200));
     assert_maps_were_used(&report);
     for (kind, _) in quorate_simulator::faults::KINDS {
-        assert!(report.faults.contains_key(kind), "no {kind} in 200 seeds");
+        assert!(!is_long() || report.faults.contains_key(kind), "no {kind} in 200 seeds");
     }
 }
 
 #[test]
 fn four_producers_with_a_traitor() {
-    let report = hold(4, 1, 1, 200);
+    let report = hold(4, 1, 1, share(200));
     for treason in quorate_simulator::traitor::Attack::ALL {
-        assert!(report.faults.contains_key(treason.name()), "no {treason:?} in 200 seeds");
+        let happened = report.faults.contains_key(treason.name());
+        assert!(!is_long() || happened, "no {treason:?} in 200 seeds");
     }
 }
 
@@ -106,9 +107,9 @@ fn ten_producers_with_three_traitors() {
 
 #[test]
 fn small_committees_with_a_leader() {
-    hold_led(1, 0, 1, 30);
-    hold_led(2, 0, 1, 30);
-    hold_led(3, 0, 1, 30);
+    hold_led(1, 0, 1, share(30).max(5));
+    hold_led(2, 0, 1, share(30).max(5));
+    hold_led(3, 0, 1, share(30).max(5));
 }
 
 #[test]
@@ -118,7 +119,7 @@ fn four_producers_with_a_leader_and_a_traitor() {
 
 #[test]
 fn four_producers_with_a_leader_and_no_traitor() {
-    assert_maps_were_used(&hold_led(4, 0, 1, share(40)));
+    assert_maps_were_used(&hold_led(4, 0, 1, share(40).max(10)));
 }
 
 #[test]
@@ -205,7 +206,7 @@ fn one_traitor_too_many_is_seen() {
 #[test]
 fn parallel_chains_hold_over_each_kind_of_group() {
     for protocol in [Protocol::Poa, Protocol::Bft, Protocol::Cft] {
-        let counts = holds(&crate::parallel::options(protocol, share(24))).faults;
+        let counts = holds(&crate::parallel::options(protocol, share(24).max(6))).faults;
         for end in [
             "chain_trx_done",
             "chain_trx_failed",
