@@ -143,7 +143,7 @@ fn sessions_and_linearizable_reads_wait_for_the_block() {
 #[test]
 fn bad_requests_order_nothing() {
     run(async {
-        let db = Database::new("--consensus bft", 0).await;
+        let db = Database::new("--consensus bft --block-format 3", 0).await;
         for (line, status) in [
             (format!("PUT kv/m/k {}", "x".repeat(300 * 1024)), 413),
             (format!("PUT kv/m/{} v", "k".repeat(1025)), 413),
