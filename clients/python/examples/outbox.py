@@ -47,7 +47,8 @@ def relay(db: psycopg.Connection, group: quorate.Group) -> None:
 def audit(db: psycopg.Connection, group: quorate.Group) -> None:
     # In this order, records that are added or relayed meanwhile cause no false alarm.
     relayed = {str(key) for (key,) in db.execute("SELECT id FROM outbox WHERE block IS NOT NULL")}
-    changes = [(change.key.decode(errors="replace"), change.value) for change in group.watch(MAP, live=False)]
+    written = group.watch(MAP, live=False, overwritten=True)
+    changes = [(change.key.decode(errors="replace"), change.value) for change in written]
     records = {str(key): record.encode() for key, record in db.execute("SELECT id, record FROM outbox")}
     differing = {key for key, value in changes if records.get(key) != value} | (relayed - {key for key, _ in changes})
     if differing:

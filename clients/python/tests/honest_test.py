@@ -69,7 +69,10 @@ class Honest(Case):
 
     @for_each("bft")
     def test_encrypted_values_and_absence_have_proofs(self, group):
-        self.assertEqual((group.get("secret", "k").value, group.get("secret", "k").block), (None, 0))
+        empty = group.get("secret", "k")
+        self.assertEqual((empty.value, empty.verified), (None, True))
+        self.assertFalse(verify_offline("value", empty.proof, group.seed)["present"])
+        self.assertEqual(group.get("secret", "k").block, empty.block)
         group.put("secret", "k", "1")
         group.put("secret", "k", "2", expected="1")
         self.assertEqual([one.value for one in group.watch("secret", live=False)], [b"1", b"2"])
@@ -79,10 +82,7 @@ class Honest(Case):
             self.assertEqual(verify_offline("value", found.proof, group.seed)["present"], value is not None)
 
     def test_an_old_block_format_proves_values_only_after_an_upgrade(self):
-        request = {"group_name": "old", "consensus_type": "poa", "encryption_type": "public", "app_key": "test"}
-        group = self.client().group(
-            httpx.post(f"{NODE}/api/v1/group", json=request | {"block_format": 1}).json()["seed"]
-        )
+        group = self.create_in_format(1)
         group.put(M, "k", "1")
         with self.assertRaisesRegex(quorate.Unverifiable, "quorate group upgrade"):
             group.get(M, "k")
@@ -91,7 +91,9 @@ class Honest(Case):
         self.assertRaisesRegex(quorate.Unverifiable, "format 1", group.put, M, "k", "refused", expected="1")
         lenient = self.client().group(group.seed, allow_unverified=True)
         self.assertFalse(lenient.put("public:other", "k", "v", expected=None).verified)
+        self.assertRaises(quorate.ConditionFailed, lenient.put, "public:other", "k", "w", expected=None)
         command("group", "upgrade", group.id)
+        self.assertEqual((group.get(M, "k").value, group.get(M, "k").verified), (b"1", True))
         group.put(M, "k", "2")
         self.assertEqual(group.get(M, "k").value, b"2")
         self.assertEqual([one.value for one in group.watch(M, live=False)], [b"1", b"2"])
@@ -101,6 +103,9 @@ class Honest(Case):
             lenient = self.client().group(strict.seed, allow_unverified=True)
             self.assertRaises(quorate.Unverifiable, strict.put, "secret", "k", "refused")
             self.assertFalse(lenient.put("secret", "k", "v").verified)
+            with self.assertRaises(quorate.ConditionFailed) as failed:
+                lenient.put("secret", "k", "refused", expected="other")
+            self.assertFalse(failed.exception.verified)
             self.assertTrue(strict.put(M, "k", "w").verified)
             self.assertRaises(quorate.Unverifiable, strict.get, "secret", "k")
             self.assertRaises(quorate.Unverifiable, list, strict.follow(live=False))
@@ -185,6 +190,13 @@ class Honest(Case):
                 (quorate.InvalidInput, lambda: self.client().group(group.seed[:90])),
                 (quorate.InvalidInput, lambda: group.post({"n": float("nan")})),
                 (quorate.InvalidInput, lambda: group.put(M, "k", None)),
+                (quorate.InvalidInput, lambda: group.put(M, "\ud800", "v")),
+                (quorate.InvalidInput, lambda: group.get(b"m", "k")),
+                (quorate.InvalidInput, lambda: group.get(M, "k" * 70_000)),
+                (quorate.InvalidInput, lambda: group.write([])),
+                (quorate.InvalidInput, lambda: group.post({}, idempotency_key="two words")),
+                (quorate.InvalidInput, lambda: quorate.Client(timeout=float("nan"))),
+                (quorate.InvalidInput, lambda: quorate.Client(token="two\nlines")),
                 (quorate.InvalidInput, lambda: group.wait("../status")),
                 (quorate.InvalidInput, lambda: next(group.follow("12:3"))),
                 (quorate.NotFinal, lambda: group.wait(str(uuid.uuid4()), timeout=0)),

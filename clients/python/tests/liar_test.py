@@ -1,5 +1,8 @@
 """The installed package against a node that lies. clients/testbed/liar.py has the lies."""
 
+import base64
+import json
+
 import quorate
 from quorate import Write
 from servers import Case, M, for_each
@@ -42,8 +45,8 @@ class Lies(Case):
         victim.get(M, "k")
         victim.put(M, "k", "new")
         self.assertRaises(quorate.StaleAnswer, victim.get, M, "k")
-        if self.protocol == "bft":
-            self.assertRaises(quorate.StaleAnswer, self.lying("replay", group, seen=victim.seen).get, M, "k")
+        for seen in (victim.seen, group.put(M, "other", "v").position):
+            self.assertRaises(quorate.StaleAnswer, self.lying("replay", group, seen=seen).get, M, "k")
 
     @for_each("bft", "cft")
     def test_about_a_write(self, group):
@@ -51,12 +54,76 @@ class Lies(Case):
             self.lying("alter", group).put(M, "k", "honest")
         victim = self.lying("replay", group)
         victim.put(M, "k", "v")
-        self.assertRaises(quorate.StaleAnswer, victim.put, M, "k", "v")
+        for key in (None, "new"):
+            with self.refuses("another idempotency key"):
+                victim.put(M, "k", "v", idempotency_key=key)
+        with self.refuses("other writes"):
+            self.lying("unconditional", group).put(M, "k", "w", expected=None)
+
+    @for_each("bft", "cft")
+    def test_that_the_loser_of_a_race_has_won(self, group):
+        before = group.put(M, "k", "100").position
+        winner = group.put(M, "k", "70", expected="100")
+
+        def names_the_winner(request):
+            if request.command == "POST":
+                request.answer(202, {"transaction_id": winner.trx_id, "status": "Pending"})
+
         with self.refuses("another idempotency key"):
-            victim.put(M, "k", "v", idempotency_key="new")
+            self.through(names_the_winner, group, seen=before).put(M, "k", "70", expected="100")
+
+    @for_each("bft", "cft")
+    def test_that_a_condition_has_failed(self, group):
+        def refuses(request):
+            if request.command == "POST":
+                if b"passed" in base64.b64decode(json.loads(request.body)["ops"][0]["key"]):
+                    request.ask()
+                request.refuse(412, "PreconditionFailed")
+
         if self.protocol == "bft":
-            with self.refuses("other writes"):
-                self.lying("unconditional", group).put(M, "k", "w", expected=None)
+            self.assertEqual(self.through(refuses, group).put(M, "passed", "v", expected=None).status, "done")
+            self.assertRaises(quorate.NotFinal, self.through(refuses, group, timeout=2).put, M, "k", "v", expected=None)
+        else:
+            with self.assertRaises(quorate.ConditionFailed) as failed:
+                self.through(refuses, group).put(M, "passed", "v", expected=None)
+            self.assertFalse(failed.exception.verified)
+
+    @for_each("bft")
+    def test_that_a_group_has_no_blocks(self, group):
+        group.put(M, "k", "v")
+        self.assertRaises(quorate.Unverifiable, self.lying("refuse=409", group).get, M, "k")
+        self.assertFalse(self.lying("refuse=409", group, allow_unverified=True).get(M, "k").verified)
+
+        def as_for_a_reader(request):
+            if "prove" in request.path:
+                request.refuse(*((403, "Forbidden") if "linearizable" in request.path else (409, "no_state_root")))
+
+        self.assertRaisesRegex(
+            quorate.Unverifiable, "write something", self.through(as_for_a_reader, group).get, M, "k"
+        )
+
+    @for_each("bft", "cft")
+    def test_that_it_has_the_history_of_an_earlier_run(self, group):
+        first, second = group.put(M, "a", "1"), group.put(M, "b", "2")
+        for value in "345":
+            group.put(M, "c", value)
+        elsewhere = second.position[:-64] + first.position[-64:]
+        for call in (lambda one: one.get(M, "a"), lambda one: one.get(M, "c"), lambda one: one.put(M, "c", "6")):
+            with self.refuses("another history"):
+                call(self.client().group(group.seed, seen=elsewhere))
+        self.assertEqual(self.client().group(group.seed, seen=second.position).get(M, "c").value, b"5")
+
+    @for_each("bft", "cft")
+    def test_in_a_history(self, group):
+        first, other, last = (group.put(M, key, "v").block for key in ("k", "other", "k"))
+        for blocks, why in (([first, other], "has not written the key"), ([last, first], "out of place")):
+            page = {"changes": [{"block": block} for block in blocks]}
+            victim = self.through(lambda request: "/history" in request.path and request.answer(200, page), group)
+            with self.subTest(why), self.refuses(why):
+                list(victim.history(M, "k"))
+        group.put(M, "k", "honest")
+        with self.refuses("not those of its header|written something else|of another entry"):
+            list(self.lying("forge", group).history(M, "k"))
 
     @for_each("bft")
     def test_about_a_post(self, group):
@@ -64,7 +131,8 @@ class Lies(Case):
             self.lying("alter", group).post({"text": "honest"})
         victim = self.lying("replay", group)
         first, second = victim.post({"n": 1}), group.post({"n": 2})
-        self.assertRaises(quorate.StaleAnswer, victim.post, {"n": 1})
+        with self.refuses("another idempotency key"):
+            victim.post({"n": 1})
         with self.refuses("of another transaction"):
             self.lying(f"receipt={second.trx_id}", group).get_post(first.trx_id)
 

@@ -2,20 +2,24 @@
 
 import json
 import os
+import socket
 import subprocess
 import tempfile
 import unittest
 
+import httpx
+
 import quorate
+from stand_in import StandIn
 
 NODE, OTHER_NODE, LIAR = (os.environ[f"TEST_{name}"] for name in ("NODE", "OTHER_NODE", "LIAR"))
 M = "public:m"
 
 
-def command(*arguments):
-    """Runs the program against the first node, and returns its JSON."""
+def command(*arguments, node=NODE):
+    """Runs the program against a node, and returns its JSON."""
     done = subprocess.run(
-        [os.environ["QUORATE_BIN"], "--output", "json", *arguments], env={"QUORATE_API": NODE}, capture_output=True
+        [os.environ["QUORATE_BIN"], "--output", "json", *arguments], env={"QUORATE_API": node}, capture_output=True
     )
     assert done.returncode == 0, done
     return json.loads(done.stdout)
@@ -28,12 +32,65 @@ def verify_offline(kind, proof, seed):
         return command("verify", kind, file.name, "--seed", seed)
 
 
+def free_port():
+    with socket.socket() as free:
+        free.bind(("127.0.0.1", 0))
+        return free.getsockname()[1]
+
+
+class OwnNode:
+    """A node that a test may stop, copy and start again at the same address."""
+
+    def __init__(self, case):
+        self.folder = case.enterContext(tempfile.TemporaryDirectory())
+        self.data = f"{self.folder}/data"
+        self.url = f"http://127.0.0.1:{free_port()}"
+        self.start()
+        case.addCleanup(self.stop)
+
+    def _run(self, *arguments):
+        return subprocess.Popen(
+            [os.environ["QUORATE_BIN"], *arguments, "--data-dir", self.data, "--output", "json"],
+            env={"QUORATE_KEYSTORE_PASSWORD": "a password for tests", "QUORATE_KEYSTORE_WORK_FACTOR": "4"},
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+        )
+
+    def start(self):
+        addresses = "--api-listen", self.url.removeprefix("http://"), "--listen", "/ip4/127.0.0.1/tcp/0"
+        self.process = self._run("node", "run", "--exit-with-parent", *addresses)
+        assert self.process.stdout.readline(), "the node has not started"
+
+    def stop(self):
+        if self.process.returncode is None:
+            self.process.communicate(timeout=60)
+
+    def recover(self):
+        self.process = self._run("recover", "--yes")
+        self.stop()
+        assert self.process.returncode == 0
+
+
 class Case(unittest.TestCase):
     def client(self, url=NODE, **options):
         return self.enterContext(quorate.Client(url, **options))
 
     def create(self, protocol="bft", **options):
         return self.client().create_group("a test", protocol, **options)
+
+    def create_in_format(self, block_format, protocol="poa"):
+        request = {"group_name": "old", "consensus_type": protocol, "encryption_type": "public", "app_key": "test"}
+        answer = httpx.post(f"{NODE}/api/v1/group", json=request | {"block_format": block_format}, timeout=60)
+        return self.client().group(answer.json()["seed"])
+
+    def stand_in(self, *interfere, node=NODE, **options):
+        return self.enterContext(StandIn(node, *interfere, **options))
+
+    def through(self, interfere, group, timeout=30, **options):
+        """The group behind a stand-in, which is `self.server`."""
+        self.server = self.stand_in(interfere)
+        return self.client(self.server.url, timeout=timeout).group(group.seed, **options)
 
     def lying(self, lie, group, **options):
         return self.client(f"{LIAR}/{lie}").group(group.seed, **options)

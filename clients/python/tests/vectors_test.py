@@ -8,15 +8,17 @@ from pathlib import Path
 
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from quorate import VerificationFailed
 from quorate.verify.block import Certificate, Header, read_block, read_certificate, read_receipt, read_writes
 from quorate.verify.codec import Reader, binary
 from quorate.verify.keys import member_signed, view_signed
-from quorate.verify.maps import open_value
+from quorate.verify.maps import MapWrite, open_value, writes_of
+from quorate.verify.proto import field
 from quorate.verify.seed import read_seed
 from quorate.verify.service import Entry, check_receipt
-from quorate.verify.trx import Trx, decrypt
+from quorate.verify.trx import MAP_WRITE, Trx, decrypt
 from quorate.verify.value import ValueProof
 from quorate.verify.views import Change, certify, check_chain
 
@@ -123,6 +125,18 @@ class Vectors(unittest.TestCase):
             trx.check(trx.group, 4)
             self.assertRaises(VerificationFailed, trx.check, trx.group, 3)
             self.assertRaises(VerificationFailed, Trx(flipped(encoded, len(encoded) - 1)).check, trx.group, 4)
+
+    def test_no_spelling_that_producers_accept_hides_a_write(self):
+        unknown = b"\x35" + bytes(4) + b"\x39" + bytes(8) + b"\x43" + field(4, b"in a group") + b"\x44"
+        delete_with_33_bits = field(3, 2**32 + 1)
+        entries = [
+            field(1, b"first") + field(1, b"m") + b"\x12\x81\x00k" + field(4, b"v") + unknown,
+            field(1, b"m") + field(2, b"gone") + delete_with_33_bits,
+        ]
+        cipher, nonce = bytes(32), bytes(12)
+        data = nonce + AESGCM(cipher).encrypt(nonce, b"".join(field(1, entry) for entry in entries), b"")
+        found = writes_of(Trx(field(2, MAP_WRITE) + field(4, data)), cipher)
+        self.assertEqual(found, [MapWrite("m", b"k", b"v"), MapWrite("m", b"gone", None)])
 
     def test_proofs_of_values(self):
         golden = vectors("value-proofs")

@@ -1,7 +1,9 @@
 """A client for quorate that verifies a node's answers down to the group's seed."""
 
+from ._writes import PendingPost
 from .client import Client
 from .errors import (
+    ClientClosed,
     ConditionFailed,
     InvalidInput,
     MissingHistory,
@@ -14,13 +16,14 @@ from .errors import (
     Unverifiable,
     VerificationFailed,
 )
-from .group import Group, PendingPost
-from .results import ANY, Change, Post, Receipt, Value, Write
+from .group import Group
+from .results import ANY, Change, Post, Progress, Receipt, Value, Write
 
 __all__ = [
     "ANY",
     "Change",
     "Client",
+    "ClientClosed",
     "ConditionFailed",
     "Group",
     "InvalidInput",
@@ -29,6 +32,7 @@ __all__ = [
     "NotFinal",
     "PendingPost",
     "Post",
+    "Progress",
     "QuorateError",
     "Receipt",
     "Rejected",

@@ -2,27 +2,18 @@
 
 import re
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import replace
+from typing import Any
 from uuid import UUID
 
-from ._http import Http, pauses
-from ._ledger import Frame, Ledger, Step, claimed
+from ._changes import changes
+from ._http import Http
+from ._ledger import Event, Frame, Ledger, Step
 from ._position import Position
-from .errors import NodeError, NotFinal, StaleAnswer, VerificationFailed
-from .results import Change, Post, Receipt, Value
+from .errors import MissingHistory, NodeError, StaleAnswer
+from .results import Post, Receipt, Value
 from .verify import views
-from .verify.block import (
-    ZEROS,
-    Block,
-    Certificate,
-    Header,
-    Row,
-    read_block,
-    read_certificate,
-    read_receipt,
-    read_writes,
-)
+from .verify.block import ZEROS, Certificate, Header, read_block, read_certificate, read_receipt, read_writes
 from .verify.codec import Reader, binary, member, require
 from .verify.hashes import hash_fields
 from .verify.maps import MapWrite, is_encrypted, open_value, writes_of
@@ -44,21 +35,22 @@ class BlockLedger(Ledger):
         self._last_blocks: dict[int, int] = {}
 
     def anchor(self) -> None:
-        with self.lock:
-            try:
-                answer = self.http.get(f"{self.path}/views")
-            except NodeError as error:
-                if error.status == 403:
-                    error.hint = "verification needs a member's token: `quorate token create ... --member KEY`"
-                raise
-            if member(answer, "encoded", str) == self._chain and self._views:
-                return
-            found = views.check_chain(binary(answer, "encoded"), self.seed)
+        try:
+            answer = self.http.get(f"{self.path}/views")
+        except NodeError as error:
+            if error.status == 403:
+                error.hint = "verification needs a member's token: `quorate token create ... --member KEY`"
+            raise
+        if member(answer, "encoded", str) == self._chain and self._views:
+            return
+        found = views.check_chain(binary(answer, "encoded"), self.seed)
+        with self.lock():
             require(found[: len(self._views)] == self._views[: len(found)], "the view chain contradicts an earlier one")
             if len(found) >= len(self._views):
-                self._views, self._chain = found, answer["encoded"]
+                # In this order, a thread that has the new views also puts the new chain into its proofs.
+                self._chain, self._views = answer["encoded"], found
 
-    def _certify(self, header: Header, certificate: Certificate) -> Position:
+    def _place(self, header: Header, certificate: Certificate) -> Position:
         if header.view >= len(self._views):
             self.anchor()
         views.certify(self._views, header, certificate)
@@ -68,7 +60,17 @@ class BlockLedger(Ledger):
         )
         if header.next_view != ZEROS:
             self._last_blocks[header.view] = header.id
-        return self.note(Position(header.view, header.id, header.hash), header.previous)
+        return Position(header.view, header.id, header.hash)
+
+    def _certify(self, header: Header, certificate: Certificate) -> Position:
+        return self.note(self._place(header, certificate), header.previous)
+
+    def _certified(self, block: int) -> tuple[Header, Certificate]:
+        answer = self.http.get(f"{self.path}/certified/{block}")
+        return read_block(binary(answer, "block")).header, read_certificate(binary(answer, "certificate"))
+
+    def place_of(self, block: int) -> Position:
+        return self._place(*self._certified(block))
 
     def _file(self, kind: str, **parts: str) -> dict[str, str]:
         return {"kind": kind, "group_id": self.seed.group, **parts, "views": self._chain}
@@ -79,16 +81,31 @@ class BlockLedger(Ledger):
     def _open(self, map: str, key: bytes, stored: bytes | None) -> bytes | None:
         return None if stored is None else open_value(self.seed.cipher, map, key, stored)
 
-    def value(self, map: str, key: bytes) -> Value:
-        floor = self.seen.block
+    def _proved(self, map: str, key: bytes, floor: int, **options: str) -> Any:
+        """The node's answer with a proof; None if it says that its last block has no state root."""
         # With this header an honest node that is behind waits until it has the block.
         session = {"x-quorate-session": str(floor)} if floor else {}
         try:
-            answer = self.http.get(f"{self.path}/app/kv", {"map": map, "key": key, "prove": "true"}, session)
+            return self.http.get(f"{self.path}/app/kv", {"map": map, "key": key, "prove": "true", **options}, session)
         except NodeError as error:
-            if error.status != 409:
+            # 403: the token may not order the block of a linearizable read.
+            if error.status != 409 and not (options and error.status == 403):
                 raise
-            return self._without_root(map, key, floor)
+            return None
+
+    def value(self, map: str, key: bytes) -> Value:
+        floor = self.seen.block
+        answer = self._proved(map, key, floor)
+        if answer is None:
+            self.anchor()
+            rooted = next((view for view in self._views if view.format >= FORMAT_WITH_ROOT), None)
+            require(not rooted or floor <= rooted.parent[0], "the node withholds a proof that the group's blocks allow")
+            # A new or just upgraded group has no block with a root yet. A linearizable read orders one.
+            answer = self._proved(map, key, floor, consistency="linearizable") if rooted else None
+            if answer is None:
+                remedy = "write something to the group first" if rooted else _UPGRADE
+                self.unverifiable("the node has no block of format 4, so it proves no values", remedy)
+                return self.claimed_value(map, key)
         file = member(answer, "proof", dict)
         proof = ValueProof(binary(file, "proof"))
         require((proof.map, proof.key) == (map, key), "the proof is of another key")
@@ -114,44 +131,47 @@ class BlockLedger(Ledger):
             verified,
         )
 
-    def _without_root(self, map: str, key: bytes, floor: int) -> Value:
-        """The node says that its last block has no state root."""
-        self.anchor()
-        rooted = next((view for view in self._views if view.format >= FORMAT_WITH_ROOT), None)
-        require(not rooted or floor <= rooted.parent[0], "the node withholds a proof that the group's blocks allow")
-        if rooted and rooted.number == 0 and not map.startswith("quorate."):
-            # The maps of applications are empty before block 1.
-            return Value(map, key, None, 0, str(self.genesis))
-        remedy = "write something first" if rooted else _UPGRADE
-        self.unverifiable("blocks before format 4 prove no values", remedy)
-        return self.claimed_value(map, key)
+    def id_of(self, idempotency_key: str) -> str:
+        digest = hash_fields("quorate.idempotency.v1", self.seed.cipher, idempotency_key.encode())
+        return str(UUID(bytes=digest[:16], version=4))
 
-    def final(self, trx_id: str, timeout: float) -> tuple[Receipt, Trx]:
-        """Waits until a transaction is in a certified block."""
-        for _ in pauses(timeout):
+    def require_kept(self, trx_id: str) -> None:
+        """Raises MissingHistory if the node has pruned a transaction. Older nodes say so only at this path."""
+        try:
+            self.http.get(f"{self.path}/app/tx", {"transaction_id": trx_id})
+        except NodeError as error:
+            if error.code != "ResourceNotFound":
+                raise
+            raise MissingHistory(error.message, error.hint) from None
+
+    def final(self, trx_id: str, once: bool = False) -> tuple[Receipt, Trx]:
+        """Waits until a transaction is in a certified block, or asks once."""
+        is_first = True
+
+        def look() -> dict[str, str] | None:
+            nonlocal is_first
             try:
-                answer = self.http.get(f"{self.path}/receipt/{trx_id}")
+                return {"encoded": member(self.http.get(f"{self.path}/receipt/{trx_id}"), "encoded", str)}
             except NodeError as error:
                 if error.code != "not_found":
                     raise
-                continue
-            found = read_receipt(binary(answer, "encoded"))
-            require(found.trx.id == trx_id, "the receipt is of another transaction")
-            at = self._certify(found.header, found.certificate)
-            file = self._file("quorate.receipt.v1", trx_id=trx_id, receipt=answer["encoded"])
-            return Receipt(
-                trx_id, at.block, str(at), found.header.time, found.trx.sender, found.status, file
-            ), found.trx
-        raise NotFinal(f"the node has no block with transaction {trx_id} after {timeout} s", trx_id)
+            if is_first:
+                is_first = False
+                self.require_kept(trx_id)
+            return None
 
-    def receipt(self, trx_id: str, timeout: float) -> Receipt:
-        return self.final(trx_id, timeout)[0]
+        answer = self.await_final(trx_id, look, once)
+        found = read_receipt(binary(answer, "encoded"))
+        require(found.trx.id == trx_id, "the receipt is of another transaction")
+        at = self._certify(found.header, found.certificate)
+        file = self._file("quorate.receipt.v1", trx_id=trx_id, receipt=answer["encoded"])
+        return Receipt(trx_id, at.block, str(at), found.header.time, found.trx.sender, found.status, file), found.trx
 
-    def confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str | None, timeout: float) -> Receipt:
-        if idempotency_key:
-            digest = hash_fields("quorate.idempotency.v1", self.seed.cipher, idempotency_key.encode())
-            require(trx_id == str(UUID(bytes=digest[:16], version=4)), "the transaction has another idempotency key")
-        receipt, trx = self.final(trx_id, timeout)
+    def receipt(self, trx_id: str, once: bool) -> Receipt:
+        return self.final(trx_id, once)[0]
+
+    def confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str) -> Receipt:
+        receipt, trx = self.final(trx_id)
         asked = []
         for write in writes:
             # The ledger has no conditional delete: it compares and empties the key, and then deletes it.
@@ -192,51 +212,24 @@ class BlockLedger(Ledger):
         data = None if self.seed.is_private else decrypt(self.seed.cipher, trx.data)
         return Post(trx.id, trx.sender, data, block, time, position, not self.seed.is_private)
 
-    def _block(self, answer: object) -> tuple[Block, Position]:
-        block = read_block(binary(answer, "block"))
-        return block, self._certify(block.header, read_certificate(binary(answer, "certificate")))
-
     def head(self) -> Position:
         head = self.claimed_head()
-        return self._block(self.http.get(f"{self.path}/certified/{head}"))[1] if head else self.genesis
+        return self._certify(*self._certified(head)) if head else self.genesis
 
     def verifier(self) -> Callable[[Frame], Step]:
         return self._step
 
     def _step(self, frame: Frame) -> Step:
-        block, at = self._block(frame.block)
+        block = read_block(binary(frame.block, "block"))
         header = block.header
-        events: list[Post | Change] = []
+        at = self._certify(header, read_certificate(binary(frame.block, "certificate")))
+        events: list[Event] = []
         for trx in block.trxs:
             trx.check(self.seed.group, header.format)
             if trx.type == POST:
-                events.append(self.post(trx, at.block, header.time, str(at.at(len(events) + 1))))
-        lacks_writes = frame.block.get("writes") is None
-        rows = [] if lacks_writes else read_writes(Reader(binary(frame.block, "writes"), "the write set", 1), header)
-        authors = self._authors(block)
-        said = {(member(claim, "map", str), claimed(claim, "key")): claim for claim in frame.claims}
-        for row in rows:
-            value, author = self._open(*row), authors.get(row)
-            is_hidden = value is None and row.value is not None and self.is_hidden(row.map)
-            if is_hidden and not (claim := said.get((row.map, row.key), {})).get("unreadable"):
-                value = claimed(claim, "value")
-            trx_id, sender = (author.id, author.sender) if author else (None, None)
-            position, unreadable = str(at.at(len(events) + 1)), value is None and row.value is not None
-            events.append(
-                Change(
-                    row.map, row.key, value, trx_id, sender, at.block, header.time, position, unreadable, not is_hidden
-                )
-            )
-        return Step(at, events, header.previous, lacks_writes=lacks_writes)
-
-    def _authors(self, block: Block) -> dict[Row, Trx]:
-        """For each value, the last transaction that has written it."""
-        authors: dict[Row, Trx] = {}
-        for trx, status in zip(block.trxs, block.results, strict=False):
-            # Producers accept spellings of a payload that this client does not read. They must not end a stream.
-            with suppress(VerificationFailed):
-                if status == "done":
-                    authors |= {
-                        Row(write.map, write.key, write.value): trx for write in writes_of(trx, self.seed.cipher)
-                    }
-        return authors
+                place = at.at(len(events) + 1)
+                events.append(Event(place, self.post(trx, at.block, header.time, str(place))))
+        if frame.block.get("writes") is None:
+            return Step(at, events, header.previous, lacks_writes=True)
+        rows = read_writes(Reader(binary(frame.block, "writes"), "the write set", 1), header)
+        return Step(at, [*events, *changes(self, block, rows, at.at(len(events)), frame.claims)], header.previous)

@@ -1,35 +1,67 @@
 """Requests to a node, with limits on the size of answers and the time for them."""
 
 import json
+import re
 import ssl
-import time
-from collections.abc import Generator, Iterator, Mapping
-from contextlib import contextmanager
-from typing import Any
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, closing, contextmanager
+from functools import partial
+from typing import Any, NamedTuple, TypeVar
 from urllib.parse import urlencode
 
+import httpcore
 import httpx
 
-from .errors import InvalidInput, NodeError, Unreachable, VerificationFailed
+from ._deadline import left, outlasts_restarts, within
+from ._process import PerProcess
+from ._transport import Transport, proxy_for
+from .errors import ClientClosed, InvalidInput, MissingHistory, NodeError, QuorateError, Unreachable, VerificationFailed
 from .verify.codec import require
 
+T = TypeVar("T")
 Query = Mapping[str, str | bytes | int]
 
 MAX_ANSWER = 128 * 2**20
 """Bytes of an answer or event. The largest are view chains, which grow with each change of the producers."""
-_SILENCE = 30.0
-"""Seconds after which a stream counts as lost: three heartbeats."""
+_MAX_TIMEOUT = 10.0**9
+"""Seconds, 31 years. Sockets and locks refuse much longer waits."""
+_FIRST_PAUSE, _LAST_PAUSE = 0.01, 0.25
+"""Seconds between two attempts. The first is about a block of an idle group."""
+_SHORTEST_ATTEMPT = 0.05
+"""Seconds that must be left for another attempt."""
 _TOKEN_HINT = "pass a valid token as Client(url, token=...); `quorate token create` makes one on the node's machine"
+_BEFORE_SENDING = (httpcore.ConnectError, httpcore.ConnectTimeout, httpcore.ProxyError)
+_FAILURES = (
+    httpcore.NetworkError,
+    httpcore.TimeoutException,
+    httpcore.ProtocolError,
+    httpcore.ProxyError,
+    httpx.TransportError,
+)
+_REFUSED_UNREAD = ("stalled", "not_ready", "not_open", "wrong_clock")
+"""The codes of status 503 with which a node has accepted nothing."""
 
 
-def pauses(seconds: float) -> Iterator[None]:
-    """Yields at once, and then after growing pauses until the time is over."""
-    deadline, pause = time.monotonic() + seconds, 0.01
-    yield
-    while (left := deadline - time.monotonic()) > 0:
-        time.sleep(min(pause, left))
-        pause = min(pause * 1.5, 0.25)
-        yield
+def checked_timeout(seconds: float, least: float) -> float:
+    if not isinstance(seconds, int | float) or not seconds >= least:
+        raise InvalidInput(f"{seconds!r} is not a valid timeout", "pass a positive number of seconds")
+    return min(seconds, _MAX_TIMEOUT)
+
+
+def may_pass(error: QuorateError) -> bool:
+    """Whether the same request may succeed later."""
+    if isinstance(error, NodeError):
+        return error.status in (429, 502, 503, 504)
+    reasons = getattr(error.__cause__, "args", ())
+    return isinstance(error, Unreachable) and not any(isinstance(one, ssl.SSLCertVerificationError) for one in reasons)
+
+
+def did_nothing(error: QuorateError) -> bool:
+    """Whether the node has surely not accepted a request that has failed in a way that may pass."""
+    if isinstance(error, NodeError):
+        return error.status == 429 or error.code in _REFUSED_UNREAD
+    return isinstance(error.__cause__, _BEFORE_SENDING)
 
 
 def parse(text: bytes | bytearray | str) -> Any:
@@ -39,7 +71,7 @@ def parse(text: bytes | bytearray | str) -> Any:
         raise VerificationFailed("the answer is not JSON", "check that the URL is that of a node's API") from None
 
 
-def _refusal(response: httpx.Response, body: bytearray) -> NodeError:
+def _refusal(response: httpx.Response, body: bytes) -> QuorateError:
     status = response.status_code
     if response.has_redirect_location:
         return NodeError(f"the node redirects to {response.headers['location']!r}", "connect to that node", status)
@@ -47,59 +79,150 @@ def _refusal(response: httpx.Response, body: bytearray) -> NodeError:
         error = parse(body)
         error = error.get("error", error)
         hint = _TOKEN_HINT if status == 401 else str(error["hint"])
-        return NodeError(str(error["message"]), hint, status, str(error["code"]))
+        refusal = NodeError(str(error["message"]), hint, status, str(error["code"]), str(error.get("cause", "")))
     except (VerificationFailed, AttributeError, KeyError, TypeError):
-        return NodeError(
+        refusal = NodeError(
             f"the server answers with status {status}", "check the URL, and any proxy before the node", status
         )
+    if re.fullmatch("[0-9]{1,9}", seconds := response.headers.get("retry-after", "")):
+        refusal.retry_after = int(seconds)
+    return MissingHistory(refusal.message, refusal.hint) if refusal.cause == "pruned" else refusal
+
+
+def _node_url(text: str) -> httpx.URL:
+    try:
+        url = httpx.URL(text)
+        if url.scheme in ("http", "https") and url.host and 0 < (url.port or 80) < 2**16:
+            return url
+    except (httpx.InvalidURL, TypeError, ValueError):
+        pass
+    raise InvalidInput("the node's URL is not valid", "write it like http://127.0.0.1:8002")
+
+
+def _default_tls() -> ssl.SSLContext:
+    try:
+        return httpx.create_ssl_context()
+    except OSError as error:
+        raise InvalidInput(f"the trusted certificates do not load: {error}", "check SSL_CERT_FILE") from None
+
+
+class _Connections(NamedTuple):
+    client: httpx.Client
+    closed: threading.Event
+
+
+def _connect(
+    url: httpx.URL, headers: dict[str, str], tls: ssl.SSLContext | None, proxy: httpx.Proxy | None
+) -> _Connections:
+    transport = Transport(tls, proxy)
+    client = httpx.Client(base_url=url, headers=headers, transport=transport, trust_env=False)
+    return _Connections(client, transport.closed)
 
 
 class Http:
+    """Each request needs an enclosing `call`, whose deadline it obeys."""
+
     def __init__(self, url: str, token: str | None, timeout: float, tls: ssl.SSLContext | None) -> None:
-        self.timeout = timeout
+        self.timeout = checked_timeout(timeout, least=0.001)
+        self._url = _node_url(url)
         # A compressed answer could exceed the limit before it is counted.
-        headers = {"Accept-Encoding": "identity"} | ({"Authorization": f"Bearer {token.strip()}"} if token else {})
-        try:
-            is_valid = httpx.URL(url).scheme in ("http", "https")
-        except httpx.InvalidURL:
-            is_valid = False
-        if not is_valid:
-            raise InvalidInput("the node's URL is not valid", "write it like http://127.0.0.1:8002")
-        self._client = httpx.Client(base_url=url, headers=headers, timeout=timeout, verify=tls or True)
+        headers = {"Accept-Encoding": "identity"}
+        if token:
+            if not re.fullmatch("[ -~]+", token.strip()):
+                raise InvalidInput("the token is not one line of ASCII", _TOKEN_HINT)
+            headers["Authorization"] = f"Bearer {token.strip()}"
+        if not tls and self._url.scheme == "https":
+            tls = _default_tls()
+        self._connections = PerProcess(partial(_connect, self._url, headers, tls, proxy_for(self._url)))
+        self._is_closed = False
 
     def close(self) -> None:
-        self._client.close()
+        self._is_closed = True
+        self._connections().client.close()
+
+    def _require_open(self) -> None:
+        if self._is_closed:
+            raise ClientClosed("the client is closed") from None
+
+    def call(self, seconds: float | None = None, *, outlasts_restarts: bool = False) -> AbstractContextManager[None]:
+        """Sets the deadline of the enclosed requests, by default after the client's timeout."""
+        self._require_open()
+        return within(self.timeout if seconds is None else seconds, outlasts_restarts=outlasts_restarts)
+
+    def pause(self, seconds: float) -> None:
+        """Waits, but not beyond the deadline or the closing of the client."""
+        self._connections().closed.wait(min(seconds, left()))
+        self._require_open()
+
+    def attempts(self) -> Iterator[None]:
+        """Yields at once, and then after growing pauses until the deadline."""
+        pause = _FIRST_PAUSE
+        while True:
+            yield
+            # An attempt just before the deadline could only end with a timeout, which would hide the last answer.
+            self.pause(pause if left() > pause + _SHORTEST_ATTEMPT else left())
+            if not left():
+                return
+            pause = min(pause * 1.5, _LAST_PAUSE)
 
     @contextmanager
-    def _open(self, method: str, path: str, query: Query | None, **options: Any) -> Iterator[httpx.Response]:
+    def _typed_errors(self) -> Iterator[None]:
         try:
-            with self._client.stream(method, f"{path}?{urlencode(query)}" if query else path, **options) as response:
-                if not response.is_success:
-                    raise _refusal(response, self._body(response))
-                yield response
-        except httpx.TransportError as error:
-            raise Unreachable(f"no answer from {self._client.base_url.netloc.decode()}: {error}") from error
+            yield
+        except (*_FAILURES, RuntimeError) as error:
+            self._require_open()
+            if isinstance(error, RuntimeError):
+                raise
+            raise Unreachable(f"no answer from {self._url.netloc.decode()}: {error}") from error
 
-    def _body(self, response: httpx.Response) -> bytearray:
-        body, deadline = bytearray(), time.monotonic() + self.timeout
-        for chunk in response.iter_raw():
-            body += chunk
-            require(len(body) <= MAX_ANSWER, "the answer is too long")
-            if time.monotonic() > deadline:
-                raise Unreachable(f"the answer has not ended within {self.timeout} s")
-        return body
+    def _open(
+        self, method: str, path: str, query: Query | None, headers: Mapping[str, str] | None, body: bytes | None
+    ) -> httpx.Response:
+        """Sends a request, and returns its successful answer unread. The caller closes it."""
+        client = self._connections().client
+        try:
+            target = f"{path}?{urlencode(query)}" if query else path
+            request = client.build_request(method, target, headers=headers, content=body)
+        except (httpx.InvalidURL, UnicodeError) as error:
+            raise InvalidInput(f"no URL can carry this request: {error}", "check the map's name and the key") from None
+        with self._typed_errors():
+            response = client.send(request, stream=True)
+        if response.headers.get("content-encoding", "identity") != "identity":
+            response.close()
+            raise NodeError("the answer is compressed", "let proxies obey Accept-Encoding", response.status_code)
+        if not response.is_success:
+            raise _refusal(response, self._body(response))
+        return response
+
+    def _body(self, response: httpx.Response) -> bytes:
+        body = bytearray()
+        with closing(response), self._typed_errors():
+            for chunk in response.iter_raw():
+                body += chunk
+                require(len(body) <= MAX_ANSWER, "the answer is too long")
+        return bytes(body)
+
+    def repeated(self, read: Callable[[], T]) -> T:
+        """Repeats a read while the node is busy or not ready."""
+        failure: QuorateError | None = None
+        for _ in self.attempts():
+            try:
+                # A long `wait` must not hang on one dead connection.
+                with self.call():
+                    return read()
+            except (NodeError, Unreachable) as error:
+                # A node may close an idle connection just as the client uses it, so a lost one gets a second try.
+                is_away = isinstance(error, Unreachable) and (did_nothing(error) or isinstance(failure, Unreachable))
+                if not may_pass(error) or is_away and left() and not outlasts_restarts():
+                    raise
+                # An attempt that the deadline has cut says less than the one before.
+                failure = error if left() else failure or error
+                self.pause(error.retry_after if isinstance(error, NodeError) else 0)
+        assert failure
+        raise failure
 
     def raw(self, path: str, query: Query | None = None, headers: Mapping[str, str] | None = None) -> bytes:
-        """Sends a GET, and repeats it while the node is not ready (503)."""
-        for _ in pauses(self.timeout):
-            try:
-                with self._open("GET", path, query, headers=headers) as response:
-                    return bytes(self._body(response))
-            except NodeError as error:
-                if error.status != 503:
-                    raise
-                last = error
-        raise last
+        return self.repeated(lambda: self._body(self._open("GET", path, query, headers, None)))
 
     def get(self, path: str, query: Query | None = None, headers: Mapping[str, str] | None = None) -> Any:
         return parse(self.raw(path, query, headers))
@@ -110,13 +233,18 @@ class Http:
         """Sends JSON once. Bytes are JSON already."""
         content = body if isinstance(body, bytes) else json.dumps(body).encode()
         headers = {"Content-Type": "application/json", **(headers or {})}
-        with self._open("POST", path, query, content=content, headers=headers) as response:
-            return parse(self._body(response))
+        return parse(self._body(self._open("POST", path, query, headers, content)))
 
-    def events(self, path: str, query: Query) -> Generator[tuple[str, bytes], None, None]:
-        """Name and data of each server-sent event. A node writes the data in one line, after the name."""
-        with self._open("GET", path, query, timeout=httpx.Timeout(self.timeout, read=_SILENCE)) as response:
-            line, name = bytearray(), ""
+    @contextmanager
+    def events(self, path: str, query: Query) -> Iterator[Iterator[tuple[str, bytes]]]:
+        """Opens a stream of server-sent events. Each later read obeys the deadline of its own `call`."""
+        with closing(self._open("GET", path, query, None, None)) as response:
+            yield self._events(response)
+
+    def _events(self, response: httpx.Response) -> Iterator[tuple[str, bytes]]:
+        """Name and data of each event. A node writes the data in one line, after the name."""
+        line, name = bytearray(), ""
+        with self._typed_errors():
             for chunk in response.iter_raw():
                 *ends, rest = chunk.split(b"\n")
                 for end in ends:
@@ -128,3 +256,5 @@ class Http:
                         yield name, value
                 line += rest
                 require(len(line) <= MAX_ANSWER, "an event is too long")
+        # To a stream without chunks, the closing of the client looks like the end.
+        self._require_open()

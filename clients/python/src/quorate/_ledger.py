@@ -3,18 +3,21 @@
 import re
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Generator
-from contextlib import closing
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple, TypeVar
 
-from ._http import MAX_ANSWER, Http, parse
+from ._http import MAX_ANSWER, Http, may_pass, parse
 from ._position import Position
-from .errors import MissingHistory, NodeError, Unreachable, Unverifiable
+from ._process import PerProcess
+from .errors import MissingHistory, NodeError, NotFinal, Unreachable, Unverifiable
 from .results import Change, Post, Receipt, Value
 from .verify.codec import binary, member, require
 from .verify.maps import MapWrite
 from .verify.seed import Seed
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -24,6 +27,12 @@ class Frame:
     block: Any
     claims: list[Any]
     """The events `write`, as the node has decrypted them."""
+    is_heartbeat: bool = False
+
+
+class Event(NamedTuple):
+    place: Position
+    item: Post | Change
 
 
 @dataclass(frozen=True)
@@ -31,7 +40,7 @@ class Step:
     """A verified block of a stream."""
 
     position: Position
-    events: list[Post | Change]
+    events: list[Event]
     previous: bytes | None = None
     is_signature: bool = False
     """A stream of a `cft` group cannot begin with a signature."""
@@ -46,7 +55,29 @@ def claimed(event: object, name: str) -> bytes | None:
     return member(event, name, str).encode(errors="replace") if isinstance(event, dict) and name in event else None
 
 
+def _frames(events: Iterator[tuple[str, bytes]]) -> Iterator[Frame]:
+    claims: list[Any] = []
+    size = 0
+    for name, data in events:
+        if name == "block":
+            yield Frame(parse(data), claims)
+            claims, size = [], 0
+        elif name == "heartbeat":
+            yield Frame(None, [], is_heartbeat=True)
+        elif name == "missing":
+            raise MissingHistory(f"the node lacks the blocks up to {member(parse(data), 'last', int)}")
+        elif name == "error":
+            message = member(parse(data), "message", str)
+            raise Unreachable(message) if member(parse(data), "retry", bool) else MissingHistory(message)
+        elif name == "write":
+            size += len(data)
+            require(size <= MAX_ANSWER, "the events of a block are too long")
+            claims.append(parse(data))
+
+
 class Ledger(ABC):
+    """Its requests need an enclosing `Http.call`. No thread makes one while it holds `lock`."""
+
     id_pattern: re.Pattern[str]
     links_blocks: bool
     """Whether a block names the hash of the one before."""
@@ -58,12 +89,16 @@ class Ledger(ABC):
         self.allow_unverified = allow_unverified
         self.genesis = Position(0, 0, seed.genesis_hash)
         self.seen = Position.parse(seen) if seen else self.genesis
-        self.lock = threading.RLock()
+        self.unmatched = self.seen if self.seen.block else None
+        """A block of an earlier run, or from before a recovery, that the client has yet to find on this node."""
+        self.lock = PerProcess(threading.Lock)
         self._is_anchored = False
 
     def note(self, found: Position, previous: bytes | None = None) -> Position:
         """Compares a verified block with the newest one so far, and keeps the newer."""
-        with self.lock:
+        if (old := self.unmatched) and found.block > old.block:
+            self._match(old)
+        with self.lock():
             seen = self.seen
             forks = found.block == seen.block and found.hash != seen.hash
             forks |= found.block == seen.block + 1 and previous not in (None, seen.hash)
@@ -72,15 +107,34 @@ class Ledger(ABC):
                 not forks,
                 f"block {found.block} is of another history than block {seen.block}, which was verified before",
             )
-            if found.block > seen.block:
-                self.seen = found
+            if found.block >= seen.block:
+                self.seen, self.unmatched = found, None if self.unmatched is old else self.unmatched
         return found
+
+    def _match(self, old: Position) -> None:
+        """Compares a block with the node's block of that number. A node may have pruned it, or still be behind."""
+        try:
+            found = self.place_of(old.block)
+        except MissingHistory:
+            return
+        except NodeError as error:
+            if error.code != "not_found":
+                raise
+            return
+        if not found:
+            return
+        same = (found.block, found.hash) == (old.block, old.hash)
+        require(same, f"the node's block {old.block} is of another history than the one that was verified before")
+        if self.unmatched is old:
+            self.unmatched = None
 
     def before_write(self) -> int:
         """The newest verified block. A client that could not verify the write fails here, before it sends it."""
         if not self._is_anchored:
             self.anchor()
             self._is_anchored = True
+        if old := self.unmatched:
+            self._match(old)
         return self.seen.block
 
     def unverifiable(self, why: str, remedy: str = "") -> None:
@@ -107,40 +161,59 @@ class Ledger(ABC):
             self.require_group()
             return Value(map, key, None, unreadable=error.code == "Unreadable", verified=False)
 
-    def frames(self, first: int, live: bool) -> Generator[Frame | None, None, None]:
-        """The node's stream from block `first` on. None stands for a heartbeat."""
-        kinds = "write,block" if self.allow_unverified else "block"
-        query = {"from": str(first - 1), "type": kinds, "proof": "true", "state": "false", "follow": str(live).lower()}
-        claims: list[Any] = []
-        size = 0
-        with closing(self.http.events(f"{self.path}/stream", query)) as events:
-            for name, data in events:
-                if name == "block":
-                    yield Frame(parse(data), claims)
-                    claims, size = [], 0
-                elif name == "heartbeat":
-                    yield None
-                elif name == "missing":
-                    raise MissingHistory(f"the node lacks the blocks up to {member(parse(data), 'last', int)}")
-                elif name == "error":
-                    message = member(parse(data), "message", str)
-                    raise Unreachable(message) if member(parse(data), "retry", bool) else MissingHistory(message)
-                elif name == "write":
-                    size += len(data)
-                    require(size <= MAX_ANSWER, "the events of a block are too long")
-                    claims.append(parse(data))
+    def await_final(self, trx_id: str, look: Callable[[], T | None], once: bool) -> T:
+        """Repeats `look` until it finds a transaction final, at most until the deadline."""
+        was_pending = False
+        try:
+            for _ in self.http.attempts():
+                if (found := look()) is not None:
+                    return found
+                was_pending = True
+                if once:
+                    break
+        except (NodeError, Unreachable) as error:
+            if not was_pending or not may_pass(error):
+                raise
+        raise NotFinal(f"transaction {trx_id} has not become final on this node in time", trx_id)
+
+    @contextmanager
+    def frames(self, first: int, live: bool) -> Iterator[Iterator[Frame]]:
+        """Opens the node's stream at block `first`."""
+        query = {
+            "from": str(first - 1),
+            "type": "block",
+            "proof": "true",
+            "state": "false",
+            "follow": str(live).lower(),
+        }
+        if self.allow_unverified:
+            query |= {"type": "write,block", "overwritten": "true"}
+        with self.http.events(f"{self.path}/stream", query) as events:
+            yield _frames(events)
+
+    def first_frame(self, block: int, live: bool) -> Frame | None:
+        """What the node gives for this number, if it has it. The caller checks the number, too."""
+
+        def read() -> Frame | None:
+            with self.frames(block, live) as frames:
+                frame = next(frames, None)
+            return None if frame and frame.is_heartbeat else frame
+
+        return self.http.repeated(read)
 
     def frame(self, block: int) -> Frame:
-        """What the node gives for this number. The caller checks the number, too."""
-        with closing(self.frames(block, live=True)) as frames:
-            frame = next(frames, None)
-        if not frame:
-            raise Unreachable(f"the node does not send block {block}")
-        return frame
+        """As `first_frame`, for a block that the node has named."""
+        if frame := self.first_frame(block, live=True):
+            return frame
+        raise Unreachable(f"the node does not send block {block}")
 
     @abstractmethod
     def anchor(self) -> None:
         """Fetches and checks the chain from the seed to the keys that sign the ledger now."""
+
+    @abstractmethod
+    def place_of(self, block: int) -> Position | None:
+        """The verified block that the node gives for this number, not compared with what the client has seen."""
 
     @abstractmethod
     def is_hidden(self, map: str) -> bool:
@@ -151,15 +224,19 @@ class Ledger(ABC):
         """Whether a write whose condition fails gets a receipt that says so."""
 
     @abstractmethod
+    def id_of(self, idempotency_key: str) -> str:
+        """The id of the transaction with this key; empty if the group's leader chooses it."""
+
+    @abstractmethod
     def value(self, map: str, key: bytes) -> Value:
         """Reads a key."""
 
     @abstractmethod
-    def receipt(self, trx_id: str, timeout: float) -> Receipt:
-        """Waits until a transaction is final."""
+    def receipt(self, trx_id: str, once: bool) -> Receipt:
+        """Waits until a transaction is final, or asks once."""
 
     @abstractmethod
-    def confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str | None, timeout: float) -> Receipt:
+    def confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str) -> Receipt:
         """Waits until a transaction is final, and checks that it has these writes and this key."""
 
     @abstractmethod

@@ -3,19 +3,24 @@
 import re
 from collections import OrderedDict
 from collections.abc import Callable
+from functools import partial
 
-from ._http import Http, parse, pauses
-from ._ledger import Frame, Ledger, Step, claimed
+from ._http import Http, parse
+from ._ledger import Event, Frame, Ledger, Step, claimed
 from ._position import Position
-from .errors import NodeError, NotFinal, Rejected, StaleAnswer, VerificationFailed
-from .results import Change, Post, Receipt, Value
+from .errors import NodeError, Rejected, StaleAnswer, Unreachable, VerificationFailed
+from .results import Change, Receipt, Value
 from .verify.codec import binary, member, require
 from .verify.maps import MapWrite
 from .verify.seed import Seed
-from .verify.service import Entry, Frontier, ServiceReceipt, check_receipt, hands_over, is_founded
+from .verify.service import Entry, Frontier, ServiceReceipt, check_receipt, hands_over, is_founded, request_digest
 
 _MAX_KEYS = 10_000
 """Keys whose latest write the client remembers."""
+_MAX_RECALLED = 1000
+"""Entries before the `seen` of an earlier run in which the client looks for later writes. Each takes a signature."""
+_RECALL_STEP = 100
+"""Entries that it reads at a time. What it has read counts for the next call, too, if the deadline ends this one."""
 _MAX_RECOVERIES = 100
 _MAX_SIGNATURES = 1000
 """Signatures in a row at the end of a ledger. Each election adds one."""
@@ -33,28 +38,34 @@ class ServiceLedger(Ledger):
         super().__init__(http, seed, allow_unverified, seen)
         self._certificate = (certificate or "").strip()
         self._latest: OrderedDict[tuple[str, bytes], int] = OrderedDict()
+        self._given = self._recalled = self.seen
+        """The `seen` of an earlier run, and the oldest entry that the client has linked to it."""
+        self._recalled_leaves: dict[int, bytes] = {}
+        self._recalled_writes: dict[tuple[str, bytes], int] = {}
 
     def anchor(self) -> None:
-        with self.lock:
-            present = member(self.http.get(f"{self.path}/node/network"), "service_certificate", str)
-            if self._certificate and present.split() == self._certificate.split():
-                return
-            statement = self.http.raw(f"{self.path}/app/kv/public:quorate.genesis/owner_signature")
-            is_first = not self._certificate and is_founded(self.seed, present, statement)
-            if not is_first and self._after_recoveries(statement) != present:
-                raise VerificationFailed(
-                    "no chain of signatures leads from the seed to the service's certificate",
-                    "ask a node with the whole ledger; after a recovery without the old key, get the certificate from "
-                    "the operator and pass it as service_certificate",
-                )
-            self._certificate = present
+        trusted = self._certificate
+        present = member(self.http.get(f"{self.path}/node/network"), "service_certificate", str)
+        if trusted and present.split() == trusted.split():
+            return
+        statement = self.http.raw(f"{self.path}/app/kv/public:quorate.genesis/owner_signature")
+        is_first = not trusted and is_founded(self.seed, present, statement)
+        if not is_first and self._after_recoveries(trusted, statement) != present:
+            raise VerificationFailed(
+                "no chain of signatures leads from the seed to the service's certificate",
+                "ask a node with the whole ledger; after a recovery without the old key, get the certificate from "
+                "the operator and pass it as service_certificate",
+            )
+        with self.lock():
+            if self._certificate == trusted:
+                # A recovery from an old ledger drops committed entries.
+                self._certificate, self.unmatched = present, self.seen if self.seen.block else None
 
-    def _after_recoveries(self, statement: bytes) -> str:
+    def _after_recoveries(self, trusted: str, statement: bytes) -> str:
         """The last certificate to which handovers lead from the trusted one."""
         rows = self.http.get(f"{self.path}/app/kv/public:quorate.service_handovers")
         handovers = [binary(row, "value") for row in member(rows, "entries", list)[:_MAX_RECOVERIES]]
         query = {"map": "public:ccf.gov.service.info", "key": "\0" * 8, "order": "oldest", "limit": "1"}
-        trusted = self._certificate
         # A recovery writes the row twice: with the new certificate, and when the service opens.
         for _ in range(2 * _MAX_RECOVERIES):
             page = self.http.get(f"{self.path}/app/history", query)
@@ -69,7 +80,7 @@ class ServiceLedger(Ledger):
             query["from"] = member(page, "next", str)
         return trusted
 
-    def _check(self, proof: object) -> tuple[Entry, ServiceReceipt, Position]:
+    def _verify(self, proof: object) -> tuple[Entry, ServiceReceipt, Position]:
         """Checks `entry` and `receipt` of an answer. Of a signature it checks only the receipt."""
         entry, json = Entry(binary(proof, "entry")), member(proof, "receipt", dict)
         try:
@@ -78,19 +89,72 @@ class ServiceLedger(Ledger):
             # The client has no certificate yet, or a recovery has replaced it.
             self.anchor()
             receipt = check_receipt(json, self._certificate)
-        at = Position(entry.view, entry.seqno, entry.leaf)
+        require(receipt.leaf in (None, entry.leaf), "the receipt is of another entry")
+        return entry, receipt, Position(entry.view, entry.seqno, entry.leaf)
+
+    def _check(self, proof: object) -> tuple[Entry, ServiceReceipt, Position]:
+        """As `_verify`, and compares the entry with what the client has seen."""
+        entry, receipt, at = self._verify(proof)
         if receipt.leaf:
-            require(receipt.leaf == entry.leaf, "the receipt is of another entry")
             self.note(at)
             self._remember(entry)
         return entry, receipt, at
 
     def _remember(self, entry: Entry) -> None:
-        with self.lock:
+        with self.lock():
             for map, key, _ in entry.rows:
-                self._latest[map, key] = max(entry.seqno, self._latest.pop((map, key), 0))
+                if map != _IDEMPOTENCY:
+                    self._latest[map, key] = max(entry.seqno, self._latest.pop((map, key), 0))
                 if len(self._latest) > _MAX_KEYS:
                     self._latest.popitem(last=False)
+
+    def place_of(self, block: int) -> Position | None:
+        if not (frame := self.first_frame(block, live=False)):
+            return None
+        _, receipt, at = self._verify(frame.block)
+        require(receipt.leaf, f"the node's entry {block} is of another history than the one that was verified before")
+        return at
+
+    def _recall(self, proved: Position) -> None:
+        """Reads the entries from a proved one to the `seen` of an earlier run, as far back as the limit allows.
+
+        A receipt does not show that its write is the key's last one. Only the entries after it do.
+        """
+        limit = max(proved.block, self._given.block - _MAX_RECALLED)
+        while (last := self._recalled).block > limit:
+            first = max(limit, last.block - _RECALL_STEP)
+            while first > proved.block and not self._verify(self.frame(first).block)[1].leaf:
+                first -= 1
+            entries = self.http.repeated(partial(self._entries, first, last))
+            with self.lock():
+                for entry in entries:
+                    self._recalled_leaves[entry.seqno] = entry.leaf
+                    for map, key, _ in entry.rows:
+                        self._recalled_writes[map, key] = max(entry.seqno, self._recalled_writes.get((map, key), 0))
+                if first < self._recalled.block:
+                    self._recalled = Position(entries[0].view, first, entries[0].leaf)
+        same = self._recalled_leaves.get(proved.block, proved.hash) == proved.hash
+        require(same, f"entry {proved.block} is of another history than the one that was verified before")
+
+    def _entries(self, first: int, last: Position) -> list[Entry]:
+        """The entries from `first`, which is no signature, up to a verified one."""
+        frontier, entries = Frontier(), list[Entry]()
+        with self.frames(first, live=False) as frames:
+            for frame in frames:
+                if frame.is_heartbeat:
+                    continue
+                entry, receipt, at = self._verify(frame.block)
+                frontier.append(entry, receipt)
+                require(at.block == first + len(entries), f"the stream has entry {at.block} out of place")
+                entries.append(entry)
+                if at.block == last.block:
+                    same = receipt.leaf == last.hash
+                    require(same, f"entry {at.block} is of another history than the one that was verified before")
+                    return entries
+        raise StaleAnswer(f"the ledger ends before entry {last.block}, which was verified before")
+
+    def id_of(self, idempotency_key: str) -> str:
+        return ""
 
     def is_hidden(self, map: str) -> bool:
         return not map.startswith("public:")
@@ -102,7 +166,7 @@ class ServiceLedger(Ledger):
         if self.is_hidden(map):
             self.hidden_map()
             return self.claimed_value(map, key)
-        with self.lock:
+        with self.lock():
             floor = self._latest.get((map, key), 0)
         try:
             answer = self.http.get(f"{self.path}/app/kv", {"map": map, "key": key, "prove": "true"})
@@ -119,31 +183,34 @@ class ServiceLedger(Ledger):
         values = [row.value for row in entry.rows if (row.map, row.key) == (map, key)]
         names = member(file, "group_id", str), member(file, "map", str), binary(file, "key")
         require(receipt.leaf and values and names == (self.seed.group, map, key), "the proof is of another key")
+        self._recall(at)
+        floor = max(floor, self._recalled_writes.get((map, key), 0))
         if at.block < floor:
             raise StaleAnswer(f"the value is of entry {at.block}, but entry {floor} has written the key later")
         require(
             values[0] == (None if answer.get("value") is None else binary(answer, "value")),
             "the value differs from its proof",
         )
-        return Value(map, key, values[0], at.block, str(at), file)
+        checked = {name: file[name] for name in ("group_id", "map", "key", "receipt", "entry")}
+        return Value(map, key, values[0], at.block, str(at), {"kind": "quorate.write.v1", **checked})
 
-    def _final(self, trx_id: str, timeout: float) -> tuple[Receipt, Entry]:
-        for _ in pauses(timeout):
+    def _final(self, trx_id: str, once: bool) -> tuple[Receipt, Entry]:
+        def look() -> Frame | None:
             status = member(self.http.get(f"{self.path}/app/tx", {"transaction_id": trx_id}), "status", str)
             if status == "Invalid":
                 raise Rejected(f"an election has undone transaction {trx_id}", "send the write again")
-            if status == "Committed":
-                proof = self.frame(int(trx_id.split(".")[1])).block
-                entry, receipt, at = self._check(proof)
-                require(receipt.leaf and entry.id == trx_id, "the receipt is of another transaction, or of a signature")
-                return Receipt(trx_id, at.block, str(at), entry.time, None, "done", proof["receipt"]), entry
-        raise NotFinal(f"transaction {trx_id} is not committed after {timeout} s", trx_id)
+            return self.frame(int(trx_id.split(".")[1])) if status == "Committed" else None
 
-    def receipt(self, trx_id: str, timeout: float) -> Receipt:
-        return self._final(trx_id, timeout)[0]
+        proof = self.await_final(trx_id, look, once).block
+        entry, receipt, at = self._check(proof)
+        require(receipt.leaf and entry.id == trx_id, "the receipt is of another transaction, or of a signature")
+        return Receipt(trx_id, at.block, str(at), entry.time, None, "done", proof["receipt"]), entry
 
-    def confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str | None, timeout: float) -> Receipt:
-        receipt, entry = self._final(trx_id, timeout)
+    def receipt(self, trx_id: str, once: bool) -> Receipt:
+        return self._final(trx_id, once)[0]
+
+    def confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str) -> Receipt:
+        receipt, entry = self._final(trx_id, once=False)
         asked = {(write.map, write.key): write.value for write in writes if not self.is_hidden(write.map)}
         found = {(row.map, row.key): row.value for row in entry.rows if not row.map.startswith(_RESERVED)}
         hides = any(self.is_hidden(write.map) for write in writes)
@@ -151,8 +218,11 @@ class ServiceLedger(Ledger):
             asked == found and hides == entry.has_private_part,
             "the transaction has other writes than the client has sent",
         )
-        keys = [row.key for row in entry.rows if row.map == _IDEMPOTENCY and row.value is not None]
-        require(not idempotency_key or idempotency_key.encode() in keys, "the transaction has another idempotency key")
+        rows = [row.value for row in entry.rows if (row.map, row.key) == (_IDEMPOTENCY, idempotency_key.encode())]
+        require(rows and rows[0], "the transaction has another idempotency key")
+        # The entry records no conditions, but this digest covers them.
+        is_same = (rows[0] or b"").endswith(request_digest(writes))
+        require(is_same, "the transaction has other writes or conditions than the client has sent")
         return receipt
 
     def head(self) -> Position:
@@ -164,10 +234,18 @@ class ServiceLedger(Ledger):
         return self.seen
 
     def verifier(self) -> Callable[[Frame], Step]:
-        frontier = Frontier()
+        if not self._certificate:
+            self.anchor()
+        frontier, certificate = Frontier(), self._certificate
 
         def step(frame: Frame) -> Step:
-            entry, receipt, at = self._check(frame.block)
+            try:
+                entry, receipt, at = self._check(frame.block)
+            except VerificationFailed:
+                if self._certificate != certificate:
+                    # Events that have waited in the connection have receipts of the earlier service.
+                    raise Unreachable("the group was recovered while the stream was open") from None
+                raise
             frontier.append(entry, receipt)
             if not receipt.leaf:
                 return Step(at, [], is_signature=True)
@@ -176,20 +254,11 @@ class ServiceLedger(Ledger):
                 for claim in frame.claims
             ]
             rows = [*entry.rows, *(row for row in said if entry.has_private_part and self.is_hidden(row[0]))]
-            events: list[Post | Change] = [
-                Change(
-                    map,
-                    key,
-                    value,
-                    entry.id,
-                    None,
-                    at.block,
-                    entry.time,
-                    str(at.at(number)),
-                    verified=not self.is_hidden(map),
-                )
-                for number, (map, key, value) in enumerate(rows, 1)
-            ]
+            events = []
+            for number, (map, key, value) in enumerate(rows, 1):
+                place, verified = at.at(number), not self.is_hidden(map)
+                change = Change(map, key, value, entry.id, None, at.block, entry.time, str(place), verified=verified)
+                events.append(Event(place, change))
             return Step(at, events, has_hidden_writes=entry.has_private_part)
 
         return step

@@ -7,6 +7,7 @@ from ._blocks import BlockLedger
 from ._http import Http
 from ._ledger import Ledger
 from ._service import ServiceLedger
+from ._writes import PostKeys
 from .errors import InvalidInput, NodeError, VerificationFailed
 from .group import Group
 from .verify.block import NEWEST_FORMAT
@@ -32,11 +33,12 @@ class Client:
         timeout: float = 30,
         tls: ssl.SSLContext | None = None,
     ) -> None:
-        """`timeout` is in seconds. It bounds a request, the wait for a block, and the attempts to reopen a stream."""
+        """`timeout` is in seconds. It bounds each call as a whole, and a stream's attempts to go on."""
         self._http = Http(url, token, timeout, tls)
+        self._post_keys = PostKeys(self._http)
 
     def close(self) -> None:
-        """Closes the connections of this client and its groups."""
+        """Closes the connections of this process. Running and later calls, and streams, raise ClientClosed."""
         self._http.close()
 
     def __enter__(self) -> Self:
@@ -58,7 +60,9 @@ class Client:
         `seen` is `Group.seen` of an earlier run. `allow_unverified` accepts answers for which no proof exists; all
         others are still verified. `service_certificate` (PEM) is trusted for a `cft` group in place of the seed.
         """
-        return Group(self._ledger(_given_seed(seed), allow_unverified, seen, service_certificate), seed)
+        return Group(
+            self._ledger(_given_seed(seed), allow_unverified, seen, service_certificate), seed, self._post_keys
+        )
 
     def create_group(
         self,
@@ -78,26 +82,27 @@ class Client:
         }
         if protocol != "cft":
             request["block_format"] = NEWEST_FORMAT
-        url = member(self._http.post("/api/v1/group", request), "seed", str)
-        seed = read_seed(url)
-        require(
-            (seed.name, seed.protocol, seed.is_private) == (name, protocol, private), "the seed is of another group"
-        )
-        ledger = self._ledger(seed, allow_unverified)
-        ledger.anchor()
-        return Group(ledger, url)
+        with self._http.call():
+            url = member(self._http.post("/api/v1/group", request), "seed", str)
+            seed = read_seed(url)
+            same = (seed.name, seed.protocol, seed.is_private) == (name, protocol, private)
+            require(same, "the seed is of another group")
+            ledger = self._ledger(seed, allow_unverified)
+            ledger.anchor()
+        return Group(ledger, url, self._post_keys)
 
     def join_group(self, seed: str, *, allow_unverified: bool = False) -> Group:
         """Lets the node join a group, unless it has. A `cft` group answers only after `quorate member add`."""
         ledger = self._ledger(_given_seed(seed), allow_unverified)
-        try:
-            self._http.post("/api/v2/group/join", {"seed": "".join(seed.split())})
-        except NodeError as error:
-            if error.code != "already_joined":
-                raise
-        if isinstance(ledger, BlockLedger):
-            ledger.anchor()
-        return Group(ledger, seed)
+        with self._http.call():
+            try:
+                self._http.post("/api/v2/group/join", {"seed": "".join(seed.split())})
+            except NodeError as error:
+                if error.code != "already_joined":
+                    raise
+            if isinstance(ledger, BlockLedger):
+                ledger.anchor()
+        return Group(ledger, seed, self._post_keys)
 
     def _ledger(
         self, seed: Seed, allow_unverified: bool, seen: str | None = None, certificate: str | None = None

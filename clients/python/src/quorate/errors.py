@@ -5,6 +5,10 @@ class QuorateError(Exception):
     """Base of all errors. `message` says what has happened, and `hint` what to do."""
 
     hint = ""
+    trx_id: str = ""
+    """The transaction of the write that has failed. In a `cft` group it is empty until the leader has named it."""
+    idempotency_key: str | None = None
+    """The key of the write that has failed. A repetition with it does not write twice."""
 
     def __init__(self, message: str, hint: str | None = None) -> None:
         super().__init__(message)
@@ -19,19 +23,29 @@ class InvalidInput(QuorateError, ValueError):
     """An argument is wrong. The client has sent nothing."""
 
 
+class ClientClosed(QuorateError, RuntimeError):
+    """The client was closed before or during the call. A write may have reached the node nevertheless."""
+
+    hint = "make a new Client"
+
+
 class Unreachable(QuorateError):
     """The node has not answered. A write may have reached it nevertheless."""
 
-    hint = "check the URL and that the node runs; repeat a write only with the same idempotency key"
+    hint = "check the URL and that the node runs; repeat a write only with this error's idempotency_key"
 
 
 class NodeError(QuorateError):
-    """The node has refused a request, with this HTTP `status` and `code`. A refusal has no proof."""
+    """The node has refused a request, with this HTTP `status`, `code` and `cause`. A refusal has no proof."""
 
-    def __init__(self, message: str, hint: str | None = None, status: int = 0, code: str = "") -> None:
+    retry_after: float = 0
+    """Seconds for which the node has asked the client to wait."""
+
+    def __init__(self, message: str, hint: str | None = None, status: int = 0, code: str = "", cause: str = "") -> None:
         super().__init__(message, hint)
         self.status = status
         self.code = code
+        self.cause = cause
 
 
 class VerificationFailed(QuorateError):
@@ -53,7 +67,7 @@ class Unverifiable(QuorateError):
 
 
 class MissingHistory(QuorateError):
-    """The node lacks a part of the ledger, so following it would leave a gap."""
+    """The node lacks the part of the ledger that has a transaction, or that a stream needs."""
 
     hint = "follow from the same position on a node that has the whole ledger"
 

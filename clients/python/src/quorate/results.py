@@ -1,7 +1,8 @@
 """What callers pass and get.
 
 In a `cft` group, `block` is the sequence number of a transaction. A `position` is a text to store and to pass to
-`follow` or `watch`. `verified` is False only with `allow_unverified`, where a part is just the node's word.
+`follow` or `watch`. `verified` is False where a part is just the node's word: with `allow_unverified`, and for a post
+through a node that ignores idempotency keys.
 """
 
 import enum
@@ -48,6 +49,8 @@ class Receipt:
     proof: dict[str, Any] = field(repr=False)
     """As JSON, a file for `quorate verify receipt`. In a `poa` or `bft` group it contains the group's cipher key."""
     verified: bool = True
+    idempotency_key: str | None = field(default=None, compare=False)
+    """The key of the caller's request. None from `wait`, which knows no request."""
 
 
 @dataclass(frozen=True)
@@ -88,7 +91,7 @@ class Post:
 
 @dataclass(frozen=True)
 class Change:
-    """The last write of a block to a key."""
+    """A write to a key: the last one of its block, unless the caller has asked for overwritten ones."""
 
     map: str
     key: bytes
@@ -102,3 +105,11 @@ class Change:
     position: str
     unreadable: bool = False
     verified: bool = True
+
+
+@dataclass(frozen=True)
+class Progress:
+    """A verified block of a stream that had nothing for the caller. Store its position like that of any event."""
+
+    position: str
+    block: int

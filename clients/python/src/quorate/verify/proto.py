@@ -3,20 +3,21 @@
 from ..errors import VerificationFailed
 from .codec import Reader, require, to_text
 
-_VARINT, _BYTES = 0, 2
+_VARINT, _BYTES, _GROUP, _GROUP_END = 0, 2, 3, 4
+_FIXED_LENGTHS = {1: 8, 5: 4}
 
 
 def _varint(value: int) -> bytes:
     return bytes([value]) if value < 128 else bytes([value & 127 | 128]) + _varint(value >> 7)
 
 
-def _read_varint(reader: Reader) -> int:
+def _read_varint(reader: Reader, is_shortest: bool = True) -> int:
     value = 0
     for shift in range(0, 70, 7):
         byte = reader.number(1)
         value |= (byte & 127) << shift
         if byte < 128:
-            reader.require(byte or not shift, "a number is longer than needed")
+            reader.require(byte or not shift or not is_shortest, "a number is longer than needed")
             return value
     raise VerificationFailed(f"{reader.what} is damaged: a number is too long")
 
@@ -64,3 +65,46 @@ class Message:
     def without(self, *numbers: int) -> bytes:
         """The encoding of all other fields."""
         return b"".join(field(at, value) for at, value in self._fields if at not in numbers)
+
+
+class Payload:
+    """A message as producers read the payload of a transaction: in any spelling, and the last of repeated fields holds.
+
+    A stricter reader would let a member hide a write from the client by spelling it oddly.
+    """
+
+    def __init__(self, data: bytes) -> None:
+        self._numbers: dict[int, int] = {}
+        self._strings: dict[int, list[bytes]] = {}
+        reader, open_groups = Reader(data, "a payload"), 0
+        while reader.left:
+            number, wire = divmod(_read_varint(reader, is_shortest=False), 8)
+            if wire in _FIXED_LENGTHS:
+                reader.raw(_FIXED_LENGTHS[wire])
+            elif wire in (_GROUP, _GROUP_END):
+                open_groups += 1 if wire == _GROUP else -1
+            else:
+                reader.require(wire in (_VARINT, _BYTES), "a field has an unknown type")
+                value = _read_varint(reader, is_shortest=False)
+                content = reader.raw(value) if wire == _BYTES else None
+                if not open_groups and content is None:
+                    self._numbers[number] = value
+                elif not open_groups and content is not None:
+                    self._strings.setdefault(number, []).append(content)
+
+    def repeated(self, number: int) -> list[bytes]:
+        return self._strings.get(number, [])
+
+    def data(self, number: int) -> bytes:
+        return (self.repeated(number) or [b""])[-1]
+
+    def text(self, number: int) -> str:
+        return to_text(self.data(number), "a text of a payload")
+
+    def choice(self, number: int) -> int:
+        """The value of an enumeration, which has 32 bits."""
+        return self._numbers.get(number, 0) % 2**32
+
+    def message(self, number: int) -> "Payload":
+        """Repetitions of a message add up."""
+        return Payload(b"".join(self.repeated(number)))

@@ -13,12 +13,14 @@ from .block import Row
 from .codec import Reader, binary, member, require
 from .hashes import sha256
 from .keys import ecdsa_signed, member_signed
+from .maps import MapWrite
 from .seed import Seed
 
 # Nothing may surround a certificate, or another text that the owner has signed could carry one.
 _PEM = re.compile(r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----\s*", re.ASCII)
 _MAX_ENDORSEMENTS = 16
 _ENTRY_TYPE = 4
+_PUT, _DELETE, _COMPARE_AND_SET = b"\2", b"\3", b"\4"
 
 
 def _certificate(pem: str) -> tuple[x509.Certificate, EllipticCurvePublicKey]:
@@ -119,6 +121,24 @@ class Entry:
             name, _reserved = reader.text(8), reader.raw(16)
             self.rows += [Row(name, reader.string(8), reader.string(8)) for _ in range(reader.number(8))]
             self.rows += [Row(name, reader.string(8), None) for _ in range(reader.number(8))]
+
+
+def request_digest(writes: list[MapWrite]) -> bytes:
+    """The digest of a request's operations, with which the row of its idempotency key ends."""
+
+    def string(data: bytes) -> bytes:
+        return len(data).to_bytes(4) + data
+
+    def option(data: bytes | None) -> bytes:
+        return b"\0" if data is None else b"\1" + string(data)
+
+    def operation(write: MapWrite) -> bytes:
+        place = string(write.map.encode()) + string(write.key)
+        if write.is_conditional:
+            return _COMPARE_AND_SET + place + option(write.expected) + option(write.value)
+        return _DELETE + place if write.value is None else _PUT + place + string(write.value)
+
+    return sha256(len(writes).to_bytes(4) + b"".join(map(operation, writes)))
 
 
 class Frontier:

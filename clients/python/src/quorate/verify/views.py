@@ -36,6 +36,8 @@ class View:
         require(header.group == self.group, f"{block} belongs to another group")
         fits = (header.view, header.format) == (self.number, self.format) and header.id > self.parent[0]
         require(fits, f"{block} lies outside view {self.number}")
+        follows = header.id > self.parent[0] + 1 or header.previous == self.parent[1]
+        require(follows, f"{block} does not follow the block before view {self.number}")
         same = (certificate.view, certificate.id, certificate.hash) == (header.view, header.id, header.hash)
         require(same, f"{block}: the certificate is of another block")
         places, needed = [place for place, _ in certificate.votes], 2 * ((len(self.producers) - 1) // 3) + 1

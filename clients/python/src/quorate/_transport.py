@@ -1,0 +1,196 @@
+"""The connections under httpx.
+
+The transport of httpx bounds each read but not an answer, lets a forked process use its parent's connections, cannot
+interrupt a read, and sends loopback requests to proxies. This one builds on the same pool of httpcore.
+"""
+
+import os
+import socket
+import ssl
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future, wait
+from contextlib import suppress
+from importlib.util import find_spec
+from ipaddress import ip_address, ip_network
+from typing import Any
+from urllib.request import getproxies
+from weakref import ref
+
+import httpcore
+import httpx
+
+from ._deadline import left
+from .errors import InvalidInput
+
+_IDLE = 5.0
+"""Seconds for which an unused connection stays open. Nodes and proxies keep theirs longer."""
+_WRITE = 16 * 1024
+"""Bytes between two looks at the deadline while sending: one record of TLS."""
+_LOOK = 0.1
+"""Seconds between two looks at whether the client was closed while it connects."""
+_LATE = "the time is over"
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        address = ip_address(host)
+    except ValueError:
+        return f".{host}".removesuffix(".").endswith(".localhost")
+    address = getattr(address, "ipv4_mapped", None) or address
+    return address.is_loopback or address.is_unspecified
+
+
+def _exempts(entry: str, url: httpx.URL) -> bool:
+    """Whether an entry of NO_PROXY covers the node: `*`, a network, or a domain with an optional scheme and port."""
+    with suppress(ValueError):
+        return ip_address(url.host) in ip_network(entry.strip("[]"), strict=False)
+    name = entry.removeprefix(f"{url.scheme}://").removeprefix("*")
+    name = name.removesuffix(f":{url.port or (443 if url.scheme == 'https' else 80)}").strip("[]")
+    return entry == "*" or bool(name) and f".{url.host}".endswith(f".{name.removeprefix('.')}")
+
+
+def proxy_for(url: httpx.URL) -> httpx.Proxy | None:
+    """The proxy that the environment names for a node on another machine."""
+    settings = {} if _is_loopback(url.host) else getproxies()
+    named = settings.get(url.scheme) or settings.get("all")
+    if not named or any(_exempts(entry.strip(), url) for entry in settings.get("no", "").lower().split(",")):
+        return None
+    hint = f"correct it, or add {url.host} to NO_PROXY"
+    try:
+        proxy = httpx.Proxy(named if "://" in named else f"http://{named}")
+    except (ValueError, httpx.InvalidURL):
+        raise InvalidInput("the proxy in HTTP_PROXY, HTTPS_PROXY or ALL_PROXY is not valid", hint) from None
+    if proxy.url.scheme.startswith("socks") and not find_spec("socksio"):
+        raise InvalidInput("the environment names a SOCKS proxy", f"install httpx[socks], or {hint}")
+    return proxy
+
+
+def _discard(late: Future[httpcore.NetworkStream]) -> None:
+    if not late.exception():
+        late.result().close()
+
+
+class _Network(httpcore.NetworkBackend):
+    """Makes sockets that obey the caller's deadline, and ends the waits on them."""
+
+    def __init__(self) -> None:
+        self.process = os.getpid()
+        self.closed = threading.Event()
+        self.streams: set[ref[_Stream]] = set()
+
+    def connect_tcp(
+        self,
+        host: str,
+        port: int,
+        timeout: float | None = None,
+        local_address: str | None = None,
+        socket_options: Iterable[Any] | None = None,
+    ) -> httpcore.NetworkStream:
+        return self.opened(lambda seconds: httpcore.SyncBackend().connect_tcp(host, port, seconds))
+
+    def opened(self, connect: Callable[[float], httpcore.NetworkStream]) -> "_Stream":
+        """Connects on a thread that the caller can abandon, because the lookup of a name has no timeout."""
+        result: Future[httpcore.NetworkStream] = Future()
+
+        def work(seconds: float) -> None:
+            try:
+                result.set_result(connect(seconds))
+            except Exception as error:
+                result.set_exception(httpcore.ConnectError(error) if isinstance(error, ValueError) else error)
+
+        try:
+            threading.Thread(target=work, args=[left()], name="quorate-connect", daemon=True).start()
+        except RuntimeError:
+            # An interpreter that is exiting starts no threads.
+            work(left())
+        while not result.done():
+            if self.closed.is_set() or not left():
+                result.add_done_callback(_discard)
+                raise httpcore.ConnectTimeout(_LATE)
+            wait([result], min(left(), _LOOK))
+        return _Stream(self, result.result())
+
+    def close(self) -> None:
+        self.closed.set()
+        for known in self.streams.copy():
+            if stream := known():
+                # Closing a socket does not wake its reader. The method of SSLSocket would take TLS away under it.
+                with suppress(OSError):
+                    socket.socket.shutdown(stream.get_extra_info("socket"), socket.SHUT_RDWR)
+
+
+class _Stream(httpcore.NetworkStream):
+    def __init__(self, network: _Network, inner: httpcore.NetworkStream) -> None:
+        self._network = network
+        self._inner = inner
+        network.streams.add(ref(self, network.streams.discard))
+
+    def _allowed(self) -> float:
+        """Seconds that the next operation may take."""
+        if self._network.process != os.getpid() or self._network.closed.is_set():
+            raise httpcore.ReadError("the connection is closed, or belongs to the parent process")
+        if not (seconds := left()):
+            raise httpcore.ReadTimeout(_LATE)
+        return seconds
+
+    def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
+        return self._inner.read(max_bytes, self._allowed())
+
+    def write(self, buffer: bytes, timeout: float | None = None) -> None:
+        for at in range(0, len(buffer), _WRITE):
+            self._inner.write(buffer[at : at + _WRITE], self._allowed())
+
+    def close(self) -> None:
+        self._inner.close()
+
+    def start_tls(
+        self, ssl_context: ssl.SSLContext, server_hostname: str | None = None, timeout: float | None = None
+    ) -> httpcore.NetworkStream:
+        return self._network.opened(lambda seconds: self._inner.start_tls(ssl_context, server_hostname, seconds))
+
+    def get_extra_info(self, info: str) -> Any:
+        return self._inner.get_extra_info(info)
+
+
+class _Body(httpx.SyncByteStream):
+    def __init__(self, response: httpcore.Response) -> None:
+        self._response = response
+
+    def __iter__(self) -> Iterator[bytes]:
+        return self._response.iter_stream()
+
+    def close(self) -> None:
+        self._response.close()
+
+
+def _address(url: httpx.URL) -> httpcore.URL:
+    return httpcore.URL(scheme=url.raw_scheme, host=url.raw_host, port=url.port, target=url.raw_path)
+
+
+class Transport(httpx.BaseTransport):
+    """The connections of one process. It raises the errors of httpcore."""
+
+    def __init__(self, tls: ssl.SSLContext | None, proxy: httpx.Proxy | None) -> None:
+        self._network = _Network()
+        self.closed = self._network.closed
+        # Each stream holds a connection, so under any limit streams would keep calls waiting.
+        options: dict[str, Any] = {"max_connections": None, "keepalive_expiry": _IDLE}
+        options |= {"ssl_context": tls, "network_backend": self._network}
+        self._pool: httpcore.ConnectionPool
+        if proxy:
+            kind = httpcore.SOCKSProxy if proxy.url.scheme.startswith("socks") else httpcore.HTTPProxy
+            self._pool = kind(_address(proxy.url), proxy.raw_auth, **options)
+        else:
+            self._pool = httpcore.ConnectionPool(**options)
+
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        sent = httpcore.Request(
+            request.method, _address(request.url), headers=request.headers.raw, content=request.read()
+        )
+        response = self._pool.handle_request(sent)
+        return httpx.Response(response.status, headers=response.headers, stream=_Body(response))
+
+    def close(self) -> None:
+        self._network.close()
+        self._pool.close()

@@ -1,0 +1,227 @@
+"""Sends writes and posts. Each has an idempotency key, with which the client repeats it and knows its receipt."""
+
+import math
+import re
+import secrets
+import time
+from base64 import b64encode
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from typing import Any
+
+from ._blocks import BlockLedger
+from ._deadline import left
+from ._http import Http, Query, checked_timeout, did_nothing, may_pass
+from ._ledger import Ledger
+from .errors import (
+    ConditionFailed,
+    InvalidInput,
+    NodeError,
+    QuorateError,
+    Rejected,
+    StaleAnswer,
+    Unreachable,
+    VerificationFailed,
+)
+from .results import Receipt
+from .verify.codec import member, require
+from .verify.maps import MapWrite
+from .verify.trx import POST, decrypt
+
+_NODE_WAIT = 10.0
+"""Most seconds for which the node holds back its answer to a write, well below the timeouts of proxies."""
+_SHORTEST_WAIT = 1.0
+"""Seconds that a `wait` has at least, so that its first request can end."""
+_DESCRIPTION_AGE = 60.0
+"""Seconds after which the client asks again whether a node was upgraded."""
+
+
+class PostKeys:
+    """Whether a node obeys the idempotency key of a post. An older one ignores it, and would post a repetition, too."""
+
+    def __init__(self, http: Http) -> None:
+        self._http = http
+        self._obeyed = False
+        self._asked_at: float | None = None
+
+    def are_obeyed(self, *, ask_again: bool = False) -> bool:
+        is_known = self._asked_at and (self._obeyed or time.monotonic() - self._asked_at < _DESCRIPTION_AGE)
+        if ask_again or not is_known:
+            self._obeyed, self._asked_at = self._ask(), time.monotonic()
+        return self._obeyed
+
+    def _ask(self) -> bool:
+        try:
+            operation = self._http.get("/openapi.json")["paths"]["/api/v1/group/{gid}/content"]["post"]
+            return any(parameter["name"] == "Idempotency-Key" for parameter in operation["parameters"])
+        except NodeError as error:
+            if may_pass(error):
+                raise
+            return False
+        except (VerificationFailed, KeyError, TypeError):
+            return False
+
+
+class Request:
+    """The names of one write."""
+
+    def __init__(self, ledger: Ledger, key: str | None) -> None:
+        if key is not None and not (isinstance(key, str) and re.fullmatch("[!-~]{1,64}", key)):
+            raise InvalidInput("the idempotency key is not valid", "use 1 to 64 visible ASCII characters")
+        self.ledger = ledger
+        self.key = key or secrets.token_hex(16)
+        self.is_key_given = key is not None
+        self.is_keyed = True
+        """False if the node ignores the key, and chooses the id."""
+        self.trx_id = ledger.id_of(self.key)
+
+    @contextmanager
+    def call(self, seconds: float | None = None) -> Iterator[None]:
+        """Sets the deadline, and gives the write's names to any error."""
+        try:
+            with self.ledger.http.call(seconds, outlasts_restarts=True):
+                yield
+        except QuorateError as error:
+            error.trx_id, error.idempotency_key = self.trx_id, self.key if self.is_keyed else None
+            raise
+
+    def send(self, path: str, body: object, query: Callable[[], Query], is_safe: Callable[[], bool]) -> Any:
+        """Repeats the request until the node decides. `is_safe` must allow that once the node may have the write."""
+        http = self.ledger.http
+        failure: QuorateError | None = None
+        is_in_doubt = False
+        for _ in http.attempts():
+            if failure and is_in_doubt and not is_safe():
+                failure.hint = "this node ignores the keys of posts: look for the post before you send it again"
+                break
+            try:
+                return http.post(f"{self.ledger.path}/{path}", body, query(), {"Idempotency-Key": self.key})
+            except (NodeError, Unreachable) as error:
+                if is_in_doubt:
+                    error.message += "; an earlier attempt may have reached the node"
+                if not may_pass(error) and not self._is_undone(error):
+                    raise
+                is_in_doubt |= not did_nothing(error)
+                failure = error
+                http.pause(error.retry_after if isinstance(error, NodeError) else 0)
+        assert failure
+        raise failure
+
+    def _is_undone(self, error: QuorateError) -> bool:
+        """Whether an election in a `cft` group has undone the write, and with it the row of its key."""
+        is_service = not isinstance(self.ledger, BlockLedger)
+        return is_service and isinstance(error, NodeError) and error.code == "TransactionInvalid"
+
+    def answered_id(self, answer: object, name: str) -> str:
+        trx_id = member(answer, name, str)
+        require(self.ledger.id_pattern.fullmatch(trx_id), "the answer has no valid transaction id")
+        return trx_id
+
+
+def waiting(http: Http, timeout: float | None) -> tuple[float, bool]:
+    """The seconds that a `wait` has, and whether it asks only once. One request may take the client's timeout."""
+    seconds = http.timeout if timeout is None else checked_timeout(timeout, least=-math.inf)
+    return (max(seconds, min(_SHORTEST_WAIT, http.timeout)), False) if seconds > 0 else (http.timeout, True)
+
+
+def _operation(write: MapWrite) -> dict[str, str]:
+    parts = {"key": write.key, "value": write.value, "expected": write.expected}
+    name = "cas" if write.is_conditional else "delete" if write.value is None else "put"
+    return {"op": name, "map": write.map} | {
+        part: b64encode(data).decode() for part, data in parts.items() if data is not None
+    }
+
+
+def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -> None:
+    """Returns when the write has its id, and the node has accepted it or says that a block has refused it."""
+
+    def query() -> Query:
+        if by_receipt:
+            return {"wait": "response"}
+        return {"wait": "committed", "timeout_ms": max(1, int(min(left() / 2, _NODE_WAIT) * 1000))}
+
+    ledger, known = request.ledger, request.ledger.id_of(request.key)
+    request.trx_id = known
+    body = {"ops": [_operation(write) for write in writes], "encoding": "base64"}
+    try:
+        answered = request.answered_id(request.send("app/batch", body, query, lambda: True), "transaction_id")
+    except NodeError as error:
+        if error.status == 409 and isinstance(ledger, BlockLedger):
+            ledger.require_kept(known)
+        if error.status != 412:
+            raise
+        if not known:
+            raise ConditionFailed(error.message) from None
+        # The answer has no proof, but the transaction's receipt has.
+        return
+    require(known in ("", answered), "the transaction has another idempotency key")
+    request.trx_id = answered
+
+
+def write(request: Request, writes: list[MapWrite]) -> Receipt:
+    ledger = request.ledger
+    hides = any(ledger.is_hidden(write.map) for write in writes)
+    if hides:
+        ledger.hidden_map()
+    ledger.before_write()
+    # The client takes the outcome of a condition from the receipt if it can, and not from the node's answer.
+    by_receipt = not hides and any(write.is_conditional for write in writes) and ledger.proves_conditions()
+    for _ in ledger.http.attempts():
+        _submit_writes(request, writes, by_receipt)
+        # An election in a `cft` group may undo a write before it is committed.
+        with suppress(Rejected):
+            receipt = ledger.confirm(request.trx_id, writes, request.key)
+            break
+    else:
+        raise Rejected(f"an election has undone transaction {request.trx_id}", "send the write again")
+    verified = receipt.verified and not hides
+    if receipt.status == "condition_failed":
+        raise ConditionFailed(f"a key had another value than expected in block {receipt.block}", verified=verified)
+    if receipt.status == "refused":
+        raise Rejected(f"block {receipt.block} refuses transaction {receipt.trx_id}", verified=True)
+    return replace(receipt, verified=verified, idempotency_key=request.key)
+
+
+class PendingPost:
+    """A post that the node says it has accepted. Nothing about it is verified before `wait` returns."""
+
+    def __init__(self, ledger: BlockLedger, request: Request, data: bytes, floor: int) -> None:
+        self.trx_id = request.trx_id
+        self.idempotency_key = request.key if request.is_keyed else None
+        """None if the node ignores the keys of posts."""
+        self._ledger = ledger
+        self._request = request
+        self._data = data
+        self._floor = floor
+
+    def wait(self, timeout: float | None = None) -> Receipt:
+        """Waits until a block has exactly this post. Raises NotFinal after `timeout` seconds."""
+        seed, is_keyed = self._ledger.seed, self._request.is_keyed
+        seconds, once = waiting(self._ledger.http, timeout)
+        with self._request.call(seconds):
+            receipt, trx = self._ledger.final(self.trx_id, once)
+            same = trx.type == POST and (seed.is_private or decrypt(seed.cipher, trx.data) == self._data)
+            require(same, "the transaction has other content than the client has sent")
+            if not is_keyed and receipt.block <= self._floor:
+                raise StaleAnswer(f"the receipt is of block {receipt.block}, which was final before the request")
+        # Without the key, the receipt could be that of another request with the same content.
+        return replace(receipt, verified=is_keyed and not seed.is_private, idempotency_key=self.idempotency_key)
+
+
+def submit(ledger: BlockLedger, request: Request, data: bytes, keys: PostKeys) -> PendingPost:
+    floor, own_id = ledger.before_write(), request.trx_id
+    if not keys.are_obeyed():
+        request.is_keyed, request.trx_id = False, ""
+        if request.is_key_given:
+            raise InvalidInput("this node ignores the idempotency keys of posts", "upgrade it, or write to a map")
+
+    def is_safe() -> bool:
+        # An older node may have taken the place of the one that had the first attempt.
+        return request.is_keyed and keys.are_obeyed(ask_again=True)
+
+    answered = request.answered_id(request.send("content", b'{"data":' + data + b"}", dict, is_safe), "trx_id")
+    if answered != own_id:
+        require(not request.is_key_given and not is_safe(), "the transaction has another idempotency key")
+    request.is_keyed, request.trx_id = answered == own_id, answered
+    return PendingPost(ledger, request, data, floor)

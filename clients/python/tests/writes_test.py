@@ -1,0 +1,160 @@
+"""Writes and posts while answers get lost, the node is busy or restarts, or ignores the keys of posts."""
+
+import json
+import pickle
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import quorate
+from servers import Case, M, OwnNode, for_each, free_port
+
+
+def calls(group):
+    """Each way to write in this group."""
+    yield lambda **key: group.put(M, "k", "v", **key)
+    yield lambda **key: group.put(M, "once", "v", expected=None, **key)
+    if not group.seed.count("&n=3&"):
+        yield lambda **key: group.post({"n": 1}, **key)
+
+
+def in_turn(*faults):
+    """Each attempt of a write meets the next fault. After the last one it passes, and the faults begin again."""
+    waiting = []
+
+    def interfere(request):
+        if request.command == "POST":
+            waiting[:] = waiting or [*faults, lambda request: None]
+            return waiting.pop(0)(request)
+
+    return interfere
+
+
+def lose_answer(request):
+    request.ask()
+    request.drop()
+
+
+def busy(request):
+    request.refuse(429, "pool_full", {"Retry-After": "0"})
+
+
+def as_older_node(then=lambda request: None):
+    def interfere(request):
+        if request.path == "/openapi.json":
+            return request.answer(200, {"paths": {"/api/v1/group/{gid}/content": {"post": {"parameters": []}}}})
+        if request.path.endswith("/content"):
+            del request.headers["Idempotency-Key"]
+        return then(request)
+
+    return interfere
+
+
+class Writes(Case):
+    @for_each("poa", "bft", "cft")
+    def test_a_write_outlasts_faults_and_is_done_once(self, group):
+        faults = in_turn(
+            busy, lambda request: request.answer(503, b"<html>"), lambda request: request.drop(), lose_answer, busy
+        )
+        receipts = [call() for call in calls(self.through(faults, group))]
+        self.assertTrue(all(receipt.verified for receipt in receipts))
+        events = list(group.follow(live=False, overwritten=True))
+        self.assertEqual([one.trx_id for one in events], [one.trx_id for one in receipts])
+        keys = [request.headers["Idempotency-Key"] for request in self.server.writes()]
+        self.assertEqual(keys, [receipt.idempotency_key for receipt in receipts for _ in range(6)])
+        self.assertEqual(len(set(keys)), len(receipts))
+
+    @for_each("bft", "cft")
+    def test_the_error_of_a_write_has_the_key_that_finds_it(self, group):
+        def loses_answers(request):
+            return request.command == "POST" and lose_answer(request)
+
+        for call, again in zip(calls(self.through(loses_answers, group, timeout=2)), calls(group), strict=True):
+            with self.assertRaises(quorate.Unreachable) as raised:
+                call()
+            error = pickle.loads(pickle.dumps(raised.exception))
+            receipt = again(idempotency_key=error.idempotency_key)
+            self.assertEqual(error.trx_id, receipt.trx_id if self.protocol == "bft" else "")
+        self.assertEqual(len(list(group.follow(live=False, overwritten=True))), len(list(calls(group))))
+
+    @for_each("bft")
+    def test_each_kind_of_error_names_the_write(self, group):
+        def named(kind, call):
+            with self.assertRaises(kind) as raised:
+                call(idempotency_key=kind.__name__)
+            self.assertEqual(raised.exception.idempotency_key, kind.__name__)
+            return raised.exception.trx_id
+
+        failed = named(quorate.ConditionFailed, lambda **key: group.put(M, "k", "v", expected="other", **key))
+        self.assertEqual(group.wait(failed).status, "condition_failed")
+        slow = self.through(lambda request: "/receipt" in request.path and request.refuse(400, "not_found"), group, 2)
+        self.assertEqual(group.get_post(named(quorate.NotFinal, lambda **key: slow.post({}, **key))).data, b"{}")
+        away = self.client(f"http://127.0.0.1:{free_port()}", timeout=0.1).group(group.seed)
+        unsent = named(quorate.Unreachable, lambda **key: away.post({}, **key))
+        self.assertEqual(group.post({}, idempotency_key="Unreachable").trx_id, unsent)
+        group.post({"n": 1}, idempotency_key="NodeError")
+        named(quorate.NodeError, lambda **key: group.post({"n": 2}, **key))
+
+    @for_each("bft")
+    def test_retry_after_is_obeyed(self, group):
+        full = in_turn(lambda request: request.refuse(429, "pool_full", {"Retry-After": "3600"}))
+        with self.assertRaises(quorate.NodeError) as raised:
+            self.through(full, group, timeout=2).put(M, "k", "v")
+        self.assertEqual((raised.exception.status, len(self.server.writes())), (429, 1))
+
+    @for_each("cft")
+    def test_a_write_that_an_election_has_undone_is_sent_again(self, group):
+        group.put(M, "k", "old")
+        faults = in_turn(
+            lambda request: request.refuse(500, "TransactionInvalid"),
+            lambda request: request.answer(202, {"transaction_id": "1.2", "status": "Pending"}),
+        )
+        self.assertEqual(self.through(faults, group).put(M, "k", "new").block, group.get(M, "k").block)
+        self.assertEqual(len(self.server.writes()), 3)
+
+    def test_writes_and_waits_outlast_a_restart(self):
+        node = OwnNode(self)
+        client = self.client(node.url, timeout=60)
+        blocks, service = (client.create_group("restarted", protocol) for protocol in ("bft", "cft"))
+        pending = blocks.submit({"n": 0})
+        node.stop()
+        with ThreadPoolExecutor(8) as pool:
+            waits = [pending.wait, lambda: blocks.wait(pending.trx_id)]
+            running = [pool.submit(call) for call in (*waits, *calls(blocks), *calls(service))]
+            node.start()
+            self.assertEqual([one.result().status for one in running], ["done"] * 7)
+        self.assertEqual([one.json() for one in blocks.posts(live=False)], [{"n": 0}, {"n": 1}])
+
+    @for_each("bft")
+    def test_an_older_node_takes_posts_once_and_proves_less(self, group):
+        older = self.through(as_older_node(in_turn(busy, lambda request: request.refuse(503, "stalled"))), group)
+        receipt = older.post({"n": 1})
+        self.assertEqual((receipt.verified, receipt.idempotency_key), (False, None))
+        self.assertRaises(quorate.InvalidInput, older.post, {"n": 0}, idempotency_key="given")
+        replays = as_older_node(in_turn(lambda request: request.answer(200, {"trx_id": receipt.trx_id})))
+        self.assertRaises(quorate.StaleAnswer, self.through(replays, group, seen=older.seen).post, {"n": 1})
+        with self.assertRaisesRegex(quorate.Unreachable, "look for the post") as raised:
+            self.through(as_older_node(in_turn(lose_answer)), group).post({"n": 2})
+        self.assertEqual((raised.exception.trx_id, raised.exception.idempotency_key), ("", None))
+        self.assertEqual(len(self.server.writes()), 1)
+        group.post({"n": 3})
+        self.assertCountEqual([one.json()["n"] for one in group.posts(live=False)], [1, 2, 3])
+
+    @for_each("bft")
+    def test_an_older_node_that_replaces_a_newer_one_gets_no_repetition(self, group):
+        is_replaced = threading.Event()
+
+        def interfere(request):
+            if is_replaced.is_set():
+                return as_older_node()(request)
+            if request.command == "POST" and json.loads(request.body)["data"] == {"n": 1}:
+                is_replaced.set()
+                lose_answer(request)
+
+        first = self.through(interfere, group)
+        second = self.client(self.server.url).group(group.seed)
+        self.assertTrue(second.post({"n": 0}).verified)
+        with self.assertRaises(quorate.Unreachable) as raised:
+            first.post({"n": 1})
+        group.wait(raised.exception.trx_id)
+        self.assertFalse(second.post({"n": 2}).verified)
+        self.assertEqual([one.json()["n"] for one in group.posts(live=False)], [0, 1, 2])
