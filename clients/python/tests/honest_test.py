@@ -81,6 +81,15 @@ class Honest(Case):
             self.assertEqual((found.value, found.verified), (value, True))
             self.assertEqual(verify_offline("value", found.proof, group.seed)["present"], value is not None)
 
+    @for_each("bft")
+    def test_an_older_node_proves_values_of_a_new_group_after_a_linearizable_read(self, group):
+        def as_older_node(request):
+            if "prove" in request.path and "linearizable" not in request.path:
+                request.refuse(409, "no_state_root")
+
+        found = self.through(as_older_node, group).get(M, "k")
+        self.assertFalse(verify_offline("value", found.proof, group.seed)["present"])
+
     def test_an_old_block_format_proves_values_only_after_an_upgrade(self):
         group = self.create_in_format(1)
         group.put(M, "k", "1")

@@ -68,7 +68,7 @@ class Writes(Case):
         def loses_answers(request):
             return request.command == "POST" and lose_answer(request)
 
-        for call, again in zip(calls(self.through(loses_answers, group, timeout=2)), calls(group), strict=True):
+        for call, again in zip(calls(self.through(loses_answers, group, timeout=1)), calls(group), strict=True):
             with self.assertRaises(quorate.Unreachable) as raised:
                 call()
             error = pickle.loads(pickle.dumps(raised.exception))
@@ -86,8 +86,9 @@ class Writes(Case):
 
         failed = named(quorate.ConditionFailed, lambda **key: group.put(M, "k", "v", expected="other", **key))
         self.assertEqual(group.wait(failed).status, "condition_failed")
-        slow = self.through(lambda request: "/receipt" in request.path and request.refuse(400, "not_found"), group, 2)
-        self.assertEqual(group.get_post(named(quorate.NotFinal, lambda **key: slow.post({}, **key))).data, b"{}")
+        slow = self.through(lambda request: "/receipt" in request.path and request.refuse(400, "not_found"), group)
+        pending = named(quorate.NotFinal, lambda **key: slow.submit({}, **key).wait(0))
+        self.assertEqual(group.wait(pending).status, "done")
         away = self.client(f"http://127.0.0.1:{free_port()}", timeout=0.1).group(group.seed)
         unsent = named(quorate.Unreachable, lambda **key: away.post({}, **key))
         self.assertEqual(group.post({}, idempotency_key="Unreachable").trx_id, unsent)

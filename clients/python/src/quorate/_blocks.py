@@ -1,7 +1,7 @@
 """Verified answers of `poa` and `bft` groups."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 from uuid import UUID
@@ -13,7 +13,7 @@ from ._position import Position
 from .errors import MissingHistory, NodeError, StaleAnswer
 from .results import Post, Receipt, Value
 from .verify import views
-from .verify.block import ZEROS, Certificate, Header, read_block, read_certificate, read_receipt, read_writes
+from .verify.block import Certificate, Header, read_block, read_certificate, read_receipt, read_writes
 from .verify.codec import Reader, binary, member, require
 from .verify.hashes import hash_fields
 from .verify.maps import MapWrite, is_encrypted, open_value, writes_of
@@ -50,7 +50,7 @@ class BlockLedger(Ledger):
                 # In this order, a thread that has the new views also puts the new chain into its proofs.
                 self._chain, self._views = answer["encoded"], found
 
-    def _place(self, header: Header, certificate: Certificate) -> Position:
+    def _place(self, header: Header, certificate: Certificate, trxs: Sequence[Trx]) -> Position:
         if header.view >= len(self._views):
             self.anchor()
         views.certify(self._views, header, certificate)
@@ -58,16 +58,17 @@ class BlockLedger(Ledger):
             header.id <= self._last_blocks.get(header.view, header.id),
             f"view {header.view} has ended before block {header.id}",
         )
-        if header.next_view != ZEROS:
+        if views.ends_view(header, trxs, self.seed):
             self._last_blocks[header.view] = header.id
         return Position(header.view, header.id, header.hash)
 
-    def _certify(self, header: Header, certificate: Certificate) -> Position:
-        return self.note(self._place(header, certificate), header.previous)
+    def _certify(self, header: Header, certificate: Certificate, trxs: Sequence[Trx] = ()) -> Position:
+        return self.note(self._place(header, certificate, trxs), header.previous)
 
-    def _certified(self, block: int) -> tuple[Header, Certificate]:
+    def _certified(self, block: int) -> tuple[Header, Certificate, list[Trx]]:
         answer = self.http.get(f"{self.path}/certified/{block}")
-        return read_block(binary(answer, "block")).header, read_certificate(binary(answer, "certificate"))
+        found = read_block(binary(answer, "block"))
+        return found.header, read_certificate(binary(answer, "certificate")), found.trxs
 
     def place_of(self, block: int) -> Position:
         return self._place(*self._certified(block))
@@ -100,7 +101,7 @@ class BlockLedger(Ledger):
             self.anchor()
             rooted = next((view for view in self._views if view.format >= FORMAT_WITH_ROOT), None)
             require(not rooted or floor <= rooted.parent[0], "the node withholds a proof that the group's blocks allow")
-            # A new or just upgraded group has no block with a root yet. A linearizable read orders one.
+            # A new or just upgraded group has no block with a root yet. An older node orders one only for this read.
             answer = self._proved(map, key, floor, consistency="linearizable") if rooted else None
             if answer is None:
                 remedy = "write something to the group first" if rooted else _UPGRADE
@@ -163,7 +164,7 @@ class BlockLedger(Ledger):
         answer = self.await_final(trx_id, look, once)
         found = read_receipt(binary(answer, "encoded"))
         require(found.trx.id == trx_id, "the receipt is of another transaction")
-        at = self._certify(found.header, found.certificate)
+        at = self._certify(found.header, found.certificate, [found.trx])
         file = self._file("quorate.receipt.v1", trx_id=trx_id, receipt=answer["encoded"])
         return Receipt(trx_id, at.block, str(at), found.header.time, found.trx.sender, found.status, file), found.trx
 
@@ -222,7 +223,7 @@ class BlockLedger(Ledger):
     def _step(self, frame: Frame) -> Step:
         block = read_block(binary(frame.block, "block"))
         header = block.header
-        at = self._certify(header, read_certificate(binary(frame.block, "certificate")))
+        at = self._certify(header, read_certificate(binary(frame.block, "certificate")), block.trxs)
         events: list[Event] = []
         for trx in block.trxs:
             trx.check(self.seed.group, header.format)

@@ -7,6 +7,7 @@ from functools import lru_cache, reduce
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePublicKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from ..errors import VerificationFailed
 from .block import Row
@@ -99,6 +100,8 @@ def check_receipt(receipt: object, service: str) -> ServiceReceipt:
     require(len(between) <= _MAX_ENDORSEMENTS, "the receipt has too many endorsements")
     key = _node_key(service, *map(str, reversed(between)), member(receipt, "cert", str))
     require(ecdsa_signed(key, root, binary(receipt, "signature")), "the node has not signed this receipt")
+    node = sha256(key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo))
+    require(_digest(receipt, "node_id") == node, "the receipt names another node than the one that has signed it")
     return ServiceReceipt(root, leaf, before)
 
 

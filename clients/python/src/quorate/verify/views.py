@@ -5,16 +5,18 @@ the committee from the signed transaction that the old committee has certified, 
 """
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from .block import ZEROS, Certificate, Header, Inclusion
 from .codec import Reader, require, to_base64url, to_text, uuid_bytes
 from .hashes import hash_fields, sha256
 from .keys import is_view_key, member_signed, view_signed
-from .proto import Message
+from .proto import Message, Payload
 from .seed import PROTOCOLS, Seed
-from .trx import CONSENSUS, decrypt
+from .trx import CONSENSUS, Trx, decrypt
 
+_SUCCESS = 0
 _FIRST_FORMAT = {"poa": 1, "bft": 3}
 
 
@@ -64,6 +66,14 @@ def certify(views: list[View], header: Header, certificate: Certificate) -> None
         )
 
 
+def ends_view(header: Header, trxs: Sequence[Trx], seed: Seed) -> bool:
+    """Whether a certified block is the last of its view. Before format 3, only the owner's change in it shows that."""
+    if header.format >= 3:
+        return header.next_view != ZEROS
+    bundles = (decrypt(seed.cipher, trx.data) for trx in trxs if trx.type == CONSENSUS)
+    return any(bundle and Payload(bundle).choice(1) == _SUCCESS for bundle in bundles)
+
+
 def _check_signed(message: Message, signer: str, hash_field: int, sign_field: int) -> None:
     digest = sha256(message.without(hash_field, sign_field))
     holds = digest == message.data(hash_field) and member_signed(signer, digest, message.data(sign_field))
@@ -77,7 +87,7 @@ class Change:
         bundle = Message(encoded, "the proof of a change")
         result, request = bundle.number(1), bundle.message(2)
         group, sender, contract = request.text(2), request.text(11), request.message(10)
-        require(result == 0, "a change of the consensus has not succeeded")
+        require(result == _SUCCESS, "a change of the consensus has not succeeded")
         require((group, sender) == (seed.group, seed.owner), "a change of the consensus is not by the group's owner")
         _check_signed(request, seed.owner, hash_field=12, sign_field=13)
         self.group = group
