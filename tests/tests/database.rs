@@ -1,12 +1,16 @@
 //! The key-value API and `quorate kv` on real nodes, in groups of all kinds.
 
+mod answers;
 mod interface;
 mod rights;
+mod terms;
 mod tutorial;
 
+use futures::{SinkExt as _, StreamExt as _};
 use quorate_cli::cluster::{Cluster, Group, GroupNode};
 use quorate_tests::{json_of, network, quorate_with};
 use serde_json::{Value, json};
+use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 
 /// A group that `p1` has created.
 struct Database {
@@ -72,10 +76,14 @@ impl Database {
     }
 
     fn url(&self, node: &str, path: &str) -> String {
-        format!("{}/api/v1/group/{}/app/{path}", self.cluster.node(node).info().api, self.group.id)
+        let (api, id) = (&self.cluster.node(node).info().api, &self.group.id);
+        if path.starts_with('/') {
+            return format!("{api}{}", path.replace("GROUP", id));
+        }
+        format!("{api}/api/v1/group/{id}/app/{path}")
     }
 
-    /// Sends `METHOD PATH [BODY]`. The path is below the group's `/app/`.
+    /// Sends `METHOD PATH [BODY]`. The path is below the group's `/app/`, unless it begins with `/`.
     async fn send(&self, node: &str, line: &str, headers: &[(&str, &str)]) -> Reply {
         let mut words = line.splitn(3, ' ');
         let mut word = || words.next().unwrap_or_default().to_owned();
@@ -102,6 +110,30 @@ impl Database {
         self.ask(node, &format!("POST batch?wait=committed {}", json!({ "ops": ops }))).await
     }
 
+    /// Sends one line to the stream of `p1`, and returns the answer.
+    async fn stream(&self, line: &str, headers: &[(&'static str, &str)]) -> Value {
+        let url = self.url("p1", "stream").replacen("http", "ws", 1);
+        let mut request = url.into_client_request().expect("a URL");
+        for (name, value) in headers {
+            request.headers_mut().insert(*name, value.parse().expect("a header"));
+        }
+        let (mut socket, _) = tokio_tungstenite::connect_async(request).await.expect("a websocket");
+        socket.send(line.into()).await.expect("sent");
+        let message = socket.next().await.expect("open").expect("a message");
+        serde_json::from_str(message.to_text().expect("text")).expect("JSON")
+    }
+
+    /// Founds the parallel chain `store`.
+    async fn found_chain(&self) {
+        let chain = self.exits(0, "p1", "para create GROUP store");
+        // A `cft` group has committed it already.
+        if let Ok(status) = self.group.owner().api.own(&self.group.id, "status").await
+            && status["protocol"].is_string()
+        {
+            self.end_of("p1", chain["trx_id"].as_str().expect("a trx")).await;
+        }
+    }
+
     /// The status of a transaction when it has ended.
     async fn end_of(&self, node: &str, trx: &str) -> Value {
         let line = format!("GET tx?transaction_id={trx}&wait=committed&timeout_ms=60000");
@@ -120,5 +152,7 @@ impl Database {
 
 /// An operation on the map `m`.
 fn op(op: &str, key: &str, value: Option<&str>, expected: Option<&str>) -> Value {
-    json!({ "op": op, "map": "m", "key": key, "value": value, "expected": expected })
+    let mut op = json!({ "op": op, "map": "m", "key": key, "value": value, "expected": expected });
+    op.as_object_mut().expect("an object").retain(|_, field| !field.is_null());
+    op
 }

@@ -60,6 +60,12 @@ impl ApiError {
         matches!(self, Self::Refused { code, .. } if code == "trx_dropped" || code == "trx_expired")
     }
 
+    /// Whether the node lacks the block that the answer needs, so that waiting does not help.
+    #[must_use]
+    pub const fn is_pruned(&self) -> bool {
+        matches!(self, Self::Refused { cause: Some(Cause::Pruned), .. })
+    }
+
     /// The HTTP status of a refusal.
     #[must_use]
     pub const fn status(&self) -> Option<u16> {
@@ -156,8 +162,8 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
             "`quorate kv writers list` shows the rules, and `quorate kv writers set` changes them"
         }
         Cause::UnknownToken => "`quorate token list` shows the tokens",
-        // The node's own hint names the command.
-        Cause::SuspendedToken => return None,
+        // The node's own hints serve users of commands, too.
+        Cause::SuspendedToken | Cause::Pruned | Cause::ConditionTooLarge => return None,
         Cause::BodyTooLarge => {
             "a value may have 1 MiB (300 KiB in poa and bft groups): split it over several keys"
         }

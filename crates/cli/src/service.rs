@@ -7,8 +7,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::Method;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::api::{Api, ApiError, RawResponse};
@@ -53,6 +53,8 @@ pub struct Written {
     pub block: Option<u64>,
     /// Why the transaction of such a group is invalid.
     pub reason: Option<String>,
+    /// The blocks that the node could not look at, if it does not know the transaction: `first`, `last`.
+    pub missing: Option<Value>,
     /// The result of each operation of a batch.
     #[serde(default)]
     pub results: Vec<Value>,
@@ -88,6 +90,10 @@ impl Default for WriteOptions {
 
 /// How long a node waits for a commit unless told otherwise.
 pub const COMMIT_LIMIT: Duration = Duration::from_secs(10);
+
+/// Longest expected value in a URL, in bytes. Common proxies refuse a request line of more than 8 KiB,
+/// and a map and a key can take 3.5 KiB of it.
+const EXPECTED_IN_URL: usize = 2048;
 
 /// The consistency level of a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -292,7 +298,7 @@ impl Service {
         value: Vec<u8>,
         options: &WriteOptions,
     ) -> Result<Written, ApiError> {
-        self.write(Method::PUT, &place(map, key), value, options).await
+        self.write_key(map, key, Some(value), options).await
     }
 
     /// Removes a key.
@@ -305,7 +311,37 @@ impl Service {
         key: &str,
         options: &WriteOptions,
     ) -> Result<Written, ApiError> {
-        self.write(Method::DELETE, &place(map, key), Vec::new(), options).await
+        self.write_key(map, key, None, options).await
+    }
+
+    /// Writes a value, or without one removes the key. A long condition travels in a batch.
+    async fn write_key(
+        &self,
+        map: &str,
+        key: &str,
+        value: Option<Vec<u8>>,
+        options: &WriteOptions,
+    ) -> Result<Written, ApiError> {
+        let expected = match &options.condition {
+            Condition::Equals(expected) if expected.len() > EXPECTED_IN_URL => expected,
+            _ => {
+                let method = if value.is_some() { Method::PUT } else { Method::DELETE };
+                let value = value.unwrap_or_default();
+                return self.write(method, &place(map, key), value, options).await;
+            }
+        };
+        let op = json!({
+            "op": "cas",
+            "map": map,
+            "key": STANDARD.encode(key),
+            "expected": STANDARD.encode(expected),
+            "value": value.map(|value| STANDARD.encode(value)),
+        });
+        let body = json!({ "ops": [op], "encoding": "base64" }).to_string().into();
+        let (wait, idempotency) = (options.wait, options.idempotency.clone());
+        let options = WriteOptions { wait, condition: Condition::None, idempotency };
+        let written = self.write(Method::POST, "/app/batch?", body, &options).await?;
+        Ok(Written { results: Vec::new(), ..written })
     }
 
     async fn write(
@@ -397,17 +433,21 @@ impl Service {
         self.batch_with(ops, &WriteOptions::default()).await
     }
 
-    /// Like [`Self::batch`], with options.
+    /// Like [`Self::batch`], with options. A [`RawValue`](serde_json::value::RawValue) is sent exactly as
+    /// written.
     ///
     /// # Errors
     /// [`ApiError`].
+    ///
+    /// # Panics
+    /// If `ops` has no form in JSON.
     pub async fn batch_with(
         &self,
-        ops: &Value,
+        ops: &impl Serialize,
         options: &WriteOptions,
     ) -> Result<Written, ApiError> {
-        self.write(Method::POST, "/app/batch?", json!({ "ops": ops }).to_string().into(), options)
-            .await
+        let ops = serde_json::to_string(ops).expect("operations are JSON");
+        self.write(Method::POST, "/app/batch?", format!(r#"{{"ops":{ops}}}"#).into(), options).await
     }
 
     /// A value in base64 (`value`) with its `proof`.

@@ -3,10 +3,52 @@
 use quorate_tests::run;
 use serde_json::{Value, json};
 
-use super::Database;
+use super::{Database, op};
 use crate::private::files_with;
 
+const CHAIN: &str = "/api/v1/group/GROUP/parallel/store/write";
+
+/// The headers of a caller on another machine.
+fn remote(bearer: &str) -> [(&'static str, &str); 2] {
+    [("authorization", bearer), ("forwarded", "for=test")]
+}
+
 impl Database {
+    /// Makes a token of `p1`. `flags` begin with its role.
+    fn bearer(&self, name: &str, flags: &str) -> String {
+        let line = format!("token create --name {name} --for-group GROUP --role {flags}");
+        format!("Bearer {}", self.exits(0, "p1", &line)["token"].as_str().expect("a token"))
+    }
+
+    /// Adds the member of `u1` to the deny list for a type.
+    async fn deny(&self, kind: &str) {
+        let rule = json!({ "action": "add", "pubkey": self.key("u1"), "trx_type": [kind] });
+        let deny = json!({ "group_id": self.group.id, "type": "upd_dny_list", "config": rule.to_string() });
+        let api = &self.group.owner().api;
+        let sent: Value = api.post("/api/v1/group/chainconfig", &deny).await.expect("accepted");
+        self.end_of("u1", sent["trx_id"].as_str().expect("a trx")).await;
+    }
+
+    /// The statuses with which a token writes a key of `m` by each path: PUT, DELETE, a batch, the
+    /// `main` part of a write to a chain, and the stream.
+    async fn writes(&self, bearer: &str, key: &str) -> Vec<u16> {
+        let (headers, ops) =
+            (remote(bearer), [op("get", key, None, None), op("put", key, Some("new"), None)]);
+        let entries = json!([{ "map": "m", "key": key, "value": "new" }]);
+        let mut statuses = Vec::new();
+        for line in [
+            format!("PUT kv/m/{key} new"),
+            format!("DELETE kv?map=m&key={key}"),
+            format!("POST batch {}", json!({ "ops": ops })),
+            format!("POST {CHAIN} {}", json!({ "entries": entries, "main": entries })),
+        ] {
+            statuses.push(self.send("p1", &line, &headers).await.status);
+        }
+        let answer = self.stream(&json!({ "id": 1, "ops": ops }).to_string(), &headers).await;
+        statuses.push(answer["error"]["status"].as_u64().map_or(200, |status| status as u16));
+        statuses
+    }
+
     /// Makes these members the only producers.
     async fn hand_over(&self, nodes: &[&str]) {
         let mut line = "consensus change GROUP --wait".to_owned();
@@ -61,14 +103,7 @@ fn tokens_and_lists_limit_readers_and_writers() {
     run(async {
         let mut db = Database::new("--consensus bft", 1).await;
         db.exits(0, "u1", "kv put m k secret-1");
-        let token = |name: &str, flags: &str| {
-            let made = db.exits(
-                0,
-                "p1",
-                &format!("token create --name {name} --for-group GROUP --role {flags}"),
-            );
-            format!("Bearer {}", made["token"].as_str().expect("a token"))
-        };
+        let token = |name: &str, flags: &str| db.bearer(name, flags);
         let member = token("member", &format!("post --member {}", db.key("u1")));
         let lines = [
             "GET kv/m/k",
@@ -99,12 +134,7 @@ fn tokens_and_lists_limit_readers_and_writers() {
                 assert_eq!(reply.status, if at < allowed { 200 } else { 403 }, "{allowed} {line}");
             }
         }
-        let rule = json!({ "action": "add", "pubkey": db.key("u1"), "trx_type": ["MAP_WRITE"] });
-        let deny =
-            json!({ "group_id": db.group.id, "type": "upd_dny_list", "config": rule.to_string() });
-        let sent: Value =
-            db.group.owner().api.post("/api/v1/group/chainconfig", &deny).await.expect("accepted");
-        db.end_of("u1", sent["trx_id"].as_str().expect("a trx")).await;
+        db.deny("MAP_WRITE").await;
         db.ask("u1", "PUT kv/m/k v").await.is(403);
         db.send("p1", "PUT kv/m/k v", &[("authorization", &member), ("forwarded", "for=test")])
             .await
@@ -158,5 +188,67 @@ fn the_committee_votes_on_writers_without_the_owner() {
         db.exits(1, "p1", "kv writers remove m");
         db.exits(0, "p1", "kv writers remove m --prefix a/");
         db.exits(0, "p1", "kv put m a/1 v");
+    });
+}
+
+#[test]
+fn rules_and_lists_bind_the_member_of_a_token_on_every_path() {
+    run(async {
+        let db = Database::new("--consensus bft --block-format 4", 1).await;
+        db.found_chain().await;
+        let (alice, bob) = (db.key("p1"), db.key("u1"));
+        let of_bob = |name| db.bearer(name, &format!("post --member {bob}"));
+        let token = of_bob("bob");
+        let once = [remote(&token).as_slice(), &[("idempotency-key", "once")]].concat();
+        db.send("p1", "PUT kv/m/hers old", &once).await.is(200);
+        db.exits(0, "p1", &format!("kv writers set m --member {alice}"));
+        db.exits(
+            0,
+            "p1",
+            &format!("kv writers set m --prefix both --member {alice} --member {bob}"),
+        );
+        assert_eq!(db.writes(&token, "hers").await, [403; 5]);
+        let refused = db.send("p1", "PUT kv/m/hers new", &remote(&token)).await;
+        assert_eq!(refused.json["error"]["cause"], "not_a_writer");
+        assert!(db.send("p1", "PUT kv/m/hers old", &once).await.is(200).replayed);
+        assert_eq!(db.writes(&token, "both").await, [200; 5]);
+        assert_eq!(db.ask("p1", "GET kv/m/hers?consistency=linearizable").await.text, "old");
+
+        db.deny("MAP_WRITE").await;
+        assert_eq!(db.writes(&token, "both").await, [403; 5]);
+        let line =
+            format!(r#"POST {CHAIN} {{"entries": [{{"map": "m", "key": "k", "value": "v"}}]}}"#);
+        db.send("p1", &line, &remote(&token)).await.is(200);
+        db.deny("PARALLEL").await;
+        db.send("p1", &line, &remote(&token)).await.is(403);
+        // A denial ends the tokens from before it, so this one is made afterwards.
+        db.deny("POST").await;
+        let post = r#"POST /api/v1/group/GROUP/content {"data": {}}"#;
+        db.send("p1", post, &remote(&of_bob("later"))).await.is(403);
+    });
+}
+
+#[test]
+fn a_reader_gets_several_keys_and_writes_none() {
+    run(async {
+        for kind in ["cft", "bft"] {
+            let db = Database::new(&format!("--consensus {kind}"), 0).await;
+            db.found_chain().await;
+            db.exits(0, "p1", "kv put m k old");
+            let token = db.bearer("reader", "read");
+            let audit = db.ask("p1", "GET /api/v1/audit").await.is(200).text;
+            let ops = [op("get", "k", None, None), op("get", "other", None, None)];
+            let results = json!([{ "value": "old" }, { "value": null }]);
+            let line = format!("POST batch {}", json!({ "ops": ops }));
+            assert_eq!(
+                db.send("p1", &line, &remote(&token)).await.is(200).json["results"],
+                results
+            );
+            let line = json!({ "id": 1, "ops": ops }).to_string();
+            assert_eq!(db.stream(&line, &remote(&token)).await["results"], results);
+            assert_eq!(db.writes(&token, "k").await, [403; 5], "{kind}");
+            assert_eq!(db.ask("p1", "GET kv/m/k?consistency=linearizable").await.text, "old");
+            assert_eq!(db.ask("p1", "GET /api/v1/audit").await.text, audit);
+        }
     });
 }

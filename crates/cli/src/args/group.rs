@@ -143,6 +143,10 @@ pub enum TrxCommand {
         /// How long to wait, in seconds.
         #[arg(long, default_value_t = 60)]
         timeout: u64,
+        /// A key of up to 64 characters. The group orders a post with this key only once, whichever
+        /// node receives it. Default: a random one, which an error names.
+        #[arg(long, value_name = "KEY")]
+        idempotency_key: Option<String>,
     },
     /// Show an ordered trx and its result, or why the node has dropped it.
     Get {

@@ -110,7 +110,7 @@ pub struct WriteFlags {
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     pub timeout: u64,
     /// A key of up to 64 characters. The group executes a write with this key only once, whichever
-    /// node receives it.
+    /// node receives it. Default: a random one, which an error names.
     #[arg(long, value_name = "KEY")]
     pub idempotency_key: Option<String>,
 }
@@ -161,10 +161,13 @@ pub enum KvCommand {
         /// The new value, or `-` for standard input.
         value: String,
         /// The value that the key must have now.
-        #[arg(long, required_unless_present = "absent")]
+        #[arg(long, required_unless_present_any = ["absent", "expected_file"])]
         expected: Option<String>,
+        /// A file with that value, which may be long or binary.
+        #[arg(long, value_name = "FILE", conflicts_with = "expected")]
+        expected_file: Option<PathBuf>,
         /// The key must be absent.
-        #[arg(long, conflicts_with = "expected")]
+        #[arg(long, conflicts_with_all = ["expected", "expected_file"])]
         absent: bool,
         /// Flags of the write.
         #[command(flatten)]
@@ -179,13 +182,16 @@ pub enum KvCommand {
         /// Only if the key has this value.
         #[arg(long)]
         expected: Option<String>,
+        /// Only if the key has the value in this file, which may be long or binary.
+        #[arg(long, value_name = "FILE", conflicts_with = "expected")]
+        expected_file: Option<PathBuf>,
         /// Flags of the write.
         #[command(flatten)]
         flags: WriteFlags,
     },
     /// Execute several operations as one transaction: all take effect, or none.
     Batch {
-        /// A JSON list of objects with op (put, cas, delete or get), map, key, value and expected; or
+        /// A JSON list of objects with op (put, cas, delete or get), map, key, value, expected and absent; or
         /// `-` for standard input.
         ops: String,
         /// Flags of the write.

@@ -1,13 +1,15 @@
 //! `quorate kv`: reads and writes the maps of a group.
 
 use std::io::{IsTerminal as _, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use super::idempotency::Key;
 use crate::api::{Api, ApiError};
 use crate::args::{Format, KvCommand, WriteFlags};
 use crate::error::{CliError, ErrorKind, Result};
@@ -50,21 +52,16 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             let service = service(&flags.service.group);
             put(&service, &map, &key, bytes_of(value)?, condition, &flags).await?
         }
-        KvCommand::Cas { map, key, value, expected, absent, flags } => {
-            let condition = match expected {
-                Some(expected) if !absent => Condition::Equals(expected.into_bytes()),
-                _ => Condition::Absent,
-            };
+        KvCommand::Cas { map, key, value, expected, expected_file, flags, .. } => {
+            let condition = equals(expected, expected_file)?.unwrap_or(Condition::Absent);
             let service = service(&flags.service.group);
             put(&service, &map, &key, bytes_of(value)?, condition, &flags).await?
         }
-        KvCommand::Delete { map, key, expected, flags } => {
+        KvCommand::Delete { map, key, expected, expected_file, flags } => {
             let service = service(&flags.service.group);
-            let condition =
-                expected.map(String::into_bytes).map_or(Condition::None, Condition::Equals);
-            let options = options(&flags, condition);
-            let written = service.delete(&map, &key, &options).await.map_err(explain)?;
-            report(written, &flags)?
+            let condition = equals(expected, expected_file)?.unwrap_or(Condition::None);
+            let (options, once) = options(&flags, condition)?;
+            report(service.delete(&map, &key, &options).await, &once, &flags)?
         }
         KvCommand::Watch(args) => {
             super::changes::watch(api, &args, format).await?;
@@ -94,12 +91,17 @@ fn bytes_of(value: String) -> Result<Vec<u8>> {
         .map_err(|e| CliError::usage(format!("cannot read standard input: {e}")))
 }
 
-fn options(flags: &WriteFlags, condition: Condition) -> WriteOptions {
-    WriteOptions {
-        wait: (!flags.early).then(|| Duration::from_secs(flags.timeout)),
-        condition,
-        idempotency: flags.idempotency_key.clone(),
-    }
+/// The condition of `--expected` or `--expected-file`.
+fn equals(text: Option<String>, file: Option<PathBuf>) -> Result<Option<Condition>> {
+    let Some(path) = file else { return Ok(text.map(|text| Condition::Equals(text.into_bytes()))) };
+    let bytes = std::fs::File::open(&path).and_then(quorate_node::config::text::bytes);
+    Ok(Some(Condition::Equals(bytes.map_err(|error| CliError::file("read", &path, &error))?)))
+}
+
+fn options(flags: &WriteFlags, condition: Condition) -> Result<(WriteOptions, Key)> {
+    let key = Key::new(flags.idempotency_key.as_deref())?;
+    let wait = (!flags.early).then(|| Duration::from_secs(flags.timeout));
+    Ok((WriteOptions { wait, condition, idempotency: Some(key.text().to_owned()) }, key))
 }
 
 async fn put(
@@ -110,18 +112,18 @@ async fn put(
     condition: Condition,
     flags: &WriteFlags,
 ) -> Result<Report> {
-    let options = options(flags, condition);
-    let written = service.put(map, key, value, &options).await.map_err(explain)?;
-    report(written, flags)
+    let (options, once) = options(flags, condition)?;
+    report(service.put(map, key, value, &options).await, &once, flags)
 }
 
 async fn batch(service: &Service, ops: String, flags: &WriteFlags) -> Result<Report> {
-    let ops: Vec<Value> = serde_json::from_slice(&bytes_of(ops)?).map_err(|error| {
+    // The node must see a field that an operation has twice, so the operations stay text.
+    let ops: Vec<Box<RawValue>> = serde_json::from_slice(&bytes_of(ops)?).map_err(|error| {
         CliError::usage(format!("the operations are no JSON list: {error}"))
             .hint(r#"for example: '[{"op": "put", "map": "m", "key": "k", "value": "v"}]'"#)
     })?;
-    let options = options(flags, Condition::None);
-    report(service.batch_with(&ops.into(), &options).await.map_err(explain)?, flags)
+    let (options, once) = options(flags, Condition::None)?;
+    report(service.batch_with(&ops, &options).await, &once, flags)
 }
 
 async fn maps(service: &Service, system: bool) -> Result<Report> {
@@ -137,7 +139,8 @@ async fn maps(service: &Service, system: bool) -> Result<Report> {
 }
 
 /// Reports the result of a write. Without `--early`, a write that is not committed is an error.
-fn report(written: Written, flags: &WriteFlags) -> Result<Report> {
+fn report(written: Result<Written, ApiError>, key: &Key, flags: &WriteFlags) -> Result<Report> {
+    let written = written.map_err(|error| key.explain(error, explain))?;
     let mut value = json!({
         "transaction_id": written.transaction_id,
         "status": written.status.name(),
@@ -158,9 +161,8 @@ fn report(written: Written, flags: &WriteFlags) -> Result<Report> {
             flags.timeout,
             written.status.name()
         );
-        return Err(CliError::failed(message)
-            .hint(format!("`quorate tx status {id}{group}` shows what becomes of it; do not just repeat it, unless with --idempotency-key"))
-            .with(value));
+        let hint = format!("`quorate tx status {id}{group}` shows what becomes of it");
+        return Err(key.offer(CliError::failed(message).hint(hint).with(value)));
     }
     let again = if written.replayed { " (done before, under this key)" } else { "" };
     let block = written.block.map(|block| format!(" in block {block}")).unwrap_or_default();
@@ -168,8 +170,7 @@ fn report(written: Written, flags: &WriteFlags) -> Result<Report> {
         TxStatus::Committed => format!("committed: {id}{block}{again}"),
         status => format!("{}: {id}{again}; `quorate tx status {id}{group}`", status.name()),
     };
-    for (at, result) in
-        written.results.iter().enumerate().filter(|(_, result)| result.get("value").is_some())
+    for (at, result) in written.results.iter().enumerate().filter(|(_, found)| **found != json!({}))
     {
         human.push_str(&format!("\noperation {at}: {}", cell(result.to_string().as_bytes())));
     }

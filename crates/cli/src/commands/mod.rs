@@ -11,6 +11,7 @@ mod committee;
 mod consensus;
 mod doctor;
 mod group;
+mod idempotency;
 mod ids;
 mod import;
 pub mod incident;

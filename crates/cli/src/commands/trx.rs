@@ -7,22 +7,29 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_ledger::proto::TrxType;
 use quorate_ledger::result::TrxResult;
+use reqwest::Method;
 use serde::{Deserialize as _, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
 use super::block::first_block;
+use super::idempotency::Key;
 use super::verify::receipt_bundle;
-use crate::api::Api;
+use crate::api::{Api, ApiError};
 use crate::args::{DEFAULT_API, Format, TrxCommand, TrxListArgs};
-use crate::error::{CliError, Result};
+use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, one_line, show, spinner, table, text, utc};
+use crate::service::{Service, TxStatus, Written};
 use crate::wait::{Polled, look, until};
+
+/// How long a command asks the node why a wait has failed.
+const ADVICE_LIMIT: Duration = Duration::from_secs(2);
 
 pub async fn run(api: &Api, command: TrxCommand, format: Format) -> Result<Report> {
     match command {
-        TrxCommand::Post { group, data, wait, timeout } => {
-            post(api, &group, &data, wait.then(|| Duration::from_secs(timeout))).await
+        TrxCommand::Post { group, data, wait, timeout, idempotency_key } => {
+            let key = Key::new(idempotency_key.as_deref())?;
+            post(api, &group, &data, &key, wait.then(|| Duration::from_secs(timeout))).await
         }
         TrxCommand::Get { group, trx, receipt, wait, timeout } => {
             if wait {
@@ -34,7 +41,13 @@ pub async fn run(api: &Api, command: TrxCommand, format: Format) -> Result<Repor
     }
 }
 
-async fn post(api: &Api, group: &str, data: &str, wait: Option<Duration>) -> Result<Report> {
+async fn post(
+    api: &Api,
+    group: &str,
+    data: &str,
+    key: &Key,
+    wait: Option<Duration>,
+) -> Result<Report> {
     let input;
     let data = if data == "-" {
         input = quorate_node::config::text::bytes(std::io::stdin())
@@ -49,14 +62,60 @@ async fn post(api: &Api, group: &str, data: &str, wait: Option<Duration>) -> Res
     if !data.get().starts_with('{') {
         return Err(CliError::usage("the data is not a JSON object").hint("'{\"a\": 1}'"));
     }
-    let trx = api.post_content(group, &data).await?;
-    let Some(limit) = wait else {
-        let human = format!("accepted: trx {trx} is durable and will be ordered");
-        return Ok(Report::new(json!({ "trx_id": trx }), human));
+    let (path, body) = (format!("/api/v1/group/{group}/content"), format!(r#"{{"data":{data}}}"#));
+    let answer =
+        api.call(Method::POST, &path, body.into(), &[("idempotency-key", key.text())]).await;
+    let answer = answer.map_err(|error| key.explain(error, CliError::from))?;
+    let accepted: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+    let Some(trx) = accepted["trx_id"].as_str() else {
+        return Err(ApiError::Unexpected { path, reason: "it has no trx_id".to_owned() }.into());
     };
-    let found = ordered(api, group, &trx, limit).await?;
-    let human = format!("ordered: trx {trx}");
-    Ok(Report::new(json!({ "trx_id": trx, "trx": found }), human))
+    let mut value = json!({ "trx_id": trx, "replayed": answer.replayed });
+    let again = if answer.replayed { " (sent before, under this key)" } else { "" };
+    let Some(limit) = wait else {
+        let human = format!("accepted: trx {trx} is durable and will be ordered{again}");
+        return Ok(Report::new(value, human));
+    };
+    value["trx"] = ordered(api, group, trx, limit).await?;
+    Ok(Report::new(value, format!("ordered: trx {trx}{again}")))
+}
+
+/// An ordered trx; `None` if the node knows no block with it. Unlike [`Api::trx`], it fails if the node
+/// lacks that block.
+async fn look_up(api: &Api, group: &str, trx: &str) -> Result<Option<Value>, ApiError> {
+    match api.get(&format!("/api/v1/trx/{group}/{trx}")).await {
+        Err(ApiError::Refused { code, cause: None, .. }) if code == "not_found" => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+/// The error of [`look_up`]. A missing block is a failed search, and no refusal.
+fn not_shown(error: ApiError, trx: &str) -> CliError {
+    let is_pruned = error.is_pruned();
+    let error = CliError::from(error).with(json!({ "trx_id": trx }));
+    if !is_pruned {
+        return error;
+    }
+    CliError { kind: ErrorKind::Failed, ..error }.with(json!({ "reason": "pruned" }))
+}
+
+/// What to do about a trx that no block of the node has after a wait.
+async fn advice(api: &Api, group: &str, trx: &str) -> String {
+    match Service::new(api.clone(), Some(group)).tx(trx).await {
+        Ok(tx) if tx.status == TxStatus::Pending => {
+            "the node keeps the trx and sends it until it is ordered; `quorate group status` shows \
+             whether a producer is missing"
+                .to_owned()
+        }
+        Ok(Written { missing: Some(missing), .. }) => format!(
+            "this node does not know the trx, and lacks the blocks 1 to {}; if the trx is that old, \
+             another node or the archive has it",
+            missing["last"]
+        ),
+        _ => "the node that has accepted the trx knows whether it still waits; `quorate group status` \
+              shows whether a producer is missing"
+            .to_owned(),
+    }
 }
 
 /// Waits until a trx is in a certified block.
@@ -66,19 +125,22 @@ async fn post(api: &Api, group: &str, data: &str, wait: Option<Duration>) -> Res
 pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Result<Value> {
     let bar = spinner("waiting for the block");
     let found = until(&format!("trx {trx} in a block"), limit, || async {
-        match api.trx(group, trx).await {
-            Err(error) if error.is_dropped() => Polled::Done(Err(error)),
+        match look_up(api, group, trx).await {
+            Err(error) if error.is_dropped() || error.is_pruned() => Polled::Done(Err(error)),
             other => look(other.map(|found| found.map(Ok))),
         }
     })
     .await;
     bar.finish_and_clear();
-    let found = found.map_err(|late| {
-        CliError::from(late)
-            .with(json!({ "trx_id": trx }))
-            .hint("the node keeps the trx and sends it until it is ordered; `quorate group status` shows whether somebody is missing")
-    })?;
-    let found = found.map_err(|error| CliError::from(error).with(json!({ "trx_id": trx })))?;
+    let found = match found {
+        Ok(found) => found.map_err(|error| not_shown(error, trx))?,
+        Err(late) => {
+            let error = CliError::from(late).with(json!({ "trx_id": trx }));
+            // A node that has not answered the wait must not prolong it.
+            let hint = tokio::time::timeout(ADVICE_LIMIT, advice(api, group, trx)).await;
+            return Err(CliError { hint: hint.ok(), ..error });
+        }
+    };
     match result(api, group, &found).await? {
         Some(result) if result["status"] != "done" => {
             let message = format!("trx {trx} is in a block, but {}", describe(&result));
@@ -141,7 +203,7 @@ impl Post {
 }
 
 async fn get(api: &Api, group: &str, trx: &str, receipt: Option<&Path>) -> Result<Report> {
-    let Some(found) = api.trx(group, trx).await? else {
+    let Some(found) = look_up(api, group, trx).await.map_err(|error| not_shown(error, trx))? else {
         let message = format!("trx {trx} is not in a block of group {group}");
         return Err(match first_block(api, group).await {
             0 | 1 => CliError::failed(message)
@@ -159,7 +221,11 @@ async fn get(api: &Api, group: &str, trx: &str, receipt: Option<&Path>) -> Resul
         write_json(path, &receipt_bundle(api, group, trx).await?)?;
     }
     // Only posts have a content. It is encrypted in the trx itself.
-    let decrypted = api.post_at(group, trx).await?.map(|post| Post::read(post).0);
+    let decrypted = match api.post_at(group, trx).await {
+        // A file may still have a block that the node has removed, but lists leave it out.
+        Err(error) if error.is_pruned() => None,
+        post => post?.map(|post| Post::read(post).0),
+    };
     let content = decrypted.and_then(|post| post.content);
     let mut trx = found.as_object().cloned().unwrap_or_default();
     trx.extend(result(api, group, &found).await?.map(|result| ("Result".to_owned(), result)));
@@ -172,6 +238,9 @@ struct Page {
     trxs: Vec<Post>,
     /// The value of `--start` for the next page, if there is one.
     next: Option<String>,
+    /// The blocks whose posts the node lacks: `first` and `last`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    missing: Option<Value>,
 }
 
 async fn list(api: &Api, args: &TrxListArgs, format: Format) -> Result<Report> {
@@ -209,7 +278,12 @@ async fn list(api: &Api, args: &TrxListArgs, format: Format) -> Result<Report> {
              quorate trx list {group}{flag} --num {num} --start {next}{node}"
         );
     }
-    Ok(Report::exact(&Page { trxs, next }, Some(human)))
+    let last = first_block(api, group).await.saturating_sub(1);
+    if last > 0 {
+        human += &format!("\nthis node lacks the posts of blocks 1 to {last}");
+    }
+    let missing = (last > 0).then(|| json!({ "first": 1, "last": last }));
+    Ok(Report::exact(&Page { trxs, next, missing }, Some(human)))
 }
 
 /// Writes a JSON file for `quorate verify`.

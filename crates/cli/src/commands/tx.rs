@@ -43,9 +43,11 @@ async fn status(service: &Service, id: &str, wait: Option<Duration>) -> Result<R
         let ended = until(&format!("the end of transaction {id}"), limit, || async {
             match service.tx(id).await {
                 Ok(tx) if matches!(tx.status, TxStatus::Committed | TxStatus::Invalid) => {
-                    Polled::Done(tx)
+                    Polled::Done(Ok(tx))
                 }
+                Ok(tx) if tx.missing.is_some() => Polled::NotYet(unknown(&tx)),
                 Ok(tx) => Polled::NotYet(tx.status.name().to_owned()),
+                Err(error) if error.is_pruned() => Polled::Done(Err(error)),
                 Err(error) => Polled::NotYet(error.to_string()),
             }
         })
@@ -54,12 +56,16 @@ async fn status(service: &Service, id: &str, wait: Option<Duration>) -> Result<R
         found = ended.map_err(|late: TimedOut| {
             CliError::from(late)
                 .hint("`quorate member list` shows whether enough nodes run to commit anything")
-        })?;
+        })??;
     }
-    let Written { status: found, block, reason, .. } = found;
+    let unknown = unknown(&found);
+    let Written { status: found, block, reason, missing, .. } = found;
     let mut value = json!({ "transaction_id": id, "status": found.name() });
     if let Some(block) = block {
         value["block"] = block.into();
+    }
+    if let Some(missing) = missing {
+        value["missing"] = missing;
     }
     if let Some(reason) = &reason {
         value["reason"] = json!(reason);
@@ -71,7 +77,7 @@ async fn status(service: &Service, id: &str, wait: Option<Duration>) -> Result<R
         TxStatus::Pending if !id.contains('.') => {
             "it waits for its block, which decides its conditions"
         }
-        TxStatus::Unknown => "this node knows nothing of it; it may still arrive",
+        TxStatus::Unknown => unknown.as_str(),
         TxStatus::Pending => "in the log, not yet committed: an election may still drop it",
         TxStatus::Committed => "there for ever",
         TxStatus::Invalid => "dropped by an election, for ever: it has changed nothing",
@@ -82,6 +88,14 @@ async fn status(service: &Service, id: &str, wait: Option<Duration>) -> Result<R
         );
     }
     Ok(Report::new(value, format!("{}: {words}", found.name())))
+}
+
+/// What it means that a node does not know a transaction.
+fn unknown(tx: &Written) -> String {
+    let older = tx.missing.as_ref().map(|missing| {
+        format!(", or be in one of the blocks 1 to {}, which this node lacks", missing["last"])
+    });
+    format!("this node knows nothing of it; it may still arrive{}", older.unwrap_or_default())
 }
 
 async fn receipt(
@@ -113,7 +127,7 @@ async fn receipt(
         ApiError::Refused { ref code, .. } if code == "wrong_protocol" => {
             CliError::from(error).hint(format!("use `quorate trx get GROUP {id} --receipt FILE`"))
         }
-        ApiError::Refused { .. } => CliError::from(error).hint(error_hint),
+        ApiError::Refused { .. } if !error.is_pruned() => CliError::from(error).hint(error_hint),
         other => other.into(),
     });
     match found? {

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | [`source`] | where a request comes from |
 //! | [`rules`] | which role may use which class of paths |
-//! | [`members`] | whether the member that holds a token still belongs to its group |
+//! | [`members`] | whether the member that holds a token still belongs to its group, and what it may send |
 //! | [`seeds`] | what the group's lists leave of the rights of a seed |
 
 pub mod members;
@@ -34,7 +34,9 @@ use serde_json::Map;
 
 use super::acts::Act;
 use super::input::{Declared, Params, bytes_of};
+use super::limits::{MAX_BATCH_BODY, MAX_BODY};
 use super::routes::Endpoint;
+use super::service::Policy;
 use super::token::{Grant, Role, TokenError};
 use super::{ApiError, Context, service};
 pub use rules::Access;
@@ -50,6 +52,8 @@ pub struct Authorization {
     /// The caller's token and its rights; `None` if it needed none.
     token: Option<Arc<(String, Grant)>>,
     source: RequestOrigin,
+    /// Whether the node would have admitted the caller without a token.
+    is_trusted: bool,
 }
 
 impl Authorization {
@@ -80,7 +84,8 @@ impl Authorization {
 
     /// Whether the caller may post or write to a group as this node's member.
     pub fn posts_to(&self, group: GroupId) -> bool {
-        self.grant().is_none_or(|grant| permits(grant, Access::Post, &group.to_string()))
+        self.is_trusted
+            || self.grant().is_none_or(|grant| permits(grant, Access::Post, &group.to_string()))
     }
 
     /// Whether the caller's token is still valid.
@@ -93,8 +98,13 @@ impl Authorization {
     ///
     /// # Errors
     /// 400, 401 or 413.
-    pub async fn receive(&self, context: &Context, body: Body) -> Result<Bytes, ApiError> {
-        let bytes = bytes_of(body).await?;
+    pub async fn receive(
+        &self,
+        context: &Context,
+        body: Body,
+        limit: usize,
+    ) -> Result<Bytes, ApiError> {
+        let bytes = bytes_of(body, limit).await?;
         if let Some((token, _)) = self.token.as_deref() {
             valid(context, token)?;
         }
@@ -120,6 +130,9 @@ struct Guard {
     access: Access,
     act: Option<Act>,
     declared: Declared,
+    policy: Policy,
+    /// Largest body, in bytes.
+    body_limit: usize,
     /// Whether the path belongs to the API of `cft` groups, which has errors of another form.
     of_service: bool,
 }
@@ -132,6 +145,8 @@ pub fn guard(endpoint: Endpoint, context: &Context) -> MethodRouter<Context> {
         access: endpoint.access,
         act: Act::of(&endpoint),
         declared: Declared::of(&endpoint),
+        policy: Policy::of(&endpoint),
+        body_limit: if endpoint.path.ends_with("/app/batch") { MAX_BATCH_BODY } else { MAX_BODY },
         of_service: service::is_path(&endpoint.path),
     };
     endpoint.handler.route_layer(from_fn_with_state(Arc::new(guard), check))
@@ -144,12 +159,15 @@ async fn check(
     request: Request,
     next: Next,
 ) -> Response {
-    let Guard { context, access, act, declared, of_service } = &*guard;
+    let Guard { context, access, act, declared, policy, body_limit, of_service } = &*guard;
     let answer = async {
         let path = path.map_err(|error| ApiError::invalid(error.body_text()))?;
         let group = path.iter().find(|(name, _)| *name == "gid").map(|(_, value)| value);
         let (mut parts, body) = request.into_parts();
         let pass = allowed(context, *access, peer.ip(), group, &parts)?;
+        if let Err(refusal) = policy.apply(context, group, &pass, &parts).await {
+            return if *of_service { Ok(refusal.into_response()) } else { Err(refusal.into_api()) };
+        }
         parts.extensions.insert(pass.clone());
         // The handlers of services check their parameters themselves.
         if !of_service {
@@ -158,7 +176,7 @@ async fn check(
         if parts.method.is_safe() && act.is_none() {
             return Ok(next.run(Request::from_parts(parts, body)).await);
         }
-        let request = Request::from_parts(parts, pass.receive(context, body).await?);
+        let request = Request::from_parts(parts, pass.receive(context, body, *body_limit).await?);
         let Some(act) = act.clone() else { return Ok(next.run(request.map(Body::from)).await) };
         let details: Map<_, _> = path
             .iter()
@@ -220,7 +238,8 @@ pub fn allowed(
     let source = RequestOrigin::of(peer, parts, &config.allowed_origins);
     let trusted =
         source == RequestOrigin::Local || (source == RequestOrigin::Browser && !access.is_local());
-    let needs_none = access == Access::Everybody || (trusted && !config.require_token);
+    let is_trusted = trusted && !config.require_token;
+    let needs_none = access == Access::Everybody || is_trusted;
     // The node also looks at a token that the caller does not need, so that the audit log names it, and so that
     // streams and new tokens end with it.
     let checked = token(parts).map(|token| {
@@ -235,8 +254,8 @@ pub fn allowed(
                 "call 127.0.0.1 there, not through a proxy; a token of the role backup takes backups from elsewhere",
             ))
         }
-        Some(Ok(token)) => Ok(Authorization { token: Some(token), source }),
-        _ if needs_none => Ok(Authorization { token: None, source }),
+        Some(Ok(token)) => Ok(Authorization { token: Some(token), source, is_trusted }),
+        _ if needs_none => Ok(Authorization { token: None, source, is_trusted }),
         Some(Err(error)) => Err(error),
         None => Err(no_token(access, source)),
     }

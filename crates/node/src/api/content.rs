@@ -1,29 +1,85 @@
 //! Posts.
 
-use axum::Json;
+use std::sync::Arc;
+use std::time::Duration;
+
 use axum::extract::{Path, State};
-use axum::response::Response;
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse as _, Response};
+use axum::{Extension, Json};
 use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proto::Trx;
+use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::result::TrxResult;
-use quorate_replica::query::search::{FoundPost, SearchCriteria};
+use quorate_replica::query::progress::Progress;
+use quorate_replica::query::search::{FoundPost, Opener, SearchCriteria};
 use serde_json::{Value, json};
 
+use super::access::{Authorization, members};
+use super::error::OPEN;
 use super::input::{Params, PostRequest};
-use super::{ApiError, Context, HandlerResult};
+use super::service::{REPLAYED, Refusal, idempotency_key};
+use super::{ApiError, Context, TIMEOUT, idempotency, missing};
 use crate::api::limits::MAX_POST;
+use crate::groups::AskError;
+use crate::groups::blocks::Group;
 
+/// How long a post waits for the disk. It ends before the request does, so that the error has the id.
+const PATIENCE: Duration = TIMEOUT.saturating_sub(Duration::from_secs(2));
 /// How many trxs an answer has if the request does not say.
 const DEFAULT_NUM: usize = 20;
 
 /// `POST /api/v1/group/:gid/content`
 pub async fn post(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
+    headers: HeaderMap,
     posted: PostRequest,
-) -> HandlerResult {
+) -> Result<Response, ApiError> {
     let group = ctx.group(&gid)?;
-    Ok(accepted(group.post(payload(posted.text()?)?).await?))
+    let key = idempotency_key(&headers).map_err(Refusal::into_api)?;
+    let content = payload(posted.text()?)?;
+    let id = idempotency::trx_id(&group, key.as_deref());
+    let sent = match members::check_sender(&pass, &group, TrxType::Post, &[]) {
+        Ok(()) => tokio::time::timeout(PATIENCE, group.post_as(id, content))
+            .await
+            .map_err(|_| ApiError::timeout().about(id).hint(OPEN))?,
+        Err(refusal) => Err(refusal.into()),
+    };
+    match sent {
+        Ok(id) => Ok(accepted(id).into_response()),
+        Err(error) if key.is_some() => {
+            check_repetition(&group, id, payload(posted.text()?)?, error).await?;
+            Ok(([(REPLAYED, "true")], accepted(id)).into_response())
+        }
+        Err(error) => Err(ApiError::of_submission(error, id)),
+    }
+}
+
+/// Checks that a post which the node has refused with `error` repeats the trx that has its id.
+async fn check_repetition(
+    group: &Arc<Group>,
+    id: TrxId,
+    content: Vec<u8>,
+    error: AskError,
+) -> Result<(), ApiError> {
+    let earlier = idempotency::earlier_trx(group, id, error).await;
+    let trx = match earlier.map_err(|error| ApiError::of_submission(error, id))? {
+        Progress::Waiting(trx) => *trx,
+        Progress::Ordered(block, place) => block.trxs[place].clone(),
+        _ => return Err(missing::pruned_trx(group, id).key_reused(id)),
+    };
+    let opener = Opener::new(group.descriptor(), &group.keys().encrypt);
+    let is_post = trx.trx_type() == Some(TrxType::Post);
+    // A post of a private group takes a key exchange for each reader.
+    let opened = tokio::task::spawn_blocking(move || opener.open(&trx.data)).await;
+    let why = match opened.map_err(|_| ApiError::of_submission(AskError::Stopped, id))? {
+        Some(earlier) if is_post && earlier == content => return Ok(()),
+        None if is_post => "content that this node cannot read",
+        _ => "other content than this request",
+    };
+    let error = ApiError::invalid(format!("transaction {id} has this Idempotency-Key and {why}"));
+    Err(error.hint("this request has posted nothing; give each post a random key").key_reused(id))
 }
 
 /// The bytes that go to the ledger for a posted object: its text as it was posted. Only if that is

@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use quorate_ledger::ids::TrxId;
 use quorate_replica::api::{CommandError, QueryError};
 use quorate_replica::dropped::Dropped;
 use serde_json::json;
@@ -20,6 +21,24 @@ pub const RECOVER: &str = "stop the node, run `quorate recover --data-dir DIR --
 
 /// What to do about [`Cause::OldBlockFormat`].
 pub const UPGRADE: &str = "the owner can raise the block format with `quorate group upgrade GROUP`";
+
+/// What to do after an error that leaves open whether a write takes effect.
+pub const OPEN: &str = "the transaction may still take effect: look it up by its id, or repeat the request if it has an \
+                        idempotency key";
+
+/// Whether a trx may take effect although its submission has ended with this error.
+pub const fn leaves_open(error: &AskError) -> bool {
+    match error {
+        AskError::Stopped => true,
+        AskError::Service(error) => !is_invalid(error.code),
+        AskError::Command(_) | AskError::Query(_) | AskError::Clock(_) | AskError::Busy => false,
+    }
+}
+
+/// Whether a `cft` group refuses the request itself with this code.
+const fn is_invalid(code: Code) -> bool {
+    matches!(code, Code::InvalidInput | Code::PreconditionFailed | Code::RequestBodyTooLarge)
+}
 
 /// The field `cause` of an error. It tells apart errors that share a `code`, so that clients need
 /// not read the message.
@@ -42,7 +61,7 @@ pub enum Cause {
     UnknownToken,
     /// A restore has suspended the token.
     SuspendedToken,
-    /// The body is over 1 MiB.
+    /// The body is over 1 MiB, or that of a batch over 3 MiB.
     BodyTooLarge,
     /// Only the service itself writes this map.
     ReservedMap,
@@ -54,9 +73,13 @@ pub enum Cause {
     EmptyChange,
     /// No change of the members is in progress.
     NoChange,
+    /// The block is one of those that this node has removed, or has skipped by joining with a state.
+    Pruned,
+    /// The values and the conditions of a write do not fit into one transaction together.
+    ConditionTooLarge,
 }
 
-/// An error answer: `{"message", "code", "hint", "cause"?}`.
+/// An error answer: `{"message", "code", "hint", "cause"?, "trx_id"?, "details"?}`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ApiError {
     status: StatusCode,
@@ -65,6 +88,10 @@ pub struct ApiError {
     hint: &'static str,
     pub(super) cause: Option<Cause>,
     retry_seconds: Option<u64>,
+    /// The trx that the request has made, or may have made.
+    trx_id: Option<TrxId>,
+    /// The first block of this node, if the answer depends on earlier ones.
+    first: Option<u64>,
 }
 
 /// What to do about an error of this code, if the place that reports it does not know more.
@@ -96,6 +123,8 @@ impl ApiError {
             hint: usual_hint(code),
             cause: None,
             retry_seconds: None,
+            trx_id: None,
+            first: None,
         }
     }
 
@@ -109,6 +138,34 @@ impl ApiError {
         Self { hint, ..self }
     }
 
+    /// The same error with the id of the request's trx.
+    pub fn about(self, id: TrxId) -> Self {
+        Self { trx_id: Some(id), ..self }
+    }
+
+    /// The same error with the first block of this node.
+    pub fn since(self, first: u64) -> Self {
+        Self { first: Some(first), ..self }
+    }
+
+    /// The error of the submission of a trx. It has the id if the trx may still take effect.
+    pub fn of_submission(error: AskError, id: TrxId) -> Self {
+        if leaves_open(&error) { Self::from(error).about(id).hint(OPEN) } else { error.into() }
+    }
+
+    /// This node lacks `what`, because its ledger begins with block `first`.
+    pub fn pruned(what: &str, first: u64) -> Self {
+        Self::missing(format!("this node lacks {what}: its ledger begins with block {first}"))
+            .hint("another node or the archive has the earlier blocks")
+            .cause(Cause::Pruned)
+            .since(first)
+    }
+
+    /// The same error, because an earlier request has used the idempotency key of the trx `id`.
+    pub fn key_reused(self, id: TrxId) -> Self {
+        Self { status: StatusCode::CONFLICT, code: "idempotency_key_reused", ..self }.about(id)
+    }
+
     /// The request is invalid. Where quorum has the same error, `message` is its text.
     pub fn invalid(message: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "invalid_request", message)
@@ -120,9 +177,10 @@ impl ApiError {
             .hint("send one JSON object; docs/reference/api.md names its fields")
     }
 
-    /// The body is larger than allowed.
-    pub fn too_large() -> Self {
-        Self::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", "the body is over 1 MiB")
+    /// The body has more than `limit` bytes, which are whole MiB.
+    pub fn too_large(limit: usize) -> Self {
+        let message = format!("the body is over {} MiB", limit >> 20);
+        Self::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", message)
             .hint("split the content")
             .cause(Cause::BodyTooLarge)
     }
@@ -219,7 +277,7 @@ impl ApiError {
 
     /// There was no answer in time.
     pub fn timeout() -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, "timeout", "no answer within 30 s").retry(1)
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "timeout", "no answer in time").retry(1)
     }
 
     /// An internal error.
@@ -246,7 +304,7 @@ impl ApiError {
         Self { retry_seconds: Some(seconds), ..self }
     }
 
-    fn unavailable(code: &'static str, message: impl Into<String>) -> Self {
+    pub(super) fn unavailable(code: &'static str, message: impl Into<String>) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, code, message).retry(1)
     }
 }
@@ -256,6 +314,12 @@ impl IntoResponse for ApiError {
         let mut body = json!({ "message": self.message, "code": self.code, "hint": self.hint });
         if let Some(cause) = self.cause {
             body["cause"] = json!(cause);
+        }
+        if let Some(id) = self.trx_id {
+            body["trx_id"] = json!(id);
+        }
+        if let Some(first) = self.first {
+            body["details"] = json!({ "first": first });
         }
         let mut response = (self.status, Json(body)).into_response();
         if let Some(seconds) = self.retry_seconds {
@@ -333,12 +397,12 @@ impl From<AskError> for ApiError {
         match error {
             AskError::Command(error) => error.into(),
             AskError::Query(error) => error.into(),
-            AskError::Service(error) => match error.code {
-                Code::InvalidInput | Code::PreconditionFailed | Code::RequestBodyTooLarge => {
-                    Self::invalid(error.message).hint(error.code.hint())
-                }
-                _ => Self::unavailable(error.code.name(), error.message).hint(error.code.hint()),
-            },
+            AskError::Service(error) if is_invalid(error.code) => {
+                Self::invalid(error.message).hint(error.code.hint())
+            }
+            AskError::Service(error) => {
+                Self::unavailable(error.code.name(), error.message).hint(error.code.hint())
+            }
             AskError::Clock(_) => Self::unavailable("wrong_clock", message)
                 .hint("nothing was accepted; set the clock of the node's machine, best by NTP"),
             AskError::Busy => Self::new(StatusCode::TOO_MANY_REQUESTS, "busy", message)

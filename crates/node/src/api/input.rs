@@ -6,6 +6,8 @@
 //! them and writing them again would lose digits of long numbers, the order of keys, and all but
 //! one of several equal keys.
 
+mod exact;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -17,6 +19,7 @@ use quorate_ledger::ids::GroupId;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
+pub use self::exact::ExactInput;
 use super::routes::{Endpoint, Field, Method};
 use super::{ApiError, MAX_BODY};
 use crate::api::limits::{MAX_BODY_VALUES, MAX_FIELD_TEXT};
@@ -85,12 +88,12 @@ pub struct JsonInput {
 /// Reads the body of a request.
 ///
 /// # Errors
-/// If it is too large, or the connection breaks.
-pub async fn bytes_of(body: Body) -> Result<Bytes, ApiError> {
-    if body.size_hint().lower() > MAX_BODY as u64 {
-        return Err(ApiError::too_large());
+/// If it has more than `limit` bytes, or the connection breaks.
+pub async fn bytes_of(body: Body, limit: usize) -> Result<Bytes, ApiError> {
+    if body.size_hint().lower() > limit as u64 {
+        return Err(ApiError::too_large(limit));
     }
-    to_bytes(body, MAX_BODY).await.map_err(|error| {
+    to_bytes(body, limit).await.map_err(|error| {
         let mut cause: &dyn std::error::Error = &error;
         while let Some(next) = cause.source() {
             cause = next;
@@ -98,7 +101,7 @@ pub async fn bytes_of(body: Body) -> Result<Bytes, ApiError> {
         // If the body is too large, that is the innermost cause. Every other error means a broken
         // connection.
         if cause.to_string().contains("length limit exceeded") {
-            ApiError::too_large()
+            ApiError::too_large(limit)
         } else {
             ApiError::body(format!("the body could not be read: {error}"))
         }
@@ -107,7 +110,7 @@ pub async fn bytes_of(body: Body) -> Result<Bytes, ApiError> {
 
 /// Reads the body as UTF-8, whatever its content type says.
 async fn body(request: Request) -> Result<Bytes, ApiError> {
-    let bytes = bytes_of(request.into_body()).await?;
+    let bytes = bytes_of(request.into_body(), MAX_BODY).await?;
     match text::json(&bytes) {
         Ok(Cow::Borrowed(json)) => Ok(bytes.slice_ref(json)),
         Ok(Cow::Owned(json)) => Ok(json.into()),

@@ -16,8 +16,7 @@ use serde_json::{Value, json};
 
 use super::access::{Authorization, seeds};
 use super::content::{ordered_json, to_json};
-use super::pubqueue::why_missing;
-use super::{ApiError, Context, HandlerResult};
+use super::{ApiError, Context, HandlerResult, missing};
 use crate::clocks;
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
@@ -36,7 +35,7 @@ pub async fn trx(
     let id = trx_id_of(&trx_id)?;
     match group.read(move |ledger| ledger.trx_with_result(id)).await {
         Ok((trx, result)) => Ok(Json(ordered_json(&trx, result)?)),
-        Err(AskError::Query(QueryError::NotFound(_))) => Err(why_missing(&group, id).await),
+        Err(AskError::Query(QueryError::NotFound(_))) => Err(missing::trx(&group, id).await),
         Err(error) => Err(error.into()),
     }
 }
@@ -51,7 +50,7 @@ pub(super) fn block_id_of(text: &str) -> Result<BlockId, ApiError> {
 
 async fn find_block(group: &Group, id: BlockId) -> Result<Certified, ApiError> {
     match group.read(move |ledger| ledger.block_later(id)).await {
-        Err(AskError::Query(QueryError::NotFound(_))) => Err(ApiError::missing("Block not found")),
+        Err(AskError::Query(QueryError::NotFound(_))) => Err(missing::block(group, id)),
         decode => Ok(decode?().map_err(AskError::from)?),
     }
 }
@@ -139,6 +138,9 @@ pub async fn written(
             "block_id": written.header.id,
             "writes": written.writes.len(),
         }))),
+        Err(AskError::Query(QueryError::NotFound(_))) if id.0 < missing::first_block(&group) => {
+            Err(missing::block(&group, id))
+        }
         Err(AskError::Query(QueryError::NotFound("write set"))) => Err(ApiError::missing(
             "this node does not know what the block has written",
         )
@@ -172,7 +174,7 @@ pub async fn receipt(
         Ok(receipt) => {
             Ok(Json(json!({ "encoded": encoded(&receipt), "receipt": to_json(&receipt)? })))
         }
-        Err(AskError::Query(QueryError::NotFound(_))) => Err(why_missing(&group, id).await),
+        Err(AskError::Query(QueryError::NotFound(_))) => Err(missing::trx(&group, id).await),
         Err(error) => Err(error.into()),
     }
 }

@@ -28,12 +28,14 @@ mod feed;
 mod front;
 mod groups;
 mod health;
+mod idempotency;
 mod incident;
 mod input;
 mod keystore;
 mod ledger;
 mod light;
 mod limits;
+mod missing;
 mod network;
 mod older_light;
 mod openapi;
@@ -236,7 +238,13 @@ fn cors() -> CorsLayer {
         .allow_origin(Any)
         .allow_methods(Any)
         .allow_headers(AllowHeaders::mirror_request())
-        .expose_headers([header::RETRY_AFTER, header::WWW_AUTHENTICATE, light::WITHHELD])
+        .expose_headers([
+            header::RETRY_AFTER,
+            header::WWW_AUTHENTICATE,
+            light::WITHHELD,
+            missing::MISSING,
+            service::REPLAYED,
+        ])
         .max_age(PREFLIGHT_AGE)
 }
 

@@ -19,6 +19,7 @@ use self::bodies::{Body, Schema};
 use self::statuses::BodyKind;
 use super::access::Access;
 use super::routes::{Endpoint, Method, may, must};
+use super::service::{Policy, Term};
 
 /// The name that generated clients use for an operation: its method and the words of its path.
 /// Parameters other than the group follow `by`.
@@ -57,7 +58,7 @@ fn parameters(endpoint: &Endpoint) -> Vec<Parameter> {
     let text = || bodies::parameter(endpoint, &must("", "string"));
     let mut all: Vec<Parameter> =
         in_path.map(|name| parameter(name, ParameterIn::Path, true, text())).collect();
-    let batch = [may("wait", "string"), may("timeout_ms", "integer")];
+    let batch = [may("wait", "string"), may("timeout_ms", "integer"), may("consistency", "string")];
     let in_query = match endpoint.method {
         Method::Post if endpoint.path.ends_with("/app/batch") => &batch[..],
         Method::Post => &[],
@@ -74,9 +75,12 @@ fn parameters(endpoint: &Endpoint) -> Vec<Parameter> {
             bodies::parameter(endpoint, field),
         )
     }));
-    let writes = endpoint.path.contains("/app/kv") && endpoint.method != Method::Get;
-    if writes || endpoint.path.ends_with("/app/batch") {
-        all.push(parameter("Idempotency-Key", ParameterIn::Header, false, text()));
+    let policy = Policy::of(endpoint);
+    for (term, name) in [(Term::Idempotency, "Idempotency-Key"), (Term::Condition, "If-None-Match")]
+    {
+        if policy.obeys(term) {
+            all.push(parameter(name, ParameterIn::Header, false, text()));
+        }
     }
     all
 }

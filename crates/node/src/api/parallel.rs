@@ -14,7 +14,7 @@ use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::parallel::{Outcome, Title, key};
 use quorate_ledger::proto::{
-    MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart,
+    MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart, TrxType,
 };
 use quorate_ledger::state::Value as Bytes;
 use quorate_replica::api::CommandError;
@@ -23,11 +23,13 @@ use quorate_replica::executor::parallel::assets::{self, ASSETS};
 use quorate_replica::executor::parallel::{self as records, Founded, commits, proposals};
 use quorate_replica::parallel::block::Block;
 use quorate_replica::parallel::member::Status;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::access::Authorization;
-use super::input::{JsonInput, Params, texts};
+use super::access::{Authorization, members};
+use super::input::{ExactInput, JsonInput, Params, texts};
 use super::routes::{Endpoint, endpoint, may, must};
+use super::service::{condition, given};
 use super::{ApiError, Cause, Context, HandlerResult};
 use crate::groups::AskError;
 use crate::groups::parallel::{self, FollowError, Follower, chains_of, read_main};
@@ -160,14 +162,31 @@ pub async fn found(ctx: &Context, input: &JsonInput) -> HandlerResult {
     Ok(Json(json!({ "group_id": group.id(), "title": title.as_str(), "trx_id": trx_id })))
 }
 
+/// The writes of an item to the maps of the main group.
+fn main_writes(item: &ParallelItem) -> impl Iterator<Item = &MapWriteBatch> {
+    item.parts.iter().filter(|part| part.title.is_empty()).flat_map(|part| &part.writes)
+}
+
+/// As [`submit`], if the member of the caller's token could send the trx itself.
+async fn submit_for(
+    pass: &Authorization,
+    group: &Hosted,
+    item: ParallelItem,
+) -> Result<TrxId, ApiError> {
+    if let Hosted::Group(group) = group {
+        members::check_sender(pass, group, TrxType::Parallel, &[])?;
+        for writes in main_writes(&item) {
+            members::check_sender(pass, group, TrxType::MapWrite, &writes.entries)?;
+        }
+    }
+    submit(group, item).await
+}
+
 /// Lets the group order a PARALLEL trx. The group's refusals are texts, so this finds their cause.
 async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, ApiError> {
-    let own = item.parts.iter().filter(|part| part.title.is_empty());
-    let reserved = own
-        .flat_map(|part| &part.writes)
-        .flat_map(|own| &own.entries)
-        .any(|write| is_reserved(&write.map));
-    parallel::submit(group, item).await.map_err(|error| {
+    let reserved =
+        main_writes(&item).flat_map(|own| &own.entries).any(|write| is_reserved(&write.map));
+    parallel::submit(group, item).await.map_err(|(id, error)| {
         let cause = match (group, &error) {
             (Hosted::Group(group), AskError::Command(CommandError::Invalid(_))) => {
                 let format = group.port().context().views.last().map(|view| view.format);
@@ -180,7 +199,7 @@ async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, ApiError> {
             }
             _ => None,
         };
-        ApiError::from(error).cause(cause)
+        ApiError::of_submission(error, id).cause(cause)
     })
 }
 
@@ -272,6 +291,7 @@ pub async fn show(
 /// `POST /api/v1/group/:gid/parallel`
 pub async fn change(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     input: JsonInput,
 ) -> HandlerResult {
@@ -344,7 +364,7 @@ pub async fn change(
             ParallelItem { action: action as i32, members: member()?, ..item }
         }
     };
-    let trx_id = submit(&group, item).await?;
+    let trx_id = submit_for(&pass, &group, item).await?;
     Ok(Json(json!({
         "group_id": group.id(),
         "title": title.as_str(),
@@ -358,33 +378,40 @@ fn check_key(text: &str) -> Result<(), ApiError> {
     key.map(drop).map_err(|_| ApiError::invalid("a member must be named by its key"))
 }
 
-/// Reads `entries` of a write: `{map, key, value}`. Without a value the key is deleted. `expected`
-/// is the value that the key must have (`null`: the key must not exist).
+/// One write to a map. Without a value it deletes the key.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Entry {
+    map: String,
+    key: String,
+    value: Option<String>,
+    /// The value that the key must have; `null`: the key must not exist.
+    #[serde(default, deserialize_with = "given")]
+    expected: Option<Option<String>>,
+    absent: Option<bool>,
+}
+
+/// Reads the list of [`Entry`] with this name.
 fn entries(input: &JsonInput, name: &str) -> Result<Option<MapWriteBatch>, ApiError> {
     let wrong = |why: &str| ApiError::invalid(format!("{name}: {why}"));
     let Some(list) = input.value(name) else { return Ok(None) };
     let list = list.as_array().ok_or_else(|| wrong("a list of {map, key, value}"))?;
     let read = |entry: &Value| {
-        let text = |field: &str| match entry.get(field) {
-            None | Some(Value::Null) => Ok(None),
-            Some(Value::String(text)) => Ok(Some(text.clone())),
-            Some(_) => Err(wrong(&format!("{field} must be a text"))),
-        };
-        let map = text("map")?.ok_or_else(|| wrong("an entry names no map"))?;
-        let key = text("key")?.ok_or_else(|| wrong("an entry names no key"))?.into_bytes();
-        let (value, expected) = (text("value")?, text("expected")?);
-        let op = match (&value, entry.get("expected")) {
+        let Entry { map, key, value, expected, absent } =
+            Entry::deserialize(entry).map_err(|error| wrong(&error.to_string()))?;
+        let condition = condition(expected, absent).map_err(wrong)?;
+        let op = match (&value, &condition) {
             (Some(_), None) => MapWriteOp::Put,
             (Some(_), Some(_)) => MapWriteOp::CompareAndSet,
             (None, None) => MapWriteOp::Delete,
-            (None, Some(_)) => return Err(wrong("an entry with expected needs a value")),
+            (None, Some(_)) => return Err(wrong("an entry with expected or absent needs a value")),
         };
         Ok(MapWrite {
             map,
-            key,
+            key: key.into_bytes(),
             value: value.unwrap_or_default().into_bytes(),
             op: op as i32,
-            expected: expected.map(String::into_bytes),
+            expected: condition.flatten().map(String::into_bytes),
         })
     };
     let entries = list.iter().map(read).collect::<Result<Vec<_>, ApiError>>()?;
@@ -394,8 +421,9 @@ fn entries(input: &JsonInput, name: &str) -> Result<Option<MapWriteBatch>, ApiEr
 /// `POST /api/v1/group/:gid/parallel/:title/write`
 pub async fn write(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     Path((gid, title)): Path<(String, String)>,
-    input: JsonInput,
+    ExactInput(input): ExactInput,
 ) -> HandlerResult {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let own = entries(&input, "entries")?;
@@ -410,15 +438,17 @@ pub async fn write(
     let main = main.map(|writes| part(String::new(), writes));
     let parts = main.into_iter().chain([part(title.to_string(), own)]).collect();
     let action = ParallelAction::Write as i32;
-    let trx_id = submit(&group, ParallelItem { action, parts, ..ParallelItem::default() }).await?;
+    let item = ParallelItem { action, parts, ..ParallelItem::default() };
+    let trx_id = submit_for(&pass, &group, item).await?;
     Ok(Json(json!({ "trx_id": trx_id })))
 }
 
 /// `POST /api/v1/group/:gid/assets`
 pub async fn pay(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
-    input: JsonInput,
+    ExactInput(input): ExactInput,
 ) -> HandlerResult {
     let action = input.one_of("action", &["issue", "pay", "deposit", "withdraw"])?;
     let asset = input.required_text("asset")?;
@@ -448,7 +478,7 @@ pub async fn pay(
         amount,
         ..ParallelItem::default()
     };
-    let trx_id = submit(&group, item).await?;
+    let trx_id = submit_for(&pass, &group, item).await?;
     Ok(Json(json!({ "group_id": group.id(), "action": action, "trx_id": trx_id })))
 }
 

@@ -21,7 +21,7 @@ use super::content::trx_json;
 use super::input::{JsonInput, Params};
 use super::routes::{Endpoint, endpoint, may, must};
 use super::search::json_in_parts;
-use super::{ApiError, Context, HandlerResult};
+use super::{ApiError, Context, HandlerResult, missing};
 use crate::api::limits::{MAX_ACK_IDS, MAX_ACKNOWLEDGED, MAX_RECENT_POSTS};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
@@ -130,11 +130,6 @@ impl Failures {
     }
 }
 
-/// The error for a trx that no block of this node has.
-pub async fn why_missing(group: &Group, id: TrxId) -> ApiError {
-    why_dropped(group, id).await.unwrap_or_else(ApiError::no_trx)
-}
-
 /// The error for a trx that this node has dropped; `None` if it has not.
 pub async fn why_dropped(group: &Group, id: TrxId) -> Option<ApiError> {
     match failed(group, Some(id)).await.as_deref() {
@@ -223,7 +218,8 @@ async fn list(
     });
     let (start, end) = (r#"{"Data":["#.to_owned(), format!(r#"],"GroupId":"{}"}}"#, group.id()));
     let parts = [Ok(start)].into_iter().chain(items).chain([Ok(end)]);
-    Ok(json_in_parts(stream::iter(parts.map(|part| part.map(String::into_bytes)))))
+    let list = json_in_parts(stream::iter(parts.map(|part| part.map(String::into_bytes))));
+    Ok(missing::note(&group, list))
 }
 
 /// The state of a trx of this node that waits no longer.

@@ -18,9 +18,9 @@ use quorate_storage::posts::{PostFinder, Tail};
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
-use super::ApiError;
 use super::content::query;
 use super::input::Params;
+use super::{ApiError, missing};
 use crate::api::limits::{MAX_SEARCH_BYTES, MAX_SEARCHES};
 use crate::groups::blocks::Group;
 
@@ -72,7 +72,11 @@ impl Pages {
             run(&search, disk, &tail)
         });
         let ended = |error| ApiError::internal(format!("the search ended: {error}"));
-        let (page, is_cut) = found.await.map_err(ended)??;
+        let Found { page, is_cut, has_looked } = found.await.map_err(ended)??;
+        // An empty page would tell a reader that it has seen all posts.
+        if let (Some(start), false) = (wanted.start, has_looked) {
+            return Err(missing::pruned_trx(&self.group, start));
+        }
         let num = wanted.num.min(MAX_CONTENT) - page.len();
         let start = page.last().and_then(|(_, (trx, _))| trx.id());
         if is_cut && num > 0 && start.is_some() {
@@ -100,8 +104,9 @@ impl Pages {
         };
         let first = text(self.next().await?, b'[', self.has_ended())?;
         if self.has_ended() {
-            return Ok((JSON, first).into_response());
+            return Ok(missing::note(&self.group, (JSON, first).into_response()));
         }
+        let group = Arc::clone(&self.group);
         let further = stream::try_unfold(self, move |mut pages| async move {
             if pages.has_ended() {
                 return Ok(None);
@@ -109,7 +114,7 @@ impl Pages {
             let page = pages.next().await?;
             Ok::<_, ApiError>(Some((text(page, b',', pages.has_ended())?, pages)))
         });
-        Ok(json_in_parts(stream::iter([Ok(first)]).chain(further)))
+        Ok(missing::note(&group, json_in_parts(stream::iter([Ok(first)]).chain(further))))
     }
 }
 
@@ -123,11 +128,20 @@ pub fn json_in_parts(
     (JSON, Body::from_stream(parts.fuse())).into_response()
 }
 
-/// Carries out a search. It ends early, and says so, if it has read [`MAX_SEARCH_BYTES`] and found a post.
-fn run(search: &Search, disk: RealDisk, tail: &Tail) -> Result<(Page, bool), QueryError> {
+/// What one run of a search has found.
+struct Found {
+    page: Page,
+    /// Whether it has ended early, because it has read [`MAX_SEARCH_BYTES`] and found a post.
+    is_cut: bool,
+    /// Whether it has asked for a block. A search that begins before the node's first block does not.
+    has_looked: bool,
+}
+
+fn run(search: &Search, disk: RealDisk, tail: &Tail) -> Result<Found, QueryError> {
     let mut finder = PostFinder::new(disk, tail, senders_of, search.head(), search.senders());
-    let (mut read, mut is_cut) = (0, false);
+    let (mut read, mut is_cut, mut has_looked) = (0, false, false);
     let page = search.posts(|id, found| {
+        has_looked = true;
         is_cut = found > 0 && read >= MAX_SEARCH_BYTES;
         if is_cut {
             return Ok(None);
@@ -135,7 +149,7 @@ fn run(search: &Search, disk: RealDisk, tail: &Tail) -> Result<(Page, bool), Que
         let block = finder.next(id, search.reverse());
         block.inspect(|block| read += block.as_ref().map_or(0, |(_, bytes)| bytes.len()))
     })?;
-    Ok((page, is_cut))
+    Ok(Found { page, is_cut, has_looked })
 }
 
 /// The senders of the posts in a block of the store.

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::content::accepted;
 use super::error::UPGRADE;
-use super::input::{JsonInput, texts};
+use super::input::{ExactInput, JsonInput, texts};
 use super::routes::{Endpoint, endpoint, may, must};
 use super::{ApiError, Cause, Context, HandlerResult};
 use crate::groups::AskError;
@@ -86,7 +86,7 @@ fn item_of(input: &JsonInput) -> Result<WritersItem, ApiError> {
 async fn change(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
-    input: JsonInput,
+    ExactInput(input): ExactInput,
 ) -> HandlerResult {
     let (payload, group) = (item_of(&input)?.encode_to_vec(), ctx.group(&gid)?);
     let (_, view) = group.read(|ledger| ledger.committee()).await?;

@@ -577,6 +577,11 @@ impl Group {
     /// # Errors
     /// [`AskError`].
     pub async fn post(&self, payload: Vec<u8>) -> Result<TrxId, AskError> {
+        self.post_as(self.fresh_id(), payload).await
+    }
+
+    /// As [`Self::post`], with this id.
+    pub(crate) async fn post_as(&self, id: TrxId, payload: Vec<u8>) -> Result<TrxId, AskError> {
         self.port.check_room()?;
         let now = i64::try_from(now_ms().saturating_mul(1_000_000)).unwrap_or(i64::MAX);
         let kind = TrxType::Post;
@@ -589,7 +594,7 @@ impl Group {
         } else {
             self.author.draft(&mut rand::rng(), now, kind, &payload, &[])?
         };
-        self.order_draft(draft, self.batches_posts).await
+        self.order_draft(draft.with_id(id), self.batches_posts).await
     }
 
     /// Signs and orders a trx of this node's member. With `may_batch` it shares its signature with the

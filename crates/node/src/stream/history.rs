@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::changes::{self, Change};
 use super::events::{Filter, Offset};
-use super::index::{Locked, Salt};
+use super::index::{Locked, Salt, first_after};
 use super::{FinalEntry, StreamedLedger, entry, write_sets};
 use crate::groups::AskError;
 use crate::limits::MAX_HISTORY_BYTES;
@@ -105,6 +105,11 @@ pub async fn entries_of(
     let Some(index) = Locked::up_to(group, head).await? else { return Ok(None) };
     let key = Salt::of(group).hash(&query.map, &query.key);
     let Query { from, newest_first, limit, .. } = *query;
+    // A file may still have some removed blocks. The history leaves them out, as lists of posts do.
+    let removed = match group {
+        Hosted::Group(group) => group.live().status.first.0.saturating_sub(1),
+        Hosted::Service(_) => 0,
+    };
     let lookup = index.read(move |index| {
         let mut at = from.map_or(if newest_first { head } else { 1 }, |from| from.block.min(head));
         let mut numbers = Vec::new();
@@ -113,13 +118,15 @@ pub async fn entries_of(
             let found = if newest_first {
                 index.at_or_before(&key, at)?
             } else {
-                index.at_or_after(&key, at)?
+                index.at_or_after(&key, at.max(removed + 1))?
             };
-            let Some(number) = found.filter(|number| *number <= head) else { break };
+            let Some(number) = found.filter(|number| (removed + 1..=head).contains(number)) else {
+                break;
+            };
             numbers.push(number);
             at = if newest_first { number - 1 } else { number + 1 };
         }
-        Ok((numbers, index.first() - 1))
+        Ok((numbers, removed.max(index.first() - 1)))
     });
     lookup.await.map(Some)
 }
@@ -131,7 +138,8 @@ pub async fn entries_of(
 pub async fn page(group: &Hosted, query: &Query, head: u64) -> Result<Option<Page>, AskError> {
     let Some((numbers, missing)) = entries_of(group, query, head).await? else { return Ok(None) };
     let mut page = read_page(group, query, &numbers).await?;
-    page.missing = page.missing.max(missing);
+    // The node may have removed entries since it has indexed them.
+    page.missing = first_after(group, page.missing.max(missing)).await? - 1;
     // Each change follows its older neighbour, so only the oldest one needs the index.
     let mut order: Vec<&mut Change> = page.changes.iter_mut().collect();
     if query.newest_first {

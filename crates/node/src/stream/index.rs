@@ -63,6 +63,22 @@ async fn has(group: &Hosted, number: u64) -> Result<bool, AskError> {
     Ok(number > 0 && matches!(write_sets(group, vec![number]).await?[..], [Some(_)]))
 }
 
+/// The first entry after the gap that `lacks` is in or borders on, whose writes this node has.
+///
+/// # Errors
+/// [`AskError`].
+pub async fn first_after(group: &Hosted, mut lacks: u64) -> Result<u64, AskError> {
+    if has(group, lacks + 1).await? {
+        return Ok(lacks + 1);
+    }
+    let mut first = StreamedLedger::Group(group.clone()).head().max(lacks) + 1;
+    while first - lacks > 1 {
+        let middle = lacks.midpoint(first);
+        if has(group, middle).await? { first = middle } else { lacks = middle }
+    }
+    Ok(first)
+}
+
 impl Locked {
     /// The index, when it covers entry `last` or begins after it. `None` if that takes longer than
     /// [`PATIENCE`].
@@ -145,12 +161,7 @@ async fn open(group: &Hosted) -> Result<Index, AskError> {
 async fn extend(group: &Hosted, index: Index) -> Result<Index, AskError> {
     let sets = write_sets_from(group, index.end()).await?;
     if sets.is_empty() {
-        let mut lacks = index.end();
-        let mut first = StreamedLedger::Group(group.clone()).head().max(lacks) + 1;
-        while first - lacks > 1 {
-            let middle = lacks.midpoint(first);
-            if has(group, middle).await? { first = middle } else { lacks = middle }
-        }
+        let first = first_after(group, index.end()).await?;
         return reset(index, first).await;
     }
     let salt = Salt::of(group);

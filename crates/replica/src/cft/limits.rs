@@ -1,5 +1,7 @@
 //! The limits of every buffer and queue of a `cft` member, and what happens when one is reached.
 
+use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE};
+
 /// Largest number of transactions between two signatures, whatever is configured. The tree over
 /// them must fit into one value of a map.
 pub const MAX_SIGNATURE_TX_COUNT: u64 = 20_000;
@@ -8,9 +10,9 @@ pub const MAX_SIGNATURE_TX_COUNT: u64 = 20_000;
 /// (`RequestBodyTooLarge`).
 pub const MAX_OPS: usize = 10_000;
 
-/// Largest sum of the bytes of keys and values in one request. A larger request is refused, as with
-/// [`MAX_OPS`].
-pub const MAX_REQUEST: usize = 2 * 1024 * 1024;
+/// Largest sum of the bytes of names, keys and values in one request: enough to compare the largest
+/// value and to replace it. A larger request is refused, as with [`MAX_OPS`].
+pub const MAX_REQUEST: usize = 2 * MAX_VALUE + MAX_MAP_NAME + MAX_KEY;
 
 /// Largest number of entries that all range operations of one request together return. If there are
 /// more, the result tells so.

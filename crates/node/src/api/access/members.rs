@@ -4,13 +4,16 @@ use std::collections::BTreeSet;
 
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::group::Encryption;
+use quorate_ledger::proto::MapWrite;
 use quorate_ledger::trx::TrxType;
+use quorate_replica::api::CommandError;
 use quorate_replica::cft::api::NodeStatus;
 use serde_json::json;
 
-use super::RECHECK;
+use super::{Authorization, RECHECK};
 use crate::api::ApiError;
 use crate::audit::AuditRecord;
+use crate::groups::blocks::Group;
 use crate::node::{Hosted, Node};
 use crate::token::{Holder, Membership, Revoke, TokenError};
 
@@ -74,6 +77,30 @@ pub fn check(node: &Node, holder: &Holder) -> Result<(), TokenError> {
         }
         _ => Err(TokenError::MemberUnknown),
     }
+}
+
+/// Checks that the member of the caller's token could itself send a trx of this type, with these writes to
+/// the group's maps. The group sees only this node's member, who signs the trx.
+///
+/// # Errors
+/// If the group's lists or its rules about writers forbid that.
+pub fn check_sender(
+    pass: &Authorization,
+    group: &Group,
+    kind: TrxType,
+    writes: &[MapWrite],
+) -> Result<(), CommandError> {
+    let holder = pass.grant().and_then(|grant| grant.holder.as_ref());
+    let Some(holder) = holder.filter(|holder| holder.group == group.id()) else { return Ok(()) };
+    let (Ok(member), Some(permissions)) = (holder.member.parse(), group.permissions()) else {
+        return Err(CommandError::NotReady);
+    };
+    if !permissions.permit(member, kind) {
+        let kind = kind.as_str_name();
+        let why = format!("{kind} trxs are not allowed for the member of this token");
+        return Err(CommandError::Forbidden(why));
+    }
+    permissions.permit_writes(&group.descriptor().owner, member, writes)
 }
 
 /// Revokes the tokens of removed members, so that they stay invalid if the group admits the member again. Never

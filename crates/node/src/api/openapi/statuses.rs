@@ -60,6 +60,9 @@ fn refusals(endpoint: &Endpoint) -> Vec<&'static str> {
     if !reads {
         all.extend(["413", "429"]);
     }
+    if path == "/content" {
+        all.push("409");
+    }
     if is_of_service(endpoint) {
         all.push("404");
         if !reads {

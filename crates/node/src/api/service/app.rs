@@ -4,23 +4,23 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::extract::{ConnectInfo, RawPathParams, Request, State};
-use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use axum::response::Response;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::sealed::is_encrypted;
-use quorate_replica::cft::api::Op;
+use quorate_replica::cft::api::{Consistency, Op};
 use quorate_replica::cft::read_state;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::kv::{body_of, consistency, redirection, wait_or, written};
+use super::kv::{redirection, written};
 use super::names::{bound, bytes_of, end_of, map_of, next};
 use super::ops::{Encoding, Operation, Shown, json_of, operations};
-use super::store::{Call, Content, Found, Mode, Position, Store, only_gets};
-use super::{Refusal, Served, TRANSACTION, blocks, idempotency, tx_header};
-use crate::api::input::Params;
-use crate::api::limits::MAX_RANGE_ENTRIES;
+use super::store::{Content, Found, Position, Store, only_gets};
+use super::terms::Terms;
+use super::{Refusal, Served, TRANSACTION, blocks, refusal_of, tx_header};
+use crate::api::input::{self, Params};
+use crate::api::limits::{MAX_BATCH_BODY, MAX_RANGE_ENTRIES};
 use crate::api::{ApiError, Context};
 use crate::config::text;
 use crate::groups::cft::unexpected;
@@ -34,7 +34,7 @@ pub fn answer(value: &Value, tx: Position) -> Response {
 }
 
 /// `GET /app/maps`
-pub async fn maps(store: Store, params: Params, headers: HeaderMap) -> Served {
+pub async fn maps(store: Store, params: Params) -> Served {
     let (from, limit) = (params.get("from").unwrap_or_default(), limit_of(&params)?);
     let (state, at) = match &store.group {
         Hosted::Service(service) => {
@@ -43,7 +43,6 @@ pub async fn maps(store: Store, params: Params, headers: HeaderMap) -> Served {
                 .await?
         }
         Hosted::Group(group) => {
-            blocks::catch_up(group, &store.pass, None, store.session(&headers)?).await?;
             group
                 .read(|ledger| Ok((ledger.state()?.clone(), Position::Block(ledger.head()?))))
                 .await?
@@ -90,8 +89,7 @@ async fn list(store: &Store, map: &str, params: &Params, parts: &Parts) -> Serve
         return Err(Refusal::parameter("a list has no proof: prove=true needs one key"));
     }
     let (op, form) = range_of(map, params, query)?;
-    let (mode, session) = (Mode::Read(consistency(query)?), store.session(&parts.headers)?);
-    let found = store.call(Call { ops: vec![op], mode, session }).await?;
+    let found = store.call(Terms::of(store, parts)?.read(vec![op])).await?;
     Ok(answer(&page(&found.results, form)?, found.at))
 }
 
@@ -109,7 +107,7 @@ pub fn list_state(
         let results: Vec<Found> = read_state(state, &[op])?.into_iter().map(Found::from).collect();
         page(&results, form)
     });
-    listed.map_err(Refusal::into_invalid)
+    listed.map_err(Refusal::into_api)
 }
 
 /// How a page shows its entries.
@@ -172,6 +170,7 @@ fn page(results: &[Found], form: Form) -> Result<Value, Refusal> {
 
 /// The body of `POST /app/batch`.
 #[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Batch<'a> {
     #[serde(borrow)]
     ops: Vec<Operation<'a>>,
@@ -182,23 +181,23 @@ struct Batch<'a> {
 /// `POST /app/batch`
 pub async fn batch(State(ctx): State<Context>, store: Store, request: Request) -> Served {
     let (parts, body) = request.into_parts();
-    if let Some(elsewhere) = redirection(&ctx, &store, &parts) {
-        return Ok(elsewhere);
-    }
-    let body = body_of(body).await?;
+    let body = input::bytes_of(body, MAX_BATCH_BODY).await.map_err(refusal_of)?;
     let json = text::json(&body).map_err(|error| Refusal::input(format!("JSON: {error}")))?;
     let Batch { ops, encoding } = json_of(&json)?;
     let ops = operations(ops, encoding)?;
-    let query = parts.uri.query().unwrap_or_default();
-    let (wait, idempotency) = (wait_or(query, store.has_blocks())?, idempotency(&parts.headers)?);
-    // A MAP_WRITE trx needs a write.
-    let mode = if store.has_blocks() && only_gets(&ops) {
-        Mode::Read(consistency(query)?)
-    } else {
-        Mode::Write { idempotency, wait }
-    };
-    let answer = store.call(Call { ops, mode, session: store.session(&parts.headers)? }).await?;
-    let shown = answer.results.iter().map(|result| Shown::of(result, encoding));
-    let shown = shown.collect::<Result<Vec<_>, _>>().map_err(|refusal| refusal.seen(answer.at))?;
+    let (terms, writes) = (Terms::of(&store, &parts)?, !only_gets(&ops));
+    let is_local = !writes && terms.read_level() == Some(Consistency::Local);
+    // The leader of a `cft` group runs gets without a `consistency` as a transaction, so they see the
+    // writes that wait for their commit. A MAP_WRITE trx needs a write.
+    let is_read = !writes && (store.has_blocks() || terms.consistency.is_some());
+    let call = if is_read { terms.read(ops) } else { terms.transaction(&store, ops)? };
+    if writes && let Some(elsewhere) = redirection(&ctx, &store, &parts) {
+        return Ok(elsewhere);
+    }
+    let mut answer = store.call(call).await?;
+    if is_local && let (Some(service), Position::Entry(tx)) = (store.group.service(), answer.at) {
+        answer.status = Some(service.read(move |ledger| ledger.tx_status(tx)).await?);
+    }
+    let shown = Shown::all(&answer, encoding, writes)?;
     Ok(written(&answer, Some(&json!(shown).to_string())))
 }

@@ -9,13 +9,11 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use prost::Message as _;
-use quorate_crypto::hash::Hasher;
 use quorate_ledger::block::Block;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use quorate_ledger::trx::MARKERS;
-use quorate_replica::api::CommandError;
 use quorate_replica::cft::api::{Code, Consistency, Error, Op, TxStatus, Wait};
 use quorate_replica::cft::{check_ops, read_state};
 use quorate_replica::executor::SYSTEM;
@@ -27,8 +25,9 @@ pub use self::outcome::status;
 pub use self::values::{match_conditions, open};
 use super::store::{Answer, Call, Mode, Position};
 use super::{COMMIT_WAIT_MS, Refusal, refusal_of};
-use crate::api::ApiError;
-use crate::api::access::Authorization;
+use crate::api::access::{Authorization, members};
+use crate::api::error::leaves_open;
+use crate::api::{ApiError, idempotency};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
 
@@ -37,12 +36,9 @@ pub fn is_system(map: &str) -> bool {
     map.starts_with(SYSTEM) || is_reserved(map)
 }
 
-fn after(milliseconds: u64) -> Instant {
-    Instant::now() + Duration::from_millis(milliseconds)
-}
-
-fn deadline(wait: Wait) -> Instant {
-    after(if let Wait::Committed { timeout_ms } = wait { timeout_ms } else { 0 })
+/// When a caller that names this `timeout_ms` stops waiting.
+pub fn deadline(timeout_ms: Option<u64>) -> Instant {
+    Instant::now() + Duration::from_millis(timeout_ms.unwrap_or(COMMIT_WAIT_MS))
 }
 
 /// Limits how many calls of one stream hold decrypted values. A call takes a permit just before it reads
@@ -73,37 +69,20 @@ pub async fn call(
     call: Call,
     permit: &mut ResultPermit,
 ) -> Result<Answer, Refusal> {
-    let Call { ops, mode, session } = call;
+    let Call { ops, mode, session, timeout_ms } = call;
+    let deadline = deadline(timeout_ms);
     check_ops(&ops, matches!(mode, Mode::Read(_)), None)?;
     match mode {
         Mode::Read(consistency) => {
-            catch_up(group, pass, consistency, session).await?;
+            catch_up(group, pass, consistency, session, deadline).await?;
             permit.take().await;
             read(group, ops).await
         }
         Mode::Write { idempotency, wait } => {
-            check_writer(group, pass)?;
-            catch_up(group, pass, None, session).await?;
-            write(group, &ops, idempotency.as_deref(), wait, permit).await
+            catch_up(group, pass, None, session, deadline).await?;
+            write(group, pass, &ops, idempotency.as_deref(), (wait, deadline), permit).await
         }
     }
-}
-
-/// Checks that a caller may make this node sign a MAP_WRITE trx.
-fn check_writer(group: &Group, pass: &Authorization) -> Result<(), Refusal> {
-    if !pass.posts_to(group.id()) {
-        let error = ApiError::forbidden("a linearizable read orders a transaction in this group");
-        return Err(refusal_of(error.hint("use a token of the role post, or a session")));
-    }
-    let holder = pass.grant().and_then(|grant| grant.holder.as_ref());
-    if let Some(holder) = holder.filter(|holder| holder.group == group.id())
-        && let (Ok(member), Some(lists)) = (holder.member.parse(), group.permissions())
-        && !lists.permit(member, TrxType::MapWrite)
-    {
-        let why = "MAP_WRITE trxs are not allowed for the member of this token".to_owned();
-        return Err(AskError::from(CommandError::Forbidden(why)).into());
-    }
-    Ok(())
 }
 
 /// Waits until this node's state is as recent as a caller asks for.
@@ -115,8 +94,8 @@ pub async fn catch_up(
     pass: &Authorization,
     consistency: Option<Consistency>,
     session: Option<Position>,
+    deadline: Instant,
 ) -> Result<(), Refusal> {
-    let deadline = after(COMMIT_WAIT_MS);
     let reached = match session {
         Some(Position::Block(block)) => group.reaches(block, deadline).await,
         Some(Position::Trx(id)) => {
@@ -129,7 +108,12 @@ pub async fn catch_up(
         return Err(Error::new(Code::NodeCannotHandleRequest, message).into());
     }
     if consistency == Some(Consistency::Linearizable) {
-        check_writer(group, pass)?;
+        if !pass.posts_to(group.id()) {
+            let error =
+                ApiError::forbidden("a linearizable read orders a transaction in this group");
+            return Err(refusal_of(error.hint("use a token of the role post, or a session")));
+        }
+        members::check_sender(pass, group, TrxType::MapWrite, &[]).map_err(AskError::from)?;
         barrier(group, deadline).await?;
     }
     Ok(())
@@ -146,16 +130,16 @@ fn marker() -> Vec<u8> {
 ///
 /// A caller that may only read can cause this: the trx's id follows from the head, so all callers
 /// together add one trx to the ledger.
-pub async fn reach_a_state_root(group: &Group) -> Result<(), Refusal> {
+pub async fn reach_a_state_root(group: &Group, deadline: Instant) -> Result<(), Refusal> {
     let Some(head) = group.read(|ledger| ledger.head_before_first_root()).await? else {
         return Ok(());
     };
     // An idempotency key has no spaces, so no caller's write has this id.
-    let id = id_of(group, format!("state root after {head}").as_bytes());
+    let id = idempotency::trx_id(group, Some(format!("state root after {head}").as_bytes()));
     let ordered = group.write_maps(id, &marker()).await;
     // Another request may have submitted the trx. If the lists deny it, the proof fails with a hint.
     if !matches!(ordered, Err(AskError::Command(CommandError::Forbidden(_)))) {
-        group.reaches(BlockId(head.0 + 1), after(COMMIT_WAIT_MS)).await;
+        group.reaches(BlockId(head.0 + 1), deadline).await;
     }
     Ok(())
 }
@@ -179,38 +163,41 @@ async fn read(group: &Arc<Group>, ops: Vec<Op>) -> Result<Answer, Refusal> {
     Ok(Answer::read(Position::Block(head), values::open_all(group, ops, results?).await?))
 }
 
-/// The trx id of an idempotency key. It is the same at all nodes, and a ledger has each id once.
-fn id_of(group: &Group, key: &[u8]) -> TrxId {
-    let cipher = group.descriptor().cipher_key.as_bytes();
-    let digest = Hasher::new("quorate.idempotency.v1").field(cipher).field(key).finish();
-    TrxId::from_random(*digest.0.first_chunk().expect("a digest has 32 bytes"))
-}
-
 async fn write(
     group: &Arc<Group>,
+    pass: &Authorization,
     ops: &[Op],
     key: Option<&[u8]>,
-    wait: Wait,
+    (wait, deadline): (Wait, Instant),
     permit: &mut ResultPermit,
 ) -> Result<Answer, Refusal> {
-    let (deadline, plain) = (deadline(wait), Arc::new(values::entries(ops)?));
+    let plain = Arc::new(values::entries(ops)?);
+    let permitted = members::check_sender(pass, group, TrxType::MapWrite, &plain);
     let mut sealed = values::seal(group, &plain).await?;
     // The expected value may be in a block that this node lacks.
-    if sealed.must_fail && wait != Wait::Response {
+    if sealed.must_fail && wait != Wait::Response && permitted.is_ok() {
         barrier(group, deadline).await?;
         sealed = values::seal(group, &plain).await?;
     }
-    let id = key.map_or_else(|| group.fresh_id(), |key| id_of(group, key));
+    let id = idempotency::trx_id(group, key);
     let mut awaited = group.await_trx(id)?;
-    let earlier = match group.write_maps(id, &sealed.payload).await {
-        Ok(()) => None,
-        Err(error) if key.is_some() => Some(earlier_trx(group, id, error).await?),
-        Err(error) => return Err(error.into()),
+    let submitted = match permitted {
+        Ok(()) => group.write_maps(id, &sealed.payload).await,
+        Err(refusal) => Err(refusal.into()),
     };
+    // A repetition gets the outcome of the first request, also if a rule would refuse it now.
+    let earlier = match submitted {
+        Ok(()) => Ok(None),
+        Err(error) if key.is_some() => idempotency::earlier_trx(group, id, error).await.map(Some),
+        Err(error) => Err(error),
+    };
+    let earlier = earlier.map_err(|error| {
+        if leaves_open(&error) { Refusal::from(error).open(id) } else { error.into() }
+    })?;
     let replayed = earlier.is_some();
     let sent = Submission { group, id, plain, payload: sealed.payload, replayed };
     if let Some(Progress::Waiting(trx)) = &earlier {
-        sent.compare(trx).await?;
+        sent.compare(trx).await.map_err(|refusal| sent.failed(refusal))?;
     }
     let end = match earlier {
         None | Some(Progress::Waiting(_)) if wait != Wait::Response => {
@@ -223,29 +210,13 @@ async fn write(
     {
         permit.take().await;
     }
-    let answer =
-        match end {
-            Some(Progress::Ordered(block, place)) => sent.ordered(ops, &block, place).await,
-            Some(Progress::Dropped(dropped)) => Err(outcome::dropped(&dropped)),
-            Some(Progress::Pruned) => Err(outcome::unknown(id)
-                .renamed(StatusCode::CONFLICT, Code::IdempotencyKeyReused.name())),
-            None | Some(Progress::Unknown | Progress::Waiting(_)) => Ok(sent.pending()),
-        };
-    answer.map_err(|refusal| refusal.seen(Position::Trx(id)))
-}
-
-/// The trx of an earlier request with the same idempotency key. Without one, `error` stands.
-async fn earlier_trx(group: &Group, id: TrxId, error: AskError) -> Result<Progress, Refusal> {
-    match group.read(move |ledger| ledger.progress(id)).await? {
-        // A producer refuses the ids of a block that still waits for its certificate.
-        Progress::Unknown if matches!(error, AskError::Command(CommandError::Invalid(_))) => {
-            Err(Error::new(Code::TransactionReplicationFailed, error.to_string()).into())
-        }
-        Progress::Unknown | Progress::Dropped(_) => Err(error.into()),
-        // The pool may have a trx that the disk has refused.
-        Progress::Waiting(_) if group.live().stalled.is_some() => Err(error.into()),
-        known => Ok(known),
-    }
+    let answer = match end {
+        Some(Progress::Ordered(block, place)) => sent.ordered(ops, &block, place).await,
+        Some(Progress::Dropped(dropped)) => Err(outcome::dropped(&dropped)),
+        Some(Progress::Pruned) => Err(outcome::pruned(group, id)),
+        None | Some(Progress::Unknown | Progress::Waiting(_)) => Ok(sent.pending()),
+    };
+    answer.map_err(|refusal| sent.failed(refusal))
 }
 
 /// A write whose trx id the group knows.
@@ -259,6 +230,24 @@ struct Submission<'a> {
 }
 
 impl Submission<'_> {
+    /// An error that comes after the group has taken a trx with this id. It must not read as a refusal.
+    fn failed(&self, refusal: Refusal) -> Refusal {
+        let refusal = refusal.seen(Position::Trx(self.id));
+        match refusal.http_status() {
+            // The node lacks the result of an earlier request.
+            StatusCode::NOT_FOUND => {
+                refusal.renamed(StatusCode::CONFLICT, Code::IdempotencyKeyReused.name())
+            }
+            status
+                if status.is_server_error()
+                    && refusal.code() != Code::TransactionInvalid.name() =>
+            {
+                refusal.open(self.id)
+            }
+            _ => refusal,
+        }
+    }
+
     const fn pending(&self) -> Answer {
         Answer {
             at: Position::Trx(self.id),
@@ -294,7 +283,8 @@ impl Submission<'_> {
         let results = if replayed {
             Vec::new()
         } else {
-            outcome::results(group, ops, id, &trx.trx_id).await?
+            // The answer must tell the caller that the write is final, also without results.
+            outcome::results(group, ops, id, &trx.trx_id).await.unwrap_or_default()
         };
         let (code, status) = (StatusCode::OK, Some(TxStatus::Committed));
         Ok(Answer { at: Position::Trx(self.id), code, status, block: Some(id), results, replayed })

@@ -12,10 +12,11 @@ use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
 use quorate_ledger::ccf::entry::PUBLIC;
 use quorate_ledger::state::check_write;
-use quorate_replica::cft::api::{Code, Command, Error, TxId, TxStatus};
+use quorate_replica::cft::api::{Code, Error, TxId};
 use serde_json::{Value, json};
 
 use super::names::{bytes_of, map_of};
+use super::store::await_commit;
 use super::{COMMIT_WAIT_MS, Refusal, Served, TRANSACTION, refusal_of, target, tx_header};
 use crate::api::access::Authorization;
 use crate::api::input::Params;
@@ -28,6 +29,7 @@ use crate::node::Hosted;
 use crate::stream::changes::ValueOpener;
 use crate::stream::events::{EventKind, Filter, Offset, is_hidden};
 use crate::stream::history::{Page, Query, entries_of, page};
+use crate::stream::index::first_after;
 use crate::stream::{FinalEntry, StreamedLedger, entry};
 
 /// Changes in a page if the caller names no limit.
@@ -190,24 +192,22 @@ pub async fn prove_write(service: &Arc<Service>, seen: TxId, map: &str, key: Vec
         ))
         .hint("a cft group proves values of maps whose names begin with `public:`"));
     }
-    let awaited = service.write(Command::Await { tx: seen, timeout_ms: COMMIT_WAIT_MS }).await?;
-    if awaited.status != TxStatus::Committed {
-        let message = format!("this node does not have transaction {seen} yet");
-        return Err(Error::new(Code::NodeCannotHandleRequest, message).into());
-    }
+    await_commit(service, seen, COMMIT_WAIT_MS).await?;
     let group = Hosted::Service(Arc::clone(service));
     let query = Query { map: map.to_owned(), key, from: None, newest_first: true, limit: 1 };
     let found = entries_of(&group, &query, seen.seqno).await.map_err(failed)?;
     let (numbers, missing) = found.ok_or_else(indexing)?;
     let latest = numbers.first().copied().unwrap_or_default();
-    let found = entry(&StreamedLedger::Group(group), latest).await.map_err(failed)?;
+    let found = entry(&StreamedLedger::Group(group.clone()), latest).await.map_err(failed)?;
     let Some(FinalEntry::Transaction { transaction, bytes, .. }) = found else {
-        return Err(match missing.max(latest) {
+        let first = first_after(&group, missing.max(latest)).await.map_err(failed)?;
+        return Err(match first - 1 {
             0 => Refusal::not_found("no transaction has written this key")
                 .hint("a cft group proves writes and deletions, but not that a key has never existed"),
             last => Refusal::not_found(format!(
                 "no transaction after {last} has written this key, and this node lacks the ledger up to there"
             ))
+            .pruned(first)
             .hint("ask a node that has the whole ledger, or write the value again"),
         });
     };

@@ -12,24 +12,20 @@ use std::sync::Arc;
 use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
-use base64::Engine as _;
-use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
 use percent_encoding::percent_decode_str;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::state;
-use quorate_replica::cft::api::{Consistency, Op, TxStatus, Wait};
+use quorate_replica::cft::api::{Op, TxStatus};
 
 use super::names::{bytes_of, map_of};
-use super::store::{Answer, Call, Content, Found, Mode, Store};
+use super::store::{Answer, Content, Found, Store};
 use super::target::hosted;
-use super::{
-    COMMIT_WAIT_MS, MAX_WAIT_MS, REPLAYED, Refusal, Served, TRANSACTION, idempotency, refusal_of,
-    status_name, tx_header,
-};
+use super::terms::{Terms, condition_of, parameter, write_op};
+use super::{Policy, REPLAYED, Refusal, Served, TRANSACTION, refusal_of, status_name, tx_header};
 use crate::api::access::{Access, allowed};
-use crate::api::{Context, input};
+use crate::api::{Context, MAX_BODY, input};
 use crate::groups::cft::unexpected;
 
 const AT_ROOT: &str = "/app/kv/";
@@ -85,8 +81,10 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
     };
     // The fast path does not go through the router and its guard.
     let reads = matches!(parts.method, Method::GET | Method::HEAD);
-    let access = if reads { Access::ServiceRead } else { Access::Post };
+    let (access, policy) =
+        if reads { (Access::ServiceRead, Policy::READ) } else { (Access::Post, Policy::WRITE) };
     let pass = allowed(context, access, peer.ip(), gid, parts).map_err(refusal_of)?;
+    policy.check(parts)?;
     let store = Store { group: hosted(context, gid)?, pass };
     let (map, key) = match name {
         Some((map, key)) => (map_name(map)?, percent_decode_str(key).collect()),
@@ -99,7 +97,7 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
         }
     };
     match parts.method {
-        Method::GET | Method::HEAD => read(&store, &parts.headers, query, &map, key).await,
+        Method::GET | Method::HEAD => read(&store, parts, &map, key).await,
         Method::PUT | Method::DELETE => {
             if let Some(elsewhere) = redirection(context, &store, parts) {
                 return Ok(elsewhere);
@@ -109,12 +107,15 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
             }
             let value = match parts.method {
                 Method::PUT => {
-                    let bytes = store.pass.receive(context, body).await.map_err(refusal_of)?;
+                    let bytes =
+                        store.pass.receive(context, body, MAX_BODY).await.map_err(refusal_of)?;
                     Some(state::Value::from(&*bytes))
                 }
                 _ => None,
             };
-            write(&store, &parts.headers, query, Arc::from(&*map), key, value).await
+            let op = write_op(Arc::from(&*map), key, condition_of(parts)?, value);
+            let call = Terms::of(&store, parts)?.transaction(&store, vec![op])?;
+            Ok(written(&store.call(call).await?, None))
         }
         _ => Err(Refusal::method(
             "a key takes PUT, GET and DELETE",
@@ -133,7 +134,7 @@ pub fn map_name(text: &str) -> Result<Cow<'_, str>, Refusal> {
 /// # Errors
 /// If it is too large, or does not come.
 pub async fn body_of(body: Body) -> Result<Bytes, Refusal> {
-    input::bytes_of(body).await.map_err(refusal_of)
+    input::bytes_of(body, MAX_BODY).await.map_err(refusal_of)
 }
 
 /// The answer that redirects a write to the leader, if this node is configured to redirect.
@@ -146,84 +147,6 @@ pub fn redirection(context: &Context, store: &Store, parts: &Parts) -> Option<Re
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
     let location = HeaderValue::try_from(context.node.url_at(address) + path).ok()?;
     Some((StatusCode::TEMPORARY_REDIRECT, [(header::LOCATION, location)]).into_response())
-}
-
-/// The options in the query of a write.
-struct WriteOptions {
-    wait: Wait,
-    condition: Option<Option<state::Value>>,
-}
-
-fn pairs(query: &str) -> impl Iterator<Item = (&str, &str)> {
-    let pairs = query.split('&').filter(|pair| !pair.is_empty());
-    pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")))
-}
-
-/// When a caller wants its answer: at once, unless it says otherwise.
-pub fn wait_of(query: &str) -> Result<Wait, Refusal> {
-    wait_or(query, false)
-}
-
-/// When a caller wants its answer. `committed` tells whether it waits by default.
-pub fn wait_or(query: &str, mut committed: bool) -> Result<Wait, Refusal> {
-    let mut timeout_ms = COMMIT_WAIT_MS;
-    for (name, value) in pairs(query) {
-        match (name, value) {
-            ("wait", "committed") => committed = true,
-            ("wait", "response") => committed = false,
-            ("wait", "") => {}
-            ("wait", _) => {
-                return Err(Refusal::parameter("wait must be `committed` or `response`"));
-            }
-            ("timeout_ms", text) => {
-                let number = text.parse().ok().filter(|ms| *ms <= MAX_WAIT_MS);
-                timeout_ms = number.ok_or_else(|| {
-                    Refusal::parameter(format!("timeout_ms must be a number up to {MAX_WAIT_MS}"))
-                })?;
-            }
-            _ => {}
-        }
-    }
-    Ok(if committed { Wait::Committed { timeout_ms } } else { Wait::Response })
-}
-
-fn options(query: &str, waits: bool) -> Result<WriteOptions, Refusal> {
-    let mut condition = None;
-    for (name, text) in pairs(query) {
-        match name {
-            "absent" if text == "true" => condition = Some(None),
-            "absent" if text == "false" => {}
-            "absent" => return Err(Refusal::parameter("absent must be `true` or `false`")),
-            "expected" => {
-                let text = percent_decode_str(text).decode_utf8_lossy();
-                let engine = if text.ends_with('=') { &URL_SAFE } else { &URL_SAFE_NO_PAD };
-                let value = engine.decode(&*text);
-                let value = value.map_err(|_| Refusal::parameter("expected is not base64url"))?;
-                condition = Some(Some(value.into()));
-            }
-            _ => {}
-        }
-    }
-    Ok(WriteOptions { wait: wait_or(query, waits)?, condition })
-}
-
-async fn write(
-    store: &Store,
-    headers: &HeaderMap,
-    query: &str,
-    map: Arc<str>,
-    key: Vec<u8>,
-    value: Option<state::Value>,
-) -> Served {
-    let options = options(query, store.has_blocks())?;
-    let op = match (options.condition, value) {
-        (Some(expected), value) => Op::CompareAndSet { map, key, expected, value },
-        (None, Some(value)) => Op::Put { map, key, value },
-        (None, None) => Op::Delete { map, key },
-    };
-    let mode = Mode::Write { idempotency: idempotency(headers)?, wait: options.wait };
-    let answer = store.call(Call { ops: vec![op], mode, session: store.session(headers)? }).await?;
-    Ok(written(&answer, None))
 }
 
 /// The response to a write. `results` is the JSON of a batch's results.
@@ -250,30 +173,15 @@ pub fn written(answer: &Answer, results: Option<&str>) -> Response {
     response
 }
 
-/// How recent the state must be that a read sees, if the caller says so.
-pub fn consistency(query: &str) -> Result<Option<Consistency>, Refusal> {
-    match pairs(query).filter(|(name, _)| *name == "consistency").last() {
-        None => Ok(None),
-        Some((_, "linearizable")) => Ok(Some(Consistency::Linearizable)),
-        Some((_, "committed")) => Ok(Some(Consistency::Committed)),
-        Some((_, "local")) => Ok(Some(Consistency::Local)),
-        Some(_) => {
-            Err(Refusal::parameter("consistency must be `linearizable`, `committed` or `local`"))
-        }
-    }
-}
-
-async fn read(store: &Store, headers: &HeaderMap, query: &str, map: &str, key: Vec<u8>) -> Served {
-    let (consistency, session) = (consistency(query)?, store.session(headers)?);
-    match pairs(query).filter(|(name, _)| *name == "prove").last() {
-        None | Some((_, "false")) => {}
-        Some((_, "true")) => {
-            return Box::pin(super::proof::serve(store, (map, key), consistency, session)).await;
-        }
+async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
+    let terms = Terms::of(store, parts)?;
+    match parameter(parts.uri.query().unwrap_or_default(), "prove")? {
+        None | Some("false") => {}
+        Some("true") => return Box::pin(super::proof::serve(store, (map, key), terms)).await,
         Some(_) => return Err(Refusal::parameter("prove must be `true` or `false`")),
     }
-    let (ops, mode) = (vec![Op::Get { map: Arc::from(map), key }], Mode::Read(consistency));
-    let Answer { at, results, .. } = store.call(Call { ops, mode, session }).await?;
+    let call = terms.read(vec![Op::Get { map: Arc::from(map), key }]);
+    let Answer { at, results, .. } = store.call(call).await?;
     match results.into_iter().next() {
         Some(Found::Value(Content::Plain(value))) => {
             let mut response = Response::new(Body::from(Bytes::from_owner(value)));
@@ -299,9 +207,7 @@ async fn read(store: &Store, headers: &HeaderMap, query: &str, map: &str, key: V
 
 #[cfg(test)]
 mod tests {
-    use quorate_replica::cft::api::Wait;
-
-    use super::{options, place, place_in_query};
+    use super::{place, place_in_query};
 
     #[test]
     fn paths_of_keys_are_told_from_others() {
@@ -327,21 +233,6 @@ mod tests {
             ("/api/v1/group/G/app", None),
         ] {
             assert_eq!(place_in_query(path), expected, "{path}");
-        }
-    }
-
-    #[test]
-    fn options_of_a_write() {
-        let read = options("wait=committed&timeout_ms=5&expected=YQ", false).expect("good");
-        assert_eq!(read.wait, Wait::Committed { timeout_ms: 5 });
-        assert_eq!(read.condition, Some(Some(std::sync::Arc::from(b"a".as_slice()))));
-        assert_eq!(options("absent=true", false).expect("good").condition, Some(None));
-        assert_eq!(options("expected=YQ%3D%3D", false).expect("good").condition, read.condition);
-        let plain = options("", false).expect("good");
-        assert_eq!((plain.wait, plain.condition), (Wait::Response, None));
-        for bad in ["wait=soon", "timeout_ms=x", "timeout_ms=600001", "expected=%", "absent=maybe"]
-        {
-            assert!(options(bad, false).is_err(), "{bad}");
         }
     }
 }

@@ -9,6 +9,8 @@
 //! |---|---|
 //! | [`kv`] | one key: the fast path |
 //! | [`app`] | maps, ranges and batches |
+//! | [`policy`] | which path obeys which term of a request, for all paths of the API |
+//! | [`terms`] | conditions, sessions, consistency, idempotency keys and waits |
 //! | [`store`] | calls to the maps of a group of any kind, for all these handlers |
 //! | [`blocks`] | such calls in `poa` and `bft` groups |
 //! | [`stream`] | many requests on one connection |
@@ -29,6 +31,7 @@ mod kv;
 mod members;
 mod names;
 mod ops;
+mod policy;
 mod proof;
 mod refusal;
 pub mod routes;
@@ -36,28 +39,28 @@ mod state;
 mod store;
 mod stream;
 mod target;
+mod terms;
 mod tx;
 
 use std::fmt::Write as _;
 
-use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::http::{HeaderName, HeaderValue};
 use axum::response::{IntoResponse as _, Response};
-use quorate_replica::cft::api::{Code, Error, TxStatus};
+use quorate_replica::cft::api::TxStatus;
 use serde_json::Value;
 
 pub use app::list_state;
 pub use blocks::match_conditions;
 pub use kv::{is_key, serve as serve_key};
-use refusal::Refusal;
-pub use refusal::refusal_of;
+pub use policy::{Policy, Term};
+pub use refusal::{Refusal, refusal_of};
 use target::ServiceTarget;
-
-use crate::api::limits::{MAX_IDEMPOTENCY_KEY, MAX_WAIT_MS};
+pub use terms::{condition, given, idempotency_key};
 
 /// Header with the transaction on which an answer is based.
 const TRANSACTION: HeaderName = HeaderName::from_static("x-ms-ccf-transaction-id");
 /// Header that marks the answer as that of an earlier request with the same key.
-const REPLAYED: HeaderName = HeaderName::from_static("x-quorate-replayed");
+pub const REPLAYED: HeaderName = HeaderName::from_static("x-quorate-replayed");
 /// Header with the last transaction that the caller has seen.
 const SESSION: &str = "x-quorate-session";
 /// Header with a key for a request that must take effect only once.
@@ -83,21 +86,6 @@ fn tx_header(tx: impl Into<store::Position>) -> HeaderValue {
     let mut text = String::with_capacity(24);
     write!(text, "{}", tx.into()).expect("a text takes everything");
     HeaderValue::try_from(text).expect("a position has visible characters")
-}
-
-/// The idempotency key of a request, if it has one.
-fn idempotency(headers: &HeaderMap) -> Result<Option<Vec<u8>>, Refusal> {
-    headers.get(IDEMPOTENCY).map(|value| good_idempotency_key(value.as_bytes())).transpose()
-}
-
-fn good_idempotency_key(bytes: &[u8]) -> Result<Vec<u8>, Refusal> {
-    let good =
-        (1..=MAX_IDEMPOTENCY_KEY).contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_graphic);
-    if good {
-        return Ok(bytes.to_vec());
-    }
-    let message = format!("Idempotency-Key must be 1 to {MAX_IDEMPOTENCY_KEY} visible characters");
-    Err(Error::new(Code::InvalidHeaderValue, message).into())
 }
 
 /// Whether a path looks like one of services, at the root or under a group.

@@ -10,7 +10,8 @@ use quorate_replica::cft::api::Op;
 use serde::{Deserialize, Serialize};
 
 use super::Refusal;
-use super::store::{Content, Found};
+use super::store::{Answer, Content, Found};
+use super::terms::{Condition, condition, given, write_op};
 use crate::groups::cft::unexpected;
 
 /// How JSON has keys and values.
@@ -77,6 +78,7 @@ enum Name {
 
 /// One operation in its JSON form.
 #[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Operation<'a> {
     op: Name,
     #[serde(borrow)]
@@ -85,8 +87,9 @@ pub struct Operation<'a> {
     key: Text<'a>,
     #[serde(borrow, default)]
     value: Option<Text<'a>>,
-    #[serde(borrow, default)]
-    expected: Option<Text<'a>>,
+    #[serde(borrow, default, deserialize_with = "given")]
+    expected: Condition<Text<'a>>,
+    absent: Option<bool>,
 }
 
 impl Operation<'_> {
@@ -99,19 +102,24 @@ impl Operation<'_> {
             Some(text) => encoding.read(&text, room).map(|bytes| Some(Arc::from(bytes))),
             None => Ok(None),
         };
-        Ok(match self.op {
-            Name::Get => Op::Get { map, key },
-            Name::Delete => Op::Delete { map, key },
-            Name::Put => {
-                let value = value(self.value)?;
-                let value = value.ok_or_else(|| Refusal::input("put needs a text `value`"))?;
-                Op::Put { map, key, value }
+        let expected = self.expected.map(&mut value).transpose()?;
+        let value = value(self.value)?;
+        // A `cas` without `expected` asks for an absent key, and one without `value` deletes.
+        let expected = if self.op == Name::Cas { expected.or(Some(None)) } else { expected };
+        let has_condition = matches!(expected, Some(Some(_))) || self.absent.is_some();
+        let condition = condition(expected, self.absent).map_err(Refusal::input)?;
+        match (self.op, value) {
+            (Name::Get | Name::Delete, Some(_)) => {
+                Err(Refusal::input("get and delete take no `value`"))
             }
-            Name::Cas => {
-                let (expected, value) = (value(self.expected)?, value(self.value)?);
-                Op::CompareAndSet { map, key, expected, value }
+            (Name::Get, None) if has_condition => {
+                Err(Refusal::input("get takes no `expected` and no `absent`")
+                    .hint("a `cas` that writes the expected value again guards a batch"))
             }
-        })
+            (Name::Get, None) => Ok(Op::Get { map, key }),
+            (Name::Put, None) => Err(Refusal::input("put needs a text `value`")),
+            (_, value) => Ok(write_op(map, key, condition, value)),
+        }
     }
 }
 
@@ -134,27 +142,41 @@ pub fn operations(ops: Vec<Operation<'_>>, encoding: Encoding) -> Result<Vec<Op>
 
 /// The result of an operation: `{}`, or `{"value": ...}` for a read. `null` means that the key does
 /// not exist, unless the result is `unreadable`.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub struct Shown {
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<Option<String>>,
+    /// Stands for `value` if that is no text, and the answer must tell the outcome of a write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_base64: Option<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     unreadable: bool,
 }
 
 impl Shown {
-    /// Converts the result of an operation.
+    /// Converts the results of a call. `writes` tells whether its operations write.
     ///
     /// # Errors
-    /// If the value cannot be shown in this encoding.
-    pub fn of(result: &Found, encoding: Encoding) -> Result<Self, Refusal> {
-        let value = match result {
-            Found::Value(Content::Plain(value)) => Some(Some(encoding.write(value)?)),
-            Found::Value(Content::Absent | Content::Unreadable) => Some(None),
-            Found::Done => None,
+    /// If the call only reads, and a value cannot be shown in this encoding.
+    pub fn all(answer: &Answer, encoding: Encoding, writes: bool) -> Result<Vec<Self>, Refusal> {
+        let shown = answer.results.iter().map(|result| Self::of(result, encoding, writes));
+        shown.collect::<Result<_, _>>().map_err(|refusal| refusal.seen(answer.at))
+    }
+
+    fn of(result: &Found, encoding: Encoding, writes: bool) -> Result<Self, Refusal> {
+        let null = Self { value: Some(None), ..Self::default() };
+        Ok(match result {
+            Found::Value(Content::Plain(value)) => match encoding.write(value) {
+                Err(_) if writes => {
+                    Self { value_base64: Some(STANDARD.encode(value)), ..Self::default() }
+                }
+                text => Self { value: Some(Some(text?)), ..null },
+            },
+            Found::Value(Content::Absent) => null,
+            Found::Value(Content::Unreadable) => Self { unreadable: true, ..null },
+            Found::Done => Self::default(),
             Found::Range(..) => return Err(unexpected(result).into()),
-        };
-        Ok(Self { value, unreadable: matches!(result, Found::Value(Content::Unreadable)) })
+        })
     }
 }
 

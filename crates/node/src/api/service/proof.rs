@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use quorate_replica::api::QueryError;
-use quorate_replica::cft::api::{Consistency, Op};
+use quorate_replica::cft::api::Op;
 use quorate_replica::cft::check_ops;
 use serde_json::json;
 
-use super::store::{Call, Mode, Position, Store};
+use super::store::{Position, Store};
+use super::terms::Terms;
 use super::{Refusal, Served, app, blocks, history, refusal_of};
 use crate::api::ApiError;
 use crate::groups::AskError;
@@ -16,17 +17,12 @@ use crate::groups::cft::unexpected;
 use crate::node::Hosted;
 
 /// Answers with the value of a key and its proof.
-pub async fn serve(
-    store: &Store,
-    (map, key): (&str, Vec<u8>),
-    consistency: Option<Consistency>,
-    session: Option<Position>,
-) -> Served {
+pub async fn serve(store: &Store, (map, key): (&str, Vec<u8>), terms: Terms) -> Served {
     let ops = vec![Op::Get { map: Arc::from(map), key: key.clone() }];
     let group = match &store.group {
         Hosted::Group(group) => group,
         Hosted::Service(service) => {
-            let at = store.call(Call { ops, mode: Mode::Read(consistency), session }).await?.at;
+            let at = store.call(terms.read(ops)).await?.at;
             let Position::Entry(seen) = at else { return Err(unexpected(&at).into()) };
             return history::prove_write(service, seen, map, key).await;
         }
@@ -39,8 +35,8 @@ pub async fn serve(
             error.hint("use a token of a member: `quorate token create --member`"),
         ));
     }
-    blocks::catch_up(group, &store.pass, consistency, session).await?;
-    blocks::reach_a_state_root(group).await?;
+    store.catch_up(&terms).await?;
+    blocks::reach_a_state_root(group, blocks::deadline(terms.timeout_ms)).await?;
     let map = map.to_owned();
     let proven = group.read(move |ledger| Ok((ledger.prove(&map, &key)?, ledger.view_chain()?)));
     let (proof, views) = proven.await.map_err(|error| match error {

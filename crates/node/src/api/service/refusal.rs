@@ -2,13 +2,14 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use quorate_ledger::ids::TrxId;
 use quorate_replica::cft::api::{Code, Error};
 use serde_json::{Value, json};
 
 use super::store::Position;
 use super::{TRANSACTION, tx_header};
-use crate::api::error::challenge;
-use crate::api::{ApiError, Cause, MAX_BODY};
+use crate::api::error::{OPEN, challenge};
+use crate::api::{ApiError, Cause};
 use crate::groups::AskError;
 
 /// An error answer: `{"error": {"code", "message", "hint", "cause"?, "details"?}}`.
@@ -83,9 +84,24 @@ impl Refusal {
         error
     }
 
-    /// The same message and hint as an invalid request to a path outside this API.
-    pub fn into_invalid(self) -> ApiError {
-        ApiError::invalid(self.message).hint(self.hint)
+    /// The same error in the form of the paths outside this API.
+    pub fn into_api(self) -> ApiError {
+        let error = match self.status {
+            StatusCode::FORBIDDEN => ApiError::forbidden(self.message),
+            status if status.is_client_error() => ApiError::invalid(self.message),
+            _ => ApiError::unavailable(self.code, self.message),
+        };
+        error.hint(self.hint)
+    }
+
+    /// The same error, after which the transaction `id` may still take effect.
+    pub fn open(self, id: TrxId) -> Self {
+        self.seen(Position::Trx(id)).details(json!({ "transaction_id": id })).hint(OPEN)
+    }
+
+    /// The same error, because this node's ledger begins with block or entry `first`.
+    pub fn pruned(self, first: u64) -> Self {
+        self.cause(Cause::Pruned).details(json!({ "first": first }))
     }
 
     /// The HTTP status.
@@ -127,13 +143,6 @@ impl Refusal {
     /// The request is invalid.
     pub fn input(message: impl Into<String>) -> Self {
         Error::new(Code::InvalidInput, message).into()
-    }
-
-    /// The request is too large.
-    pub fn too_large(limit: usize) -> Self {
-        let error =
-            Error::new(Code::RequestBodyTooLarge, format!("the body is over {limit} bytes"));
-        Self::from(error).cause(Cause::BodyTooLarge)
     }
 
     /// Only the service itself may write to this map.
@@ -202,7 +211,9 @@ pub fn refusal_of(error: ApiError) -> Refusal {
     let (status, message, hint) = error.parts();
     let code = match status {
         StatusCode::BAD_REQUEST => return Refusal::input(message),
-        StatusCode::PAYLOAD_TOO_LARGE => return Refusal::too_large(MAX_BODY),
+        StatusCode::PAYLOAD_TOO_LARGE => {
+            return Refusal::from(Error::new(Code::RequestBodyTooLarge, message)).cause(cause);
+        }
         StatusCode::UNAUTHORIZED => "Unauthorized",
         StatusCode::FORBIDDEN => "Forbidden",
         _ => Code::NodeCannotHandleRequest.name(),

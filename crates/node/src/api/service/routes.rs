@@ -22,14 +22,14 @@ async fn key(
 
 const TX: &[Field] =
     &[must("transaction_id", "string"), may("wait", "string"), may("timeout_ms", "integer")];
-const WRITE: &[Field] = &[
+pub(super) const WRITE: &[Field] = &[
     may("wait", "string"),
     may("timeout_ms", "integer"),
     may("expected", "string"),
     may("absent", "boolean"),
 ];
 const MEMBERS: &[Field] = &[may("add", "array"), may("remove", "array")];
-const READ: &[Field] = &[may("consistency", "string"), may("prove", "boolean")];
+pub(super) const READ: &[Field] = &[may("consistency", "string"), may("prove", "boolean")];
 const RANGE: &[Field] = &[
     may("prefix", "string"),
     may("value_bytes", "integer"),
@@ -84,10 +84,11 @@ fn of_applications() -> Vec<Endpoint> {
         endpoint!(GET "/app/maps", ServiceRead, app::maps, "The maps that have keys",
             [may("from", "string"), may("limit", "integer")],
             "maps [{name, keys, encrypted, system}], next"),
-        endpoint!(POST "/app/batch", Post, app::batch, "Several operations, all or nothing", BATCH,
+        endpoint!(POST "/app/batch", ServiceRead, app::batch,
+            "Several operations, all or nothing; writes need the role post", BATCH,
             "transaction_id, status, results"),
-        endpoint!(GET "/app/stream", Post, stream::open,
-            "Websocket: many requests under way at once, one per line of a message", [],
+        endpoint!(GET "/app/stream", ServiceRead, stream::open,
+            "Websocket: many requests under way at once, one per line of a message; writes need the role post", [],
             "for each line: id, transaction_id, status, results; or id, error"),
         endpoint!(GET "/app/api", ServiceStatus, state::api, "This document", [], "OpenAPI"),
     ]

@@ -2,12 +2,14 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{FromRequestParts, RawPathParams};
+use axum::http::StatusCode;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_ledger::ccf::maps::GENESIS;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::state::Value;
 use quorate_replica::cft::api::{
@@ -16,10 +18,11 @@ use quorate_replica::cft::api::{
 use serde_json::json;
 
 use super::target::hosted;
-use super::{Refusal, SESSION, blocks};
+use super::terms::Terms;
+use super::{COMMIT_WAIT_MS, Refusal, blocks};
 use crate::api::Context;
 use crate::api::access::Authorization;
-use crate::groups::cft::unexpected;
+use crate::groups::cft::{Service, unanswered, unexpected};
 use crate::node::Hosted;
 
 /// The place in a ledger on which an answer is based.
@@ -65,9 +68,16 @@ pub struct Call {
     pub mode: Mode,
     /// The last position that the caller has seen.
     pub session: Option<Position>,
+    /// How long the caller waits, in milliseconds, if it says so.
+    pub timeout_ms: Option<u64>,
 }
 
 impl Call {
+    /// How long the caller of a read waits, if it says so. The command of a write has its own limit.
+    pub fn read_limit(&self) -> Option<Duration> {
+        self.timeout_ms.filter(|_| matches!(self.mode, Mode::Read(_))).map(Duration::from_millis)
+    }
+
     /// When the caller wants its answer.
     pub const fn wait(&self) -> Wait {
         match self.mode {
@@ -211,19 +221,37 @@ impl Store {
         block.or_else(|| TrxId::from_canonical(text).map(Position::Trx))
     }
 
-    /// The last position that the caller's session has seen, if the request names it.
-    pub fn session(&self, headers: &HeaderMap) -> Result<Option<Position>, Refusal> {
-        let Some(value) = headers.get(SESSION) else { return Ok(None) };
-        value.to_str().ok().and_then(|text| self.position(text)).map(Some).ok_or_else(|| {
-            let form = if self.has_blocks() { "or a block's number" } else { "(`view.seqno`)" };
-            let message = format!("{SESSION} must be a transaction id {form}");
-            Error::new(Code::InvalidHeaderValue, message).into()
-        })
+    /// Waits until the final ledger of this node has what the session has seen, and for a linearizable
+    /// read all that was final before.
+    ///
+    /// # Errors
+    /// 503 if that takes too long or the session is lost; 403 as [`blocks::catch_up`].
+    pub async fn catch_up(&self, terms: &Terms) -> Result<(), Refusal> {
+        let Terms { consistency, session, timeout_ms, .. } = *terms;
+        let service = match &self.group {
+            Hosted::Group(group) => {
+                let deadline = blocks::deadline(timeout_ms);
+                return blocks::catch_up(group, &self.pass, consistency, session, deadline).await;
+            }
+            Hosted::Service(service) => service,
+        };
+        let mut latest = None;
+        if consistency == Some(Consistency::Linearizable) {
+            let ops = vec![Op::Get { map: Arc::from(GENESIS), key: Vec::new() }];
+            let call = Call { ops, mode: Mode::Read(consistency), session, timeout_ms };
+            latest = Some(self.call(call).await?.at);
+        }
+        for position in [session, latest] {
+            if let Some(Position::Entry(tx)) = position {
+                await_commit(service, tx, timeout_ms.unwrap_or(COMMIT_WAIT_MS)).await?;
+            }
+        }
+        Ok(())
     }
 
     /// A call as a command for a `cft` group.
     pub fn command(&self, call: Call) -> Command {
-        let Call { ops, mode, session } = call;
+        let Call { ops, mode, session, .. } = call;
         let session = if let Some(Position::Entry(tx)) = session { Some(tx) } else { None };
         match mode {
             Mode::Read(level) => {
@@ -252,8 +280,15 @@ impl Store {
             [Op::CompareAndSet { map, key, .. }] => Some((Arc::clone(map), key.clone())),
             _ => None,
         };
-        let wait = call.wait();
-        match (service.command(self.command(call)).await, compared) {
+        let (wait, limit) = (call.wait(), call.read_limit());
+        let reply = service.command(self.command(call));
+        let reply = match limit {
+            Some(limit) => {
+                tokio::time::timeout(limit, reply).await.map_err(|_| unanswered(limit))?
+            }
+            None => reply.await,
+        };
+        match (reply, compared) {
             (Err(error), Some((map, key))) if error.code == Code::PreconditionFailed => {
                 let found = service.read(move |ledger| ledger.local_value(&map, &key)).await;
                 let current = found.ok().flatten().map(|value| STANDARD.encode(value));
@@ -262,4 +297,19 @@ impl Store {
             (reply, _) => Answer::of_reply(reply?, wait),
         }
     }
+}
+
+/// Waits until this node knows that a transaction which the caller has seen is committed.
+///
+/// # Errors
+/// 503 if that takes too long, or an election has undone the transaction.
+pub async fn await_commit(service: &Service, tx: TxId, timeout_ms: u64) -> Result<(), Refusal> {
+    let (code, why) = match service.write(Command::Await { tx, timeout_ms }).await?.status {
+        TxStatus::Committed => return Ok(()),
+        TxStatus::Invalid => (Code::SessionConsistencyLost, "was rolled back"),
+        TxStatus::Pending | TxStatus::Unknown => {
+            (Code::NodeCannotHandleRequest, "is not committed on this node yet")
+        }
+    };
+    Err(Error::new(code, format!("transaction {tx} {why}")).into())
 }

@@ -28,8 +28,9 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use super::blocks::{self, ResultPermit};
 use super::kv::redirection;
 use super::ops::{Encoding, Operation, Shown, Text, json_of, operations};
-use super::store::{Answer, Call, Mode, Position, Store, only_gets};
-use super::{COMMIT_WAIT_MS, MAX_WAIT_MS, Refusal, Served, good_idempotency_key, status_name};
+use super::store::{Answer, Call, Position, Store, only_gets};
+use super::terms::{Terms, good_idempotency_key, good_timeout};
+use super::{Refusal, Served, status_name};
 use crate::api::limits::{MAX_OPENED_RESULTS, MAX_UNDER_WAY, MAX_UNSENT_BYTES};
 use crate::api::watch::{KeepAlive, close, dismiss, stopped};
 use crate::api::{Context, MAX_BODY};
@@ -54,7 +55,9 @@ pub async fn open(
         let refusal = Refusal::input(error.body_text()).status(error.status());
         refusal.hint("open it as a websocket; POST /app/batch is for a single request")
     })?;
-    if let Some(elsewhere) = redirection(&context, &store, &parts) {
+    if store.pass.posts_to(store.group.id())
+        && let Some(elsewhere) = redirection(&context, &store, &parts)
+    {
         return Ok(elsewhere);
     }
     let upgrade = upgrade.max_message_size(MAX_BODY).max_frame_size(MAX_BODY);
@@ -164,6 +167,7 @@ enum ReadConsistency {
 
 /// A line of a message: one transaction, or only reads.
 #[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Request<'a> {
     /// The caller's number for the request, which the answer repeats.
     id: u64,
@@ -187,23 +191,19 @@ impl Request<'_> {
         let wrong = || Refusal::input("session must be a transaction id");
         let session =
             self.session.map(|text| store.position(&text.0).ok_or_else(wrong)).transpose()?;
-        if only_gets(&ops) {
-            let consistency = self.consistency.map(|level| match level {
+        let key = self.idempotency_key.map(|text| good_idempotency_key(text.0.as_bytes()));
+        let terms = Terms {
+            waits: self.wait.map(|mode| mode == WaitMode::Committed),
+            timeout_ms: self.timeout_ms.map(good_timeout).transpose()?,
+            consistency: self.consistency.map(|level| match level {
                 ReadConsistency::Linearizable => Consistency::Linearizable,
                 ReadConsistency::Committed => Consistency::Committed,
                 ReadConsistency::Local => Consistency::Local,
-            });
-            return Ok(Call { ops, mode: Mode::Read(consistency), session });
-        }
-        let timeout_ms = self.timeout_ms.unwrap_or(COMMIT_WAIT_MS);
-        if timeout_ms > MAX_WAIT_MS {
-            let message = format!("timeout_ms must be a number up to {MAX_WAIT_MS}");
-            return Err(Refusal::parameter(message));
-        }
-        let waits = self.wait.map_or(store.has_blocks(), |mode| mode == WaitMode::Committed);
-        let wait = if waits { Wait::Committed { timeout_ms } } else { Wait::Response };
-        let key = self.idempotency_key.map(|text| good_idempotency_key(text.0.as_bytes()));
-        Ok(Call { ops, mode: Mode::Write { idempotency: key.transpose()?, wait }, session })
+            }),
+            idempotency: key.transpose()?,
+            session,
+        };
+        if only_gets(&ops) { Ok(terms.read(ops)) } else { terms.transaction(store, ops) }
     }
 }
 
@@ -350,8 +350,8 @@ impl Dispatcher {
             });
             return None;
         }
-        let (wait, command) = (call.wait(), self.store.command(call));
-        let limit = patience(&command);
+        let (wait, limit, command) = (call.wait(), call.read_limit(), self.store.command(call));
+        let limit = limit.unwrap_or_else(|| patience(&command));
         let until = now + limit;
         self.next += 1;
         self.under_way.insert(self.next, PendingRequest { id, encoding, wait, limit, until });
@@ -413,8 +413,7 @@ impl Dispatcher {
 
 fn answer_to(id: u64, encoding: Encoding, answer: &Answer) -> Result<StreamAnswer, Refusal> {
     let Answer { at, status, block, replayed, .. } = *answer;
-    let results = answer.results.iter().map(|result| Shown::of(result, encoding));
-    let results = results.collect::<Result<_, _>>().map_err(|refusal| refusal.seen(at))?;
+    let results = Shown::all(answer, encoding, status.is_some())?;
     let status = status.map(status_name);
     Ok(StreamAnswer { id, transaction_id: at, status, block, results, replayed })
 }

@@ -1,5 +1,6 @@
 //! Transactions: the last commit, their status, and their receipts.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::RawQuery;
@@ -8,14 +9,15 @@ use axum::response::{IntoResponse as _, Response};
 use quorate_replica::cft::api::{Code, Command, Error, TxId, TxStatus, View, Wait};
 use serde_json::json;
 
-use super::kv::wait_of;
 use super::store::Store;
+use super::terms::wait_of;
 use super::{
     Refusal, Served, ServiceTarget, TRANSACTION, blocks, json as to_json, status_name, tx_header,
 };
 use crate::api::Cause;
 use crate::api::input::Params;
 use crate::node::Hosted;
+use crate::stream::index::first_after;
 
 /// When a client should ask again for a receipt that does not exist yet.
 const RETRY: Duration = Duration::from_secs(1);
@@ -114,7 +116,7 @@ async fn ready(target: &ServiceTarget, tx: TxId, wait: Wait) -> Result<Option<Re
 
 /// The error for a missing receipt. A receipt never changes, but a missing one may exist later, so
 /// this error is not cached.
-fn no_receipt(tx: TxId, error: Error) -> Refusal {
+async fn no_receipt(target: &ServiceTarget, tx: TxId, error: Error) -> Refusal {
     let refusal = Refusal::from(error.clone()).seen(tx);
     match error.code {
         Code::TransactionPendingOrUnknown => {
@@ -122,10 +124,16 @@ fn no_receipt(tx: TxId, error: Error) -> Refusal {
         }
         // The transaction is committed, but this node began with a later snapshot. Or the
         // transaction is itself a signature.
-        Code::ResourceNotFound => refusal.not_cached().hint(
-            "a signature has a receipt in JSON only; what is older than this node's ledger another node \
-             has, or a directory of service.ledger.read_only_directories",
-        ),
+        Code::ResourceNotFound => {
+            let group = Hosted::Service(Arc::clone(&target.service));
+            match first_after(&group, tx.seqno.saturating_sub(1)).await {
+                Ok(first) if first > tx.seqno => refusal.not_cached().pruned(first).hint(
+                    "what is older than this node's ledger another node has, or a directory of \
+                     service.ledger.read_only_directories",
+                ),
+                _ => refusal.not_cached().hint("a signature has a receipt in JSON only"),
+            }
+        }
         _ => refusal,
     }
 }
@@ -144,7 +152,7 @@ pub async fn receipt(target: ServiceTarget, params: Params, RawQuery(query): Raw
             let headers = [(header::CONTENT_TYPE, kind), (TRANSACTION, tx_header(tx))];
             Ok((headers, text).into_response())
         }
-        Err(error) => Err(no_receipt(tx, error)),
+        Err(error) => Err(no_receipt(&target, tx, error).await),
     }
 }
 
@@ -166,7 +174,7 @@ pub async fn cose_receipt(
             let headers = [(header::CONTENT_TYPE, kind), (TRANSACTION, tx_header(tx))];
             Ok((headers, bytes).into_response())
         }
-        Err(error) => Err(no_receipt(tx, error)),
+        Err(error) => Err(no_receipt(&target, tx, error).await),
     }
 }
 

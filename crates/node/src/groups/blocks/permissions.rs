@@ -5,12 +5,13 @@ use std::sync::{Arc, OnceLock};
 
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::BlockId;
-use quorate_ledger::proto::TrxAuthMode;
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, TrxAuthMode};
 use quorate_ledger::state::State;
 use quorate_ledger::trx::{Sender, TrxType};
 use quorate_ledger::view::View;
+use quorate_replica::api::CommandError;
 use quorate_replica::executor::committee::Roster;
-use quorate_replica::executor::{ChainConfig, ListEntry, USERS, chain_config, permitted};
+use quorate_replica::executor::{ChainConfig, ListEntry, USERS, chain_config, permitted, writers};
 
 use super::{BlockWorker, Group};
 
@@ -54,6 +55,20 @@ impl Permissions {
     #[must_use]
     pub fn permit(&self, member: MemberPublicKey, kind: TrxType) -> bool {
         permitted(&self.state, &Sender::Key(member), kind)
+    }
+
+    /// Checks that the rules about writers let a member make these writes.
+    ///
+    /// # Errors
+    /// [`CommandError::NotAWriter`].
+    pub fn permit_writes(
+        &self,
+        owner: &MemberPublicKey,
+        member: MemberPublicKey,
+        writes: &[MapWrite],
+    ) -> Result<(), CommandError> {
+        let batch = MapWriteBatch { entries: writes.to_vec() };
+        Ok(writers::permit(owner, &self.view, &self.state, &Sender::Key(member), &batch)?)
     }
 
     /// Whether only the members on the allow list may send trxs of this type.

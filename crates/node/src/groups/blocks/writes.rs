@@ -24,7 +24,7 @@ fn now_ns() -> i64 {
 }
 
 impl Group {
-    /// A random id for [`Self::write_maps`].
+    /// A random id for a trx of this node's member.
     pub(crate) fn fresh_id(&self) -> TrxId {
         self.author.fresh_id(&mut rand::rng(), now_ns())
     }
@@ -35,6 +35,13 @@ impl Group {
         let draft =
             self.author.draft(&mut rand::rng(), now_ns(), TrxType::MapWrite, payload, &[])?;
         self.order_draft(draft.with_id(id), true).await.map(drop)
+    }
+
+    /// Signs a PARALLEL trx of this node's member. Returns when it is durable on this node.
+    pub(crate) async fn order_parallel(&self, id: TrxId, payload: &[u8]) -> Result<(), AskError> {
+        let draft =
+            self.author.draft(&mut rand::rng(), now_ns(), TrxType::Parallel, payload, &[])?;
+        self.order_draft(draft.with_id(id), false).await.map(drop)
     }
 
     /// What each trx of a block has written; `None` if this node has not stored that.

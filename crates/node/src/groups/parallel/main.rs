@@ -8,7 +8,7 @@ use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::MainBlock;
 use quorate_ledger::proto::{ParallelItem, TrxType};
 use quorate_ledger::trx;
-use quorate_replica::api::{Command, QueryError};
+use quorate_replica::api::QueryError;
 use quorate_replica::cft::api as cft;
 use quorate_replica::executor::parallel::final_height;
 use quorate_replica::parallel::{ChainRecord, MainGroup, MainHeights, falsify};
@@ -44,17 +44,21 @@ pub async fn read_main<T: Send + 'static>(
 /// that takes longer than [`COMMIT_MS`].
 ///
 /// # Errors
-/// [`AskError`].
-pub async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, AskError> {
+/// [`AskError`], with the id that the trx has if the group orders it nevertheless.
+pub async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, (TrxId, AskError)> {
     let payload = ParallelItem { group_id: group.id().to_string(), ..item }.encode_to_vec();
+    let id = match group {
+        Hosted::Group(group) => group.fresh_id(),
+        Hosted::Service(_) => TrxId(Uuid::new_v4()),
+    };
+    order(group, id, payload).await.map(|()| id).map_err(|error| (id, error))
+}
+
+async fn order(group: &Hosted, id: TrxId, payload: Vec<u8>) -> Result<(), AskError> {
     let service = match group {
-        Hosted::Group(group) => {
-            let command = Command::Submit { kind: TrxType::Parallel, payload };
-            return group.order(command).await;
-        }
+        Hosted::Group(group) => return group.order_parallel(id, &payload).await,
         Hosted::Service(service) => service,
     };
-    let id = TrxId(Uuid::new_v4());
     let now = i64::try_from(now_ms().saturating_mul(1_000_000)).unwrap_or(i64::MAX);
     let expires = trx::expiry(now);
     let key = &group.keys().member;
@@ -71,7 +75,7 @@ pub async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, AskErro
         let message = format!("transaction {tx} is not committed: its leader may be lost");
         return Err(cft::Error::new(cft::Code::TransactionPendingOrUnknown, message).into());
     }
-    Ok(id)
+    Ok(())
 }
 
 /// Gives a chain's thread access to its main group. Blocks, so it must not be used on a thread of
@@ -109,7 +113,7 @@ impl Main {
 
     /// Lets the group order a trx.
     pub fn submit(&self, item: ParallelItem) -> Result<TrxId, String> {
-        self.runtime.block_on(submit(&self.group, item)).map_err(|error| error.to_string())
+        self.runtime.block_on(submit(&self.group, item)).map_err(|(_, error)| error.to_string())
     }
 }
 

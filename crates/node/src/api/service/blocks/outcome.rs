@@ -21,7 +21,7 @@ use serde_json::json;
 use super::{deadline, read, values};
 use crate::api::service::store::{Content, Found};
 use crate::api::service::{Refusal, status_name};
-use crate::api::{ApiError, Cause};
+use crate::api::{ApiError, Cause, missing};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
 
@@ -34,9 +34,15 @@ enum Effect {
 }
 
 /// The error for an ordered trx whose result this node lacks.
-pub fn unknown(id: impl std::fmt::Display) -> Refusal {
+fn unknown(id: impl std::fmt::Display) -> Refusal {
     Refusal::not_found(format!("transaction {id} is in a block whose results this node lacks"))
         .hint("it will not be executed again; ask a node that has the whole ledger for its status")
+}
+
+/// The error for a trx in one of the blocks that this node lacks.
+pub fn pruned(group: &Group, id: TrxId) -> Refusal {
+    let (_, message, hint) = missing::pruned_trx(group, id).parts();
+    Refusal::not_found(message).hint(hint).pruned(missing::first_block(group))
 }
 
 /// The error for a write that this node has dropped.
@@ -123,10 +129,17 @@ pub async fn status(group: &Group, id: &str, wait: Wait) -> Result<serde_json::V
             .cause(Cause::InvalidTransactionId)
     })?;
     let mut shown = json!({ "transaction_id": id });
-    let (status, reason) = match group.progress(id, deadline(wait)).await? {
-        Progress::Unknown => (TxStatus::Unknown, None),
+    let timeout_ms = if let Wait::Committed { timeout_ms } = wait { timeout_ms } else { 0 };
+    let (status, reason) = match group.progress(id, deadline(Some(timeout_ms))).await? {
+        Progress::Unknown => {
+            // A node that has joined with a state does not know the ids of all earlier blocks.
+            if let first @ 2.. = missing::first_block(group) {
+                shown["missing"] = json!({ "first": 1, "last": first - 1 });
+            }
+            (TxStatus::Unknown, None)
+        }
         Progress::Waiting(_) => (TxStatus::Pending, None),
-        Progress::Pruned => return Err(unknown(id)),
+        Progress::Pruned => return Err(pruned(group, id)),
         Progress::Dropped(dropped) => {
             (TxStatus::Invalid, Some(json!(crate::dropped::code(&dropped))))
         }
@@ -160,10 +173,7 @@ pub async fn results(
     if !ops.iter().any(|op| matches!(op, Op::Get { .. })) {
         return Ok(ops.iter().map(|_| Found::Done).collect());
     }
-    let Ok(Some(seen)) = stored_before(group, ops, block, trx).await else {
-        // The answer must still tell the caller that the write is final.
-        return Ok(Vec::new());
-    };
+    let Some(seen) = stored_before(group, ops, block, trx).await? else { return Ok(Vec::new()) };
     let mut results = values::open_all(group, ops.to_vec(), seen).await?;
     let mut own = BTreeMap::new();
     for (op, result) in ops.iter().zip(&mut results) {

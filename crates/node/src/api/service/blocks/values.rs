@@ -15,6 +15,7 @@ use quorate_ledger::trx::{Limits, MAX_MAP_WRITES, decrypt_payload, read_map_writ
 use quorate_replica::cft::api::{Code, Error, Op, OpResult};
 
 use super::is_system;
+use crate::api::Cause;
 use crate::api::service::Refusal;
 use crate::api::service::store::{Content, Found};
 use crate::groups::AskError;
@@ -185,7 +186,14 @@ fn seal_in(
                  encrypted",
                 Limits::REFERENCE.data / 1024
             );
-            return Err(Error::new(Code::RequestBodyTooLarge, message).into());
+            let refusal = Refusal::from(Error::new(Code::RequestBodyTooLarge, message));
+            if plain.iter().all(|write| write.expected.is_none()) {
+                return Err(refusal);
+            }
+            return Err(refusal.cause(Cause::ConditionTooLarge).hint(
+                "the transaction holds each expected value, too: keep a version of a large value under \
+                 a second key, and compare that in a batch",
+            ));
         }
     }
     Ok(out)
