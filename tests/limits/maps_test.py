@@ -4,7 +4,7 @@ import json
 import struct
 from itertools import islice
 
-from torture.api import until
+from torture.api import Refused, until
 from torture.lab import build_clock
 from torture.light import Key
 
@@ -45,6 +45,31 @@ class Maps(Case):
         self.assertEqual(blocks.put("k", bytes(transaction - 100))["status"], "Committed")
         for size in (transaction + 1, 10 * transaction):
             self.refused(lambda: blocks.put("k", bytes(size)), *TOO_LARGE)
+
+    @tries("api-kv.md", "answers 414 to a URL of 64 KiB")
+    def test_url(self, status, limit):
+        group = self.node.group("cft")
+        for size, expected in ((limit - 200, 412), (limit, status)):
+            with self.assertRaises(Refused) as refused:
+                self.api.raw("PUT", f"{group.path}/app/kv/m/k?expected={'A' * size}", b"v")
+            self.assertEqual(refused.exception.status, expected)
+
+    @tries("api-kv.md", "at most 3 MiB, and their names, keys, values and conditions at most 2,098,304 bytes")
+    def test_size_of_a_batch(self, body, contents):
+        group = self.node.group("cft")
+        request = json.dumps({"ops": puts(1)}).encode()
+
+        def send(size):
+            self.api.post(f"{group.path}/app/batch", request.ljust(size))
+
+        def write(size):
+            """Each name of `puts` has 7 bytes."""
+            group.batch(puts(2, value="x" * (MIB - 7)) + puts(1, 2, "x" * (size - 2 * MIB - 7)))
+
+        # The node cuts off a client that sends ten times as much.
+        for attempt, limit in ((send, body), (write, contents)):
+            attempt(limit)
+            self.refused(lambda: attempt(limit + 1), *TOO_LARGE)
 
     @tries("api-kv.md", "operations in a batch | 10,000 | 10,000, of them 1,024 writes")
     def test_operations(self, in_service, in_blocks, writes):

@@ -190,6 +190,14 @@ fn fields_and_parameters_that_are_not_understood_are_refused_by_name() {
                 let name = query.split('=').next().expect("a name");
                 refuses(&format!("PUT kv/m/k?{query} new"), name).await;
             }
+            db.ask("p1", r#"DELETE kv/m/k {"expected":"x"}"#).await.is(400);
+            let (path, name) =
+                if kind == "cft" { ("node/members", "remve") } else { ("committee", "wieght") };
+            for (path, name) in
+                [(path, name), ("parallel", "aprove"), ("assets", "titel"), ("writers", "prefx")]
+            {
+                refuses(&format!(r#"POST /api/v1/group/GROUP/{path} {{"{name}":1}}"#), name).await;
+            }
             refuses("GET kv/m?prefx=k", "prefx").await;
             refuses("GET kv/m/k?proof=true", "proof").await;
             db.send("p1", "PUT kv/m/k new", &[("if-none-match", "\"x\"")]).await.is(400);

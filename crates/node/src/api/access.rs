@@ -34,7 +34,6 @@ use serde_json::Map;
 
 use super::acts::Act;
 use super::input::{Declared, Params, bytes_of};
-use super::limits::{MAX_BATCH_BODY, MAX_BODY};
 use super::routes::Endpoint;
 use super::service::Policy;
 use super::token::{Grant, Role, TokenError};
@@ -131,8 +130,6 @@ struct Guard {
     act: Option<Act>,
     declared: Declared,
     policy: Policy,
-    /// Largest body, in bytes.
-    body_limit: usize,
     /// Whether the path belongs to the API of `cft` groups, which has errors of another form.
     of_service: bool,
 }
@@ -146,7 +143,6 @@ pub fn guard(endpoint: Endpoint, context: &Context) -> MethodRouter<Context> {
         act: Act::of(&endpoint),
         declared: Declared::of(&endpoint),
         policy: Policy::of(&endpoint),
-        body_limit: if endpoint.path.ends_with("/app/batch") { MAX_BATCH_BODY } else { MAX_BODY },
         of_service: service::is_path(&endpoint.path),
     };
     endpoint.handler.route_layer(from_fn_with_state(Arc::new(guard), check))
@@ -159,7 +155,7 @@ async fn check(
     request: Request,
     next: Next,
 ) -> Response {
-    let Guard { context, access, act, declared, policy, body_limit, of_service } = &*guard;
+    let Guard { context, access, act, declared, policy, of_service } = &*guard;
     let answer = async {
         let path = path.map_err(|error| ApiError::invalid(error.body_text()))?;
         let group = path.iter().find(|(name, _)| *name == "gid").map(|(_, value)| value);
@@ -176,7 +172,10 @@ async fn check(
         if parts.method.is_safe() && act.is_none() {
             return Ok(next.run(Request::from_parts(parts, body)).await);
         }
-        let request = Request::from_parts(parts, pass.receive(context, body, *body_limit).await?);
+        let request = Request::from_parts(
+            parts,
+            pass.receive(context, body, policy.body_limit(context, group)).await?,
+        );
         let Some(act) = act.clone() else { return Ok(next.run(request.map(Body::from)).await) };
         let details: Map<_, _> = path
             .iter()

@@ -10,7 +10,7 @@ use quorate_ledger::trx::TrxType;
 use quorate_replica::api::Command;
 use serde_json::json;
 
-use super::input::JsonInput;
+use super::input::ExactInput;
 use super::{ApiError, Context, HandlerResult};
 
 /// `GET /api/v1/group/:gid/committee`
@@ -44,7 +44,7 @@ pub async fn show(State(ctx): State<Context>, Path(gid): Path<String>) -> Handle
 pub async fn vote(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
-    input: JsonInput,
+    ExactInput(input): ExactInput,
 ) -> HandlerResult {
     let action =
         input.one_of("action", &["add", "remove", "leave", "rotate", "cancel", "settings"])?;

@@ -61,7 +61,7 @@ pub enum Cause {
     UnknownToken,
     /// A restore has suspended the token.
     SuspendedToken,
-    /// The body is over 1 MiB, or that of a batch over 3 MiB.
+    /// The body is over 1 MiB, or that of a batch for a `cft` group over 3 MiB.
     BodyTooLarge,
     /// Only the service itself writes this map.
     ReservedMap,

@@ -88,8 +88,8 @@ pub const MAX_FIELD_TEXT: usize = 512 * 1024;
 /// Largest request body, in bytes. A larger one is answered with 413.
 pub const MAX_BODY: usize = 1024 * 1024;
 
-/// Largest body of a batch, in bytes. It holds the largest value twice in base64, as a condition and as
-/// its replacement.
+/// Largest body of a batch for a `cft` group, in bytes. It holds the largest value twice in base64, as a
+/// condition and as its replacement.
 pub const MAX_BATCH_BODY: usize = 3 * 1024 * 1024;
 
 /// Largest number of values in a request that the node reads into a tree, where a value of two bytes can

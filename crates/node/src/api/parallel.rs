@@ -293,7 +293,7 @@ pub async fn change(
     State(ctx): State<Context>,
     Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
-    input: JsonInput,
+    ExactInput(input): ExactInput,
 ) -> HandlerResult {
     let actions = [
         "create", "add", "remove", "join", "quit", "vote", "cancel", "follow", "unfollow",

@@ -105,14 +105,13 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
             if is_reserved(&map) {
                 return Err(Refusal::reserved(&map));
             }
-            let value = match parts.method {
-                Method::PUT => {
-                    let bytes =
-                        store.pass.receive(context, body, MAX_BODY).await.map_err(refusal_of)?;
-                    Some(state::Value::from(&*bytes))
-                }
-                _ => None,
-            };
+            let bytes = store.pass.receive(context, body, MAX_BODY).await.map_err(refusal_of)?;
+            let value = (parts.method == Method::PUT).then(|| state::Value::from(&*bytes));
+            // Some clients send an empty object with every request.
+            if value.is_none() && !matches!(bytes.trim_ascii(), b"" | b"{}") {
+                let hint = "the parameter `expected` makes it conditional";
+                return Err(Refusal::input("a DELETE takes no body").hint(hint));
+            }
             let op = write_op(Arc::from(&*map), key, condition_of(parts)?, value);
             let call = Terms::of(&store, parts)?.transaction(&store, vec![op])?;
             Ok(written(&store.call(call).await?, None))

@@ -238,6 +238,10 @@ async fn wanted(
         crate::config::text::json(&body).map_err(|error| Refusal::input(error.to_string()))?;
     let body: Value =
         serde_json::from_slice(&body).map_err(|error| Refusal::input(format!("JSON: {error}")))?;
+    let mut names = body.as_object().into_iter().flatten().map(|(name, _)| name.as_str());
+    if let Some(name) = names.find(|name| !["add", "remove"].contains(name)) {
+        return Err(Refusal::input(format!("unknown field `{name}`, expected `add` or `remove`")));
+    }
     let known = service.read(|ledger| ledger.nodes()).await?;
     let ids = |name: &str| -> Result<Vec<NodeId>, Refusal> {
         let list = match &body[name] {

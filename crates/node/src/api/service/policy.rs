@@ -12,6 +12,7 @@ use super::terms::{Terms, pairs, parameter};
 use super::{IDEMPOTENCY, Refusal, SESSION, is_path, routes};
 use crate::api::Context;
 use crate::api::access::{Access, Authorization};
+use crate::api::limits::{MAX_BATCH_BODY, MAX_BODY};
 use crate::api::routes::{Endpoint, Field, Method};
 
 /// A kind of term.
@@ -86,6 +87,7 @@ pub struct Policy {
     reads: bool,
     /// Whether the handler itself obeys the session and the consistency.
     by_handler: bool,
+    is_batch: bool,
     /// The fields of the path, if it refuses their near misses. Quorum's paths do not.
     fields: Option<&'static [Field]>,
 }
@@ -96,6 +98,7 @@ impl Policy {
         obeyed: &[Session, Consistency, Wait, Proof],
         reads: true,
         by_handler: true,
+        is_batch: false,
         fields: Some(routes::READ),
     };
     /// Of `PUT` and `DELETE /app/kv`.
@@ -103,6 +106,7 @@ impl Policy {
         obeyed: &[Condition, Session, Consistency, Idempotency, Wait],
         reads: false,
         by_handler: true,
+        is_batch: false,
         fields: Some(routes::WRITE),
     };
 
@@ -133,8 +137,15 @@ impl Policy {
             _ if has_group => &[Session],
             _ => &[],
         };
-        let by_handler = is_key || path == "/app/batch";
-        Self { obeyed, reads, by_handler, fields: is_own.then_some(endpoint.fields) }
+        let is_batch = path == "/app/batch";
+        let by_handler = is_key || is_batch;
+        Self { obeyed, reads, by_handler, is_batch, fields: is_own.then_some(endpoint.fields) }
+    }
+
+    /// The largest body, in bytes. `gid` is the group that the path names.
+    pub fn body_limit(&self, context: &Context, gid: Option<&str>) -> usize {
+        let is_cft = || hosted(context, gid).is_ok_and(|group| group.service().is_some());
+        if self.is_batch && is_cft() { MAX_BATCH_BODY } else { MAX_BODY }
     }
 
     /// Whether the path obeys a term.
