@@ -44,7 +44,7 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo install deb lab wheel npm-package program test-build test check-long test-compat test-clients test-python test-typescript test-web test-network test-services test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
+.PHONY: help demo install deb lab wheel npm-package program test-build test check-long test-compat test-clients test-python test-typescript test-web test-network test-conformance test-services test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -144,9 +144,14 @@ test-web: test-build ## The dashboard: lints, its checks of proofs, and a browse
 	cd web && npm ci && npm run lint && npm run check-build && \
 	    QUORATE_BIN=$(TESTED) npm run test-all
 
+# The folder with other projects' test files. docs/develop/raft-scenarios.md has its layout.
+CONFORMANCE ?=
+test-conformance: test-build ## Other projects' Raft scenarios and age files, from the folder CONFORMANCE.
+	@[ -d "$(CONFORMANCE)" ] || { echo "name a folder: make test-conformance CONFORMANCE=DIR" >&2; exit 2; }
+	CONFORMANCE="$(CONFORMANCE)" $(SUITE) --ignored conformance::
+
 # These wait for pauses and failovers. The short form keeps the crashes of each kind of server.
 LONG_SERVICE_TESTS := outlasts leader_of_a_cluster_dies slow_transfers
-
 test-services: test-build ## PostgreSQL, NATS and MinIO (needs micromamba) under kills, pauses and failovers.
 	.ci/setup services buckets
 	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --test-threads 1 services:: \

@@ -27,6 +27,7 @@
 //! | `services` | copies into PostgreSQL and NATS while everything crashes (`make test-services`) |
 //! | `witness` | groups that witness each other; real second histories, and their proofs |
 //! | `committee` | groups with a leader, whose committee changes by votes |
+//! | `conformance` | other projects' Raft scenarios and age files (`make test-conformance`) |
 //! | `database` | the key-value API in groups of all kinds: conditions, encryption, writers, and its tutorial |
 //! | `documents` | links and commands of the documents |
 //! | `first_minutes` | installing, the tour in a hurry, files and requests as people write them |

@@ -12,6 +12,7 @@ mod checkpoints;
 mod clocks;
 mod commands;
 mod committee;
+mod conformance;
 mod database;
 mod dev_run;
 mod documents;

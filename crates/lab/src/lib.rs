@@ -9,7 +9,7 @@
 //! | [`mod@bench`] | `quorate bench` |
 pub mod bench;
 mod plan;
-mod scenario;
+pub mod scenario;
 mod sim;
 
 use std::process::ExitCode;

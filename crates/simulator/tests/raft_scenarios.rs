@@ -1,4 +1,4 @@
-//! Runs the scenarios of signed Raft in `vectors/raft` and in `QUORATE_RAFT_SCENARIOS`.
+//! Runs the scenarios of signed Raft in `vectors/raft`.
 
 use std::path::{Path, PathBuf};
 
@@ -37,12 +37,4 @@ fn run_all(directory: &Path) -> usize {
 #[test]
 fn our_scenarios_hold() {
     assert!(run_all(&ours()) >= 40);
-}
-
-#[test]
-fn scenarios_of_others_hold() {
-    // Name a directory to run scenarios that are not part of this project.
-    if let Ok(directory) = std::env::var("QUORATE_RAFT_SCENARIOS") {
-        assert!(run_all(Path::new(&directory)) > 0);
-    }
 }

@@ -57,8 +57,8 @@
 //! * **RAFT-8** Vote requests of an older view are denied, and a newer view is followed (RAFT-7),
 //!   also for a pre-vote. A vote is denied while the leader is known or another node has the vote.
 //!   Votes and pre-votes are denied unless the candidate's (view of lci, lci) is at least the own.
-//!   A node that leads, or has heard its leader within half an election timeout, also denies a
-//!   pre-vote if its log goes beyond the candidate's lci, unless the candidate is that leader.
+//!   *Added:* a node that leads, or has heard its leader within half an election timeout, also
+//!   denies a pre-vote if its log goes beyond the candidate's lci, unless the candidate is that leader.
 //!   Granting a pre-vote changes nothing.
 //! * **RAFT-9** An answer counts if its sender is a peer, and if it is of this view and fits the
 //!   role. A higher view: RAFT-7.
@@ -126,7 +126,7 @@
 //!   never runs for election or leads again, but still answers. A leader hands over first
 //!   (RAFT-35).
 //! * **RAFT-35** The successor is the peer with the longest log, then the one in the latest
-//!   configuration, then the highest id if the leader's retirement is Completed, else the lowest.
+//!   configuration, then the one with the lowest id.
 //!   A leader can be asked to nominate at any time, and leads until it hears of a higher view.
 //! * **RAFT-36** Cutting the log turns Signed back into Ordered, and Ordered into active.
 //!

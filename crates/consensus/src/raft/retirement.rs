@@ -144,12 +144,7 @@ impl Raft {
         let members = self.peers.iter().filter(|(node, _)| may_lead(node));
         let members =
             members.map(|(node, peer)| ((peer.matched, self.last_configuration_of(*node)), *node));
-        // Any order among equals works. CCF's scenarios expect these two.
-        let best = if self.retirement.phase == Some(Phase::Completed) {
-            members.max()
-        } else {
-            members.max_by_key(|(rank, node)| (*rank, Reverse(*node)))
-        };
+        let best = members.max_by_key(|(rank, node)| (*rank, Reverse(*node)));
         let Some((_, successor)) = best else { return };
         turn.trace("RAFT-35", || format!("nominates {successor}"));
         turn.send(successor, RaftMessage::ProposeRequestVote(self.view));

@@ -366,9 +366,7 @@ impl Node {
         for (id, peer) in &self.peers {
             let config = self.configs.iter().filter(|(_, ids)| ids.contains(id)).map(|(at, _)| *at);
             let rank = (peer.matched, config.max().unwrap_or(0));
-            let retires = self.phase == Some("Completed");
-            let beats = |other| rank > other || (retires && rank == other);
-            if best.as_ref().is_none_or(|(matched, at, _)| beats((*matched, *at))) {
+            if best.as_ref().is_none_or(|(matched, at, _)| rank > (*matched, *at)) {
                 best = Some((rank.0, rank.1, id.clone()));
             }
         }

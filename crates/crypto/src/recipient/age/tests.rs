@@ -1,65 +1,102 @@
-//! The format against its published vectors, and against its reference program `age`.
+//! The format against its rules, and against its reference program `age`. `make test-conformance` runs the
+//! published vectors.
 
 use std::process::Command;
 
-use base64::engine::general_purpose::STANDARD;
-use serde::Deserialize;
-
 use super::*;
-use crate::hash::sha256;
-
-/// The malformed vectors that [`Stanza::parse`] accepts on purpose.
-const TOLERATED: [&str; 2] = ["stanza_missing_body", "stanza_missing_final_line"];
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Vector {
-    name: String,
-    expect: String,
-    payload: String,
-    identity: Vec<String>,
-    passphrase: Vec<String>,
-    compressed: Option<String>,
-    file: String,
-}
 
 fn fresh_key() -> EncryptKey {
     EncryptKey::from_bytes(&random().unwrap())
 }
 
+/// A file key, and the stanza that wraps it for `key`.
+fn wrapped_for(key: &EncryptKey) -> (FileKey, String) {
+    let (file_key, ephemeral) = (random().unwrap(), fresh_key());
+    let wrapping = x25519_key(&ephemeral, &key.public, [ephemeral.public.0, key.public.0]);
+    let body = wrap(&wrapping.unwrap(), &file_key);
+    (file_key, format!("-> X25519 {}\n{body}\n", BASE64.encode(ephemeral.public.0)))
+}
+
 #[test]
-fn published_vectors_open_or_fail_for_the_published_reason() {
-    let vectors = include_str!("../../../../../vectors/age/testkit.json");
-    let vectors: Vec<Vector> = serde_json::from_str(vectors).unwrap();
-    assert!(vectors.len() > 80);
-    for vector in vectors {
-        let name = vector.name.as_str();
-        let mut file = STANDARD.decode(&vector.file).unwrap();
-        if vector.compressed.is_some() {
-            file = miniz_oxide::inflate::decompress_to_vec_zlib(&file).unwrap();
+fn a_header_with_a_valid_mac_opens_only_if_it_keeps_the_rules() {
+    let key = fresh_key();
+    let (file_key, good) = wrapped_for(&key);
+    let (first, body) = good.trim_end().split_once('\n').unwrap();
+    let (full, zero) = ("A".repeat(COLUMNS), BASE64.encode([0; 32]));
+    let open = |stanzas: &str| decrypt_with(&key, &write(stanzas, &file_key, b"text").unwrap());
+    for stanzas in [
+        format!("{}{good}", wrapped_for(&fresh_key()).1),
+        format!("-> unknown !~ 2\n{full}\n\n{good}"),
+        // Early libraries leave out an empty last line.
+        format!("-> unknown\n{good}-> unknown\n{full}\n"),
+    ] {
+        assert_eq!(open(&stanzas), Ok(b"text".to_vec()), "{stanzas}");
+    }
+    for stanzas in [
+        String::new(),
+        good.replace('\n', "\r\n"),
+        format!("{first} more\n{body}\n"),
+        format!("{first}=\n{body}\n"),
+        format!("{first}\n{body}=\n"),
+        format!("{first}\n{}\n", BASE64.encode([0; 33])),
+        format!("-> X25519 {zero}\n{body}\n"),
+        format!("-> X25519 {}\n{body}\n", BASE64.encode([9; 31])),
+        format!("-> two  spaces\n\n{good}"),
+        format!("-> \u{e9}\n\n{good}"),
+        format!("-> long\n{full}AAAA\n\n{good}"),
+        format!("-> short\nAAAA\nAAAA\n{good}"),
+        format!("-> stray bits\nAB\n{good}"),
+        format!("{good}-> scrypt {} 1\n{zero}\n", BASE64.encode([0; 16])),
+    ] {
+        assert_eq!(open(&stanzas), Err(Unreadable::Header.into()), "{stanzas}");
+    }
+    assert_eq!(open(&good.replacen("X25519", "x25519", 1)), Err(Unreadable::NoMatch.into()));
+    let other_mac = write(&good, &random().unwrap(), b"text").unwrap();
+    assert_eq!(decrypt_with(&key, &other_mac), Err(Unreadable::Mac.into()));
+}
+
+#[test]
+fn a_work_factor_has_one_spelling_and_a_limit() {
+    let (file_key, salt) = (random().unwrap(), [7; 16]);
+    let body = wrap(&scrypt_key("secret", &salt, 2).unwrap(), &file_key);
+    let open = |password: &str, factor: &str| {
+        let stanza = format!("-> scrypt {} {factor}\n{body}\n", BASE64.encode(salt));
+        decrypt_by_password(password, &write(&stanza, &file_key, b"text").unwrap())
+    };
+    assert_eq!(open("secret", "2"), Ok(b"text".to_vec()));
+    assert_eq!(open("other", "2"), Err(Unreadable::NoMatch.into()));
+    for factor in ["02", "+2", "-2", "0x2", "2 2", "258"] {
+        assert_eq!(open("secret", factor), Err(Unreadable::Header.into()), "{factor}");
+    }
+    for factor in [0, MAX_WORK_FACTOR + 1] {
+        assert_eq!(open("secret", &factor.to_string()), Err(RecipientError::WorkFactor(factor)));
+    }
+}
+
+#[test]
+fn chunks_are_full_and_in_order_and_only_the_last_is_marked() {
+    let key = fresh_key();
+    let (file_key, stanza) = wrapped_for(&key);
+    let empty = write(&stanza, &file_key, b"").unwrap();
+    let cipher = payload_cipher(&file_key, File::parse(&empty).unwrap().nonce);
+    // A chunk is its index, the number of chunks that its nonce claims, and its length.
+    let open = |chunks: &[(usize, usize, usize)]| {
+        let mut file = empty[..empty.len() - TAG].to_vec();
+        for &(index, count, length) in chunks {
+            seal(&cipher, chunk_nonce(index, count), &vec![0; length], &mut file);
         }
-        let result = match (vector.passphrase.first(), vector.identity.first()) {
-            (Some(password), _) => decrypt_by_password(password, &file),
-            (None, Some(key)) => decrypt_with(&EncryptKey::from_secret_text(key).unwrap(), &file),
-            (None, None) => decrypt_with(&fresh_key(), &file),
-        };
-        if TOLERATED.contains(&name) {
-            assert_eq!(result.expect(name), b"age");
-            continue;
-        }
-        let found = match result {
-            Err(RecipientError::WorkFactor(_)) => Err(Unreadable::Header.into()),
-            other => other.map(|plaintext| hex::encode(sha256(&plaintext).0)),
-        };
-        let expected = match vector.expect.as_str() {
-            "success" => Ok(vector.payload),
-            "header failure" => Err(Unreadable::Header),
-            "no match" => Err(Unreadable::NoMatch),
-            "HMAC failure" => Err(Unreadable::Mac),
-            "payload failure" => Err(Unreadable::Payload),
-            other => panic!("{name} expects {other}"),
-        };
-        assert_eq!(found, expected.map_err(RecipientError::from), "{name}");
+        decrypt_with(&key, &file).map(|plaintext| plaintext.len())
+    };
+    assert_eq!(open(&[(0, 2, CHUNK), (1, 2, 1)]), Ok(CHUNK + 1));
+    for chunks in [
+        &[][..],
+        &[(0, 2, CHUNK)],
+        &[(0, 2, CHUNK), (1, 2, 0)],
+        &[(0, 2, CHUNK - 1), (1, 2, 5)],
+        &[(0, 1, CHUNK), (1, 2, 1)],
+        &[(1, 3, CHUNK), (0, 3, CHUNK), (2, 3, 1)],
+    ] {
+        assert_eq!(open(chunks), Err(Unreadable::Payload.into()), "{chunks:?}");
     }
 }
 
