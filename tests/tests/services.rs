@@ -3,6 +3,7 @@
 
 mod buckets;
 mod nats;
+mod nats_replicas;
 mod postgres;
 mod source;
 

@@ -131,6 +131,9 @@ fn a_position_outlasts_messages_their_ids_and_a_silent_server() {
         fails(&source.copy(&sink), "--from OFFSET");
         source.post("g").await;
         succeeds(&source.copy(&format!("{sink} --from 6:1")), "copied 1 events");
+        let stream = context.get_stream("events").await.expect("a stream");
+        let headers = stream.get_raw_message(7).await.expect("a message").headers;
+        assert_eq!(headers.get("Nats-Msg-Id").map(|id| id.as_str()), Some("7:1/6"));
         context.delete_stream("events").await.expect("deleted");
         succeeds(&source.copy(&sink), "copied 7 events");
         context
@@ -140,6 +143,38 @@ fn a_position_outlasts_messages_their_ids_and_a_silent_server() {
             .await
             .expect("stored");
         fails(&source.copy(&sink), "not one of quorate");
+    });
+}
+
+#[test]
+#[ignore = "needs nats-server: make test-services"]
+fn a_copy_ends_if_another_publisher_has_taken_a_number_within_a_batch() {
+    run(async {
+        let (server, source) = (Server::start(JETSTREAM).await, SourceNode::start("bft").await);
+        source.post("a b c").await;
+        succeeds(&source.copy(&server.sink("")), "copied 3 events");
+        let context = server.context().await;
+        let stream = context.get_stream("events").await.expect("a stream");
+        let mut messages = Vec::new();
+        for sequence in 1..=3 {
+            messages.push(stream.get_raw_message(sequence).await.expect("a message"));
+        }
+        // The stream as it is if the command's second message is refused, and its third has the expected number.
+        context.delete_stream("events").await.expect("deleted");
+        context.create_stream(stream.cached_info().config.clone()).await.expect("made");
+        messages[1].headers = async_nats::HeaderMap::new();
+        for message in messages {
+            let sent =
+                context.publish_with_headers(message.subject, message.headers, message.payload);
+            sent.await.expect("sent").await.expect("stored");
+        }
+        let record = r#"{"version":1,"sequence":0,"id":"0","hashes":[],"selection":null,
+            "next":[["1:1",HASH],["2:1",null],["3:1",null]]}"#;
+        let first = stream.get_raw_message(1).await.expect("a message").headers;
+        let hash = Value::from(first.get("Quorate-Hash").map(|hash| hash.as_str())).to_string();
+        let sent = context.publish("quorate.position.events", record.replace("HASH", &hash).into());
+        sent.await.expect("sent").await.expect("stored");
+        fails(&source.copy(&server.sink("")), "published message 2, in place of event 2:1");
     });
 }
 

@@ -5,6 +5,13 @@
 //! into a second stream. The record and the last number determine the position, wherever the
 //! command was interrupted. Each message names the expected last number, and the server refuses it
 //! on a mismatch. So no event is lost or duplicated.
+//!
+//! Each replica of a stream checks the conditions of a message by itself, and NATS does not repair a replica that
+//! has decided otherwise. All replicas know the last number, but one that was down may have forgotten ids. So no
+//! message names the id of the one before (`Nats-Expected-Last-Msg-Id`), and no id is offered under two numbers.
+//!
+//! The number alone admits a message after that of another publisher. Records keep two commands to the same events,
+//! and the command compares the stream with the last record before it goes on.
 
 pub mod record;
 mod session;
@@ -63,7 +70,7 @@ pub struct Stream {
     subject: String,
     /// The sequence number of the last message.
     sequence: u64,
-    /// Number of rewinds so far.
+    /// The suffix of ids: see [`Cursor::rewinds`].
     rewinds: u64,
     /// The subject of records and the sequence number of the last one; `None` if the account cannot keep any.
     records: Option<(String, u64)>,
@@ -188,6 +195,28 @@ impl Stream {
         id.and_then(|id| cursor.after(&(id, header(HASH)))).map(Some).ok_or_else(foreign)
     }
 
+    /// Checks that the stream has the messages that a record announces, as far as it reaches and still has them.
+    async fn compare(&self, record: &PositionRecord) -> Result<(), SinkError> {
+        let published = || record.announced().take_while(|(number, _)| *number <= self.sequence);
+        let numbers = published().map(|(number, _)| number);
+        let found = self.session.headers(&self.stream, numbers).await?;
+        for (number, (id, hash)) in published() {
+            let Some(headers) = found.get(&number) else { continue };
+            let same_id = headers.get(NATS_MESSAGE_ID).is_some_and(|found| found.as_str() == id);
+            let same_hash =
+                headers.get(HASH).is_none_or(|found| Some(found.as_str()) == hash.as_deref());
+            if !(same_id && same_hash) {
+                return Err(lasting(
+                    format!(
+                        "another process has published message {number}, in place of event {id}"
+                    ),
+                    format!("let nothing else publish in the stream, and {}", Self::ANOTHER_COPY),
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Announces events in a record, publishes them, and moves the cursor past them.
     async fn publish(
         &mut self,
@@ -210,15 +239,18 @@ impl Stream {
                     message = message.header(name, value);
                 }
             }
-            // If another publisher takes the number of one message, the number alone would admit the next.
-            if let Some((id, _)) = steps.last() {
-                message = message.expected_last_message_id(id);
-            }
             steps.push((cursor.id(), event.hash.clone()));
             messages.push((format!("{}.{}", self.subject, event.kind), message));
         }
         self.write_record(Some(PositionRecord::new(self.sequence, &before, steps))).await?;
-        self.session.append(self.sequence, messages, bytes).await?;
+        if self.records.is_some() {
+            self.session.append(self.sequence, messages, bytes).await?;
+        } else {
+            // Without a record only the acknowledgement shows that no other publisher has taken a number.
+            for (last, message) in (self.sequence..).zip(messages) {
+                self.session.append(last, vec![message], bytes).await?;
+            }
+        }
         self.sequence += events.len() as u64;
         self.rewinds = cursor.rewinds;
         Ok(())
@@ -231,6 +263,9 @@ impl SinkTarget for Stream {
     async fn position(&mut self) -> Result<Option<Position>, SinkError> {
         let record = self.read_record().await?;
         let in_stream = self.cursor_in_stream(record.as_ref()).await?;
+        if let Some(record) = &record {
+            self.compare(record).await?;
+        }
         // No record covers the last message if a release without records has published it, or if the server has
         // lost the end of either stream.
         match record.and_then(|record| record.cursor_at(self.sequence)).or(in_stream) {
@@ -238,7 +273,11 @@ impl SinkTarget for Stream {
                 self.rewinds = cursor.rewinds;
                 Ok(Some(cursor.position))
             }
-            None if self.sequence == 0 || self.has_offset => Ok(None),
+            None if self.sequence == 0 || self.has_offset => {
+                // Some replicas may still know the ids of lost messages. All had a smaller suffix than this one.
+                self.rewinds = self.sequence;
+                Ok(None)
+            }
             None => Err(lasting(
                 "the stream has lost its last message, and the server has no position for it",
                 format!(

@@ -15,7 +15,7 @@ pub type PlannedMessage = (String, Option<String>);
 pub struct Cursor {
     /// The position after the stream's last message.
     pub position: Position,
-    /// Number of rewinds so far.
+    /// Number of rewinds so far. A copy that has lost its position counts on from the stream's length.
     pub rewinds: u64,
 }
 
@@ -55,6 +55,11 @@ impl PositionRecord {
     pub fn new(sequence: u64, cursor: &Cursor, next: Vec<PlannedMessage>) -> Self {
         let Position { marks, selection, .. } = cursor.position.clone();
         Self { version: VERSION, sequence, id: cursor.id(), hashes: marks, selection, next }
+    }
+
+    /// The messages that the command was about to publish, with their sequence numbers.
+    pub fn announced(&self) -> impl Iterator<Item = (u64, &PlannedMessage)> {
+        (self.sequence..u64::MAX).map(|before| before + 1).zip(&self.next)
     }
 
     /// Parses a record; `None` if it is malformed or has another version.

@@ -1,5 +1,6 @@
 //! A connection to NATS JetStream that applies timeouts and classifies errors.
 
+use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::time::Duration;
 
@@ -8,14 +9,18 @@ use async_nats::jetstream::context::{
     RequestErrorKind,
 };
 use async_nats::jetstream::message::{PublishMessage, StreamMessage};
-use async_nats::jetstream::stream::{Config, RawMessageErrorKind, Stream};
+use async_nats::jetstream::stream::{Config, RawMessageError, RawMessageErrorKind, Stream};
 use async_nats::jetstream::{self, ErrorCode};
-use async_nats::{ConnectError, ConnectErrorKind, ConnectOptions, ServerAddr, ServerError};
+use async_nats::{
+    ConnectError, ConnectErrorKind, ConnectOptions, HeaderMap, ServerAddr, ServerError,
+};
 use percent_encoding::percent_decode_str;
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 
 use crate::api::innermost;
 use crate::args::NatsArgs;
+use crate::commands::sink::MOST_BYTES;
 use crate::commands::sink::trouble::{
     SinkError, first_of, lasting, passing, transfer_time, within,
 };
@@ -194,14 +199,26 @@ impl Session {
         }
         // The size of the message is unknown. Servers take 1 MiB by default.
         let bytes = state.bytes.min(1 << 20) as usize;
-        match self.answer(bytes, stream.get_raw_message(state.last_sequence)).await? {
-            Ok(message) => Ok(Some(message)),
-            Err(error) => match error.kind() {
-                RawMessageErrorKind::NoMessageFound => Ok(None),
-                RawMessageErrorKind::JetStream(refusal) => Err(sort(&refusal)),
-                _ => Err(passing(format!("{SERVER}: {error}"))),
-            },
+        if_present(self.answer(bytes, stream.get_raw_message(state.last_sequence)).await?)
+    }
+
+    /// The headers of some messages of one batch by their sequence numbers, as far as the stream has them.
+    pub async fn headers(
+        &self,
+        stream: &Stream,
+        numbers: impl Iterator<Item = u64>,
+    ) -> Result<BTreeMap<u64, HeaderMap>, SinkError> {
+        let mut reads = JoinSet::new();
+        for number in numbers {
+            let stream = stream.clone();
+            reads.spawn(async move { if_present(stream.get_raw_message(number).await) });
         }
+        let bytes = stream.cached_info().state.bytes.min(MOST_BYTES as u64) as usize;
+        let mut found = BTreeMap::new();
+        for message in self.answer(bytes, reads.join_all()).await? {
+            found.extend(message?.map(|message| (message.sequence, message.headers)));
+        }
+        Ok(found)
     }
 
     /// Appends messages with their subjects to a stream whose last sequence number is `last`, and waits until the
@@ -232,6 +249,17 @@ impl Session {
         })
         .await?
     }
+}
+
+/// The answer to a request for a message; `None` if the stream does not have it.
+fn if_present(
+    answer: Result<StreamMessage, RawMessageError>,
+) -> Result<Option<StreamMessage>, SinkError> {
+    answer.map(Some).or_else(|error| match error.kind() {
+        RawMessageErrorKind::NoMessageFound => Ok(None),
+        RawMessageErrorKind::JetStream(refusal) => Err(sort(&refusal)),
+        _ => Err(passing(format!("{SERVER}: {error}"))),
+    })
 }
 
 fn not_connected(error: &ConnectError) -> SinkError {
