@@ -37,6 +37,14 @@ impl Settings {
     /// # Errors
     /// If a file cannot be read or has no usable certificate or key.
     pub fn config(&self) -> Result<ClientConfig> {
+        self.config_with(rustls::DEFAULT_VERSIONS)
+    }
+
+    /// As [`Self::config`], for at least one of the versions of TLS.
+    pub(crate) fn config_with(
+        &self,
+        versions: &[&'static rustls::SupportedProtocolVersion],
+    ) -> Result<ClientConfig> {
         let trusted = match &self.ca {
             Some(file) => certificates(file)?,
             None => rustls_native_certs::load_native_certs().certs,
@@ -47,8 +55,8 @@ impl Settings {
         let algorithms = provider.signature_verification_algorithms;
         let any_host = self.any_host && self.ca.is_some();
         let builder = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .expect("the provider supports TLS 1.3")
+            .with_protocol_versions(versions)
+            .expect("the provider supports TLS 1.2 and 1.3")
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(CertificateVerifier {
                 trusted,

@@ -1,9 +1,9 @@
 //! Copies into PostgreSQL servers as operators run them.
 
-use std::os::unix::fs::{MetadataExt as _, chown};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::process::Command;
 
-use quorate_tests::run;
+use quorate_tests::{binary, run};
 use tempfile::TempDir;
 
 use super::source::{Paused, SourceNode, becomes, fails, succeeds};
@@ -243,6 +243,85 @@ fn accounts_poolers_and_earlier_tables_work_or_the_error_says_what_helps() {
         succeeds(&source.copy(&format!("{pooled}/postgres?pgbouncer=true")), "copied 1 events");
         fails(&source.copy(&format!("{pooled}/none")), "database");
         server.has("a b c d").await;
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: make test-services"]
+fn what_psql_takes_reaches_the_same_database_or_is_refused_by_name() {
+    run(async {
+        let (server, source) = (Server::start().await, SourceNode::start("bft").await);
+        let (home, port) = (server.dir.path(), &server.port);
+        server.execute("create role app login superuser password 'p:w'");
+        server.execute("create database app");
+        certify(home);
+        server.give(&home.join("server.key"));
+        std::fs::create_dir(home.join(".postgresql")).expect("made");
+        let rules = "host all app 127.0.0.1/32 scram-sha-256\nhost all all 127.0.0.1/32 trust\n";
+        let passwords = format!("other:*:*:*:wrong\n127.0.0.1:{port}:app:app:p\\:w\n");
+        let services =
+            format!("[other]\nport=1\n\n[copy]\n# main\nhost=127.0.0.1\nport={port}\nuser=app\n");
+        let authority = std::fs::read_to_string(home.join("ca.pem")).expect("a certificate");
+        for (name, text, mode) in [
+            ("data/pg_hba.conf", rules, 0o644),
+            (".pgpass", &passwords, 0o600),
+            ("open", &passwords, 0o644),
+            (".pg_service.conf", &services, 0o644),
+            (".postgresql/root.crt", &authority, 0o644),
+        ] {
+            std::fs::write(home.join(name), text).expect("written");
+            std::fs::set_permissions(home.join(name), std::fs::Permissions::from_mode(mode))
+                .expect("set");
+        }
+        server.execute("alter system set ssl = on");
+        server.execute("alter system set ssl_max_protocol_version = 'TLSv1.2'");
+        server.set("ssl_key_file", &home.join("server.key").display().to_string()).await;
+        server.set("ssl_cert_file", &home.join("server.pem").display().to_string()).await;
+
+        let with = |mut command: Command, variables: &str| {
+            let variables = variables.split(' ').filter_map(|pair| pair.split_once('='));
+            command.env_clear().env("HOME", home).envs(variables).output().expect("it starts")
+        };
+        let copy = |url: &str, variables: &str, schema: &str| {
+            let mut command = Command::new(binary());
+            command.args(["sink", "postgres", &source.id, "--once", "--api", &source.api]);
+            command.args(["--url", url, "--schema", schema]);
+            with(command, variables)
+        };
+        let place = format!("PGHOST=127.0.0.1 PGPORT={port} PGUSER=app");
+        let url = format!("postgres://app@127.0.0.1:{port}/app");
+        let taken = [
+            ("postgresql://".to_owned(), &place[..]),
+            ("app".to_owned(), &place),
+            ("postgresql:///postgres?user=postgres".to_owned(), &place),
+            ("service=copy".to_owned(), "PGPORT=1"),
+            ("dbname=postgres password='p:w'".to_owned(), "PGSERVICE=copy"),
+            (format!("hostaddr = 127.0.0.1 port={port} user=app passfile=none"), "PGPASSWORD=p:w"),
+            (format!("host=/none,127.0.0.1 port={port} user=app target_session_attrs=primary"), ""),
+            (format!("{url}?keepalives_count=3&fallback_application_name=a&krbsrvname=b"), ""),
+            (format!("{url}?channel_binding=require"), "PGSSLMODE=verify-full"),
+        ];
+        for (number, (url, variables)) in taken.iter().enumerate() {
+            succeeds(&copy(url, variables, &format!("copy{number}")), "copied");
+            let mut psql = Command::new(server.database.programs.join("psql"));
+            psql.args(["-XAtw", "-d", url, "-c"]).arg(format!(
+                "select 'same role' from pg_namespace where nspname = 'copy{number}' \
+                 and pg_get_userbyid(nspowner) = current_user"
+            ));
+            succeeds(&with(psql, variables), "same role");
+        }
+        for (parameter, variables, said) in [
+            ("passfile=none", "", "PGPASSWORD"),
+            (&format!("passfile={}/open", home.display())[..], "", "chmod 600"),
+            ("service=none", "", "[none]"),
+            ("sslmode=verify-full&ssl_min_protocol_version=TLSv1.3", "", "ProtocolVersion"),
+            ("target_session_attrs=read-only", "", "`target_session_attrs`"),
+            ("", "PGREQUIREPEER=postgres", "PGREQUIREPEER"),
+        ] {
+            fails(&copy(&format!("{url}?{parameter}"), variables, "refused"), said);
+        }
+        std::fs::write(home.join(".postgresql/root.crl"), "").expect("written");
+        fails(&copy(&url, "PGSSLMODE=verify-full", "refused"), "root.crl");
     });
 }
 

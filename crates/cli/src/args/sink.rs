@@ -38,8 +38,8 @@ pub struct PostgresArgs {
     /// What to copy.
     #[command(flatten)]
     pub sink: SinkArgs,
-    /// The database: `postgres://USER:PASSWORD@HOST/DATABASE`. The variable keeps the password out of the list of
-    /// processes.
+    /// The database, as for psql: `postgres://USER:PASSWORD@HOST/DATABASE`, or `NAME=VALUE` pairs. The variable keeps
+    /// the password out of the list of processes.
     #[arg(long, env = "QUORATE_POSTGRES_URL", hide_env_values = true, value_name = "URL")]
     pub url: String,
     /// Schema of the tables. Copies of the same group with other selections need schemas of their own.

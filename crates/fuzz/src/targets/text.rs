@@ -4,6 +4,7 @@ use std::fmt::{Debug, Display};
 use std::str::FromStr;
 
 use quorate_cli::commands::sink::nats::record::PositionRecord;
+use quorate_cli::commands::sink::postgres::servers::Servers;
 use quorate_cli::commands::sink::postgres::text::Charset;
 use quorate_cli::commands::sink::postgres::url;
 use quorate_crypto::ethereum::Address;
@@ -123,7 +124,7 @@ fn quorum_arguments(bytes: &[u8]) {
 
 /// This only reads the URL. It connects to nothing.
 fn postgres_url(bytes: &[u8]) {
-    let _ = url::read(&String::from_utf8_lossy(bytes), None);
+    let _ = url::parse(&String::from_utf8_lossy(bytes)).map(|given| Servers::new(&given, None));
 }
 
 fn stream_event(bytes: &[u8]) {

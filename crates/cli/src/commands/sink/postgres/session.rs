@@ -11,15 +11,14 @@ use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Config, Error, Row};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::{ANOTHER_COPY, url};
+use super::{ANOTHER_COPY, defaults};
 use crate::api::innermost;
 use crate::args::PostgresArgs;
 use crate::commands::sink::trouble::{SinkError, first_of, lasting, passing, within};
 use crate::tls;
 
 const SERVER: &str = "PostgreSQL";
-const PASSWORD: &str =
-    "give the role and its password as postgres://USER:PASSWORD@HOST/DATABASE, or set PGPASSWORD";
+const PASSWORD: &str = "give the role and its password as postgres://USER:PASSWORD@HOST/DATABASE, in PGPASSWORD, or in ~/.pgpass";
 
 /// A parameter of a statement. With its type the statement needs no preparation.
 pub type Parameter<'a> = (&'a (dyn ToSql + Sync), Type);
@@ -46,8 +45,8 @@ impl Drop for Session {
 impl Session {
     /// Connects to the first host of the URL that takes writes.
     pub async fn open(args: &PostgresArgs) -> Result<Self, SinkError> {
-        let (hosts, tls) = url::read(&args.url, args.ca.as_deref())?;
-        let tls = MakeRustlsConnect::new(tls.config().map_err(SinkError::Lasting)?);
+        let servers = defaults::servers(&args.url, args.ca.as_deref())?;
+        let tls = MakeRustlsConnect::new(servers.tls_config()?);
         let schema = format!("\"{}\"", args.schema.replace('"', "\"\""));
         let limit = Duration::from_secs(args.sink.timeout);
         let connect = async |host: &Config| {
@@ -56,7 +55,7 @@ impl Session {
                 .await?
                 .map_err(|error| sort(&error, &schema))
         };
-        let (client, connection) = first_of(&hosts, connect).await?;
+        let (client, connection) = first_of(&servers.configs, connect).await?;
         let connection = tokio::spawn(connection);
         Ok(Self { client, connection, schema, limit, extra_time: Duration::ZERO })
     }
