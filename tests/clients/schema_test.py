@@ -15,6 +15,7 @@ EXAMPLES = 5
 
 LEFT_OUT = {
     "/api/quit": "ends the node",
+    "/relay/quit": "ends the node",
     "/api/v1/network/peers": "makes the node call the addresses in the request",
     "/api/v1/peers": "makes the node call the addresses in the request",
     "/api/v2/group/join": "makes the node call the URLs in the seed",

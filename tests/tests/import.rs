@@ -12,8 +12,9 @@ use serde_json::{Value, json};
 
 use crate::auditor::{object, shown};
 
-/// Serves posts as quorum's `groupctn` does, in short pages. Returns the URL.
-fn serve(posts: Vec<Value>) -> String {
+/// Serves rows as quorum's `groupctn` does. A null stands for a post that quorum cannot read, and omits. Without
+/// `sees_query` it is behind a proxy that drops the query. Returns the URL.
+fn serve(rows: Vec<Value>, sees_query: bool) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     std::thread::spawn(move || {
@@ -21,11 +22,16 @@ fn serve(posts: Vec<Value>) -> String {
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
             let head: String = lines.take_while(|line| !line.is_empty()).collect();
             let head = head.replace("%2D", "-");
-            let start = posts
-                .iter()
-                .position(|post| head.contains(&format!("start_trx={}", text(post, "TrxId"))));
-            let page: Value =
-                posts.iter().skip(start.map_or(0, |at| at + 1)).take(4).cloned().collect();
+            let parameter = |name: &str| {
+                head.split(['?', '&', ' '])
+                    .find_map(|pair| pair.strip_prefix(name))
+                    .filter(|_| sees_query)
+            };
+            let start = parameter("start_trx=")
+                .and_then(|id| rows.iter().position(|row| row["TrxId"] == id));
+            let count = parameter("num=").map_or(20, |count| count.parse().expect("a number"));
+            let page = rows.iter().skip(start.map_or(0, |at| at + 1)).take(count);
+            let page: Value = page.filter(|row| !row.is_null()).cloned().collect();
             let answer = format!("HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{page}");
             stream.write_all(answer.as_bytes()).expect("the command reads");
         }
@@ -86,7 +92,7 @@ fn groups_move_with_their_keys_and_signed_posts_in_order() {
                     "posts",
                     id,
                     "--from",
-                    &serve(posts),
+                    &serve(posts, true),
                     "--api",
                     api.url(),
                     "--output",
@@ -123,6 +129,73 @@ fn groups_move_with_their_keys_and_signed_posts_in_order() {
             assert!(text(&report["transaction"], "sender_time").starts_with("2023-"), "{report}");
         }
         fails(&keys("reader"), 1, "holds other keys");
+        cluster.stop().await.expect("the nodes stop well");
+    });
+}
+
+#[test]
+fn odd_names_and_posts_that_two_blocks_hold_move_too() {
+    run(async {
+        let dir = root().join("vectors/import");
+        let old = std::fs::read(dir.join("groups.json")).expect("the vectors");
+        let old = serde_json::from_slice::<Value>(&old).expect("JSON")["groups"][0].take();
+        let mut cluster = network();
+        let keys = import_keys(
+            &dir.join("keystore"),
+            &cluster.dir().join("owner"),
+            "secret",
+            cluster.password(),
+        );
+        assert!(keys.status.success(), "{keys:?}");
+        for name in ["owner", "reader"] {
+            cluster.spawn(name, Role::Producer).expect("a node starts");
+            cluster.ready().await.expect("it is ready");
+        }
+        let (api, reader) = (cluster.node("owner").api(), cluster.node("reader").api());
+
+        let fields = text(&old, "seed").split('&').map(|field| match field.split_once('=') {
+            Some(("a", _)) => "a=100%25+%2541%27%22%26%2B%23%7C%2F%5C%0A%00%E7%BE%A4%F0%9F%8E%89+",
+            Some(("y", _)) => "y=%25app",
+            _ => field,
+        });
+        let moved = object(&api, &format!("import group {}", fields.collect::<Vec<_>>().join("&")));
+        let (id, seed) = (text(&moved, "group_id"), text(&moved, "seed"));
+        let joined = object(&reader, &format!("group join {seed}"));
+        assert_eq!(joined["group_name"], "100% %41'\"&+#|/\\\n\0群🎉 ");
+        assert_eq!(joined["app_key"], "%app");
+        shown(&api, &format!("consensus change {id} --protocol bft --wait"));
+
+        let posts = old["posts"].as_array().expect("posts");
+        let copy = |runs: &[(usize, usize)], sees_query| {
+            // A run is the index of a post and how often it follows itself. The index 9 is an unreadable post.
+            let post = |index: usize| posts.get(index).cloned().unwrap_or_default();
+            let rows = runs.iter().flat_map(|&(index, times)| vec![post(index); times]).collect();
+            let from = serve(rows, sees_query);
+            quorate(&[
+                "import",
+                "posts",
+                id,
+                "--from",
+                &from,
+                "--api",
+                api.url(),
+                "--output",
+                "json",
+            ])
+        };
+        let counts =
+            |imported, present| json!({ "imported": imported, "present": present, "left_out": 0 });
+        assert_eq!(json_of(&copy(&[(0, 2), (1, 1), (0, 1)], true)), counts(2, 0));
+        let ends_a_page = [(0, 1), (1, 1), (9, 97), (0, 1), (2, 1), (3, 1), (3, 1)];
+        assert_eq!(json_of(&copy(&ends_a_page, true)), counts(2, 2));
+        let fills_pages =
+            [(0, 1), (1, 1), (2, 1), (3, 1), (1, 250), (4, 1), (9, 120), (5, 1), (4, 100)];
+        assert_eq!(json_of(&copy(&fills_pages, true)), counts(2, 4));
+        fails(&copy(&fills_pages, false), 1, "must pass the query on");
+        let listed = object(&api, &format!("trx list {id}"));
+        let ids =
+            |posts: &[Value]| posts.iter().map(|post| post["TrxId"].clone()).collect::<Value>();
+        assert_eq!(ids(listed["trxs"].as_array().expect("posts")), ids(posts));
         cluster.stop().await.expect("the nodes stop well");
     });
 }

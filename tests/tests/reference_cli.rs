@@ -4,8 +4,9 @@ use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use quorate_cli::api::Api;
 use quorate_cli::cluster::Ready;
-use quorate_tests::{binary, json_of, quorate, quorate_with};
+use quorate_tests::{binary, json_of, quorate, quorate_with, root, run};
 use serde_json::{Value, json};
 
 /// A node as a child process. Ends with the test.
@@ -99,6 +100,50 @@ fn start_scripts_of_the_reference_start_a_network_that_posts() {
     let list = good(&["trx", "list", group, "--api", owner]);
     assert_eq!(list["trxs"][0]["TrxId"], posted["trx_id"]);
     assert_eq!(list["trxs"][0]["Content"], json!({ "from": "a script" }));
+}
+
+#[test]
+fn a_relay_node_keeps_its_peer_id_and_answers_the_paths_of_quorums() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (place, vectors) = (dir.path().display(), root().join("vectors/import"));
+    let old = std::fs::read(vectors.join("groups.json")).expect("the vectors");
+    let old: Value = serde_json::from_slice(&old).expect("JSON");
+    let import = |name: &str, flag: &str| {
+        let line = format!("import keys --from {place} --data-dir {place}/data/{name} {flag}");
+        let keystore = format!("{place}/keystore/default/{name}");
+        let variables = [
+            ("RUM_KSPASSWD", "secret"),
+            ("QUORATE_KEYSTORE_PASSWORD", "password"),
+            ("QUORATE_KEYSTORE_WORK_FACTOR", "4"),
+            ("QUORATE_KEYSTORE_DIR", &keystore),
+        ];
+        let output = quorate_with(&line.split_whitespace().collect::<Vec<_>>(), &variables);
+        assert!(output.status.success(), "{output:?}");
+    };
+    let key = dir.path().join("sign_relaynode_default");
+    std::fs::copy(vectors.join("keystore/sign_default"), key).expect("copied");
+    import("alone", "");
+    std::fs::write(dir.path().join("sign_default"), "the key of another node").expect("written");
+    import("beside", "--relay");
+
+    let flags = "--listen /ip4/127.0.0.1/tcp/0 --apihost 127.0.0.1 --apiport 0";
+    let user = Node::start(dir.path(), &format!("fullnode {flags}"));
+    for name in ["alone", "beside"] {
+        let mut relay = Node::start(dir.path(), &format!("relaynode --peername {name} {flags}"));
+        assert_eq!(old["peer_id"], relay.ready.peer_id, "{name}");
+        run(async {
+            let (api, peer) = (Api::new(&relay.ready.api, None), &user.ready.peer_id);
+            if name == "alone" {
+                let (user, relays) = (Api::new(&user.ready.api, None), json!(relay.ready.listen));
+                user.post::<Value>("/api/v1/network/relay", &relays).await.expect("a place");
+            }
+            api.post::<Value>("/relay/v1/forbid", &json!({ "peer": peer })).await.expect("done");
+            let allowed = api.get::<Value>(&format!("/relay/v1/permissions?peer={peer}")).await;
+            assert_eq!(allowed.expect("an answer")["AllowConnect"], false);
+            api.get::<Value>("/relay/quit").await.expect("it stops");
+        });
+        assert!(relay.child.wait().expect("it ends").success());
+    }
 }
 
 #[test]

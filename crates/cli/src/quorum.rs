@@ -22,7 +22,7 @@ use crate::error::{CliError, Result};
 const COMMANDS: [&str; 4] = ["fullnode", "producernode", "bootstrapnode", "relaynode"];
 
 /// Commands of quorum that have another name here: quorum's name, ours, and a hint.
-const REPLACED: [(&str, &str, &str); 5] = [
+const REPLACED: [(&str, &str, &str); 6] = [
     (
         "jwt",
         "quorate token",
@@ -42,6 +42,11 @@ const REPLACED: [(&str, &str, &str); 5] = [
         "ping",
         "quorate peer add",
         "it connects the running node to a multiaddress, or says why it cannot",
+    ),
+    (
+        "rumfile",
+        "quorate trx post",
+        "this program does not split files; post the parts as JSON, each below 300 KiB",
     ),
     ("version", "quorate --version", "`quorate node status` shows the version of a running node"),
 ];
@@ -113,6 +118,8 @@ const WITHOUT_MEANING: [(&str, bool, &str); 14] = [
 
 /// Default API ports of a full node and of a bootstrap node, as in quorum.
 const API_PORTS: (u16, u16) = (5215, 4216);
+/// The default name of the network, here and in quorum.
+const NETWORK: &str = "staten";
 /// The default of `--listen`.
 const LISTEN: &str = "/ip4/127.0.0.1/tcp/4215";
 
@@ -249,23 +256,36 @@ fn api_address(args: &QuorumArgs, kind: NodeKind) -> Result<SocketAddr> {
     Ok(SocketAddr::new(host, args.apiport.unwrap_or(port)))
 }
 
-/// Reads the supported settings from quorum's options file, if it exists.
-fn read_options(path: &Path, overrides: &mut Overrides) -> Result<()> {
+/// Reads the supported settings from quorum's options file, if it exists. Quorum writes the names in lower case.
+fn read_options(path: &Path, overrides: &mut Overrides, notes: &mut Vec<String>) -> Result<()> {
     let text = match std::fs::read_to_string(path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(CliError::file("read", path, &error)),
     };
-    let wrong = |why: String| CliError::usage(format!("{}: {why}", path.display()));
+    let about = |what: &str| format!("{}: {what}", path.display());
+    let wrong = |why: String| CliError::usage(about(&why));
     let table: toml::Table = text.parse().map_err(|e: toml::de::Error| wrong(e.to_string()))?;
-    if let Some(name) = table.get("NetworkName").and_then(toml::Value::as_str)
-        && !name.is_empty()
-    {
-        overrides.network_name = Some(name.to_owned());
-    }
-    if let Some(peers) = table.get("MaxPeers").and_then(toml::Value::as_integer) {
-        let peers = u32::try_from(peers).map_err(|_| wrong(format!("MaxPeers = {peers}")))?;
-        overrides.network_max_peers = Some(peers);
+    for (key, value) in &table {
+        match (key.to_ascii_lowercase().as_str(), value) {
+            ("networkname", toml::Value::String(name)) if !name.is_empty() => {
+                if key == "NetworkName" {
+                    overrides.network_name = Some(name.clone());
+                } else if name != NETWORK {
+                    // Earlier releases ignore this spelling. In another network the node would lose them as peers.
+                    notes.push(about(&format!(
+                        "{key} changes nothing here: set QUORATE_NETWORK_NAME={name} on all nodes at once, or on none"
+                    )));
+                }
+            }
+            ("maxpeers", toml::Value::Integer(peers)) => {
+                let peers = u32::try_from(*peers).map_err(|_| wrong(format!("{key} = {peers}")))?;
+                overrides.network_max_peers = Some(peers);
+            }
+            ("rc", _) => notes
+                .push(about(&format!("{key} changes nothing here: a relay's limits are fixed"))),
+            _ => {}
+        }
     }
     Ok(())
 }
@@ -302,8 +322,25 @@ pub fn settings(
         log_level: level.map(str::to_owned),
         ..Overrides::default()
     };
-    read_options(&args.configdir.join(format!("{name}_options.toml")), &mut overrides)?;
     let mut notes = Vec::new();
+    read_options(&args.configdir.join(format!("{name}_options.toml")), &mut overrides, &mut notes)?;
+    if relay && args.peername.is_none() {
+        notes.push(format!(
+            "without --peername this relay is called {name}; quorum's is called peer"
+        ));
+    }
+    if relay && args.apilisten.is_none() && (args.apihost.is_none() || args.apiport.is_none()) {
+        notes.push(format!(
+            "this relay's API listens on {api}; quorum's defaults are --apihost 0.0.0.0 --apiport {}",
+            API_PORTS.0
+        ));
+    }
+    if kind == NodeKind::Full && args.autorelay.is_some() {
+        notes.push(
+            "--autorelay changes nothing here: the node uses the relays that it is given"
+                .to_owned(),
+        );
+    }
     let default = [LISTEN.to_owned()];
     let listen = if args.listen.is_empty() { &default[..] } else { &args.listen };
     overrides.network_listen = addresses("listen", listen, &mut notes)?;

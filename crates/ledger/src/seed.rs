@@ -241,15 +241,11 @@ impl Seed {
     /// Writes the seed URL. `u` is left out if there are no URLs.
     ///
     /// # Errors
-    /// [`SeedError::Field`] if name or application key contain `%` (quorum unescapes twice),
-    /// or are too long.
+    /// [`SeedError::Field`] if name or application key are too long.
     pub fn to_url(&self) -> Result<String, SeedError> {
         let group = &self.group;
         for (field, text, max) in [('a', &group.name, MAX_NAME), ('y', &group.app_key, MAX_APP_KEY)]
         {
-            if text.contains('%') {
-                return Err(wrong(field, "must not contain %"));
-            }
             if text.len() > max {
                 return Err(wrong(field, "too long"));
             }

@@ -57,18 +57,18 @@ fn a_seed_survives_in_any_order() {
 }
 
 #[test]
-fn names_are_escaped_once_and_without_percent() {
+fn names_are_escaped_once() {
     let mut seed = sample();
     seed.group.name = "Größe & =?+|/ 群".to_owned();
     let url = seed.to_url().unwrap();
     assert!(url.contains("&a=Gr%C3%B6%C3%9Fe+%26+%3D%3F%2B%7C%2F+%E7%BE%A4&y="));
     assert_eq!(Seed::parse(&url).as_ref(), Ok(&seed));
-    seed.group.name = "100%".to_owned();
-    assert_eq!(seed.to_url().unwrap_err().fields(), ['a']);
+    seed.group.name = "100%41".to_owned();
+    assert!(seed.to_url().unwrap().contains("&a=100%2541&"));
     seed.group.name = "n".repeat(MAX_NAME + 1);
     assert_eq!(seed.to_url().unwrap_err().fields(), ['a']);
     let mut seed = sample();
-    seed.group.app_key = "%".to_owned();
+    seed.group.app_key = "k".repeat(MAX_APP_KEY + 1);
     assert_eq!(seed.to_url().unwrap_err().fields(), ['y']);
     let url = sample().to_url().unwrap();
     assert_eq!(Seed::parse(&with(&url, 'a', "%zz")).unwrap_err().fields(), ['a']);
@@ -179,7 +179,7 @@ proptest! {
     }
 
     #[test]
-    fn any_name_survives(name in "[^%]{0,40}", app_key in "[^%]{0,20}") {
+    fn any_name_survives(name in ".{0,40}", app_key in ".{0,20}") {
         let mut seed = sample();
         seed.group.name = name;
         seed.group.app_key = app_key;

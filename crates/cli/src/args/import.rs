@@ -29,6 +29,9 @@ pub struct ImportKeysArgs {
     /// File with the password of quorum's keystore; otherwise RUM_KSPASSWD is read.
     #[arg(long, value_name = "FILE")]
     pub from_password_file: Option<PathBuf>,
+    /// Import only the identity of quorum's `relaynode`, from a directory that another node uses, too.
+    #[arg(long)]
+    pub relay: bool,
     /// The keystore that gets the keys. The command creates it if necessary.
     #[command(flatten)]
     pub keystore: KeystoreArgs,

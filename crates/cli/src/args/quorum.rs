@@ -38,10 +38,10 @@ pub struct QuorumArgs {
     /// Nodes to connect to at the start (multiaddresses, repeated or separated by commas).
     #[arg(long, value_name = "MULTIADDR", value_delimiter = ',')]
     pub peer: Vec<String>,
-    /// IP address on which the HTTP API listens. Default: all addresses.
+    /// IP address on which the HTTP API listens. Default: all addresses, or 127.0.0.1 for a bootstrap or relay node.
     #[arg(long, value_name = "IP")]
     pub apihost: Option<String>,
-    /// Port of the HTTP API. Default: 5215, or 4216 for a bootstrap node.
+    /// Port of the HTTP API. Default: 5215, or 4216 for a bootstrap or relay node.
     #[arg(long, value_name = "PORT")]
     pub apiport: Option<u16>,
     /// The older form of --apihost and --apiport: `:8002`, or an IP address with a port.

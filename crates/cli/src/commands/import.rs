@@ -2,6 +2,7 @@
 //! keep their keys, so the new ledger takes the old posts exactly as their authors have signed them.
 
 mod keys;
+mod listing;
 mod posts;
 
 use serde_json::{Value, json};

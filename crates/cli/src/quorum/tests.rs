@@ -92,7 +92,7 @@ fn the_password_flag_has_both_of_quorums_names() {
 
 #[test]
 fn the_other_commands_of_quorum_name_commands_that_exist() {
-    for name in ["jwt", "db", "lightnode", "ping", "version"] {
+    for name in ["jwt", "db", "lightnode", "ping", "rumfile", "version"] {
         let error = adapt(words(&format!("quorum {name}"))).expect_err(name);
         let ours = error.message.split('`').nth(3).expect("a second command");
         let answer =
@@ -180,4 +180,25 @@ fn the_network_comes_from_the_options_of_quorum() {
     std::fs::write(dir.path().join("o1_options.toml"), text).expect("written");
     let (found, _) = meaning(&format!("quorum -peername o1 -configdir {}", dir.path().display()));
     assert_eq!((found.network_name.as_deref(), found.network_max_peers), (Some("nevis"), Some(70)));
+}
+
+#[test]
+fn options_as_quorum_writes_them_are_obeyed_or_named() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let text = "maxpeers = 70\nnetworkname = 'nevis'\n\n[rc]\nmaxcircuits = 16\n";
+    std::fs::write(dir.path().join("r_options.toml"), text).expect("written");
+    let flags = format!("-peername r -apilisten 127.0.0.1:1 -configdir {}", dir.path().display());
+    let (found, notes) = meaning(&format!("quorum relaynode {flags}"));
+    assert_eq!((found.network_name, found.network_max_peers), (None, Some(70)));
+    assert!(
+        notes[0].contains("QUORATE_NETWORK_NAME=nevis") && notes[1].contains("rc "),
+        "{notes:?}"
+    );
+}
+
+#[test]
+fn a_relay_says_where_its_defaults_differ_from_quorums() {
+    let (found, notes) = meaning("quorum relaynode --configdir none");
+    assert_eq!(found.api_listen, "127.0.0.1:4216".parse().ok());
+    assert!(notes[0].contains("--peername") && notes[1].contains("--apiport 5215"), "{notes:?}");
 }

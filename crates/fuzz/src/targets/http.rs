@@ -80,7 +80,7 @@ thread_local! {
         let mut routes = Vec::new();
         for (path, methods) in document["paths"].as_object().expect("paths") {
             for (method, operation) in methods.as_object().expect("methods") {
-                let reads = method == "get" && path != "/api/quit";
+                let reads = method == "get" && !path.ends_with("/quit");
                 if reads || WRITES.iter().any(|end| path.ends_with(end)) {
                     routes.push((format!("{} {path}", method.to_uppercase()), operation.clone()));
                 }

@@ -72,7 +72,7 @@ impl Act {
             (Get, "/seed") => "give out seed",
             (Get, "/backup") => "take backup",
             (Post, "/archive") => "run archive",
-            (Get, "/api/quit") => "stop node",
+            (Get, "/api/quit" | "/relay/quit") => "stop node",
             (Post, "/keystore/signtx") => "sign payment",
             (Post, "/group") => "create group",
             (Post, "/group/join") => "join group",

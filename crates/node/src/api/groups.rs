@@ -37,10 +37,6 @@ pub async fn create(
     let encryption = input.one_of("encryption_type", &["public", "private"])?;
     let app_key = input.sized_text("app_key", 4, 20)?;
     let with_url = input.flag("include_chain_url", true)?;
-    if name.contains('%') || app_key.contains('%') {
-        // Quorum decodes percent-encoding in a seed twice.
-        return Err(ApiError::invalid("group_name and app_key must not contain %"));
-    }
     let consensus = Protocol::from_name(&consensus).ok_or_else(|| {
         ApiError::invalid("Other types of groups are not supported yet")
             .hint("choose poa, bft or cft")

@@ -138,6 +138,7 @@ fn of_the_node() -> Vec<Endpoint> {
         endpoint!(GET "/metrics", Monitor, network::metrics, "Metrics", [], "Prometheus text"),
         endpoint!(GET "/openapi.json", Everybody, network::openapi, "This document", [], "OpenAPI"),
         endpoint!(GET "/api/quit", Stop, network::quit, "Ends the node", [], "message"),
+        endpoint!(GET "/relay/quit", Stop, network::quit, "Ends the node, at the path of quorum's relay nodes", [], "message"),
         endpoint!(POST "/api/v1/tools/pubkeytoaddr", Operate, network::key_to_address,
             "Ethereum address of a public key", [must("encoded_pubkey", "string")], "addr"),
         endpoint!(POST "/api/v1/tools/seedurlextend", Operate, network::extend_seed,

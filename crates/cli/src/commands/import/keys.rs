@@ -3,6 +3,7 @@
 //! | file | holds | format |
 //! |---|---|---|
 //! | `sign_default` | the node's identity | Ethereum key file |
+//! | `sign_relaynode_default` | a relay node's identity | Ethereum key file |
 //! | `sign_GROUP` | the member's key in a group | Ethereum key file |
 //! | `encrypt_GROUP` | its age identity | age file |
 
@@ -26,17 +27,26 @@ use crate::output::{Report, progress, table};
 
 /// Maximum number of bytes read from a key file. Quorum's have about 500.
 const MAX_KEY_FILE: u64 = 64 * 1024;
+/// The name of the key that is a node's identity.
+const NODE_KEY: &str = "default";
+/// The name of the key that is a relay node's identity.
+const RELAY_KEY: &str = "relaynode_default";
 
 pub fn run(args: &ImportKeysArgs) -> Result<Report> {
     let config = keys::config(&args.keystore)?;
-    let names = key_names(&args.from)?;
+    let mut names = key_names(&args.from)?;
+    // A relay node and another node may share a directory. A relay is in no group.
+    if args.relay {
+        names = vec![RELAY_KEY.to_owned()];
+    }
+    let identity = if names.iter().any(|name| name == NODE_KEY) { NODE_KEY } else { RELAY_KEY };
     let (old_password, new_password) = (password(args)?, keys::password(&config)?);
     // Read all keys first, so that a wrong password leaves nothing behind.
     let (mut node, mut groups, mut skipped) = (None, Vec::new(), Vec::new());
     let bar = progress(names.len() as u64, "decrypting keys");
     for name in bar.wrap_iter(names.into_iter()) {
         let member = || member_key(&args.from.join(format!("sign_{name}")), &old_password);
-        if name == "default" {
+        if name == identity {
             node = Some(member()?);
         } else if let Ok(group) = name.parse::<GroupId>() {
             let member = member()?;
@@ -83,6 +93,9 @@ pub fn run(args: &ImportKeysArgs) -> Result<Report> {
         format!("{rows}\nthe node joins these groups as the same member, and has {peer}");
     if !skipped.is_empty() {
         human += &format!("\nskipped, because they name no group: {}", skipped.join(", "));
+    }
+    if skipped.contains(&format!("sign_{RELAY_KEY}")) {
+        human += "\nimport the relay node's key into a keystore of its own, with --relay";
     }
     Ok(Report::new(value, human))
 }

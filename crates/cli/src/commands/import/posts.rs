@@ -5,21 +5,18 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::trx::{self, Limits};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::listing::Listing;
 use crate::api::{Api, ApiError};
 use crate::args::ImportPostsArgs;
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note, spinner};
 use crate::wait::{Polled, look, until};
-
-/// Number of posts in one answer of quorum: at most 40 MB of JSON.
-const PAGE: usize = 100;
 
 /// Numbers of posts by what has become of them.
 #[derive(Default, Serialize)]
@@ -67,24 +64,12 @@ pub async fn run(api: &Api, args: &ImportPostsArgs) -> Result<Report> {
 impl Importer<'_> {
     async fn copy(&mut self, source: &Api) -> Result<()> {
         let bar = spinner("importing posts");
-        let mut start = String::new();
+        let mut listing = Listing::new(source, self.group);
         loop {
-            let path = format!("/api/v1/node/{}/groupctn?num={PAGE}{start}", self.group);
-            let page: Option<Vec<Trx>> = source.get(&path).await.map_err(|error| {
-                CliError::from(error).hint(
-                    "--from must name a quorum full node that has the group; one on another machine needs --from-token",
-                )
-            })?;
-            let page = page.unwrap_or_default();
-            // A short page is not the end: quorum omits the posts that it cannot read.
-            let Some(last) = page.last() else { break };
-            let next =
-                format!("&start_trx={}", utf8_percent_encode(&last.trx_id, NON_ALPHANUMERIC));
-            if next == start {
-                return Err(CliError::failed(format!("{} repeats a page of posts", source.url()))
-                    .hint("a proxy in front of it must pass the query on"));
+            let page = listing.next_posts().await?;
+            if page.is_empty() {
+                break;
             }
-            start = next;
             // A block sorts its trxs by sender and time, so only such a run keeps its order in one block.
             for run in page
                 .chunk_by(|a, b| a.sender_pubkey == b.sender_pubkey && a.time_stamp < b.time_stamp)
