@@ -14,6 +14,7 @@ use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use quorate_ledger::trx::MARKERS;
+use quorate_replica::api::CommandError;
 use quorate_replica::cft::api::{Code, Consistency, Error, Op, TxStatus, Wait};
 use quorate_replica::cft::{check_ops, read_state};
 use quorate_replica::executor::SYSTEM;
