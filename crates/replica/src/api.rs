@@ -357,6 +357,8 @@ pub struct GroupStatus {
     pub silence: Option<Silence>,
     /// What the group waits for, if it makes no progress.
     pub waiting_for: Option<WaitingFor>,
+    /// On a producer: the other producers that have missed two statuses. The group may go on without them.
+    pub unheard: Vec<MemberPublicKey>,
     /// Whether a peer has refused to send blocks that this node lacks, because the group's permissions deny them
     /// to this member.
     pub refused: bool,

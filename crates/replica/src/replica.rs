@@ -139,6 +139,7 @@ impl<C: Core> Replica<C> {
             leadership: self.core().and_then(C::leadership),
             silence: self.ordering.silence(self.ledger.head_id()),
             waiting_for: self.waiting_for(),
+            unheard: self.ordering.unheard(self.now, &self.watch).map(|m| m.member).collect(),
             refused: self.watch.is_refused(),
         };
         if let Some(chain) = self.ledger.chain() {

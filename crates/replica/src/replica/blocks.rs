@@ -234,7 +234,7 @@ impl<C: Core> Replica<C> {
             tracing::error!(
                 group = %self.group(), view = %view.number,
                 "this node is a producer but has lost its keys: it only follows the group; \
-                 the owner must change the consensus to give it new ones"
+                 `quorate consensus renew` on the owner's node gives it new ones"
             );
             let text = format!("listed in view {} without its keys: follows", view.number);
             out.trace(Trace::said("VIEW", text));

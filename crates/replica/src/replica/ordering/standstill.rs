@@ -5,7 +5,7 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::BlockId;
 
 use super::Ordering;
-use crate::api::{Awaited, Silence, WaitingFor};
+use crate::api::{Awaited, MissingMember, Silence, WaitingFor};
 use crate::limits::{STATUS_MAX_MS, STATUS_MS};
 use crate::pool::Pool;
 use crate::replica::ledger::Chain;
@@ -85,18 +85,27 @@ impl<C: Core> Ordering<C> {
         })
     }
 
+    /// The other producers that have missed two statuses (STA-1). A producer that runs and has its keys sends a
+    /// status or a vote in that time, also in an idle group.
+    pub(in crate::replica) fn unheard(
+        &self,
+        now: Time,
+        watch: &Watch,
+    ) -> impl Iterator<Item = MissingMember> {
+        self.producing.iter().flat_map(move |producing| {
+            let longest = 2 * producing.patience().max(STATUS_MAX_MS) + STATUS_MS;
+            let others = producing.committee.members().filter(move |m| *m != producing.me);
+            let others =
+                others.map(move |m| watch.missing(producing.view.producers[m.get()].member));
+            others.filter(move |member| member.since.max(producing.opened).after(longest) <= now)
+        })
+    }
+
     /// The producers that a group with a leader lacks for its next epoch. An idle group has no
-    /// epochs, so only the statuses (STA-1) show which producers run.
+    /// epochs, so only the statuses show which producers run.
     fn awaited_quorum(&self, now: Time, watch: &Watch) -> Option<WaitingFor> {
-        let producing = self.producing.as_ref()?;
-        let longest = 2 * producing.patience().max(STATUS_MAX_MS) + STATUS_MS;
-        if !producing.has_leader() || now < producing.opened.after(longest) {
-            return None;
-        }
-        let committee = producing.committee;
-        let others = committee.members().filter(|member| *member != producing.me);
-        let others = others.map(|m| watch.missing(producing.view.producers[m.get()].member));
-        let members: Vec<_> = others.filter(|member| member.since.after(longest) <= now).collect();
+        let committee = self.producing.as_ref().filter(|p| p.has_leader())?.committee;
+        let members: Vec<_> = self.unheard(now, watch).collect();
         let (there, needed) = (committee.size() - members.len(), committee.correct());
         let since = members.iter().map(|member| member.since).max().filter(|_| there < needed)?;
         Some(WaitingFor { what: Awaited::Epoch, since, members, there: Some(there), needed })

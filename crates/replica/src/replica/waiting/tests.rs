@@ -56,6 +56,19 @@ fn one_of_two_producers_gone_is_named_until_it_is_back() {
 }
 
 #[test]
+fn a_producer_that_the_group_can_spare_is_named_as_unheard() {
+    let mut net = Net::with_committee(4, 4, 47);
+    let unheard = |net: &Net| net.nodes[0].driver().status().unheard;
+    net.run_for(LONG);
+    assert_eq!(unheard(&net), []);
+    net.kill(1);
+    net.run_for(LONG);
+    assert_eq!((unheard(&net), waiting(&net, 0)), (vec![member(1).public()], None));
+    net.start(1);
+    net.run_until("it is heard again", |net| unheard(net).is_empty());
+}
+
+#[test]
 fn two_of_four_producers_gone_are_named_by_the_others() {
     let mut net = Net::with_committee(4, 4, 42);
     net.kill(1);
