@@ -1,6 +1,9 @@
 //! Real nodes report a group that stands still because members are gone, and report when it goes on: in
 //! status, health checks, metrics, log and commands.
 
+mod at_risk;
+mod not_ready;
+
 use std::process::Command;
 use std::time::Duration;
 
@@ -23,6 +26,24 @@ async fn get(api: &Api, path: &str) -> (u16, String) {
 
 async fn status(api: &Api, group: &str) -> Value {
     api.own(group, "status").await.expect("the node has the group")
+}
+
+/// Waits until the group's `health` fulfils a condition, and returns it.
+async fn judged(api: &Api, group: &str, holds: impl Fn(&Value) -> bool) -> Value {
+    until("the group's `health`", LIMIT, || async {
+        match status(api, group).await["health"].clone() {
+            found if holds(&found) => Polled::Done(found),
+            found => Polled::NotYet(found.to_string()),
+        }
+    })
+    .await
+    .expect("it says so in time")
+}
+
+/// The value of a series in `/metrics`.
+async fn gauge(api: &Api, name: &str, labels: &str) -> Option<i64> {
+    let (series, (_, metrics)) = (format!("{name}{{{labels}}} "), get(api, "/metrics").await);
+    metrics.lines().find_map(|line| line.strip_prefix(&series)?.parse().ok())
 }
 
 /// Waits until the group's `waiting_for` is set (or null, if not `wanted`), and returns it.

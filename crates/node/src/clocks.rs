@@ -275,16 +275,21 @@ pub(crate) fn check_block(group: GroupId, last_block: i64) {
     }
 }
 
+/// What is wrong with this machine's clock, by its peers or by the time of a group's last block.
+pub(crate) fn wrong(last_block: i64) -> Option<String> {
+    let found = compare().filter(Comparison::is_wrong);
+    found.map(|found| found.to_string()).or_else(|| odd_block(last_block, wall_ms()))
+}
+
 /// The field `clock` of a group's status.
 pub(crate) fn status(last_block: i64) -> Value {
     let found = compare();
     let own_ms = wall_ms();
-    let wrong = found.filter(Comparison::is_wrong).map(|found| found.to_string());
     json!({
         "ahead_of_peers_ms": found.map(|found| found.ahead_ms),
         "compared_with": found.map_or(0, |found| found.peers),
         "behind_last_block_ms": (last_block / 1_000_000 - own_ms.cast_signed()).max(0),
-        "wrong": wrong.or_else(|| odd_block(last_block, own_ms)),
+        "wrong": wrong(last_block),
     })
 }
 

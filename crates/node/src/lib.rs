@@ -19,6 +19,7 @@
 //! | `page` | the dashboard at `/` |
 //! | [`telemetry`] | logs and metrics |
 //! | `bootstrap` | what differs in a bootstrap node |
+//! | [`health`] | judges whether a group works on this node, and how many of its voters may still fail |
 //! | [`waiting`] | reports what a group waits for while it makes no progress, and which members are missing |
 //! | [`memory`] | how the process uses the system's memory |
 //! | `resources` | measures disk and memory, and warns before the disk is full |
@@ -34,6 +35,7 @@ pub mod clocks;
 pub mod config;
 pub mod dropped;
 pub mod groups;
+pub mod health;
 pub mod incident;
 pub mod keystore;
 mod limits;

@@ -26,6 +26,13 @@ pub const MAX_PEER_CLOCKS: usize = 64;
 /// How many dropped trxs wait for a slow watcher. The node closes the websocket of a slower one.
 pub const MAX_DROPPED_EVENTS: usize = 1_024;
 
+/// A node that lacks more blocks than this counts as behind at once. A busy `bft` group makes as many in a few
+/// seconds.
+pub const MAX_LAG_BLOCKS: u64 = 256;
+
+/// The same for the transactions of a `cft` group, of which a busy follower lacks thousands for a moment.
+pub const MAX_LAG_ENTRIES: u64 = 50_000;
+
 /// How many committed blocks a slow watcher may be behind before it loses some.
 pub const MAX_EVENTS: usize = 256;
 

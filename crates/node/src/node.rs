@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwapOption;
@@ -216,6 +216,8 @@ pub struct Inner {
     verifier: Verifier,
     files: Files,
     groups: RwLock<BTreeMap<GroupId, Hosted>>,
+    /// Whether the node is still opening the groups of its last run.
+    starting: AtomicBool,
     /// Groups of which this node is a member and that could not be opened.
     unopened: RwLock<BTreeMap<GroupId, Unopened>>,
     /// Whether a task is trying to open them again.
@@ -244,7 +246,8 @@ impl std::fmt::Debug for Node {
 
 impl Node {
     /// Starts a node in the present tokio runtime, which needs at least one worker thread, and
-    /// opens all groups of which the node is a member. Returns when the API answers.
+    /// opens all groups of which the node is a member. Returns when they are open. Meanwhile the API
+    /// answers health checks, and asks other callers to wait.
     ///
     /// # Errors
     /// [`NodeError`].
@@ -311,6 +314,7 @@ impl Node {
             verifier,
             files,
             groups: RwLock::default(),
+            starting: AtomicBool::new(true),
             unopened: RwLock::default(),
             reopens: AtomicBool::new(false),
             reserved: Mutex::default(),
@@ -320,9 +324,12 @@ impl Node {
         });
         let node = Self { inner };
         node.end_with_network();
+        // Opening a group can take minutes, and a supervisor restarts a node that does not answer `/livez`.
+        let server = tokio::spawn(api::serve(node.clone(), listener));
         if kind == NodeKind::Full
             && let Err(error) = node.restore().await
         {
+            server.abort();
             node.close().await;
             return Err(error);
         }
@@ -331,10 +338,11 @@ impl Node {
         node.reopen_later();
         if kind == NodeKind::Full {
             tokio::spawn(archive::keep(node.clone()));
+            tokio::spawn(crate::health::report_regularly(node.clone()));
             witness::start(&node);
         }
-        let server = api::serve(node.clone(), listener);
-        *node.inner.server.lock() = Some(tokio::spawn(server));
+        *node.inner.server.lock() = Some(server);
+        node.inner.starting.store(false, Ordering::Release);
         let version = crate::release::version();
         tracing::info!(api = %api_addr, peer = %node.peer_id(), version, "node started");
         Ok(node)
@@ -358,6 +366,11 @@ impl Node {
 
     pub(crate) fn inner(&self) -> &Inner {
         &self.inner
+    }
+
+    /// Whether the node is still opening the groups of its last run.
+    pub(crate) fn is_starting(&self) -> bool {
+        self.inner.starting.load(Ordering::Acquire)
     }
 
     /// The address on which the API answers.

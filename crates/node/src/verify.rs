@@ -232,6 +232,9 @@ impl Inner {
         let context = port.context();
         match wire::verify::<Message>(bytes, &context) {
             Ok(inbound) => {
+                if let Inbound::Head { id, .. } = &inbound {
+                    self.network.hear_head(context.group, &source, id.0);
+                }
                 self.network.judge(source, verdict_of(&inbound));
                 Some(inbound)
             }

@@ -50,13 +50,16 @@ pub enum GroupCommand {
     },
     /// List the groups of a node.
     List,
-    /// Show whether a group makes progress; if not, which members are missing and what to do.
+    /// Show whether a group works, how many of its producers or nodes can vote, and what to do.
     Status {
         /// Group id.
         group: String,
         /// Exit with code 1 if the group does not work on this node, or if the node has found a fork.
         #[arg(long)]
         check: bool,
+        /// As --check, but warnings fail too, such as that of a producer that cannot vote.
+        #[arg(long)]
+        strict: bool,
     },
     /// Show and change who can read the posts of a private group.
     #[command(subcommand)]
@@ -212,6 +215,15 @@ pub enum ConsensusCommand {
     },
     /// Change the producers, protocol or epoch length of a group (only on the owner's node).
     Change(ChangeArgs),
+    /// Give all producers new keys, so that a restored one can vote again (only on the owner's node). All
+    /// producers must run. Committee, protocol, epoch length and block format stay.
+    Renew {
+        /// Group id.
+        group: String,
+        /// Length of the first round of the agreement in milliseconds, at least 1000.
+        #[arg(long, default_value_t = 1000, value_name = "MS")]
+        agreement_tick: u64,
+    },
     /// List all consensus changes, with their dates and the producers that came and went.
     History {
         /// Group id.

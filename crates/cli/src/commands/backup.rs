@@ -269,16 +269,14 @@ async fn from_archive(
 /// What the operator must do for a group after the restored node has started, and the command for
 /// it.
 fn next(group: &Saved, dir: &Path) -> (&'static str, Option<String>) {
-    let Saved { id, member, ledger, .. } = group;
+    let Saved { id, ledger, .. } = group;
     match group.role {
         _ if !group.joined => ("was left before the backup", None),
         GroupRole::User => ("goes on by itself", None),
         GroupRole::Producer => (
-            "follows by itself; the other producers go on. To produce again it needs new keys: on the \
-             owner's node list all producers again",
-            Some(format!(
-                "quorate consensus change {id} --producer {member} --producer ... --wait"
-            )),
+            "follows by itself, but cannot vote: the group is one producer short until it has new keys. When \
+             the node has caught up, on the owner's node",
+            Some(format!("quorate consensus renew {id}")),
         ),
         GroupRole::SmallCommittee => {
             ("goes on by itself as soon as all other producers have answered it", None)

@@ -27,6 +27,12 @@ pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
     match command {
         ConsensusCommand::Show { group } => show_current(api, &group).await,
         ConsensusCommand::Change(args) => change(api, args).await,
+        ConsensusCommand::Renew { group, agreement_tick } => {
+            let status = api.own(&group, "status").await?;
+            // A later format would cut off members that run an earlier release.
+            let format = status["block_format"].as_u64().and_then(|n| u8::try_from(n).ok());
+            keep_committee(api, &group, format.unwrap_or(Format::FIRST.0), agreement_tick).await
+        }
         ConsensusCommand::History { group } => history::run(api, &group).await,
         ConsensusCommand::Proof { group, req_id, out } => {
             let which = req_id.as_deref().unwrap_or("last");
@@ -73,10 +79,8 @@ async fn show_current(api: &Api, group: &str) -> Result<Report> {
         human.push_str(&format!("\nthe last change ended with {}", show(&last, "result")));
         human.push_str(&unanswered(&last));
     }
-    if let Some(waiting) = standing::waiting(&status) {
-        human.push_str(&format!("\n\n{waiting}"));
-    }
-    for field in ["protocol", "block_format", "leader", "regency", "waiting_for"] {
+    human.push_str(&standing::findings(&standing::health(&status), &status["waiting_for"], &[]));
+    for field in ["protocol", "block_format", "leader", "regency", "waiting_for", "health"] {
         value[field] = status[field].clone();
     }
     value["last_change"] = last;
@@ -122,30 +126,37 @@ fn voted_settings(roster: &Value) -> Vec<String> {
     settings.chain(members).collect()
 }
 
+/// Makes a consensus change that keeps producers, protocol and epoch length, and waits for its result. Like every
+/// change, it gives all producers new keys.
+async fn keep_committee(api: &Api, group: &str, format: u8, agreement_tick: u64) -> Result<Report> {
+    let epoch = api.consensus_value(group).await?["curr_epoch"].as_u64().unwrap_or_default();
+    let args = ChangeArgs {
+        group: group.to_owned(),
+        producer: Vec::new(),
+        add: Vec::new(),
+        remove: Vec::new(),
+        start_from_epoch: epoch.max(1),
+        epoch_tick: None,
+        agreement_tick,
+        agreement_count: 10,
+        protocol: None,
+        block_format: Some(format),
+        wait: true,
+    };
+    change(api, args).await
+}
+
 /// `quorate group upgrade`: a consensus change that keeps everything but the block format.
 pub async fn upgrade(api: &Api, group: &str) -> Result<Report> {
     // The node refuses this for a `cft` group, and says why.
-    let epoch = api.consensus_value(group).await?["curr_epoch"].as_u64().unwrap_or_default();
+    api.consensus_value(group).await?;
     let in_force = async || {
         let status = api.own(group, "status").await;
         status.map(|status| status["block_format"].as_u64().unwrap_or(1))
     };
     let (before, newest) = (in_force().await?, u64::from(Format::NEWEST.0));
     if before < newest {
-        let args = ChangeArgs {
-            group: group.to_owned(),
-            producer: Vec::new(),
-            add: Vec::new(),
-            remove: Vec::new(),
-            start_from_epoch: epoch.max(1),
-            epoch_tick: None,
-            agreement_tick: 1000,
-            agreement_count: 10,
-            protocol: None,
-            block_format: Some(Format::NEWEST.0),
-            wait: true,
-        };
-        change(api, args).await?;
+        keep_committee(api, group, Format::NEWEST.0, 1000).await?;
     }
     let now = in_force().await?;
     let value = json!({ "group_id": group, "block_format": now, "changed": now != before });

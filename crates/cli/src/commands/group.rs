@@ -49,7 +49,7 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
             Ok(Report::new(seed, human))
         }
         GroupCommand::List => list(api).await,
-        GroupCommand::Status { group, check } => status(api, &group, check).await,
+        GroupCommand::Status { group, check, strict } => status(api, &group, check, strict).await,
         GroupCommand::User(command) => users::run(api, command).await,
         GroupCommand::Upgrade { group } => consensus::upgrade(api, &group).await,
         GroupCommand::Checkpoint { group, out } => checkpoint::download(api, &group, &out).await,
@@ -63,21 +63,19 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
     }
 }
 
-async fn status(api: &Api, group: &str, check: bool) -> Result<Report> {
+async fn status(api: &Api, group: &str, check: bool, strict: bool) -> Result<Report> {
     let mut status = api.own(group, "status").await?;
-    let (mut human, works) = (standing::status(&status), standing::fault(&status).is_none());
+    let health = standing::health(&status);
     let mut absent = peer::absent(api).await;
     if let Some(absent) = &mut absent {
         absent.retain(|member| member["group_id"] == status["group_id"]);
     }
-    // A group that stands still has named its missing members already.
-    if works {
-        human.extend(absent.iter().flatten().map(peer::warning));
-    }
-    status["works"] = works.into();
+    let human = standing::status(&status, &health, absent.as_deref().unwrap_or_default());
+    let fails = (check && health["works"] != true) || (strict && health["state"] != "ok");
+    status["works"] = health["works"].clone();
     status["unreachable"] = json!(absent);
-    let has_fork = status["forks"].as_array().is_some_and(|forks| !forks.is_empty());
-    if check && (!works || has_fork) {
+    status["health"] = health;
+    if fails {
         return Err(CliError::failed(human).with(status));
     }
     Ok(Report::new(status, human))

@@ -152,6 +152,7 @@ fn groups_of(command: &mut Command) -> Vec<&mut String> {
         | Command::Consensus(
             ConsensusCommand::Show { group }
             | ConsensusCommand::Change(ChangeArgs { group, .. })
+            | ConsensusCommand::Renew { group, .. }
             | ConsensusCommand::History { group }
             | ConsensusCommand::Proof { group, .. },
         )

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::peer;
+use super::{peer, standing};
 use crate::api::{Api, ApiError};
 use crate::args::{ChangeFlags, Format, MemberCommand};
 use crate::error::{CliError, ErrorKind, Result};
@@ -75,7 +75,7 @@ async fn list(service: &Service) -> Result<Report> {
     );
     let mut absent = peer::absent(service.api()).await.unwrap_or_default();
     absent.retain(|one| members.of("Trusted").any(|node| node.node_id == text(one, "member")));
-    human.extend(absent.iter().map(peer::warning));
+    human.push_str(&standing::findings(&value["health"], &Value::Null, &absent));
     if let Some(change) = members.change.as_ref().filter(|c| !c.is_null()) {
         human.push_str(&format!("\nlast change: {}", change_text(change)));
     }

@@ -122,14 +122,16 @@ pub async fn absent(api: &Api) -> Option<Vec<Value>> {
 /// The lines that warn of one member of [`absent`]. They begin with a line break.
 pub fn warning(member: &Value) -> String {
     let (role, key) = (show(member, "role"), show(member, "member"));
-    let mut lines =
-        format!("\nwarning: {role} {key} cannot be reached\n  last connected: {}", away(member));
-    for (name, field) in [("reason", "message"), ("address", "tried")] {
-        if let Some(value) = member[field].as_str() {
-            lines += &format!("\n  {name}: {}", plain(value));
-        }
-    }
-    lines
+    let reason = member["message"].as_str().map(|why| format!(": {}", plain(why)));
+    let (reason, contact) = (reason.unwrap_or_default(), last_contact(member));
+    format!("\nwarning: {role} {key} cannot be reached{reason}{contact}")
+}
+
+/// When a member of [`absent`] was last connected, and which address the node has tried. Each line begins with a
+/// line break.
+pub fn last_contact(member: &Value) -> String {
+    let address = member["tried"].as_str().map(|tried| format!("\n  address: {}", plain(tried)));
+    format!("\n  last connected: {}{}", away(member), address.unwrap_or_default())
 }
 
 /// The members that cannot be reached, of one group or of all, with the reasons; `None` if there are

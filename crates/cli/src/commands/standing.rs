@@ -1,9 +1,12 @@
-//! Explains what a group waits for, in `group status` and `consensus show`.
+//! Prints the node's judgement of a group's health, in `group status`, `consensus show` and `member list`.
 
 use std::fmt::Write as _;
 
-use serde_json::Value;
+use quorate_node::health::{Facts, Kind, Wait, judge};
+use quorate_replica::api::Awaited;
+use serde_json::{Value, json};
 
+use super::peer;
 use crate::output::{plain, show, text};
 
 /// A number of seconds in units that people read easily.
@@ -21,70 +24,50 @@ fn since(value: &Value) -> String {
     format!("since {} ({})", show(value, "since"), duration(seconds))
 }
 
-fn what(name: &str) -> &str {
-    match name {
-        "epoch" => "the epoch in progress cannot end",
-        "certificate" => "a block lacks votes and is not final",
-        "block" => "no block comes, though this node needs one",
-        "consensus_change" => "a change of the consensus lacks answers; the group itself goes on",
-        "commit" => "transactions are written and cannot be committed",
-        "election" => "no leader can be elected",
-        "join" => "this node has not been let in yet",
-        other => other,
-    }
-}
-
 /// How many producers may fail in a committee of `n`.
 pub const fn tolerated(n: u64) -> u64 {
     n.saturating_sub(1) / 3
 }
 
-fn advice(status: &Value, waiting: &Value) -> String {
-    let group = show(status, "group_id");
-    let of_service = status.get("node_id").is_some();
-    let missing = waiting["members"].as_array().map_or(0, Vec::len) as u64;
-    let members = waiting["there"].as_u64().unwrap_or_default() + missing;
-    let again = "start the missing nodes, or mend the way to them: everything goes on by itself then, and \
-                 nothing that was accepted is lost";
-    match text(waiting, "what") {
-        "epoch" | "certificate" if tolerated(members) == 0 => format!(
-            "{again}\nif one is gone for ever, change the consensus on the owner's node, with the keys of \
-             those that are left:\n  quorate consensus change {group} --producer KEY ... --wait"
-        ),
-        "epoch" | "certificate" => again.to_owned(),
-        "consensus_change" => {
-            format!(
-                "{again}\nor change the consensus without them: `quorate consensus change {group} ...`"
-            )
-        }
-        "commit" | "election" => "start the missing nodes, or mend the way to them: everything goes on \
-                                  by itself then, and nothing that was committed is lost\nif so many \
-                                  are gone for ever that no quorum is left, `quorate recover` brings \
-                                  the service back from one ledger"
-            .to_owned(),
-        "block" => format!(
-            "producers know who is missing: `quorate group status {group} --api URL` with the URL of one"
-        ),
-        "join" if of_service => {
-            "on a node of the group, let it in: `quorate member add`".to_owned()
-        }
-        "join" => {
-            "see that this node reaches one of the group: `quorate peer list` shows its peers"
-                .to_owned()
-        }
-        _ => again.to_owned(),
-    }
+fn items<'a>(value: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
+    value[key].as_array().into_iter().flatten()
 }
 
-/// What the group waits for, which members are missing and what to do; `None` if it waits for nothing.
-pub fn waiting(status: &Value) -> Option<String> {
-    let waiting = status.get("waiting_for").filter(|waiting| waiting.is_object())?;
-    let mut lines = format!("{}\n  {}", what(text(waiting, "what")), since(waiting));
-    if let Some(there) = waiting["there"].as_u64() {
-        let needed = show(waiting, "needed");
-        write!(lines, "\n  members there: {there}, needed: {needed}").expect("a text");
+/// The `health` of a status. A node of an earlier release sends none; then this program judges what the status
+/// has.
+pub fn health(status: &Value) -> Value {
+    if status["health"].is_object() {
+        return status["health"].clone();
     }
-    for member in waiting["members"].as_array().into_iter().flatten() {
+    let said = |value: &Value| value.as_str().map(str::to_owned);
+    let count = |value: &Value| value.as_u64().and_then(|count| usize::try_from(count).ok());
+    let waiting = &status["waiting_for"];
+    let what = Awaited::ALL.into_iter().find(|what| what.name() == text(waiting, "what"));
+    json!(judge(&Facts {
+        group: show(status, "group_id"),
+        kind: if status.get("node_id").is_some() { Kind::Service } else { Kind::Blocks },
+        forked: items(status, "forks").next().is_some(),
+        stopped: said(&status["stopped"]),
+        stalled: said(&status["stalled"]),
+        joining: status["ready"] == false || status["syncing"] == true,
+        refused: status["refused"].is_string(),
+        silent: said(&status["silent"]),
+        clock: said(&status["clock"]["wrong"]),
+        waiting: what.map(|what| Wait {
+            what,
+            since: show(waiting, "since"),
+            there: count(&waiting["there"]),
+            needed: count(&waiting["needed"]).unwrap_or_default(),
+            missing: items(waiting, "members").map(|member| show(member, "key")).collect(),
+        }),
+        ..Facts::default()
+    }))
+}
+
+/// The members for which the group waits. Each line begins with a line break.
+fn missing(waiting: &Value) -> String {
+    let mut lines = String::new();
+    for member in items(waiting, "members") {
         write!(lines, "\n  missing: {}", plain(text(member, "key"))).expect("a text");
         write!(lines, "\n    not heard {}", since(member)).expect("a text");
         for field in ["reason", "address", "peer"] {
@@ -94,41 +77,45 @@ pub fn waiting(status: &Value) -> Option<String> {
             }
         }
     }
-    write!(lines, "\nwhat to do:").expect("a text");
-    for line in advice(status, waiting).lines() {
-        write!(lines, "\n  {line}").expect("a text");
-    }
-    Some(lines)
+    lines
 }
 
-/// Why the group does not work on this node; `None` if it works.
-pub fn fault(status: &Value) -> Option<String> {
-    let group = show(status, "group_id");
-    let stopped = text(status, "stopped");
-    let stalled = text(status, "stalled");
-    let silent = text(status, "silent");
-    let refused = text(status, "refused");
-    let goes_on = text(&status["waiting_for"], "what") == "consensus_change";
-    Some(if !stopped.is_empty() {
-        format!("group {group} has stopped on this node: {}", plain(stopped))
-    } else if !stalled.is_empty() {
-        format!("group {group} cannot write on this node: {}", plain(stalled))
-    } else if status["waiting_for"].is_object() && !goes_on {
-        format!("group {group} stands still")
-    } else if !refused.is_empty() {
-        format!("group {group}: this node lacks blocks")
-    } else if status["ready"] == false || status["syncing"] == true {
-        format!("group {group} is being fetched")
-    } else if !silent.is_empty() {
-        format!("group {group}: this node orders nothing")
-    } else {
-        return None;
-    })
+/// The count of the voters and all findings with their remedies. Each line begins with a line break. `waiting` is
+/// the `waiting_for` of the status, and `absent` what [`peer::absent`] knows about the group's voters.
+pub fn findings(health: &Value, waiting: &Value, absent: &[Value]) -> String {
+    let voters = &health["voters"];
+    let mut lines = String::new();
+    if let Some(spare) = voters["spare"].as_i64() {
+        let [available, total, needed] = ["available", "total", "needed"].map(|n| show(voters, n));
+        write!(lines, "\ncan vote now: {available} of {total}, needed: {needed}").expect("a text");
+        if spare >= 0 {
+            write!(lines, "; {spare} more may fail").expect("a text");
+        }
+        if let Some(unknown @ 1..) = voters["unknown"].as_u64() {
+            write!(lines, " (this node is not connected to {unknown} of them)").expect("a text");
+        }
+    } else if !waiting.is_object() {
+        // A node of an earlier release counts no voters.
+        lines.extend(absent.iter().map(peer::warning));
+    }
+    for finding in items(health, "findings") {
+        let label = if finding["level"] == "warning" { "warning" } else { "fault" };
+        write!(lines, "\n\n{label}: {}", plain(text(finding, "message"))).expect("a text");
+        if matches!(text(finding, "code"), "stands_still" | "waits_to_join" | "change_waits") {
+            lines += &missing(waiting);
+        }
+        let member = absent.iter().find(|member| member["member"] == finding["member"]);
+        lines.extend(member.map(peer::last_contact));
+        if let Some(remedy) = finding["remedy"].as_str() {
+            write!(lines, "\n  what to do: {}", plain(remedy)).expect("a text");
+        }
+    }
+    lines
 }
 
 /// The text of `group status`.
-pub fn status(status: &Value) -> String {
-    let head = fault(status).unwrap_or_else(|| format!("group {} works", show(status, "group_id")));
+pub fn status(status: &Value, health: &Value, absent: &[Value]) -> String {
+    let head = format!("group {} {}", show(status, "group_id"), plain(text(health, "summary")));
     let role = match status.get("role") {
         Some(_) => {
             format!(
@@ -159,21 +146,18 @@ pub fn status(status: &Value) -> String {
         write!(lines, "\nleader: {}, regency {}", plain(leader), status["regency"])
             .expect("a text");
     }
-    for what in [text(status, "silent"), text(status, "refused"), text(&status["clock"], "wrong")] {
-        if !what.is_empty() {
-            write!(lines, "\n{}", plain(what)).expect("a text");
-        }
-    }
-    lines.push_str(&super::witness::status_lines(status));
-    if let Some(waiting) = waiting(status) {
-        write!(lines, "\n\n{waiting}").expect("a text");
-    }
     lines
+        + &findings(health, &status["waiting_for"], absent)
+        + &super::witness::status_lines(status)
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
+
+    fn shown(status: &Value) -> String {
+        super::status(status, &super::health(status), &[])
+    }
 
     #[test]
     fn a_group_that_stands_still_names_who_is_missing_and_what_to_do() {
@@ -183,10 +167,10 @@ mod tests {
             "there": 1, "needed": 2, "members": [member] });
         let status = json!({ "group_id": "G", "head": 3, "epoch": 9, "view": 1, "producing": true,
             "ready": true, "syncing": false, "peers": 0, "stalled": null, "waiting_for": waiting });
-        let text = super::status(&status);
+        let text = shown(&status);
         for part in [
             "group G stands still",
-            "since 2026-12-18T17:00:01Z (1 min 15 s)",
+            "since 2026-12-18T17:00:01Z",
             "members there: 1, needed: 2",
             "missing: Aq\u{fffd}[2J",
             "(1 h 2 min)",
@@ -195,25 +179,22 @@ mod tests {
             assert!(text.contains(part), "{part} is not in\n{text}");
         }
         let status = json!({ "group_id": "G", "ready": true, "waiting_for": null });
-        assert!(super::status(&status).starts_with("group G works"));
+        assert!(shown(&status).starts_with("group G works\n"));
     }
 
     #[test]
-    fn a_producer_that_orders_nothing_and_a_wrong_clock_are_named() {
+    fn the_status_of_an_earlier_release_is_judged_here() {
         let mut status = json!({ "group_id": "G", "ready": true, "producing": true,
             "silent": "it waits for its operator", "clock": { "wrong": null } });
-        let text = super::status(&status);
-        assert!(text.starts_with("group G: this node orders nothing\n"), "{text}");
-        assert!(text.ends_with("\nit waits for its operator"), "{text}");
+        let text = shown(&status);
+        assert!(text.starts_with("group G orders nothing on this node\n"), "{text}");
+        assert!(text.ends_with("\nfault: it waits for its operator"), "{text}");
         status["silent"] = json!(null);
         status["refused"] = json!("the owner allows nothing");
-        let text = super::status(&status);
-        assert!(text.starts_with("group G: this node lacks blocks\n"), "{text}");
-        assert!(text.ends_with("\nthe owner allows nothing"), "{text}");
+        assert_eq!(super::health(&status)["works"], false);
         status["refused"] = json!(null);
         status["clock"]["wrong"] = json!("this machine's clock is 3 h behind");
-        let text = super::status(&status);
-        assert!(text.starts_with("group G works\n"), "{text}");
-        assert!(text.ends_with("\nthis machine's clock is 3 h behind"), "{text}");
+        assert_eq!(super::health(&status)["works"], true);
+        assert!(shown(&status).ends_with("\nwarning: this machine's clock is 3 h behind"));
     }
 }

@@ -225,7 +225,7 @@ pub async fn hide_from_pages(
 /// about one group, that is the main service.
 ///
 /// # Errors
-/// 401 or 403.
+/// 401 or 403; 503 while the node starts.
 pub fn allowed(
     context: &Context,
     access: Access,
@@ -233,6 +233,10 @@ pub fn allowed(
     group: Option<&str>,
     parts: &Parts,
 ) -> Result<Authorization, ApiError> {
+    // Rights and answers depend on the node's groups, so any other answer could be wrong and look final.
+    if context.node.is_starting() && !access.is_served_while_starting() {
+        return Err(ApiError::starting());
+    }
     let config = &context.node.inner().config.api;
     let source = RequestOrigin::of(peer, parts, &config.allowed_origins);
     let trusted =

@@ -275,6 +275,13 @@ impl ApiError {
             .hint("close some that are not needed; several users can share one")
     }
 
+    /// The node is still opening its groups.
+    pub fn starting() -> Self {
+        Self::unavailable("starting", "the node is opening its groups").hint(
+            "nothing was accepted; send again later. GET /readyz tells when the node is ready",
+        )
+    }
+
     /// There was no answer in time.
     pub fn timeout() -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "timeout", "no answer in time").retry(1)

@@ -12,14 +12,12 @@ use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use quorate_ledger::ids::GroupId;
-use quorate_replica::api::{Awaited, Silence};
 
 use super::Context;
 use super::access::{Access, allowed};
 use super::input::Params;
 use super::routes::{Endpoint, endpoint, may};
-use crate::node::Hosted;
-use crate::waiting::{Standstill, utc};
+use crate::health::{self, Finding, Health, Level};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -69,10 +67,16 @@ async fn ready(
     parts: Parts,
 ) -> Response {
     let monitors = allowed(&ctx, Access::Monitor, peer.ip(), None, &parts).is_ok();
+    // Before the groups: a list from the middle of the start must not pass as complete.
+    let starting = ctx.node.is_starting();
     let network = &ctx.node.inner().network;
     let groups = ctx.node.groups();
+    let groups: Vec<_> = groups.iter().map(|one| (one.id(), health::of(&ctx.node, one))).collect();
     let mut checks = vec![HealthCheck::good("ping", "ok")];
-    let stalled = groups.iter().filter(|group| is_stalled(group)).count();
+    if starting {
+        checks.push(HealthCheck::bad("start", "the node is opening its groups"));
+    }
+    let stalled = groups.iter().filter(|(_, of)| of.findings.iter().any(is_stall)).count();
     checks.push(match stalled {
         // The disks of a group's nodes fill together, so a failure would take all of them out of service.
         0 => match ctx.node.inner().disk.warning() {
@@ -90,7 +94,7 @@ async fn ready(
         HealthCheck::good("network", format!("ok, peers: {peers}"))
     });
     let mut of_groups: Vec<HealthCheck> =
-        groups.iter().map(|group| check(group, Standstill::of(group, network).as_ref())).collect();
+        groups.iter().map(|(id, health)| check(&name_of(*id), health)).collect();
     let unopened = ctx.node.all_unopened();
     let closed = |id| HealthCheck::bad(name_of(id), "cannot be opened: see the node's log");
     of_groups.extend(unopened.iter().map(|group| closed(group.id)));
@@ -108,11 +112,8 @@ fn summary(of_groups: &[HealthCheck], uri: &Uri) -> HealthCheck {
     }
 }
 
-fn is_stalled(group: &Hosted) -> bool {
-    match group {
-        Hosted::Group(group) => group.live().stalled.is_some(),
-        Hosted::Service(service) => service.live().stalled.is_some(),
-    }
+fn is_stall(finding: &Finding) -> bool {
+    finding.code == "stalled"
 }
 
 /// The name of the check for a group.
@@ -121,52 +122,25 @@ fn name_of(id: GroupId) -> String {
     format!("group-{}", id.split('-').next().unwrap_or(&id))
 }
 
-/// The result of the check for a group.
-fn check(group: &Hosted, waiting: Option<&Standstill>) -> HealthCheck {
-    let name = name_of(group.id());
-    let stopped = group.service().is_some_and(|service| service.live().status.stopped.is_some());
-    if stopped {
-        return HealthCheck::bad(name, "has stopped: see the node's log");
-    }
-    if let Hosted::Group(group) = group
-        && group.live().status.silence.and_then(Silence::reason).is_some()
-    {
-        return HealthCheck::bad(
-            name,
-            "has a producer here that must not speak yet: see its status",
-        );
-    }
-    let Some(waiting) = waiting else {
-        let joins = match group {
-            Hosted::Group(group) => !group.live().status.ready,
-            Hosted::Service(service) => service.live().status.joining,
+/// The result of the check for a group. It names no member.
+fn check(name: &str, health: &Health) -> HealthCheck {
+    // The check `disk` reports a stall, so that `exclude=disk` keeps the node in service for reads.
+    let mut findings = health.findings.iter().filter(|finding| !is_stall(finding));
+    if let Some(finding) = findings.find(|finding| finding.level == Level::Unready) {
+        let says = match finding.code {
+            "stands_still" | "waits_to_join" | "behind" | "pruned" => finding.message.clone(),
+            _ => format!("{}: see its status", finding.summary),
         };
-        return if joins {
-            HealthCheck::bad(name, "is joining")
-        } else {
-            HealthCheck::good(name, "ok")
-        };
-    };
-    let missing = match waiting.there {
-        Some(there) => format!(": members there: {there}, needed: {}", waiting.needed),
-        None if waiting.what == Awaited::Block => ": producers know who is missing".to_owned(),
-        None => String::new(),
-    };
-    let what = match waiting.what {
-        Awaited::Epoch => "the end of an epoch",
-        Awaited::Certificate => "the certificate of a block",
-        Awaited::Block => "a block",
-        Awaited::ConsensusChange => "answers to a change of the consensus",
-        Awaited::Commit => "the commit of transactions",
-        Awaited::Election => "the election of a leader",
-        Awaited::Join => "being let in",
-    };
-    let since = utc(waiting.since_ms);
-    if waiting.what.stops_group() {
-        HealthCheck::bad(name, format!("waiting for {what} since {since}{missing}"))
-    } else {
-        HealthCheck::good(name, format!("ok; waiting for {what} since {since}{missing}"))
+        return HealthCheck::bad(name, says);
     }
+    if health.works && !health.at_risk {
+        let verdict = if health.findings.is_empty() { "ok" } else { "ok; see its status" };
+        return HealthCheck::good(name, verdict);
+    }
+    let voters = health.voters.map_or_else(String::new, |voters| {
+        format!(": {} of {} can vote, needed: {}", voters.available, voters.total, voters.needed)
+    });
+    HealthCheck::warning(name, &format!("{name} {}{voters}", health.summary))
 }
 
 /// The answer is `ok`, followed by any warnings. It has a line for each check if one fails or if the caller wants them.

@@ -232,6 +232,7 @@ pub async fn status(
     };
     let waiting = Standstill::of(&group, &ctx.node.inner().network);
     shown["waiting_for"] = json!(waiting.map(|waiting| waiting.to_json(waiting::now_ms())));
+    shown["health"] = json!(crate::health::of(&ctx.node, &group));
     shown["group_id"] = json!(group.id());
     shown["peers"] = json!(peers);
     shown["owner"] = json!(group.is_owner());

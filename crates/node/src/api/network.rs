@@ -21,7 +21,7 @@ use super::{ApiError, Context, HandlerResult, peers};
 use crate::api::limits::{MAX_DIALED_ADDRESSES, MAX_RELAYS};
 use crate::node::NodeError;
 use crate::p2p::relay_of;
-use crate::{release, resources, telemetry};
+use crate::{health, release, resources, telemetry};
 
 /// The version of quorum whose API this one follows.
 const REFERENCE_VERSION: &str = "2.0.0";
@@ -149,11 +149,13 @@ pub async fn reserve(State(ctx): State<Context>, Raw(body): Raw) -> HandlerResul
 /// `GET /metrics`
 pub async fn metrics(State(ctx): State<Context>) -> Response {
     let node = ctx.node.clone();
-    let measured = tokio::task::spawn_blocking(move || resources::gauges(&node)).await;
+    let measure = move || resources::gauges(&node) + &health::gauges(&node);
+    let measured = tokio::task::spawn_blocking(measure).await;
     match telemetry::metrics() {
         Some(metrics) => {
             let kind = [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")];
-            (kind, metrics.render() + &measured.unwrap_or_default()).into_response()
+            let text = metrics.render() + &measured.unwrap_or_default();
+            (kind, telemetry::catalog::with_help(&text)).into_response()
         }
         None => ApiError::internal("metrics are kept by somebody else").into_response(),
     }

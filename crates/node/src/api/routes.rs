@@ -217,7 +217,7 @@ fn of_ledgers() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/status", Status, ledger::status,
             "Where the group stands on this node", [],
             "head, head_hash, epoch, view, protocol, leader, regency, block_format, producing, syncing, ready, pool, peers, \
-             stalled, refused, waiting_for, witnesses, forks"),
+             stalled, refused, waiting_for, health, witnesses, forks"),
     ]
 }
 

@@ -1,6 +1,7 @@
 mod backup;
 mod callers;
 mod groups;
+mod metrics;
 mod parallel;
 mod reference;
 mod refusals;

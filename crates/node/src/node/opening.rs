@@ -52,6 +52,7 @@ impl Node {
         };
         let key = self.inner.keystore.storage_key(id);
         self.inner.parallel.attach(group.clone(), key, changes);
+        crate::health::report(self, &group);
         crate::open_files::check_limit();
         self.inner.archive.run_now();
         if let Ok(Some(record)) = self.inner.files.read(id) {

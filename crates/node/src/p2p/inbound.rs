@@ -15,7 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
 use super::frame::{FrameError, FrameKind, MAX_PAYLOAD, READY, read_head, read_payload};
-use super::presence::{MAX_ITEM, Presence};
+use super::presence::{MAX_ITEM, Presence, report_of};
 use super::score::PeerFault;
 use super::swarm::SwarmCommand;
 use super::{Delivery, Incoming, PacketSource, Shared, now_ms};
@@ -169,6 +169,7 @@ impl InboundReader {
                 let item = Presence::open_from(&self.peer, &payload, now_ms())
                     .filter(|item| item.group == head.group)
                     .ok_or(FrameError::Malformed("presence"))?;
+                self.shared.hear_report(head.group, self.peer, report_of(&payload));
                 let _ = self.commands.send(SwarmCommand::Learn(item)).await;
             }
             FrameKind::Ask => {

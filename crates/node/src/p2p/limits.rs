@@ -147,3 +147,7 @@ pub const MAX_RELAYS: usize = 8;
 
 /// Largest number of addresses of one host name that are tried.
 pub const MAX_RESOLVED: usize = 8;
+
+/// Most titles of failing parallel chains in one report. With the longest titles and addresses, report and
+/// presence item still fit into [`MAX_ITEM`].
+pub const MAX_REPORTED_CHAINS: usize = 64;

@@ -34,6 +34,7 @@ pub mod presence;
 mod reach;
 mod refused;
 mod relays;
+mod reports;
 mod score;
 mod seed;
 mod swarm;
@@ -67,6 +68,7 @@ use reach::Contacts;
 pub use reach::{Reachability, Unreachable};
 use refused::Refused;
 pub use relays::relay_of;
+pub use reports::{Report, Said};
 pub use seed::{Introduction, SeedLookup};
 use swarm::SwarmCommand;
 
@@ -223,6 +225,7 @@ struct LocalMember {
     sink: Sink,
     table: PresenceTable,
     peers: BTreeSet<PeerId>,
+    reports: reports::Reports,
     /// This node's signed presence item.
     item: Option<Arc<[u8]>>,
     /// The results of the last requests to the nodes in the seed.
@@ -432,6 +435,7 @@ impl Network {
             sink,
             table: PresenceTable::default(),
             peers: BTreeSet::new(),
+            reports: reports::Reports::default(),
             item: None,
             asked: Vec::new(),
             stay: Arc::default(),

@@ -17,6 +17,7 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::ids::GroupId;
 
 use crate::clocks;
+use crate::p2p::Report;
 pub use crate::p2p::limits::MAX_ITEM;
 use crate::p2p::limits::{MAX_ADDRESS, MAX_ITEM_ADDRESSES, MAX_PRESENT_MEMBERS, MAX_WANTED};
 
@@ -38,6 +39,9 @@ struct Wire {
     /// its own item, and only for [`clocks`].
     #[prost(uint64, optional, tag = "7")]
     clock_ms: Option<u64>,
+    /// The sender's [`Report`]. Like the clock, it counts only if the peer sends its own item.
+    #[prost(message, optional, tag = "8")]
+    report: Option<Report>,
 }
 
 impl Wire {
@@ -77,6 +81,16 @@ pub fn with_clock(item: &[u8], now_ms: u64) -> Vec<u8> {
     [item, &clock.encode_to_vec()].concat()
 }
 
+/// An item with this node's report. Earlier releases skip the field.
+pub(super) fn with_report(item: &[u8], report: Option<Report>) -> Vec<u8> {
+    [item, &Wire { report, ..Wire::default() }.encode_to_vec()].concat()
+}
+
+/// The report that an item carries.
+pub(super) fn report_of(item: &[u8]) -> Option<Report> {
+    Wire::decode(item).ok()?.report
+}
+
 impl Presence {
     /// Signs an item.
     pub fn sign(
@@ -94,6 +108,7 @@ impl Presence {
             time_ms,
             signature: Vec::new(),
             clock_ms: None,
+            report: None,
         };
         wire.addresses.retain(|address| address.len() <= MAX_ADDRESS);
         wire.signature = key.sign(&wire.digest()).0.to_vec();
@@ -125,8 +140,8 @@ impl Presence {
             addresses,
             time_ms: wire.time_ms.min(now_ms),
             stamp_ms: wire.time_ms,
-            // Other nodes do not get the sender's clock from this one.
-            raw: Wire { clock_ms: None, ..wire }.encode_to_vec().into(),
+            // Other nodes do not get the sender's clock and report from this one.
+            raw: Wire { clock_ms: None, report: None, ..wire }.encode_to_vec().into(),
         })
     }
 
@@ -308,6 +323,24 @@ mod tests {
         assert_eq!(Presence::open(&told, 9000), Presence::open(&plain, 9000));
         let wire = <super::Wire as prost::Message>::decode(&*told).expect("a message");
         assert_eq!(wire.clock_ms, Some(5000));
+    }
+
+    #[test]
+    fn the_largest_report_fits_beside_an_item_and_is_not_passed_on() {
+        use crate::p2p::limits::{MAX_ADDRESS, MAX_ITEM_ADDRESSES, MAX_REPORTED_CHAINS};
+        let title = "t".repeat(quorate_ledger::parallel::MAX_TITLE);
+        let report = super::Report {
+            obstacle: u32::MAX,
+            head: u64::MAX,
+            first: u64::MAX,
+            node_id: "n".repeat(64),
+            failing_chains: vec![title; MAX_REPORTED_CHAINS],
+        };
+        let plain = item(&key(1), 1000);
+        let told = super::with_report(&super::with_clock(&plain, 5000), Some(report.clone()));
+        assert!(told.len() + MAX_ITEM_ADDRESSES * (MAX_ADDRESS + 3) <= super::MAX_ITEM);
+        assert_eq!(super::report_of(&told), Some(report));
+        assert_eq!(*Presence::open(&told, 9000).expect("good").raw, *plain);
     }
 
     #[test]

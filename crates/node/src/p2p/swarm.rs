@@ -68,6 +68,8 @@ pub enum SwarmCommand {
     Learn(Presence),
     /// A peer wants to know where this node's member is.
     Asked(GroupId, PeerId),
+    /// Send this node's report to the group's peers.
+    Report(GroupId),
     /// A checked item that another peer passed on.
     Heard(Presence),
     /// A peer may be at these addresses.
@@ -383,6 +385,7 @@ impl Task {
                 self.report_connected(group, peer);
             }
             SwarmCommand::Asked(group, peer) => self.tell(group, peer),
+            SwarmCommand::Report(group) => self.tell_all(group),
             SwarmCommand::Heard(item) => {
                 self.learn(item);
             }

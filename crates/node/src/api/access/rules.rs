@@ -70,6 +70,11 @@ impl Access {
         matches!(self, Self::Join | Self::Light | Self::Trx | Self::Forward)
     }
 
+    /// Whether the node serves paths of this class before it has opened its groups.
+    pub const fn is_served_while_starting(self) -> bool {
+        matches!(self, Self::Everybody | Self::Monitor)
+    }
+
     /// Whether the caller must be on the node's machine. Only a token of the role `backup` is exempt.
     pub const fn is_local(self) -> bool {
         matches!(self, Self::Backup | Self::Stop | Self::Sign)

@@ -104,6 +104,7 @@ pub async fn list(target: ServiceTarget) -> Served {
         "quorum": trusted / 2 + 1,
         "tolerates": trusted.saturating_sub(1) / 2,
         "change": current(service).await?.1,
+        "health": target.health(),
     })))
 }
 

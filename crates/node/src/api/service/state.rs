@@ -214,9 +214,7 @@ pub async fn head_primary(target: ServiceTarget) -> Response {
 /// `GET /node/ready/app`, `GET /node/ready/gov`
 pub async fn ready(target: ServiceTarget) -> Served {
     let ready = target.service.read(|ledger| ledger.is_ready()).await?;
-    let live = target.service.live();
-    let stands_still = live.stalled.is_some() || live.status.waiting_for.is_some();
-    Ok(if ready && !stands_still {
+    Ok(if ready && target.health().ready {
         StatusCode::NO_CONTENT.into_response()
     } else {
         StatusCode::SERVICE_UNAVAILABLE.into_response()

@@ -89,6 +89,11 @@ impl FromRequestParts<Context> for ServiceTarget {
 }
 
 impl ServiceTarget {
+    /// The service's health on this node.
+    pub fn health(&self) -> crate::health::Health {
+        crate::health::of(&self.node, &Hosted::Service(Arc::clone(&self.service)))
+    }
+
     /// A parameter of the path.
     pub fn parameter(&self, name: &str) -> &str {
         let found = self.parameters.iter().find(|(of, _)| of == name);

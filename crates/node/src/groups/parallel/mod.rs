@@ -7,12 +7,13 @@ mod follower;
 mod main;
 mod pruning;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::proto::TrxType;
@@ -93,6 +94,20 @@ struct Watched {
     group: Hosted,
     task: AbortHandle,
     followers: BTreeMap<Title, Arc<Follower>>,
+    /// The members of all chains of the group.
+    members: BTreeMap<Title, BTreeSet<MemberPublicKey>>,
+    /// Why the node could not open chains that it should follow.
+    unopened: BTreeMap<Title, String>,
+}
+
+/// A chain that this node follows, or should follow.
+pub struct Followed {
+    /// Its title.
+    pub title: Title,
+    /// The members that commit its results.
+    pub members: BTreeSet<MemberPublicKey>,
+    /// The chain on this node, or why the node could not open it.
+    pub follower: Result<Arc<Follower>, String>,
 }
 
 /// All parallel chains that a node follows.
@@ -171,7 +186,13 @@ impl Followers {
         // The task must find its group in the map.
         let mut groups = self.groups.lock();
         let task = tokio::spawn(async move { this.watch(&main, &sealing_key, changes).await });
-        let watched = Watched { group, task: task.abort_handle(), followers: BTreeMap::new() };
+        let watched = Watched {
+            group,
+            task: task.abort_handle(),
+            followers: BTreeMap::new(),
+            members: BTreeMap::new(),
+            unopened: BTreeMap::new(),
+        };
         groups.insert(id, watched);
     }
 
@@ -193,6 +214,21 @@ impl Followers {
     #[must_use]
     pub fn get(&self, group: GroupId, title: &Title) -> Option<Arc<Follower>> {
         self.groups.lock().get(&group)?.followers.get(title).cloned()
+    }
+
+    /// The chains of a group that this node follows or could not open. Asks no thread.
+    #[must_use]
+    pub fn followed(&self, group: GroupId) -> Vec<Followed> {
+        let groups = self.groups.lock();
+        let Some(watched) = groups.get(&group) else { return Vec::new() };
+        let chains = watched.members.iter().filter_map(|(title, members)| {
+            let follower = match watched.followers.get(title) {
+                Some(follower) => Ok(Arc::clone(follower)),
+                None => Err(watched.unopened.get(title)?.clone()),
+            };
+            Some(Followed { title: title.clone(), members: members.clone(), follower })
+        });
+        chains.collect()
     }
 
     async fn watch(&self, group: &Hosted, key: &SymmetricKey, mut changes: Changes) {
@@ -217,6 +253,10 @@ impl Followers {
                 return;
             }
         };
+        if let Some(watched) = self.groups.lock().get_mut(&group.id()) {
+            let members = chains.iter().map(|(title, of)| (title.clone(), of.members.clone()));
+            watched.members = members.collect();
+        }
         for (title, founded) in chains {
             if self.get(group.id(), &title).is_some() || !is_wanted(group, &title, &founded) {
                 continue;
@@ -227,6 +267,9 @@ impl Followers {
                 && let Err(error) = self.open(group, key, &title, &founded).await
             {
                 tracing::error!(group = %group.id(), %title, %error, "a parallel chain cannot be followed");
+                if let Some(watched) = self.groups.lock().get_mut(&group.id()) {
+                    watched.unopened.insert(title, error.to_string());
+                }
             }
         }
     }
@@ -290,7 +333,10 @@ impl Followers {
     async fn remove(&self, group: &Hosted, title: &Title) -> Result<(), FollowError> {
         let follower = {
             let mut groups = self.groups.lock();
-            groups.get_mut(&group.id()).and_then(|watched| watched.followers.remove(title))
+            groups.get_mut(&group.id()).and_then(|watched| {
+                watched.unopened.remove(title);
+                watched.followers.remove(title)
+            })
         };
         let dir = dir_of(group).join(title.as_str());
         let clear = move || {

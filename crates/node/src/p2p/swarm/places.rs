@@ -9,7 +9,7 @@ use quorate_ledger::ids::GroupId;
 
 use super::{PRESENCE_WAIT, Task};
 use crate::p2p::frame::{Frame, FrameKind};
-use crate::p2p::presence::{Presence, PresenceUpdate, with_clock};
+use crate::p2p::presence::{Presence, PresenceUpdate, with_clock, with_report};
 use crate::p2p::{Delivery, now_ms, peer_ref};
 
 impl Task {
@@ -93,12 +93,19 @@ impl Task {
         }
     }
 
-    /// Tells a peer where this node's member of the group is.
+    /// Tells a peer where this node's member of the group is, with this node's clock and report.
     pub(super) fn tell(&self, id: GroupId, peer: PeerId) {
         if let Some(group) = self.groups.get(&id) {
-            let payload = with_clock(&group.item, now_ms()).into();
+            let report = self.shared.groups.read().get(&id).and_then(|m| m.reports.own().cloned());
+            let payload = with_report(&with_clock(&group.item, now_ms()), report).into();
             self.links.send(peer, Frame { kind: FrameKind::Presence, group: id, payload });
         }
+    }
+
+    /// [`Task::tell`] for all peers of the group.
+    pub(super) fn tell_all(&self, id: GroupId) {
+        let peers = self.shared.groups.read().get(&id).map(|member| member.peers.clone());
+        peers.iter().flatten().for_each(|peer| self.tell(id, *peer));
     }
 
     pub(super) fn report_connected(&mut self, id: GroupId, peer: PeerId) {

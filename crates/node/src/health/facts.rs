@@ -1,0 +1,156 @@
+//! What a node knows about a group when it judges the group's health.
+
+use std::collections::BTreeMap;
+
+use quorate_consensus::committee::Committee;
+use quorate_replica::api::Awaited;
+
+/// Who the voters are.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Kind {
+    /// The producers of a `poa` or `bft` group.
+    #[default]
+    Blocks,
+    /// The trusted nodes of a `cft` group.
+    Service,
+    /// The members of a parallel chain.
+    Chain,
+}
+
+impl Kind {
+    /// How many of `total` voters must vote. `total` is at least 1.
+    pub(super) fn needed(self, total: usize) -> usize {
+        match self {
+            Self::Blocks => Committee::new(total).correct(),
+            Self::Service => total / 2 + 1,
+            Self::Chain => total * 2 / 3 + 1,
+        }
+    }
+
+    /// What documents and commands call one voter.
+    pub(super) const fn voter(self) -> &'static str {
+        match self {
+            Self::Blocks => "producer",
+            Self::Service => "node",
+            Self::Chain => "member",
+        }
+    }
+}
+
+/// Why a voter cannot vote.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Absence {
+    /// This node has no connection to it.
+    Unreachable,
+    /// Its node is connected, but does not have the group open.
+    NotOpen,
+    /// Its node is connected and reports no trouble, but sends no votes and no statuses.
+    Unheard,
+    /// Its node cannot write to its disk.
+    Stalled,
+    /// Its node lacks part of the ledger.
+    Behind,
+    /// It lacks the keys of the view in force.
+    NoKeys,
+    /// It runs from old data, and waits until it is safe to vote.
+    HeldBack,
+    /// Its node runs under another id now, which has no vote.
+    NewIdentity,
+    /// The group or chain has failed on its node for another reason.
+    Failing,
+}
+
+impl Absence {
+    /// What a node can report about itself. The number in a report is the place in this list, from 1.
+    const REPORTED: [Self; 5] =
+        [Self::Failing, Self::Stalled, Self::Behind, Self::NoKeys, Self::HeldBack];
+
+    /// Its number in a report.
+    pub(super) fn number(&self) -> u32 {
+        let mut numbered = Self::REPORTED.iter().zip(1..);
+        numbered.find(|(absence, _)| *absence == self).map_or(1, |(_, number)| number)
+    }
+
+    /// What a number in a report means. A later release may report more than this one knows.
+    pub(super) fn of_number(number: u32) -> Option<Self> {
+        let known = Self::REPORTED.get(number.checked_sub(1)? as usize);
+        Some(known.cloned().unwrap_or(Self::Failing))
+    }
+}
+
+/// One voter.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Voter {
+    /// Its key, or the id of its node in a `cft` group.
+    pub key: String,
+    /// Whether it runs on this node.
+    pub own: bool,
+    /// Whether this node has no connection to it and has tried none.
+    pub unknown: bool,
+    /// Why it cannot vote.
+    pub absence: Option<Absence>,
+    /// Why the connection to it fails.
+    pub reason: Option<String>,
+}
+
+/// This node lacks part of the ledger.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Behind {
+    /// This node's head.
+    pub own: u64,
+    /// The group's head.
+    pub head: u64,
+    /// The first block that a peer has, if all peers have removed the block that this node needs next.
+    pub pruned_to: Option<u64>,
+}
+
+/// What the group waits for.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Wait {
+    /// What makes no progress.
+    pub what: Awaited,
+    /// Since when, as RFC 3339 writes it.
+    pub since: String,
+    /// How many members have done their part, if this node can tell.
+    pub there: Option<usize>,
+    /// How many have to.
+    pub needed: usize,
+    /// The keys of the missing members.
+    pub missing: Vec<String>,
+}
+
+/// The input of [`judge`](super::judge()). The default is a group without any trouble.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Facts {
+    /// The group's id, for commands in remedies.
+    pub group: String,
+    /// Who the voters are.
+    pub kind: Kind,
+    /// Empty while this node does not know them.
+    pub voters: Vec<Voter>,
+    /// Whether this node may get the group's ledger through other peers than the voters. Then it does not show
+    /// much that it cannot reach them.
+    pub relayed: bool,
+    /// Whether this node has a proof of a fork.
+    pub forked: bool,
+    /// Why the group or chain has stopped on this node.
+    pub stopped: Option<String>,
+    /// Why this node cannot write to its disk.
+    pub stalled: Option<String>,
+    /// Whether this node waits for the group's first documents, or for its admission.
+    pub joining: bool,
+    /// Whether the `cft` group has removed this node.
+    pub retired: bool,
+    /// Whether peers refuse this node the blocks.
+    pub refused: bool,
+    /// What this node lacks of the ledger.
+    pub behind: Option<Behind>,
+    /// Why this producer sends no protocol messages.
+    pub silent: Option<String>,
+    /// What the group waits for.
+    pub waiting: Option<Wait>,
+    /// What is wrong with this machine's clock.
+    pub clock: Option<String>,
+    /// The parallel chains that this node follows, by title.
+    pub chains: BTreeMap<String, Self>,
+}

@@ -1,0 +1,42 @@
+//! Writes the health of all groups and parallel chains as metrics.
+
+use std::fmt::Write as _;
+
+use super::{Health, of};
+use crate::node::Node;
+
+/// Reads a gauge's value; `None` if there is none.
+type Reader = fn(&Health) -> Option<f64>;
+
+const GAUGES: [(&str, Reader); 7] = [
+    ("quorate_works", |health| Some(health.works.into())),
+    ("quorate_ready", |health| Some(health.ready.into())),
+    ("quorate_at_risk", |health| Some(health.at_risk.into())),
+    ("quorate_behind", |health| Some(health.behind as f64)),
+    ("quorate_voters", |health| Some(health.voters?.total as f64)),
+    ("quorate_voters_available", |health| Some(health.voters?.available as f64)),
+    ("quorate_voters_spare", |health| Some(health.voters?.spare as f64)),
+];
+
+/// The gauges in the text format of Prometheus. They bypass the process's recorder, so that they are never older
+/// than the status, and end when the node leaves a group.
+pub fn gauges(node: &Node) -> String {
+    let mut series = Vec::new();
+    for group in node.groups() {
+        let (id, mut health) = (group.id(), of(node, &group));
+        let chains = std::mem::take(&mut health.chains).into_iter();
+        series.push((format!("group=\"{id}\""), health));
+        series.extend(chains.map(|(title, of)| (format!("group=\"{id}\",chain=\"{title}\""), of)));
+    }
+    let starting = u8::from(node.is_starting());
+    let mut text = format!("# TYPE quorate_starting gauge\nquorate_starting {starting}\n");
+    for (name, read) in GAUGES {
+        writeln!(text, "# TYPE {name} gauge").expect("a text takes everything");
+        for (labels, health) in &series {
+            if let Some(value) = read(health) {
+                writeln!(text, "{name}{{{labels}}} {value}").expect("a text takes everything");
+            }
+        }
+    }
+    text
+}

@@ -1,0 +1,264 @@
+//! Judges a group's health from what this node knows. A pure function.
+//!
+//! Only findings about this node's own ability to answer make it unready. If the loss of a voter did, a load
+//! balancer would drop all nodes of a group that still works.
+
+use std::collections::BTreeMap;
+
+use quorate_replica::api::{Awaited, REFUSED};
+
+use super::Level::{Fault, Unready, Warning};
+use super::{Absence, Behind, Facts, Finding, Health, Kind, Level, Voter, Voters, Wait};
+
+const AT_RISK: &str = "works, but is at risk";
+const NEEDS_ATTENTION: &str = "works, but needs attention";
+const START_THEM: &str = "start the missing nodes, or mend the way to them";
+
+impl Finding {
+    fn new(code: &'static str, level: Level, summary: &'static str, message: &str) -> Self {
+        Self { code, level, message: message.to_owned(), remedy: None, member: None, summary }
+    }
+
+    fn remedy(self, remedy: impl Into<String>) -> Self {
+        Self { remedy: Some(remedy.into()), ..self }
+    }
+}
+
+/// The health of a group or parallel chain.
+#[must_use]
+pub fn judge(facts: &Facts) -> Health {
+    let voters = count(facts);
+    let chains: BTreeMap<String, Health> =
+        facts.chains.iter().map(|(title, chain)| (title.clone(), judge(chain))).collect();
+    let mut findings = of_this_node(facts);
+    findings.extend(voters.and_then(|voters| no_quorum(facts, voters)));
+    findings.extend(facts.voters.iter().filter_map(|voter| of_voter(facts, voter)));
+    findings.extend(notes(facts));
+    findings.extend(chains.iter().filter_map(|(title, chain)| of_chain(title, chain)));
+    let worst = findings.iter().map(|finding| finding.level).max();
+    let (state, summary) = match findings.first() {
+        None => ("ok", "works"),
+        Some(first) if first.member.is_some() => ("at_risk", first.summary),
+        Some(first) => (first.code, first.summary),
+    };
+    Health {
+        state,
+        summary,
+        works: worst < Some(Fault),
+        ready: worst < Some(Unready),
+        at_risk: voters.is_some_and(|voters| voters.available < voters.total),
+        behind: facts.behind.map_or(0, |behind| behind.head.saturating_sub(behind.own)),
+        voters,
+        findings,
+        chains,
+    }
+}
+
+fn count(facts: &Facts) -> Option<Voters> {
+    let total = Some(facts.voters.len()).filter(|total| *total > 0)?;
+    let available = facts.voters.iter().filter(|voter| voter.absence.is_none()).count();
+    let unknown = facts.voters.iter().filter(|voter| voter.unknown).count();
+    let needed = facts.kind.needed(total);
+    Some(Voters { total, available, unknown, needed, spare: available as i64 - needed as i64 })
+}
+
+/// What the group waits for, if it orders nothing meanwhile.
+fn standstill(facts: &Facts) -> Option<&Wait> {
+    facts.waiting.as_ref().filter(|wait| wait.what.stops_group())
+}
+
+/// The findings that keep the group from working on this node, causes before their effects.
+fn of_this_node(facts: &Facts) -> Vec<Finding> {
+    let group = &facts.group;
+    let forked = || {
+        Finding::new("forked", Fault, "has forked", "this node has a proof of two histories").remedy(
+            format!("save the proof with `quorate witness fork {group}`; the members must decide which history counts"),
+        )
+    };
+    let stopped = |why| Finding::new("stopped", Unready, "has stopped on this node", why);
+    let stalled = |why| {
+        Finding::new("stalled", Unready, "cannot write on this node", why)
+            .remedy("make room on the disk, or repair it; the node goes on by itself")
+    };
+    let retired = || {
+        Finding::new("retired", Fault, "has removed this node", "this node gets no more writes")
+            .remedy(format!("`quorate group leave {group}`"))
+    };
+    // Any peer can refuse, so a refusal alone must not take the node out of service.
+    let refused = || Finding::new("refused", Fault, "lacks blocks on this node", REFUSED);
+    let joining = || {
+        let message = "this node waits for the group's first documents, or for its admission";
+        Finding::new("joining", Unready, "is being fetched", message)
+    };
+    let silent = |why| Finding::new("held_back", Unready, "orders nothing on this node", why);
+    let waiting = standstill(facts).map(|wait| of_wait(facts, wait));
+    let joins = facts.joining && waiting.is_none();
+    let all = [
+        facts.forked.then(forked),
+        facts.stopped.as_deref().map(stopped),
+        facts.stalled.as_deref().map(stalled),
+        facts.retired.then(retired),
+        facts.refused.then(refused),
+        facts.behind.map(|behind| of_lag(facts, behind)),
+        waiting,
+        joins.then(joining),
+        facts.silent.as_deref().map(silent),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+fn of_lag(facts: &Facts, Behind { own, head, pruned_to }: Behind) -> Finding {
+    let unit = match facts.kind {
+        Kind::Blocks => "block",
+        Kind::Service => "transaction",
+        Kind::Chain => "main block",
+    };
+    let has = format!("this node has {unit} {own} of {head}");
+    let group = &facts.group;
+    let find_blocks = format!(
+        "connect it to a node that has all blocks (`quorate peer add`), or give it the group's archive. A node \
+         that is not the owner's can begin with a state instead: `quorate group leave {group} --clear`, then \
+         `quorate group join SEED --from-checkpoint`"
+    );
+    if let Some(first) = pruned_to {
+        let message = format!("{has}, and its peers have removed the blocks before {first}");
+        return Finding::new("pruned", Unready, "cannot catch up on this node", &message)
+            .remedy(find_blocks);
+    }
+    let behind = Finding::new("behind", Unready, "is behind on this node", &has);
+    match facts.kind {
+        Kind::Blocks => behind.remedy(format!(
+            "wait: the node fetches what it lacks. If it makes no progress, {find_blocks}"
+        )),
+        Kind::Service | Kind::Chain => behind.remedy("wait: the node fetches what it lacks"),
+    }
+}
+
+fn of_wait(facts: &Facts, wait: &Wait) -> Finding {
+    let group = &facts.group;
+    let again = format!("{START_THEM}: the group then goes on by itself");
+    let for_producers = || {
+        let remedy = format!("{again}, and nothing that was accepted is lost");
+        let members = wait.there.unwrap_or_default() + wait.missing.len();
+        if members > Kind::Blocks.needed(members.max(1)) {
+            return remedy;
+        }
+        format!(
+            "{remedy}. If one is gone for ever, remove it on the owner's node: \
+             `quorate consensus change {group} --remove KEY --wait`"
+        )
+    };
+    let for_nodes = || {
+        format!(
+            "{again}, and nothing that was committed is lost. If so many are gone for ever that no quorum is \
+             left, `quorate recover` brings the service back from one ledger"
+        )
+    };
+    let (what, remedy) = match wait.what {
+        Awaited::Epoch => ("the end of an epoch", for_producers()),
+        Awaited::Certificate => ("the certificate of a block", for_producers()),
+        Awaited::Block => (
+            "a block",
+            format!("ask the node of a producer: `quorate group status {group} --api URL`"),
+        ),
+        Awaited::ConsensusChange => (
+            "answers to a change of the consensus",
+            format!("{START_THEM}, or change the consensus without them"),
+        ),
+        Awaited::Commit => ("the commit of transactions", for_nodes()),
+        Awaited::Election => ("the election of a leader", for_nodes()),
+        Awaited::Join if facts.kind == Kind::Service => {
+            ("being let in", "let it in on a node of the group: `quorate member add`".to_owned())
+        }
+        Awaited::Join => (
+            "being let in",
+            "connect this node to one of the group: `quorate peer list` shows its peers".to_owned(),
+        ),
+    };
+    let missing = match wait.there {
+        Some(there) => format!(": members there: {there}, needed: {}", wait.needed),
+        None if wait.what == Awaited::Block => ": producers know who is missing".to_owned(),
+        None => String::new(),
+    };
+    let (code, level, summary) = match wait.what {
+        Awaited::ConsensusChange => ("change_waits", Warning, NEEDS_ATTENTION),
+        Awaited::Join => ("waits_to_join", Unready, "waits to let this node in"),
+        _ => ("stands_still", Unready, "stands still"),
+    };
+    let message = format!("waiting for {what} since {}{missing}", wait.since);
+    Finding::new(code, level, summary, &message).remedy(remedy)
+}
+
+/// An idle group, or one that has just lost its voters, does not wait yet, but could order nothing.
+fn no_quorum(facts: &Facts, voters: Voters) -> Option<Finding> {
+    let Voters { total, available, needed, spare, .. } = voters;
+    (spare < 0 && !facts.relayed && standstill(facts).is_none()).then(|| {
+        let voter = facts.kind.voter();
+        let message = format!("{available} of {total} {voter}s can vote, needed: {needed}");
+        Finding::new("no_quorum", Fault, "has no quorum", &message)
+    })
+}
+
+fn of_voter(facts: &Facts, voter: &Voter) -> Option<Finding> {
+    let (absence, key, group) = (voter.absence.as_ref()?, &voter.key, &facts.group);
+    let named = standstill(facts).is_some_and(|wait| wait.missing.contains(key));
+    let described = voter.own && !of_this_node(facts).is_empty();
+    let ask_it = || format!("`quorate group status {group}` on its node says more");
+    let (code, what, remedy) = match absence {
+        // `waiting_for` names these voters, and other findings describe this node.
+        Absence::Unreachable | Absence::Unheard if named => return None,
+        Absence::Stalled | Absence::Behind | Absence::HeldBack | Absence::Failing if described => {
+            return None;
+        }
+        Absence::Unreachable => (
+            "voter_unreachable",
+            "cannot be reached",
+            "start its node, or mend the way to it".to_owned(),
+        ),
+        Absence::NotOpen => (
+            "voter_not_open",
+            "cannot vote: its node does not have the group open",
+            "`quorate group list` on its node says more".to_owned(),
+        ),
+        Absence::Unheard => ("voter_unheard", "is connected, but does not vote", ask_it()),
+        Absence::Stalled => ("voter_stalled", "cannot vote: it cannot write to its disk", ask_it()),
+        Absence::Behind => ("voter_behind", "cannot vote: it is behind", ask_it()),
+        Absence::NoKeys => (
+            "voter_without_keys",
+            "cannot vote: it lacks its keys of the present view, as after a restore",
+            format!(
+                "on the owner's node, while all producers run: `quorate consensus renew {group}`"
+            ),
+        ),
+        Absence::HeldBack => ("voter_held_back", "cannot vote: it runs from old data", ask_it()),
+        Absence::NewIdentity => (
+            "voter_replaced",
+            "cannot vote: its machine runs as a new node, as after a restore",
+            format!("`quorate member replace {key} NEW --group {group}`"),
+        ),
+        Absence::Failing => ("voter_failing", "cannot vote: it has failed on its node", ask_it()),
+    };
+    let own = if voter.own { " (this node)" } else { "" };
+    let reason = voter.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+    let message = format!("{} {key}{own} {what}{reason}", facts.kind.voter());
+    let finding = Finding::new(code, Warning, AT_RISK, &message).remedy(remedy);
+    Some(Finding { member: Some(key.clone()), ..finding })
+}
+
+/// The warnings that are about no voter.
+fn notes(facts: &Facts) -> impl Iterator<Item = Finding> {
+    let change = facts.waiting.as_ref().filter(|wait| !wait.what.stops_group());
+    let clock = |what| Finding::new("wrong_clock", Warning, NEEDS_ATTENTION, what);
+    change.map(|wait| of_wait(facts, wait)).into_iter().chain(facts.clock.as_deref().map(clock))
+}
+
+/// A chain's trouble is a warning for its main group, which goes on without the chain.
+fn of_chain(title: &str, chain: &Health) -> Option<Finding> {
+    let first = chain.findings.first()?;
+    let message = format!("parallel chain {title} {}: {}", chain.summary, first.message);
+    let finding = Finding::new("parallel_chain", Warning, NEEDS_ATTENTION, &message);
+    Some(Finding { remedy: first.remedy.clone(), ..finding })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,268 @@
+//! Collects the facts about a group from its published status and from the network. It asks no group's thread, so
+//! it answers while a group hangs.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use libp2p::PeerId;
+use quorate_replica::api::Silence;
+use quorate_replica::cft::api::NodeStatus;
+use quorate_replica::parallel::member::Reason;
+
+use super::lag::{self, Claim, Own};
+use super::{Absence, Behind, Facts, Health, Kind, Voter, Wait, judge};
+use crate::clocks;
+use crate::groups::blocks::Group;
+use crate::groups::cft::Service;
+use crate::groups::parallel::Followed;
+use crate::limits::MAX_LAG_BLOCKS;
+use crate::node::{Hosted, Node};
+use crate::p2p::{Network, Reachability, Report, Said, Unreachable};
+use crate::waiting::{Standstill, utc};
+
+/// How often the node updates its reports. Its peers learn of trouble that much later.
+const REPORT_EVERY: Duration = Duration::from_secs(1);
+
+/// The health of a group on this node.
+pub fn of(node: &Node, group: &Hosted) -> Health {
+    judge(&observe(node, group).0)
+}
+
+/// Updates what this node tells its peers about its own part in a group.
+pub fn report(node: &Node, group: &Hosted) {
+    node.inner().network.report(group.id(), observe(node, group).1);
+}
+
+/// Calls [`report`] for all groups until the node stops.
+pub async fn report_regularly(node: Node) {
+    let mut stop = node.inner().stop.subscribe();
+    loop {
+        tokio::select! {
+            _ = stop.wait_for(Option::is_some) => return,
+            () = tokio::time::sleep(REPORT_EVERY) => {}
+        }
+        node.groups().iter().for_each(|group| report(&node, group));
+    }
+}
+
+/// A voter, and the way to its node.
+struct Seat {
+    key: String,
+    reach: Reachability,
+    /// Whether the protocol misses its messages.
+    unheard: bool,
+}
+
+/// What a group's own status says, in one form for all kinds.
+struct Local {
+    facts: Facts,
+    seats: Vec<Seat>,
+    /// Whether this node is a voter and has its keys.
+    votes: bool,
+    /// Whether it lacks the trx ids of earlier blocks, without which a producer cannot order.
+    lacks_ids: bool,
+    report: Report,
+}
+
+fn of_blocks(group: &Group, network: &Network) -> Local {
+    let (live, context) = (group.live(), group.port().context());
+    let status = &live.status;
+    // The port learns of a view a moment before the status does.
+    let view = context.views.iter().find(|view| view.number == status.view);
+    let seats = view.into_iter().flat_map(|view| &view.producers).map(|producer| Seat {
+        key: producer.member.to_string(),
+        reach: network.reachability(group.id(), &producer.member),
+        unheard: status.unheard.contains(&producer.member),
+    });
+    let facts = Facts {
+        kind: Kind::Blocks,
+        stalled: live.stalled.clone(),
+        joining: !status.ready,
+        refused: status.refused,
+        silent: status.silence.and_then(Silence::reason),
+        clock: clocks::wrong(status.last_update),
+        ..Facts::default()
+    };
+    let votes = status.producing && facts.silent.is_none();
+    let report = Report { head: status.head.0, first: status.first.0, ..Report::default() };
+    Local { facts, seats: seats.collect(), votes, lacks_ids: status.lacks_ids > 0, report }
+}
+
+fn of_service(service: &Service, network: &Network) -> Local {
+    let live = service.live();
+    let status = &live.status;
+    let trusted = || live.nodes.iter().filter(|node| node.status == NodeStatus::Trusted);
+    let seats = trusted().map(|node| Seat {
+        key: node.node_id.to_string(),
+        reach: network.reachability_of(&node.peer),
+        unheard: false,
+    });
+    let facts = Facts {
+        kind: Kind::Service,
+        stopped: status.stopped.clone(),
+        stalled: live.stalled.clone(),
+        joining: status.joining,
+        retired: status.retired,
+        clock: clocks::wrong(live.updated_ns),
+        ..Facts::default()
+    };
+    let votes = trusted().any(|node| node.node_id == status.node_id);
+    let (head, node_id) = (status.committed.seqno, status.node_id.to_string());
+    let report = Report { head, node_id, ..Report::default() };
+    Local { facts, seats: seats.collect(), votes, lacks_ids: false, report }
+}
+
+/// The facts about a group, and this node's report about it.
+fn observe(node: &Node, group: &Hosted) -> (Facts, Report) {
+    let (inner, id) = (node.inner(), group.id());
+    let network = &inner.network;
+    let Local { mut facts, seats, votes, lacks_ids, mut report } = match group {
+        Hosted::Group(group) => of_blocks(group, network),
+        Hosted::Service(service) => of_service(service, network),
+    };
+    let peers = Peers { own: network.peer_id(), said: network.said(id), now: Instant::now() };
+    let has_seat = is_at(&seats, peers.own);
+    facts.group = id.to_string();
+    facts.forked = !inner.forks.list(id).is_empty();
+    facts.waiting = Standstill::of(group, network).map(wait_of);
+    if !facts.retired {
+        let own = Own { kind: facts.kind, head: report.head, voters: seats.len(), votes };
+        facts.behind = lag::behind(own, &peers.claims(&seats, report.head));
+    }
+    if let Some(behind) = &mut facts.behind {
+        // Such a node takes a later state by itself.
+        behind.pruned_to.take_if(|_| !has_seat && node.joins_late(id));
+    }
+    let in_seat = if votes { lacks_ids.then_some(Absence::Behind) } else { Some(Absence::NoKeys) };
+    let obstacle = obstacle(&facts).or(in_seat.filter(|_| has_seat));
+    report.obstacle = obstacle.map_or(0, |absence| absence.number());
+    for chain in inner.parallel.followed(id) {
+        let (title, mut of_chain) = (chain.title.to_string(), of_chain(&chain, &facts.group));
+        if of_chain.stopped.is_some() || of_chain.behind.is_some() {
+            report.failing_chains.push(title.clone());
+        }
+        let seat = |member| Seat {
+            key: ToString::to_string(member),
+            reach: network.reachability(id, member),
+            unheard: false,
+        };
+        let members: Vec<Seat> = chain.members.iter().map(seat).collect();
+        // The members of a chain talk through the main group, and need no connections to each other.
+        of_chain.relayed = peers.has_others(&members);
+        let absence = |_: &Seat, report: &Report| absence_in_chain(&title, report);
+        of_chain.voters = peers.voters(&members, of_chain.relayed, &report, absence);
+        facts.chains.insert(title, of_chain);
+    }
+    facts.relayed = !has_seat && peers.has_others(&seats);
+    facts.voters = peers.voters(&seats, facts.relayed, &report, absence_in_group);
+    (facts, report)
+}
+
+fn wait_of(Standstill { what, since_ms, members, there, needed }: Standstill) -> Wait {
+    let missing = members.into_iter().map(|member| member.key).collect();
+    Wait { what, since: utc(since_ms), there, needed, missing }
+}
+
+/// What keeps this node from voting even if it has its keys.
+fn obstacle(facts: &Facts) -> Option<Absence> {
+    let obstacles = [
+        (facts.stopped.is_some(), Absence::Failing),
+        (facts.stalled.is_some(), Absence::Stalled),
+        (facts.joining || facts.behind.is_some(), Absence::Behind),
+        (facts.silent.is_some(), Absence::HeldBack),
+    ];
+    obstacles.into_iter().find_map(|(holds, absence)| holds.then_some(absence))
+}
+
+fn absence_in_group(seat: &Seat, report: &Report) -> Option<Absence> {
+    if !report.node_id.is_empty() && report.node_id != seat.key {
+        return Some(Absence::NewIdentity);
+    }
+    Absence::of_number(report.obstacle)
+}
+
+/// A member of a chain commits with its member key, so it needs no vote in the main group.
+fn absence_in_chain(title: &str, report: &Report) -> Option<Absence> {
+    let in_main = Absence::of_number(report.obstacle);
+    let fails = report.failing_chains.iter().any(|failing| failing == title);
+    let in_main = in_main.filter(|absence| !matches!(absence, Absence::NoKeys | Absence::HeldBack));
+    in_main.or(fails.then_some(Absence::Failing))
+}
+
+/// The facts about a parallel chain, without its voters.
+fn of_chain(chain: &Followed, group: &str) -> Facts {
+    let facts = Facts { group: group.to_owned(), kind: Kind::Chain, ..Facts::default() };
+    let status = match &chain.follower {
+        Ok(follower) => follower.status(),
+        Err(why) => return Facts { stopped: Some(why.clone()), ..facts },
+    };
+    let (own, head) = (status.main, status.main_last);
+    let is_behind = status.reason == Reason::CatchingUp && head > own + MAX_LAG_BLOCKS;
+    Facts {
+        stopped: status.reason.is_trouble().then(|| status.reason.to_string()),
+        behind: is_behind.then_some(Behind { own, head, pruned_to: None }),
+        ..facts
+    }
+}
+
+/// The connected peers of a group at one moment.
+struct Peers {
+    own: PeerId,
+    said: BTreeMap<PeerId, Said>,
+    now: Instant,
+}
+
+fn is_at(seats: &[Seat], peer: PeerId) -> bool {
+    seats.iter().any(|seat| seat.reach.peer == Some(peer))
+}
+
+impl Peers {
+    /// Whether a peer is connected that has none of these seats.
+    fn has_others(&self, seats: &[Seat]) -> bool {
+        self.said.keys().any(|peer| !is_at(seats, *peer))
+    }
+
+    fn claims(&self, seats: &[Seat], own_head: u64) -> Vec<Claim> {
+        let claims = self.said.iter().filter_map(|(peer, said)| {
+            Some(Claim {
+                of_voter: is_at(seats, *peer),
+                head: said.head()?,
+                first: said.report(self.now).map_or(0, |report| report.first),
+                ahead_for: said.ahead_for(own_head, self.now),
+            })
+        });
+        claims.collect()
+    }
+
+    /// The voters in these seats. `reported` reads from a node's report why its voter cannot vote.
+    fn voters(
+        &self,
+        seats: &[Seat],
+        relayed: bool,
+        own_report: &Report,
+        reported: impl Fn(&Seat, &Report) -> Option<Absence>,
+    ) -> Vec<Voter> {
+        let voter = |seat: &Seat| {
+            let Reachability { connected, peer, reason, .. } = &seat.reach;
+            let own = *peer == Some(self.own);
+            let mut voter = Voter { key: seat.key.clone(), own, ..Voter::default() };
+            let untried =
+                matches!(reason, None | Some(Unreachable::NotHeardOf | Unreachable::Lost));
+            match peer.and_then(|peer| self.said.get(&peer)) {
+                _ if own => voter.absence = reported(seat, own_report),
+                Some(said) => {
+                    let absence = said.report(self.now).and_then(|report| reported(seat, &report));
+                    voter.absence = absence.or(seat.unheard.then_some(Absence::Unheard));
+                }
+                None if *connected => voter.absence = Some(Absence::NotOpen),
+                None if relayed && untried => voter.unknown = true,
+                None => {
+                    voter.absence = Some(Absence::Unreachable);
+                    voter.reason = reason.as_ref().map(ToString::to_string);
+                }
+            }
+            voter
+        };
+        seats.iter().map(voter).collect()
+    }
+}

@@ -1,0 +1,96 @@
+//! The meaning of every metric. A test compares this table with the code, `/metrics` and
+//! docs/reference/metrics.md.
+
+use std::fmt::Write as _;
+
+/// Each metric's name and its HELP text.
+#[rustfmt::skip]
+pub const METRICS: &[(&str, &str)] = &[
+    ("quorate_works", "1 while the group or parallel chain works on this node."),
+    ("quorate_ready", "1 while callers should use this node for the group or parallel chain."),
+    ("quorate_at_risk", "1 while a voter of the group or parallel chain cannot vote."),
+    ("quorate_behind", "Blocks or transactions that this node lacks while it counts as behind."),
+    ("quorate_voters", "Producers, trusted nodes of a cft group, or members of a parallel chain."),
+    ("quorate_voters_available", "Voters that can vote, as far as this node knows."),
+    ("quorate_voters_spare", "Voters that may still fail; negative without a quorum."),
+    ("quorate_waiting", "1 while the group waits for what the label names."),
+    ("quorate_members_missing", "Members for which a group without progress waits."),
+    ("quorate_stalled", "1 while the node cannot write the group to its disk."),
+    ("quorate_ledger_bytes", "Length of all files in the group's directory."),
+    ("quorate_view", "The group's view."),
+    ("quorate_witness_age_seconds", "Age of this node's last record of the group in the witness."),
+    ("quorate_witness_failing", "1 while the node cannot record the group in the witness for this reason."),
+    ("quorate_forks", "Stored proofs that the group has two histories."),
+    ("quorate_epoch", "The epoch in progress."),
+    ("quorate_block", "The last certified block."),
+    ("quorate_regency", "The term of the leader of a bft group."),
+    ("quorate_pool_trxs", "Transactions that wait to be ordered."),
+    ("quorate_syncing", "1 while the node fetches blocks that it has missed."),
+    ("quorate_archived_block", "The last block or transaction in the archive."),
+    ("quorate_epochs_total", "Ended epochs."),
+    ("quorate_blocks_total", "Certified blocks."),
+    ("quorate_trxs_total", "Transactions in certified blocks."),
+    ("quorate_commit_delay_seconds", "Time from a block's timestamp to its certificate on this node."),
+    ("quorate_trxs_dropped_total", "Transactions that this node has accepted and dropped."),
+    ("quorate_consensus_changes_total", "Ended consensus changes."),
+    ("quorate_evidence_total", "Faults of other members that this node has noticed."),
+    ("quorate_parallel_height", "The parallel chain's last block on this node."),
+    ("quorate_parallel_final", "The parallel chain's last final height."),
+    ("quorate_service_leads", "1 on the leader of a cft group."),
+    ("quorate_service_last_seqno", "The last entry of the log."),
+    ("quorate_service_committed_seqno", "The last committed entry of the log."),
+    ("quorate_service_damaged", "1 if the node has noticed damage to its ledger."),
+    ("quorate_service_commands_total", "Requests to a cft group."),
+    ("quorate_service_turn_seconds", "Duration of a turn of a cft group."),
+    ("quorate_service_turn_commands", "Requests in a turn of a cft group."),
+    ("quorate_service_sync_seconds", "Duration of a synced write."),
+    ("quorate_build_info", "1; the labels name the release."),
+    ("quorate_starting", "1 while the node opens its groups after a start."),
+    ("quorate_disk_free_bytes", "Space that the node may still fill on the disk of its data directory."),
+    ("quorate_disk_size_bytes", "Size of the disk of the data directory."),
+    ("quorate_disk_low", "1 while the node warns of a full disk."),
+    ("process_resident_memory_bytes", "Resident memory of the process."),
+    ("quorate_incident_bytes", "Size of the ring of recorded turns."),
+    ("quorate_incident_gaps_total", "Times that the ring has lost turns or had no room for a memory."),
+    ("quorate_groups_unopened", "Groups that the node could not open."),
+    ("quorate_clock_ahead_seconds", "This machine's clock minus the median of its peers' clocks."),
+    ("quorate_log_lines_lost_total", "Log lines that could not be written."),
+    ("quorate_api_connections", "Open connections to the API."),
+    ("quorate_api_connections_closed_total", "Connections to the API that the node has closed."),
+    ("quorate_peers", "Connected peers."),
+    ("quorate_queued_bytes", "Bytes that wait to be sent to peers."),
+    ("quorate_packets_late_total", "Packets of members that waited 50 ms or more for their check."),
+    ("quorate_frames_dropped_total", "Frames and packets dropped because of a full queue or a missing peer."),
+    ("quorate_packets_refused_total", "Packets that were not valid."),
+    ("quorate_peer_misdeeds_total", "Violations of the protocol by peers."),
+    ("quorate_peers_banned_total", "Peers that were disconnected for violations of the protocol."),
+    ("quorate_connections_silent_total", "Connections closed because the peer did not answer pings."),
+    ("quorate_connections_renewed_total", "Connections closed in order to connect anew."),
+    ("quorate_arrivals_pushed_out_total", "Incoming connections closed during their handshake because too many arrived."),
+    ("quorate_transport_bytes_total", "Bytes of TCP connections and of QUIC streams."),
+    ("quorate_transport_writes_total", "Writes to TCP connections and to QUIC streams."),
+    ("pubsub_success_total", "Gossip messages that this node has published."),
+    ("pubsub_failed_total", "Gossip messages that this node could not publish."),
+    ("pubsub_dropped_total", "Gossip messages dropped because a peer took them too slowly."),
+    ("pubsub_in_bytes_total", "Bytes of received gossip."),
+    ("pubsub_out_bytes_total", "Bytes of published gossip."),
+    ("rex_success_total", "Batches of frames written to streams between nodes."),
+    ("rex_failed_total", "Failures of streams between nodes."),
+    ("rex_in_bytes_total", "Bytes of payloads received on streams between nodes."),
+    ("rex_out_bytes_total", "Bytes sent on streams between nodes."),
+];
+
+/// Puts a HELP line before each TYPE line of a text in the format of Prometheus. It works on the text because
+/// some gauges bypass the recorder.
+pub fn with_help(metrics: &str) -> String {
+    let mut text = String::with_capacity(2 * metrics.len());
+    for line in metrics.split_inclusive('\n') {
+        let typed = line.strip_prefix("# TYPE ").and_then(|rest| rest.split(' ').next());
+        let known = typed.and_then(|typed| METRICS.iter().find(|(name, _)| *name == typed));
+        if let Some((name, help)) = known {
+            writeln!(text, "# HELP {name} {help}").expect("a text takes everything");
+        }
+        text.push_str(line);
+    }
+    text
+}
