@@ -65,6 +65,24 @@ export interface WaitingFor {
   needed: number;
 }
 
+export interface Finding {
+  code: string;
+  level: "warning" | "fault" | "unready";
+  message: string;
+  remedy: string | null;
+  member: string | null;
+}
+
+/** The node's judgement of a group or parallel chain. */
+export interface Judgement {
+  state: string;
+  summary: string;
+  works: boolean;
+  at_risk: boolean;
+  voters: { total: number; available: number; needed: number; spare: number } | null;
+  findings: Finding[];
+}
+
 export interface Status {
   group_id: string;
   head: number;
@@ -80,20 +98,17 @@ export interface Status {
   syncing: boolean;
   stalled: string | null;
   waiting_for: WaitingFor | null;
+  health: Judgement;
   /** The proofs of forks that the node has found. Earlier releases do not look for any. */
   forks?: { number: number; height: number; signed_both: string[] }[];
-  clock?: { wrong: string | null };
   /** Not of `cft` groups. */
   epoch?: number;
   protocol?: "poa" | "bft";
   regency?: number | null;
-  silent?: string | null;
-  refused?: string | null;
   block_format?: number;
   /** Of `cft` groups. */
   node_id?: string;
   role?: string;
-  stopped?: string | null;
   committed_transaction_id?: string;
   last_transaction_id?: string;
 }
@@ -240,6 +255,8 @@ export interface Chain {
   start: number;
   members: string[];
   final: Outcome | null;
+  /** `null` if this node does not follow the chain. */
+  health: Judgement | null;
   /** Where this node stands; `null` if it does not follow the chain. */
   here: {
     height: number;
@@ -279,6 +296,5 @@ export interface ServiceMembers {
     phase?: string;
   }[];
   quorum: number;
-  tolerates: number;
   change: { id: string; add: string[]; remove: string[]; state: string } | null;
 }

@@ -3,7 +3,8 @@ import type { JSX } from "preact";
 
 import type { Chain, FinalHeight } from "../answers";
 import { get, path, Problem } from "../api";
-import { Facts, Foreign, Key, Part, Prose, Short, State, Table, Trouble, type Mood } from "../parts/basics";
+import { Facts, Foreign, Key, Part, Prose, Short, State, Table, Trouble } from "../parts/basics";
+import { moodOf, votersOf } from "../parts/health";
 import { number, plural } from "../format";
 import { useApi, usePoll } from "../use";
 import type { GroupProps } from "./group";
@@ -11,10 +12,8 @@ import type { GroupProps } from "./group";
 /** Final heights that are shown. */
 const SHOWN = 8;
 
-const MOODS: Readonly<Record<string, Mood>> = { up_to_date: "good", differs: "bad" };
-
 function Here({ chain }: { chain: Chain }): JSX.Element {
-  const { here } = chain;
+  const { here, health } = chain;
   const final = chain.final?.height ?? 0;
   if (!here)
     return (
@@ -27,11 +26,12 @@ function Here({ chain }: { chain: Chain }): JSX.Element {
   return (
     <>
       <p>
-        <State mood={MOODS[here.state] ?? "warn"}>{here.state.replace(/_/g, " ")}</State>{" "}
+        <State mood={health ? moodOf(health) : "plain"}>{here.state.replace(/_/g, " ")}</State>{" "}
         <Foreign>{here.explanation}</Foreign>
       </p>
       <Facts
         rows={[
+          ["Members that can commit", health ? votersOf(health) : "not known"],
           ["Produced here", `height ${number(here.height)}`],
           ["Committed here", here.committed === null ? "nothing" : `height ${number(here.committed)}`],
           ["Final", final === 0 ? "nothing" : `height ${number(final)}`],

@@ -3,9 +3,9 @@ import type { JSX } from "preact";
 
 import type { Group, Status } from "../answers";
 import { path } from "../api";
-import { Facts, Foreign, Key, Kind, Part, State, Trouble, Whole } from "../parts/basics";
+import { Facts, Foreign, Key, Kind, Part, Trouble, Whole } from "../parts/basics";
 import { LatestBlocks } from "../parts/blocks";
-import { Health, summary } from "../parts/health";
+import { Health, Verdict, votersOf } from "../parts/health";
 import { number } from "../format";
 import { useApi, useTitle } from "../use";
 import { BlockPage } from "./block";
@@ -57,6 +57,7 @@ function Overview({ group, status }: GroupProps): JSX.Element {
             [service ? "Term" : "View", number(status.view)],
             service && ["This node", status.role ?? "not known"],
             !service && ["This node", status.producing ? "Producer" : "Member"],
+            ["Can vote", votersOf(status.health)],
             ["Waiting to be ordered", number(status.pool)],
             ["Connected members", number(status.peers)],
           ]}
@@ -159,7 +160,6 @@ export function GroupPage({ id, route }: { id: string; route: string[] }): JSX.E
     );
   }
   if (!group || !status) return <p class="note">Asking the node…</p>;
-  const [mood, word] = summary(status);
   const tabs = group.consensus_type === "CFT" ? TABS.service : TABS.blocks;
   return (
     <>
@@ -168,7 +168,7 @@ export function GroupPage({ id, route }: { id: string; route: string[] }): JSX.E
           <Foreign>{group.group_name}</Foreign>
         </h1>
         <span role="status">
-          <State mood={mood}>{word}</State>
+          <Verdict health={status.health} />
         </span>
         <span class="small">
           <Kind name={status.protocol ?? group.consensus_type} />

@@ -4,14 +4,14 @@ import type { JSX } from "preact";
 import type { Group, Groups, NodeInfo, Status } from "../answers";
 import { path } from "../api";
 import { Foreign, Kind, State, Trouble } from "../parts/basics";
-import { summary } from "../parts/health";
+import { Verdict, votersOf } from "../parts/health";
 import { duration, number, plural } from "../format";
 import { machinesOf } from "../machines";
 import { useApi, useTitle } from "../use";
 
 function Missing({ status }: { status: Status }): JSX.Element | null {
   const waiting = status.waiting_for;
-  if (!waiting) return null;
+  if (!waiting) return status.health.at_risk ? <p class="why">Can vote: {votersOf(status.health)}</p> : null;
   const reasons = [...new Set(waiting.members.map((member) => member.reason ?? "not known why"))];
   return (
     <p class="why">
@@ -27,7 +27,6 @@ function Missing({ status }: { status: Status }): JSX.Element | null {
 function Card({ group }: { group: Group }): JSX.Element {
   const { data: status, problem } = useApi<Status>(path`api/v1/group/${group.group_id}/status`, 2000);
   const protocol = group.consensus_type.toLowerCase();
-  const [mood, word] = status ? summary(status) : (["plain", "asking"] as const);
   return (
     <li class="card">
       <div class="heading">
@@ -36,7 +35,7 @@ function Card({ group }: { group: Group }): JSX.Element {
             <Foreign>{group.group_name}</Foreign>
           </a>
         </h2>
-        <State mood={mood}>{word}</State>
+        {status ? <Verdict health={status.health} /> : <State mood="plain">asking</State>}
       </div>
       {problem && !status && <Trouble problem={problem} />}
       {status && <Missing status={status} />}

@@ -18,6 +18,7 @@ const OF_GROUPS = [
   ["Blocks", "quorate_blocks_total", true, rate],
   ["Epochs", "quorate_epochs_total", true, rate],
   ["Waiting to be ordered", "quorate_pool_trxs", false, rounded],
+  ["Voters that can vote", "quorate_voters_available", false, rounded],
   ["Missing members", "quorate_members_missing", false, rounded],
   ["Size of the ledger", "quorate_ledger_bytes", false, bytes],
 ] as const;
@@ -52,7 +53,7 @@ function useSamples(): readonly Sample[] {
 /** The groups that have this metric in the latest sample, sorted. */
 const groupsOf = (all: readonly Sample[], metric: string): string[] =>
   [...(all.at(-1)?.values.keys() ?? [])]
-    .filter((one) => one.startsWith(`${metric}{`))
+    .filter((one) => one.startsWith(`${metric}{`) && label(one, "chain") === undefined)
     .map((one) => label(one, "group") ?? "")
     .sort();
 

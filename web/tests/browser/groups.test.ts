@@ -92,9 +92,11 @@ test("members, changes, epochs and parallel chains have their pages", async () =
 test("a group with a fork is not shown as working", async () => {
   await visit(`group/${network.group}`, async (view) => {
     const forks = [{ number: 2, height: 7, signed_both: ["a key"] }];
+    const findings = [{ code: "forked", level: "fault", message: "a proof", remedy: null, member: null }];
+    const health = { state: "forked", summary: "has forked", works: false, voters: null, findings };
     await view.page.route("**/status", async (route) => {
       const status = (await (await route.fetch()).json()) as object;
-      await route.fulfill({ json: { ...status, forks } });
+      await route.fulfill({ json: { ...status, forks, health } });
     });
     await view.page.reload();
     await text(view, "The group has two histories at height 7");
@@ -262,6 +264,14 @@ test("an epoch shows whose proposal was left out", async () => {
       .getByTitle(key)
       .first()
       .waitFor();
+  });
+});
+
+test("a group that has lost its spare producer is shown as at risk", async () => {
+  await visit("", (view) => text(view, "Can vote: 3 of 4, 0 spare"));
+  await visit(`group/${network.group}`, async (view) => {
+    await text(view, "works, but is at risk");
+    await text(view, "start its node");
   });
 });
 

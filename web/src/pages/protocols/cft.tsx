@@ -4,6 +4,7 @@ import type { JSX } from "preact";
 import type { Peers, ServiceMembers } from "../../answers";
 import { path } from "../../api";
 import { Asking, Facts, Foreign, Key, Kind, Part, State, Table, type Mood } from "../../parts/basics";
+import { votersOf } from "../../parts/health";
 import { number, plural } from "../../format";
 import { useApi, type Polled } from "../../use";
 import type { GroupProps } from "../group";
@@ -93,7 +94,7 @@ export function ServiceMembersPage({ group, status }: GroupProps): JSX.Element {
       <Facts
         rows={[
           ["Quorum", quorumOf(data)],
-          ["May crash", plural(data.tolerates, "node")],
+          ["Can vote", votersOf(status.health)],
         ]}
       />
       <Nodes members={data} own={status.node_id ?? ""} />
@@ -137,7 +138,8 @@ export function CftPage({ group, status }: GroupProps): JSX.Element {
             ["Term", number(status.view)],
             ["Committed", status.committed_transaction_id ?? "nothing"],
             ["Last on this node", status.last_transaction_id ?? "nothing"],
-            ["Quorum", `${quorumOf(data)}, ${data.tolerates} may crash`],
+            ["Quorum", quorumOf(data)],
+            ["Can vote", votersOf(status.health)],
           ]}
         />
       </Part>
