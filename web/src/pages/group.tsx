@@ -57,7 +57,6 @@ function Overview({ group, status }: GroupProps): JSX.Element {
             [service ? "Term" : "View", number(status.view)],
             service && ["This node", status.role ?? "not known"],
             !service && ["This node", status.producing ? "Producer" : "Member"],
-            ["Can vote", votersOf(status.health)],
             ["Waiting to be ordered", number(status.pool)],
             ["Connected members", number(status.peers)],
           ]}
@@ -172,7 +171,7 @@ export function GroupPage({ id, route }: { id: string; route: string[] }): JSX.E
         </span>
         <span class="small">
           <Kind name={status.protocol ?? group.consensus_type} />
-          {group.encryption_type === "PRIVATE" && " · private"}
+          {group.encryption_type === "PRIVATE" && " · private"} · can vote: {votersOf(status.health)}
         </span>
       </div>
       <Health status={status} />
