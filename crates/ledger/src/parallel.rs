@@ -16,9 +16,10 @@ use quorate_crypto::member::MemberPublicKey;
 
 pub use self::finality::{FINAL_MAP, Final, MEMBERS_BYTES, key, read_members, write_members};
 pub use self::outcome::{MAX_OUTCOME, Outcome, Point, Results, agreement};
+use crate::format::Format;
 use crate::ids::TrxId;
 pub use crate::limits::{MAX_MEMBERS, MAX_OUTCOMES, MAX_PARTS, MAX_TITLE};
-use crate::proto::{MapWriteBatch, ParallelAction, ParallelItem, ParallelPart};
+use crate::proto::{MapWrite, MapWriteBatch, ParallelAction, ParallelItem, ParallelPart};
 use crate::trx::{MapWriteError, check_map_writes};
 
 /// Name of a parallel chain: 1 to [`MAX_TITLE`] lower-case letters, digits and hyphens.
@@ -97,6 +98,25 @@ pub enum Item {
     Deposit(Title, Payment, MapWriteBatch),
     /// The sender moves some of an asset from a chain to the group.
     Withdraw(Title, Payment),
+}
+
+impl Item {
+    /// The main group's own part of a WRITE in a block of this format, unless it waits for a chain's result.
+    #[must_use]
+    pub fn immediate(&self, format: Format) -> Option<&MapWriteBatch> {
+        let Self::Write(parts) = self else { return None };
+        let waits = format >= Format::WITH_REFUSALS && deciding_chain(parts).is_some();
+        parts.iter().find(|part| part.title.is_empty() && !waits)?.writes.as_ref()
+    }
+}
+
+/// The first chain whose part of a WRITE has a condition.
+#[must_use]
+pub fn deciding_chain(parts: &[ParallelPart]) -> Option<Title> {
+    let decides = |part: &&ParallelPart| {
+        part.writes.as_ref().is_some_and(|writes| writes.entries.iter().any(MapWrite::is_condition))
+    };
+    parts.iter().filter(decides).find_map(|part| part.title.parse().ok())
 }
 
 /// Why a payload is no [`Item`].

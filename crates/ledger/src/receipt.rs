@@ -3,11 +3,14 @@
 //! Trx, inclusion path, block header, certificate; from format 2 on also what became of the trx. The view that
 //! certifies comes from the view chain, which leads back to the genesis block.
 
+mod writes;
+
 use prost::Message as _;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
 use serde::{Deserialize, Serialize};
 
+pub use self::writes::NoWrites;
 use crate::block::{Block, BlockHeader, trx_tree};
 use crate::certificate::{Certificate, CertificateError};
 use crate::codec::{Canonical, CodecError, Reader, Writer};
@@ -74,27 +77,64 @@ pub enum ReceiptError {
     Chain(#[from] Box<ChainError>),
 }
 
+/// Checks that `view` has certified a header, at one of its [own heights](View::spans).
+///
+/// # Errors
+/// [`ReceiptError`] if the certificate is wrong, or the view was not in force for this block.
+pub fn certified_by(
+    header: &BlockHeader,
+    certificate: &Certificate,
+    view: &View,
+    next: Option<&View>,
+) -> Result<(), ReceiptError> {
+    certificate.certifies(header, view)?;
+    if view.spans(header, next) { Ok(()) } else { Err(ReceiptError::OutsideView(view.number)) }
+}
+
+/// Checks that a group has certified a header, and returns its view. `views` are the group's verified views.
+fn certifier<'a>(
+    header: &BlockHeader,
+    certificate: &Certificate,
+    views: &'a [View],
+) -> Result<&'a View, ReceiptError> {
+    let of = |number| views.iter().find(|view| view.number == number);
+    let view = of(header.view).ok_or(ReceiptError::UnknownView(header.view))?;
+    certified_by(header, certificate, view, of(header.view.next()))?;
+    Ok(view)
+}
+
 /// Checks that a group has certified a header. `views` are its verified views, in order from view 0.
 ///
 /// # Errors
-/// [`ReceiptError`] if the certificate is wrong, or its view was not in force for this block.
+/// As [`certified_by`], and [`ReceiptError::UnknownView`].
 pub fn certified_among(
     header: &BlockHeader,
     certificate: &Certificate,
     views: &[View],
 ) -> Result<(), ReceiptError> {
-    let number = header.view;
-    let of = |number| views.iter().find(|view| view.number == number);
-    let view = of(number).ok_or(ReceiptError::UnknownView(number))?;
-    certificate.certifies(header, view)?;
-    // A certificate of an old view counts only up to the block that ended that view.
-    let (id, hash) = (header.id, header.hash());
-    let ended = of(number.next()).map(|next| next.parent);
-    let after = ended.is_some_and(|(last, end)| id > last || (id == last && hash != end));
-    if id <= view.parent.0 || after {
-        return Err(ReceiptError::OutsideView(number));
+    certifier(header, certificate, views).map(drop)
+}
+
+impl Block {
+    /// Checks certificate, body and each trx against a group's verified views, in order from view 0.
+    /// Returns the view that has made the block.
+    ///
+    /// # Errors
+    /// [`ReceiptError`].
+    pub fn verify_among<'a>(
+        &self,
+        certificate: &Certificate,
+        views: &'a [View],
+    ) -> Result<&'a View, ReceiptError> {
+        let view = certifier(&self.header, certificate, views)?;
+        if !self.body_fits() {
+            return Err(ReceiptError::Path);
+        }
+        for trx in &self.trxs {
+            trx::check(trx, view.group, trx::Limits::REFERENCE)?;
+        }
+        Ok(view)
     }
-    Ok(())
 }
 
 impl Receipt {
@@ -130,7 +170,13 @@ impl Receipt {
     /// # Errors
     /// [`ReceiptError`].
     pub fn verify(&self, view: &View) -> Result<(), ReceiptError> {
-        trx::check(&self.trx, view.group, trx::Limits::REFERENCE)?;
+        self.verify_inclusion()?;
+        certified_by(&self.header, &self.certificate, view, None)
+    }
+
+    /// Checks the trx, and that the header covers it and its result.
+    fn verify_inclusion(&self) -> Result<(), ReceiptError> {
+        trx::check(&self.trx, self.header.group, trx::Limits::REFERENCE)?;
         let leaf = self.trx.encode_to_vec();
         let (index, count) = (self.index as usize, self.header.trx_count as usize);
         if !merkle::verify(&self.header.trx_root, &leaf, index, count, &self.path) {
@@ -143,14 +189,7 @@ impl Receipt {
             }
             _ => false,
         };
-        if !result_holds {
-            return Err(ReceiptError::Result);
-        }
-        self.certificate.certifies(&self.header, view)?;
-        if self.header.id <= view.parent.0 {
-            return Err(ReceiptError::OutsideView(view.number));
-        }
-        Ok(())
+        if result_holds { Ok(()) } else { Err(ReceiptError::Result) }
     }
 
     /// Checks everything against a group's verified views, in order from view 0.
@@ -158,21 +197,8 @@ impl Receipt {
     /// # Errors
     /// [`ReceiptError`].
     pub fn verify_among(&self, views: &[View]) -> Result<(), ReceiptError> {
-        let number = self.header.view;
-        let place = usize::try_from(number.0).ok();
-        let view = place
-            .and_then(|place| views.get(place))
-            .filter(|view| view.number == number)
-            .ok_or(ReceiptError::UnknownView(number))?;
-        self.verify(view)?;
-        // A view's last block is the one the next view names as its parent.
-        let (id, hash) = (self.header.id, self.certificate.hash);
-        match place.and_then(|place| views.get(place + 1)) {
-            Some(next) if id > next.parent.0 || (id == next.parent.0 && hash != next.parent.1) => {
-                Err(ReceiptError::OutsideView(number))
-            }
-            _ => Ok(()),
-        }
+        self.verify_inclusion()?;
+        certified_among(&self.header, &self.certificate, views)
     }
 
     /// Checks everything back to the genesis block. To check many receipts, verify the chain once

@@ -96,10 +96,14 @@ pub fn generate(
 impl GroupFixture {
     /// A group with its genesis view.
     pub fn new() -> Self {
-        let owner = member(1);
+        Self::owned_by(member(1), None)
+    }
+
+    /// A group whose genesis view has blocks of `format`. All such groups have the same id.
+    pub fn owned_by(owner: MemberKey, format: Option<Format>) -> Self {
         let group = GroupId::from_random([0xcd; 16]);
         let genesis = GenesisBlock::build(&owner, group, NOW);
-        let req = change::genesis_request(&owner, group, id(1), Protocol::Poa, None);
+        let req = change::genesis_request(&owner, group, id(1), Protocol::Poa, format);
         let (view_key, material) = generate(&req, &owner, 1).remove(0);
         let bundle = change::genesis_bundle(&owner, &req, id(2), material);
         let announce = announce::build_owner(&owner, group, "age1owner");

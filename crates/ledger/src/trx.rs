@@ -14,7 +14,7 @@ use rand_core::CryptoRng;
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::ids::{GroupId, TrxId};
 pub use crate::limits::{MAX_CLOCK_ERROR_NS, MAX_MAP_WRITES};
-use crate::proto::{MapWriteBatch, MapWriteOp, Trx};
+use crate::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx};
 use crate::state::{self, WriteError};
 
 pub use crate::proto::TrxType;
@@ -304,6 +304,14 @@ pub fn decrypt_payload(key: &SymmetricKey, data: &[u8]) -> Result<Vec<u8>, ciphe
 
 /// A map without entries. A trx that must be ordered and change nothing deletes a key of it.
 pub const MARKERS: &str = "public:quorate.markers";
+
+impl MapWrite {
+    /// Whether the write can make its batch fail.
+    #[must_use]
+    pub fn is_condition(&self) -> bool {
+        self.op() == MapWriteOp::CompareAndSet
+    }
+}
 
 /// Why a MAP_WRITE payload is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

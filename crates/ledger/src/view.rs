@@ -203,6 +203,22 @@ impl View {
         self.producers.get(index.get())
     }
 
+    /// Whether a header has one of this view's own heights. The view's first block follows its parent, and its last
+    /// block is the parent of `next`, the view after it.
+    ///
+    /// Without the lower bound a new committee could replace past blocks. Without the upper one the keys of a former
+    /// committee could replace later blocks.
+    #[must_use]
+    pub fn spans(&self, header: &BlockHeader, next: Option<&Self>) -> bool {
+        let (parent, parent_hash) = self.parent;
+        let has_begun =
+            header.id > parent && (header.id != parent.next() || header.previous == parent_hash);
+        has_begun
+            && next.map(|next| next.parent).is_none_or(|(last, last_hash)| {
+                header.id < last || (header.id == last && header.hash() == last_hash)
+            })
+    }
+
     /// Digest of everything in the view.
     #[must_use]
     pub fn digest(&self) -> Digest {

@@ -279,4 +279,6 @@ fn nobody_else_makes_the_next_view() {
     refused(&|link, _| link.view.parent.0 = BlockId(1));
     refused(&|link, _| link.view.protocol = Protocol::Poa);
     refused(&|_, previous| previous.protocol = Protocol::Poa);
+    // A committee that ended its view before it began would give the next one past heights.
+    refused(&|link, previous| previous.parent.0 = link.header.id);
 }

@@ -102,6 +102,9 @@ pub enum HeadError {
     /// The view chain lacks its view.
     #[error("view {0} is not in the view chain")]
     UnknownView(ViewNumber),
+    /// Its view begins after it.
+    #[error("the block lies before view {0}")]
+    BeforeView(ViewNumber),
     /// Its certificate is wrong.
     #[error(transparent)]
     Certificate(#[from] CertificateError),
@@ -110,7 +113,8 @@ pub enum HeadError {
 /// The members that have certified a header. `views` are the group's verified views, in order from view 0.
 ///
 /// A view's certificate counts here also after the block at which `views` end that view, because another history may
-/// end it later. In view 0 the owner's member key is enough, because the owner can give that view a second key.
+/// end it later. It never counts before the view has begun: a new committee could else accuse the past. In view 0
+/// the owner's member key is enough, because the owner can give that view a second key.
 ///
 /// # Errors
 /// [`HeadError`].
@@ -129,6 +133,9 @@ pub fn signers(
     let view = usize::try_from(header.view.0).ok().and_then(|place| views.get(place));
     let view: &View = view.ok_or(HeadError::UnknownView(header.view))?.borrow();
     certificate.certifies(header, view)?;
+    if !view.spans(header, None) {
+        return Err(HeadError::BeforeView(view.number));
+    }
     let producers = certificate.signatures.iter().filter_map(|(index, _)| view.producer(*index));
     Ok(producers.map(|producer| producer.member).collect())
 }

@@ -4,7 +4,7 @@ use crate::block::BlockHeader;
 use crate::certificate::Certificate;
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::ids::BlockId;
-use crate::receipt::ReceiptError;
+use crate::receipt::certified_by;
 
 use super::{ChainError, View};
 
@@ -28,9 +28,8 @@ impl Succession {
     pub fn verify(&self, previous: &View) -> Result<View, ChainError> {
         let view = previous.number.next();
         let wrong = |why| Err(ChainError::Trx { view, why });
-        let certified = self.certificate.certifies(&self.header, previous);
-        certified
-            .map_err(|error| ChainError::Receipt { view, error: ReceiptError::from(error) })?;
+        certified_by(&self.header, &self.certificate, previous, None)
+            .map_err(|error| ChainError::Receipt { view, error })?;
         let next = &self.view;
         let follows = next.group == previous.group
             && next.number == view

@@ -13,7 +13,7 @@ use quorate_ledger::proto::{MapWrite, MapWriteOp, Trx, TrxType};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::State;
 
-use super::{Payload, RuleContext, parallel, read_payload};
+use super::{Payload, RuleContext, read_payload};
 
 /// A trx as the author of writes.
 pub(super) fn author(trx: &Trx) -> Author {
@@ -42,7 +42,7 @@ pub fn infer_log(descriptor: &GroupDescriptor, block: &Block) -> WriteLog {
         let kind = trx.trx_type().filter(|k| matches!(k, TrxType::MapWrite | TrxType::Parallel))?;
         match read_payload(&ground, trx, kind).ok()? {
             Payload::Maps(batch) => Some(batch),
-            Payload::Parallel(item) => parallel::immediate(&item, block.header.format()).cloned(),
+            Payload::Parallel(item) => item.immediate(block.header.format()).cloned(),
             _ => None,
         }
     };
@@ -54,7 +54,7 @@ pub fn infer_log(descriptor: &GroupDescriptor, block: &Block) -> WriteLog {
     // Without results: for each key its first trx, whether it has others, and whether one may have failed.
     let mut rivals = BTreeMap::new();
     for (trx, writes) in batches.iter().filter(|_| block.results.is_empty()) {
-        let may_fail = writes.iter().any(|write| write.op() == MapWriteOp::CompareAndSet);
+        let may_fail = writes.iter().any(MapWrite::is_condition);
         for write in writes {
             let (first, several, doubt) =
                 rivals.entry((&write.map, &write.key)).or_insert((&trx.trx_id, false, false));

@@ -28,7 +28,9 @@ use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::mutants::{Mutant, mutated};
 pub use quorate_ledger::parallel::Final;
 use quorate_ledger::parallel::derive::Moved;
-use quorate_ledger::parallel::{Item, MAX_MEMBERS, Outcome, Payment, Title, agreement};
+use quorate_ledger::parallel::{
+    Item, MAX_MEMBERS, Outcome, Payment, Title, agreement, deciding_chain,
+};
 use quorate_ledger::proto::{MapWriteBatch, ParallelPart, TrxType};
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::{Maps, StateView, WriteError};
@@ -36,8 +38,8 @@ use quorate_ledger::trx::Sender;
 
 use self::assets::{MAX_TRANSFERS, Transfers};
 pub use self::pending::OpenBlock;
+pub(super) use self::pending::write_now;
 use self::pending::{Pending, Size};
-pub(super) use self::pending::{immediate, write_now};
 pub use self::records::{
     Commits, Founded, Proposal, chains, commits, final_height, founded, proposals,
 };
@@ -234,7 +236,7 @@ pub(super) fn own_writes(item: &Item) -> Option<&MapWriteBatch> {
 /// PAR-9.
 fn check_atomic(format: Format, parts: &[ParallelPart]) -> Result<(), Refusal> {
     let chains = parts.iter().filter(|part| !part.title.is_empty()).count();
-    if format >= Format::WITH_REFUSALS && chains > 1 && pending::deciding_chain(parts).is_some() {
+    if format >= Format::WITH_REFUSALS && chains > 1 && deciding_chain(parts).is_some() {
         return Err(late(Reason::ConditionAcrossChains, Reason::ConditionAcrossChains.to_string()));
     }
     Ok(())

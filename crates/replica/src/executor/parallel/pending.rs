@@ -19,8 +19,8 @@ use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::parallel::{Item, Title, key};
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, ParallelPart};
+use quorate_ledger::parallel::{Title, deciding_chain, key};
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, ParallelPart};
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::{StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::MAX_MAP_WRITES;
@@ -90,18 +90,6 @@ impl OpenBlock {
     }
 }
 
-fn is_condition(write: &MapWrite) -> bool {
-    write.op() == MapWriteOp::CompareAndSet
-}
-
-/// The first chain whose part has a condition.
-pub(super) fn deciding_chain(parts: &[ParallelPart]) -> Option<Title> {
-    let decides = |part: &&ParallelPart| {
-        part.writes.as_ref().is_some_and(|writes| writes.entries.iter().any(is_condition))
-    };
-    parts.iter().filter(decides).find_map(|part| part.title.parse().ok())
-}
-
 /// The trxs that may still write one key.
 struct Writers {
     row: [u8; 32],
@@ -132,7 +120,8 @@ fn is_pending(state: &StateView<'_>, map: &str, key: &[u8]) -> bool {
 
 /// The result of a batch that has a condition on a key with a pending write.
 fn undecided(state: &StateView<'_>, batch: &MapWriteBatch) -> Option<TrxResult> {
-    let waits = |write: &MapWrite| is_condition(write) && is_pending(state, &write.map, &write.key);
+    let waits =
+        |write: &MapWrite| write.is_condition() && is_pending(state, &write.map, &write.key);
     let (write, _) = (0..).zip(&batch.entries).find(|(_, write)| waits(write))?;
     Some(TrxResult::ConditionFailed { write })
 }
@@ -156,13 +145,6 @@ pub(in crate::executor) fn write_now(
         }
     }
     Ok(result)
-}
-
-/// The group's own part of a WRITE, unless it waits for a chain.
-pub(in crate::executor) fn immediate(item: &Item, format: Format) -> Option<&MapWriteBatch> {
-    let Item::Write(parts) = item else { return None };
-    let waits = format >= Format::WITH_REFUSALS && deciding_chain(parts).is_some();
-    parts.iter().find(|part| part.title.is_empty() && !waits)?.writes.as_ref()
 }
 
 /// Executes the group's own part of a WRITE, or leaves it pending.

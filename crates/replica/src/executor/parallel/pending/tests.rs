@@ -4,6 +4,7 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::parallel::derive::{MainBlock, MainTrx, Rules};
 use quorate_ledger::parallel::{Item, Payment, Point};
+use quorate_ledger::proto::MapWriteOp;
 use quorate_ledger::state::State;
 use quorate_ledger::trx::Sender;
 

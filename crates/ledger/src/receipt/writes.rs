@@ -1,0 +1,159 @@
+//! What the trx of a receipt has written.
+//!
+//! The answer comes from the trx's own payload and result. The write set of its block cannot give it, because other
+//! trxs of the block write to that set, too.
+
+use quorate_crypto::cipher::SymmetricKey;
+
+use super::Receipt;
+use crate::parallel::{Item, deciding_chain, read_item};
+use crate::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
+use crate::result::TrxResult;
+use crate::state::WriteSet;
+use crate::trx::{decrypt_payload, read_map_writes};
+
+/// Why a receipt proves no write.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NoWrites {
+    /// Its condition has failed, or the state has refused it.
+    #[error("the trx has written nothing: {0}")]
+    Failed(TrxResult),
+    /// It is of a type without map writes, or writes only to parallel chains.
+    #[error("the trx has no writes to the group's maps")]
+    NoMapWrites,
+    /// The cipher key is wrong.
+    #[error("the group's key does not open the trx")]
+    Unreadable,
+    /// Its writes wait for the result of this parallel chain, which a later block records.
+    #[error(
+        "the trx writes only if its condition in the parallel chain {0} holds, and its receipt does not say that"
+    )]
+    Pending(String),
+    /// It has a condition, and its block has no results.
+    #[error("the trx has a condition, and its block of format 1 does not show that it has held")]
+    NoResult,
+}
+
+impl Receipt {
+    /// What the trx has written to the group's maps, with the values as the state stores them. A later trx of the
+    /// same block may have replaced them. The caller has verified the receipt.
+    ///
+    /// # Errors
+    /// [`NoWrites`].
+    pub fn writes(&self, cipher: &SymmetricKey) -> Result<WriteSet, NoWrites> {
+        let result = self.result.as_ref().map(|proven| proven.result);
+        if let Some(failed) = result.filter(|result| *result != TrxResult::Done) {
+            return Err(NoWrites::Failed(failed));
+        }
+        let batch = self.own_batch(cipher)?;
+        let mut writes = WriteSet::new();
+        for write in &batch.entries {
+            let added = match write.op() {
+                MapWriteOp::Delete => writes.delete(&write.map, &write.key),
+                MapWriteOp::Put | MapWriteOp::CompareAndSet => {
+                    writes.put(&write.map, &write.key, write.value.as_slice())
+                }
+            };
+            added.map_err(|_| NoWrites::NoMapWrites)?;
+        }
+        // The write set of a block with one trx shows the result that format 1 does not record.
+        let is_whole_block =
+            || self.header.trx_count == 1 && self.header.write_set == writes.digest();
+        if result.is_none() && batch.entries.iter().any(MapWrite::is_condition) && !is_whole_block()
+        {
+            return Err(NoWrites::NoResult);
+        }
+        Ok(writes)
+    }
+
+    /// The writes that take effect in the trx's own block, if it succeeds.
+    fn own_batch(&self, cipher: &SymmetricKey) -> Result<MapWriteBatch, NoWrites> {
+        let payload = || decrypt_payload(cipher, &self.trx.data).map_err(|_| NoWrites::Unreadable);
+        let batch = match self.trx.trx_type() {
+            Some(TrxType::MapWrite) => read_map_writes(&payload()?).ok(),
+            Some(TrxType::Parallel) => {
+                let item = read_item(&payload()?, &self.trx.group_id).ok();
+                let batch = item.as_ref().and_then(|item| item.immediate(self.header.format()));
+                if let (None, Some(Item::Write(parts))) = (batch, &item)
+                    && parts.iter().any(|part| part.title.is_empty())
+                    && let Some(chain) = deciding_chain(parts)
+                {
+                    return Err(NoWrites::Pending(chain.to_string()));
+                }
+                batch.cloned()
+            }
+            _ => None,
+        };
+        batch.ok_or(NoWrites::NoMapWrites)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message as _;
+
+    use super::*;
+    use crate::format::Format;
+    use crate::proto::{ParallelItem, ParallelPart};
+    use crate::test_support::{GroupFixture, member};
+
+    fn batch(op: MapWriteOp) -> MapWriteBatch {
+        let (map, key, value) = ("m".to_owned(), b"k".to_vec(), b"v".to_vec());
+        MapWriteBatch { entries: vec![MapWrite { map, key, op: op as i32, value, expected: None }] }
+    }
+
+    fn written() -> WriteSet {
+        let mut writes = WriteSet::new();
+        writes.put("m", "k", *b"v").unwrap();
+        writes
+    }
+
+    fn receipt(world: &mut GroupFixture, kind: TrxType, payload: &[u8]) -> Receipt {
+        let trx = world.trx(&member(2), kind, payload);
+        let id = trx.id().unwrap();
+        let (block, certificate) = world.block(vec![trx]);
+        Receipt::new(&block, &certificate, id).unwrap()
+    }
+
+    #[test]
+    fn a_condition_in_format_1_has_held_only_if_the_block_shows_it() {
+        let mut world = GroupFixture::new();
+        let put = receipt(&mut world, TrxType::MapWrite, &batch(MapWriteOp::Put).encode_to_vec());
+        assert_eq!(put.writes(&world.cipher), Ok(written()));
+        assert_eq!(put.writes(&SymmetricKey([0; 32])), Err(NoWrites::Unreadable));
+        let payload = batch(MapWriteOp::CompareAndSet).encode_to_vec();
+        let mut set = receipt(&mut world, TrxType::MapWrite, &payload);
+        assert_eq!(set.writes(&world.cipher), Err(NoWrites::NoResult));
+        set.header.write_set = written().digest();
+        assert_eq!(set.writes(&world.cipher), Ok(written()));
+        set.header.trx_count = 2;
+        assert_eq!(set.writes(&world.cipher), Err(NoWrites::NoResult));
+        let post = receipt(&mut world, TrxType::Post, &payload);
+        assert_eq!(post.writes(&world.cipher), Err(NoWrites::NoMapWrites));
+    }
+
+    #[test]
+    fn only_a_main_part_that_waits_for_no_chain_is_proved() {
+        let (put, condition) = (MapWriteOp::Put, MapWriteOp::CompareAndSet);
+        let pending = Err(NoWrites::Pending("store".to_owned()));
+        for (format, parts, expected) in [
+            (4, &[("", condition), ("store", put)][..], Ok(written())),
+            (4, &[("", put), ("store", condition)][..], pending),
+            (3, &[("", put), ("store", condition)][..], Ok(written())),
+            (4, &[("store", condition)][..], Err(NoWrites::NoMapWrites)),
+        ] {
+            let mut world = GroupFixture::owned_by(member(1), Some(Format(format)));
+            let part = |&(title, op): &(&str, MapWriteOp)| ParallelPart {
+                title: title.to_owned(),
+                writes: Some(batch(op)),
+            };
+            let item = ParallelItem {
+                group_id: world.group.to_string(),
+                parts: parts.iter().map(part).collect(),
+                ..ParallelItem::default()
+            };
+            let receipt = receipt(&mut world, TrxType::Parallel, &item.encode_to_vec());
+            assert_eq!(receipt.writes(&world.cipher), expected, "{parts:?}");
+        }
+    }
+}
