@@ -69,4 +69,6 @@ pub mod witness;
 pub mod written;
 
 #[cfg(test)]
+mod forged;
+#[cfg(test)]
 mod test_support;
