@@ -3,6 +3,7 @@
 use std::process::Output;
 
 use quorate_cli::cluster::Group;
+use quorate_cli::output::text;
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
 
@@ -42,6 +43,38 @@ fn the_command_accepts_the_valid_vectors_and_no_others() {
     assert_eq!(expecting("public:other", "bolts", "120").status.code(), Some(1));
     assert_eq!(expecting("public:stock", "nuts", "120").status.code(), Some(1));
     assert_eq!(expecting("public:stock", "bolts", "121").status.code(), Some(1));
+}
+
+#[test]
+fn a_receipt_of_a_node_proves_only_what_its_own_transaction_has_written() {
+    run(async {
+        let mut cluster = network();
+        cluster.start_peers(1).await.expect("started");
+        let api = cluster.node("p1").api();
+        let path = cluster.dir().join("receipt.json").display().to_string();
+        let at = |line: &str| {
+            let words = Vec::from_iter(line.split(' '));
+            quorate(&[&words[..], &["--api", api.url(), "--output", "json"]].concat())
+        };
+        // Format 1 records no results.
+        for format in [1, 4] {
+            let made = json_of(&at(&format!("group create --name seats --block-format {format}")));
+            let (id, seed) = (text(&made, "group_id"), text(&made, "seed"));
+            let proves = |write: &str, value: &str| {
+                let answer = json_of(&at(&format!("kv {write} --group {id}")));
+                let trx = text(&answer, "transaction_id");
+                let fetched = at(&format!("trx get {id} {trx} --receipt {path}"));
+                assert!(fetched.status.success(), "{answer}: {fetched:?}");
+                let claim = format!("--map seats --key 7{value}");
+                json_of(&at(&format!("verify receipt {path} --seed {seed} {claim}")))["written"]
+                    .take()
+            };
+            assert_eq!(proves("cas seats 7 taken --absent", " --value taken")["value"], "taken");
+            assert_eq!(proves("put seats 7 free", " --value taken"), Value::Null);
+            assert_eq!(proves("delete seats 7", "")["deleted"], true);
+        }
+        cluster.stop().await.expect("it stops well");
+    });
 }
 
 #[test]

@@ -63,7 +63,7 @@ pub fn receipt(bytes: &[u8], certificate: Option<&Path>, written: &WrittenArgs) 
     let failed = |e: quorate_ledger::ccf::receipt::ReceiptError| CliError::failed(e.to_string());
     if bytes.first() == Some(&0xd2) {
         let (proven, _) = verify_cose(bytes, &pem).map_err(failed)?;
-        return proves(receipt_report(&proven, "COSE", None, None), written, || {
+        return proves(receipt_report(&proven, "COSE", None, None), written, None, || {
             Err(CliError::usage("a COSE receipt does not say what was written")
                 .hint("write one as JSON: `quorate tx receipt ID --out FILE --with-writes`"))
         });
@@ -75,25 +75,27 @@ pub fn receipt(bytes: &[u8], certificate: Option<&Path>, written: &WrittenArgs) 
     let receipt = Receipt::from_json(plain.as_deref().unwrap_or(bytes)).map_err(failed)?;
     let proven = receipt.verify(&pem).map_err(failed)?;
     let node = receipt.node().to_string();
-    let writes = writes_of(entry.as_ref(), &proven);
-    proves(receipt_report(&proven, "JSON", Some(&node), writes.as_ref().ok()), written, || {
+    let writes = entry.map(|entry| writes_of(Some(&entry), &proven)).transpose()?;
+    proves(receipt_report(&proven, "JSON", Some(&node), writes.as_ref()), written, None, || {
         if let Some(map) = written.map.as_ref().filter(|map| !map.starts_with(PUBLIC)) {
             return Err(CliError::usage(format!(
                 "the receipt cannot show what was written to {map}: the ledger has it encrypted"
             ))
             .hint("a receipt proves writes to maps whose names begin with `public:`"));
         }
-        writes
+        writes.ok_or_else(no_entry)
     })
+}
+
+fn no_entry() -> CliError {
+    CliError::usage("the file does not say what was written")
+        .hint("write it again with `quorate tx receipt ID --out FILE --with-writes`")
 }
 
 /// Decodes the public writes of the entry in a receipt file, after checking the entry against the
 /// receipt's digest.
 pub(super) fn writes_of(entry: Option<&Value>, proven: &Proven) -> Result<WriteSet> {
-    let entry = entry.and_then(Value::as_str).ok_or_else(|| {
-        CliError::usage("the file does not say what was written")
-            .hint("write it again with `quorate tx receipt ID --out FILE --with-writes`")
-    })?;
+    let entry = entry.and_then(Value::as_str).ok_or_else(no_entry)?;
     let entry = STANDARD.decode(entry).unwrap_or_default();
     if proven.write_set != Some(sha256(&entry)) {
         return Err(CliError::failed("the entry in the file is not that of the receipt"));
@@ -205,13 +207,7 @@ pub struct IdentityChange {
 pub fn ledger(dirs: &[PathBuf], certificate: Option<&Path>, seed: Option<&Seed>) -> Result<Report> {
     let ledger = read_ledger(dirs)?;
     if let Some(path) = certificate {
-        let pem = certificate_of(path)?;
-        if pem.trim() != ledger.service_certificate.trim() {
-            return Err(CliError::failed(
-                "the service has another certificate at the end of this ledger",
-            )
-            .hint("it is another service, or was recovered since: `quorate recover` wrote the new one"));
-        }
+        ledger.is_signed_by(&certificate_of(path)?)?;
     }
     if let Some(seed) = seed {
         ledger.belongs_to(seed)?;
@@ -233,7 +229,36 @@ impl LedgerSummary {
         self.last.seqno - self.signed.seqno
     }
 
+    /// Checks that the service has this certificate (PEM) at the end, and has signed the ledger with it. An entry
+    /// that only names the certificate proves nothing, because it needs no key.
+    ///
+    /// # Errors
+    /// If the service has another certificate, or no signature follows the entry that names this one.
+    pub fn is_signed_by(&self, certificate: &str) -> Result<()> {
+        if certificate.trim() != self.service_certificate.trim() {
+            return Err(CliError::failed(
+                "the service has another certificate at the end of this ledger",
+            )
+            .hint("it is another service, or was recovered since: `quorate recover` wrote the new one"));
+        }
+        self.is_signed_after(self.recoveries.last().map_or(0, |recovery| recovery.at.seqno))
+    }
+
+    fn is_signed_after(&self, seqno: u64) -> Result<()> {
+        if self.signed.seqno > seqno {
+            return Ok(());
+        }
+        Err(CliError::failed("the ledger names the service, but has no signature of it")
+            .hint("take a later copy of the ledger, or that of another node"))
+    }
+
     fn to_json(&self, anchored: bool) -> Value {
+        // These fields also tell of the entries after the last signature.
+        let unproved: &[&str] = if self.unsigned() == 0 {
+            &[]
+        } else {
+            &["entries", "last", "root", "service_status", "service_certificate_sha256"]
+        };
         json!({
             "ok": true,
             "kind": "ledger",
@@ -252,6 +277,7 @@ impl LedgerSummary {
             })).collect::<Vec<_>>(),
             "service_certificate_sha256": hex::encode(sha256(self.service_certificate.as_bytes())),
             "anchored": anchored,
+            "unproved": unproved,
         })
     }
 
@@ -272,7 +298,7 @@ impl LedgerSummary {
         };
         format!(
             "{} entries in {} files hold, up to {}{begins}\n  {} signatures, the last is {}; {} entries behind \
-             it are not signed yet\n  service {}, certificate sha256 {}{recovered}",
+             it are not signed yet, and prove nothing\n  service {}, certificate sha256 {}{recovered}",
             self.last.seqno - self.after.seqno,
             self.files.len(),
             self.last,
@@ -303,7 +329,7 @@ impl LedgerSummary {
             return wrong("the owner of the seed has not signed the service certificate");
         }
         match self.recoveries.iter().find(|recovery| !recovery.handed_over) {
-            None => Ok(()),
+            None => self.is_signed_after(0),
             Some(recovery) => Err(CliError::failed(format!(
                 "the ledger and the seed: the service was recovered at {}, but the key of the service \
                  before has not signed its new certificate",
@@ -390,10 +416,8 @@ pub(super) fn visit_ledger<P: AsRef<Path>>(
             genesis = first_rows(&bytes);
             first_certificate = certificate_of_first(&bytes).unwrap_or_default();
         }
-        let after = validator.service().map(|service| &service.cert);
-        if before.is_none() || before.as_ref() != after {
-            recoveries.extend(recoveries_in(&bytes, before));
-        }
+        // A file can end with the certificate with which it began, and have another one in between.
+        recoveries.extend(recoveries_in(&bytes, before));
         visit(&bytes);
         files.push(path);
     }

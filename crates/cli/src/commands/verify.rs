@@ -1,9 +1,14 @@
 //! `quorate verify`: verifies files and ledgers of a node offline. The trust
 //! anchor is the seed, which names the group's owner.
+//!
+//! A report has only what a signature covers. Its list `unproved` names the fields for which that does not hold.
 
 mod contents;
 mod fork;
 mod history;
+mod receipt;
+#[cfg(test)]
+mod tests;
 pub mod value;
 mod write;
 
@@ -25,7 +30,6 @@ use quorate_ledger::proto::{
     ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResult, ChangeConsensusResultBundle,
 };
 use quorate_ledger::receipt::Receipt;
-use quorate_ledger::result::TrxResult;
 use quorate_ledger::seed::Seed;
 use quorate_ledger::state::WriteSet;
 use quorate_ledger::view::{View, ViewChain};
@@ -34,10 +38,11 @@ use quorate_node::config::text;
 use serde_json::{Value, json};
 
 use self::contents::Contents;
+pub use self::receipt::proves;
 use super::seed::anchor;
 use super::signed;
 use crate::api::Api;
-use crate::args::{VerifyArgs, VerifyCommand, WrittenArgs};
+use crate::args::{VerifyArgs, VerifyCommand};
 use crate::error::{CliError, Result};
 use crate::output::{self, Report};
 
@@ -56,19 +61,7 @@ pub async fn run(command: VerifyCommand) -> Result<Report> {
         VerifyCommand::Block(args) => (args, block),
         VerifyCommand::Proof(args) => (args, proof),
         VerifyCommand::Receipt { args, service_cert, written } => {
-            let mut bytes = bytes_of(&args.file)?;
-            // A JSON receipt may need transcoding. A COSE receipt is binary and stays unchanged.
-            if let Ok(text) = text::decode(&bytes) {
-                bytes = text.into_bytes();
-            }
-            if signed::is_receipt(&bytes) {
-                return signed::receipt(&bytes, service_cert.as_deref(), &written);
-            }
-            let seed = args.seed.as_deref().map(anchor).transpose()?;
-            let file = read(&args.file)?;
-            let report = receipt(&file, seed.as_ref())?;
-            let writes = || writes_of(&file, seed.as_ref());
-            return proves(report, &written, writes);
+            return receipt::run(&args, service_cert.as_deref(), &written);
         }
         VerifyCommand::Value { args, service_cert, written } => {
             return value::run(&args, service_cert.as_deref(), &written);
@@ -84,8 +77,10 @@ pub async fn run(command: VerifyCommand) -> Result<Report> {
         VerifyCommand::Final { args, service_cert } => {
             let file = read(&args.file)?;
             if file.get("entry").is_some() {
+                refuse_seed(&args)?;
                 return settled_in_service(&file, service_cert.as_deref());
             }
+            refuse_certificate(service_cert.as_deref())?;
             (args, settled)
         }
         VerifyCommand::Ledger { dirs, seed, service_cert } => {
@@ -95,6 +90,24 @@ pub async fn run(command: VerifyCommand) -> Result<Report> {
     };
     let seed = args.seed.as_deref().map(anchor).transpose()?;
     check(&read(&args.file)?, seed.as_ref())
+}
+
+/// Refuses `--seed` for a file of a `cft` group, which has nothing that leads to a seed.
+fn refuse_seed(args: &VerifyArgs) -> Result<()> {
+    if args.seed.is_none() {
+        return Ok(());
+    }
+    Err(CliError::usage("--seed does not apply: the file is of a cft group").hint(
+        "check it with --service-cert FILE alone; `quorate tx receipt ID --service-cert FILE` writes the certificate",
+    ))
+}
+
+/// Refuses a service certificate for a `poa` or `bft` group.
+fn refuse_certificate(certificate: Option<&Path>) -> Result<()> {
+    let Some(path) = certificate else { return Ok(()) };
+    let message =
+        format!("the service certificate {} does not apply: this is no cft group", path.display());
+    Err(CliError::usage(message).hint("a poa or bft group is checked with its seed alone"))
 }
 
 fn bytes_of(path: &Path) -> Result<Vec<u8>> {
@@ -163,7 +176,7 @@ pub async fn block_bundle(api: &Api, group: &str, block: u64) -> Result<Value> {
 pub async fn receipt_bundle(api: &Api, group: &str, trx: &str) -> Result<Value> {
     let receipt = api.own(group, &format!("receipt/{trx}")).await?;
     let views = api.own(group, "views").await?;
-    // A node has no write set for a block that it executed with an earlier release.
+    // Only verifiers of earlier releases read the write set. A node lacks it for some old blocks.
     let block = decode::<Receipt>(&receipt, "encoded")?.header.id;
     let written = api.own(group, &format!("written/{block}")).await.ok();
     let written = written.map(|written| written["encoded"].clone());
@@ -175,23 +188,6 @@ pub async fn receipt_bundle(api: &Api, group: &str, trx: &str) -> Result<Value> 
         "views": views["encoded"],
         "written": written,
     }))
-}
-
-/// Verifies and returns the write set of a receipt's block.
-fn writes_of(file: &Value, seed: Option<&Seed>) -> Result<WriteSet> {
-    let (_, views) = verified_views(file, seed)?;
-    let receipt: Receipt = decode(file, "receipt")?;
-    if file.get("written").is_none_or(Value::is_null) {
-        return Err(CliError::usage("the file does not say what was written").hint(
-            "write it again with `quorate trx get --receipt`, on a node that has executed the block with this release",
-        ));
-    }
-    let written: Written = decode(file, "written")?;
-    written.verify_among(&views).map_err(|e| CliError::failed(format!("write set: {e}")))?;
-    if written.header.hash() != receipt.header.hash() {
-        return Err(CliError::failed("the write set is of another block than the receipt"));
-    }
-    Ok(written.writes)
 }
 
 /// The prefix that marks binary data in arguments and output.
@@ -214,41 +210,6 @@ fn name_of(bytes: &[u8]) -> String {
     }
 }
 
-/// If `claim` names a key, checks the write to it and adds that to the report of a valid receipt.
-///
-/// # Errors
-/// If the key was not written, or got another value.
-pub fn proves(
-    report: Report,
-    claim: &WrittenArgs,
-    writes: impl FnOnce() -> Result<WriteSet>,
-) -> Result<Report> {
-    let (Some(map), Some(key)) = (&claim.map, &claim.key) else { return Ok(report) };
-    let wanted = claim.value.as_deref().map(bytes_named).transpose()?;
-    let (name, writes) = (bytes_named(key)?, writes()?);
-    let Some(found) = writes.get(map, &name) else {
-        return Err(CliError::failed(format!("nothing was written to {key} of {map} there")));
-    };
-    let got = match found {
-        Some(value) => format!("got the value {:?}", name_of(value)),
-        None => "was deleted".to_owned(),
-    };
-    if let Some(wanted) = wanted
-        && found.is_none_or(|found| found[..] != wanted)
-    {
-        let message = format!("{key} of {map} {got}, not {:?}", name_of(&wanted));
-        return Err(CliError::failed(message));
-    }
-    let mut value = report.value;
-    value["written"] = json!({
-        "map": map,
-        "key": key,
-        "value": found.and_then(|found| std::str::from_utf8(found).ok()),
-        "value_base64": found.map(|found| STANDARD.encode(found)),
-    });
-    Ok(Report::new(value, format!("{}\n{key} of {map} {got}", report.human)))
-}
-
 /// Checks a file of [`block_bundle`].
 ///
 /// # Errors
@@ -259,22 +220,8 @@ pub fn block(file: &Value, seed: Option<&Seed>) -> Result<Report> {
     let certificate: Certificate = decode(file, "certificate")?;
     let header = &block.header;
     let number = header.view;
-    let place = usize::try_from(number.0).ok();
-    let view = place.and_then(|place| views.get(place)).ok_or_else(|| {
-        CliError::failed(format!("the view chain has no view {number}, which made the block"))
-    })?;
-    let wrong = |what: &str| CliError::failed(format!("block {}: {what}", header.id));
-    certificate.certifies(header, view).map_err(|e| wrong(&e.to_string()))?;
-    // Decoding has already checked the body, but verification should not depend on that.
-    if !block.body_fits() {
-        return Err(wrong("its trxs are not those of its header"));
-    }
-    within_view(&block, &views, &genesis).map_err(|what| wrong(&what))?;
-    for trx in &block.trxs {
-        if !trx.verify_signature() {
-            return Err(wrong(&format!("trx {} is not signed by its sender", trx.trx_id)));
-        }
-    }
+    let view = block.verify_among(&certificate, &views);
+    let view = view.map_err(|e| CliError::failed(format!("block {}: {e}", header.id)))?;
     let (contents, time) = (Contents::new(file, seed)?, output::utc(header.timestamp));
     let described = block.trxs.iter().enumerate().map(|(place, trx)| {
         let (value, lines) = contents.describe(trx, block.results.get(place).copied());
@@ -309,63 +256,6 @@ pub fn block(file: &Value, seed: Option<&Seed>) -> Result<Report> {
     Ok(Report::new(value, human))
 }
 
-/// A certificate of an old view counts only up to the block that ended that view.
-fn within_view(block: &Block, views: &[View], genesis: &GenesisBlock) -> Result<(), String> {
-    let header = &block.header;
-    if header.id.0 == 1 && header.previous != genesis.hash() {
-        return Err("it does not follow the genesis block".to_owned());
-    }
-    let Some(next) = views.iter().find(|v| v.number == header.view.next()) else { return Ok(()) };
-    let (last, hash) = next.parent;
-    if header.id > last || (header.id == last && block.hash() != hash) {
-        return Err(format!("view {} ended with block {last}", header.view));
-    }
-    Ok(())
-}
-
-/// Checks a receipt and its view chain.
-///
-/// # Errors
-/// If the receipt, the trx's signature or the view chain is invalid.
-pub fn receipt(file: &Value, seed: Option<&Seed>) -> Result<Report> {
-    let (genesis, views) = verified_views(file, seed)?;
-    let receipt: Receipt = decode(file, "receipt")?;
-    receipt.verify_among(&views).map_err(|e| CliError::failed(format!("receipt: {e}")))?;
-    if !receipt.trx.verify_signature() {
-        return Err(CliError::failed("receipt: the trx is not signed by its sender"));
-    }
-    let header = &receipt.header;
-    let result = receipt.result.as_ref().map(|proven| proven.result);
-    let (transaction, lines) = Contents::new(file, seed)?.describe(&receipt.trx, result);
-    let time = output::utc(header.timestamp);
-    let value = json!({
-        "ok": true,
-        "kind": "receipt",
-        "block_time": time,
-        "transaction": transaction,
-        "group_id": header.group,
-        "trx_id": receipt.trx.trx_id,
-        "sender": receipt.trx.sender_pubkey,
-        "block_id": header.id,
-        "block_hash": hex::encode(header.hash().0),
-        "view": header.view,
-        "signatures": receipt.certificate.signatures.len(),
-        "result": result,
-        "anchor": shown(&genesis, seed.is_some()),
-    });
-    let human = format!(
-        "trx {} of {} is in block {} of group {}\n{lines}\n  the block's time is {time}\n  {} of view {} signed the block\n{}",
-        receipt.trx.trx_id,
-        receipt.trx.sender_pubkey,
-        header.id,
-        header.group,
-        output::count(receipt.certificate.signatures.len() as u64, "producer"),
-        header.view,
-        anchored(&genesis, seed.is_some()),
-    );
-    Ok(Report::new(value, human))
-}
-
 /// Finds the record of the final height that a file of `para proof` names. Returns it with the
 /// chain's title and the height.
 fn final_of(file: &Value, writes: &WriteSet, map: &str) -> Result<(Title, u64, Final)> {
@@ -395,6 +285,7 @@ fn settled_in_service(file: &Value, certificate: Option<&Path>) -> Result<Report
         "transaction_id": id,
         "agreed": settled.agreed.len(),
         "members": settled.members.len(),
+        "unproved": ["group_id"],
     });
     let human = format!(
         "height {height} of the parallel chain {title} is final\n  hash {hash}\n  {} of {} members agreed; transaction \
@@ -440,14 +331,6 @@ pub fn settled(file: &Value, seed: Option<&Seed>) -> Result<Report> {
     Ok(Report::new(value, human))
 }
 
-/// Describes the result of a trx.
-fn became(result: Option<TrxResult>) -> String {
-    match result {
-        None => "blocks of format 1 do not say what became of it".to_owned(),
-        Some(result) => result.to_string(),
-    }
-}
-
 /// Checks a view chain.
 ///
 /// # Errors
@@ -474,7 +357,7 @@ pub fn chain(file: &Value, seed: Option<&Seed>) -> Result<Report> {
         })
         .collect();
     let human = format!(
-        "{} views hold\n{}\n{}",
+        "{} views hold\n{}\n  the file does not show whether its last view has ended\n{}",
         views.len(),
         lines.join("\n"),
         anchored(&genesis, seed.is_some()),
@@ -538,16 +421,18 @@ pub fn proof(file: &Value, seed: Option<&Seed>) -> Result<Report> {
         "answered": responders.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "key_material": ours,
         "anchored": seed.is_some(),
+        "unproved": ["result"],
     });
     let human = format!(
-        "proof {} (nonce {}) holds: {}\n  requested by {owner}\n  {} producers listed, {} participants \
-         answered and signed{}{}",
+        "proof {} (nonce {}) holds\n  requested by {owner}\n  {} producers listed, {} participants \
+         answered and signed{}\n  not proved: the file says that the change has ended with {}; \
+         `quorate verify chain` proves which changes have made a view{}",
         req.req_id,
         req.nonce,
-        result.as_str(),
         req.producer_pubkey_list.len(),
         responders.len(),
         if ours { ", with their keys of the new view" } else { "" },
+        result.as_str(),
         if seed.is_some() { "" } else { UNANCHORED },
     );
     Ok(Report::new(value, human))
@@ -577,6 +462,16 @@ fn bundle_of(file: &Value) -> Result<ChangeConsensusResultBundle> {
     })
 }
 
+/// Refuses a file whose unsigned `field` contradicts what its signatures cover. Readers see that field first.
+fn check_label(file: &Value, field: &str, signed: &str) -> Result<()> {
+    match file.get(field) {
+        Some(label) if label != signed => Err(CliError::failed(format!(
+            "the file has {label} as its {field}, but its signatures are of {signed}"
+        ))),
+        _ => Ok(()),
+    }
+}
+
 /// Verifies the file's view chain, and returns its genesis block and views. The genesis must match
 /// the seed, if one is given.
 fn verified_views(file: &Value, seed: Option<&Seed>) -> Result<(GenesisBlock, Vec<View>)> {
@@ -586,10 +481,11 @@ fn verified_views(file: &Value, seed: Option<&Seed>) -> Result<(GenesisBlock, Ve
         && seed.group.genesis != genesis
     {
         return Err(CliError::failed(format!(
-            "the file is of group {}, the seed of group {}",
-            genesis.group, seed.group.id
+            "the file is of group {} of owner {}, the seed of group {} of owner {}",
+            genesis.group, genesis.owner, seed.group.id, seed.group.owner
         )));
     }
+    check_label(file, "group_id", &genesis.group.to_string())?;
     let views = chain
         .verify::<BlsGeneration>()
         .map_err(|e| CliError::failed(format!("view chain: {e}")))?;
@@ -620,36 +516,4 @@ fn shown(genesis: &GenesisBlock, seed: bool) -> Value {
 fn anchored(genesis: &GenesisBlock, seed: bool) -> String {
     let rest = if seed { "" } else { UNANCHORED };
     format!("  from genesis {} of owner {}{rest}", genesis.hash(), genesis.owner)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::commands::seed::anchor;
-
-    fn vectors() -> Value {
-        let text = include_str!("../../../../vectors/quorum.json");
-        serde_json::from_str(text).expect("the vectors are JSON")
-    }
-
-    #[test]
-    fn files_that_are_no_bundles_are_refused_with_the_missing_part() {
-        for check in [block, receipt, chain] {
-            let error = check(&json!({}), None).expect_err("an empty file proves nothing");
-            assert!(error.message.contains("views"), "{error}");
-        }
-        let error = proof(&json!({}), None).expect_err("an empty file proves nothing");
-        assert!(error.message.contains("req"), "{error}");
-        let garbage = json!({ "views": "AAAA" });
-        let error = chain(&garbage, None).expect_err("garbage proves nothing");
-        assert!(error.message.contains("damaged"), "{error}");
-    }
-
-    #[test]
-    fn a_seed_of_another_text_is_no_anchor() {
-        let vectors = vectors();
-        let url = vectors["seed_url"]["input"].as_str().expect("there is a seed");
-        assert!(anchor(url).is_ok());
-        assert!(anchor("rum://seed?v=1").is_err());
-    }
 }

@@ -17,7 +17,7 @@ use quorate_ledger::view::ViewChain;
 use quorate_ledger::{sealed, trx};
 use serde_json::{Value, json};
 
-use super::{became, decode, name_of};
+use super::{decode, name_of};
 use crate::error::Result;
 use crate::output::{one_line, utc};
 
@@ -27,6 +27,18 @@ fn name<E: TryFrom<i32>>(field: &mut Value, as_str_name: fn(E) -> &'static str) 
     let number = i32::try_from(field.as_i64().unwrap_or_default()).ok();
     if let Some(member) = number.and_then(|number| E::try_from(number).ok()) {
         *field = json!(as_str_name(member));
+    }
+}
+
+/// Describes the result of a trx.
+fn became(kind: Option<TrxType>, result: Option<TrxResult>) -> String {
+    match (kind, result) {
+        (_, None) => "blocks of format 1 do not say what became of it".to_owned(),
+        (Some(TrxType::Parallel), Some(TrxResult::Done)) => {
+            "the group has accepted it; the file does not prove what a parallel chain has made of it"
+                .to_owned()
+        }
+        (_, Some(result)) => result.to_string(),
     }
 }
 
@@ -44,6 +56,11 @@ impl Contents {
         }
         let chain: ViewChain = decode(file, "views")?;
         Ok(Self { key: chain.cipher_key, owner: chain.genesis.genesis.owner })
+    }
+
+    /// The group's cipher key.
+    pub const fn key(&self) -> &SymmetricKey {
+        &self.key
     }
 
     /// A trx as a JSON object, and as indented lines for the terminal.
@@ -87,7 +104,7 @@ impl Contents {
                 }
             }
         }
-        lines.push(became(result));
+        lines.push(became(kind, result));
         (value, format!("  {}", lines.join("\n  ")))
     }
 

@@ -9,7 +9,7 @@ use quorate_ledger::seed::Seed;
 use quorate_node::config::text;
 use serde_json::json;
 
-use super::{bytes_of, certificate_of};
+use super::{bytes_of, certificate_of, refuse_certificate};
 use crate::error::{CliError, Result};
 use crate::output::Report;
 
@@ -20,6 +20,9 @@ pub(super) fn run(file: &Path, seed: &Seed, certificate: Option<&Path>) -> Resul
         CliError::usage(error.to_string())
             .hint("`quorate witness fork` and `quorate verify history` write such files")
     })?;
+    if !fork.is_of_service() {
+        refuse_certificate(certificate)?;
+    }
     let service = certificate.map(certificate_of).transpose()?;
     fork.verify::<BlsGeneration>(&seed.group, service.as_deref()).map_err(|error| {
         let failed = CliError::failed(format!("the file proves no fork: {error}"));

@@ -12,7 +12,9 @@ use serde_json::{Value, json};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use super::{anchor, anchored, bytes_named, decode, name_of, read, shown, verified_views};
+use super::{
+    anchor, anchored, bytes_named, decode, name_of, read, refuse_certificate, shown, verified_views,
+};
 use crate::args::{VerifyArgs, WrittenArgs};
 use crate::error::{CliError, Result};
 use crate::output::Report;
@@ -25,12 +27,10 @@ pub(super) fn run(
 ) -> Result<Report> {
     let file = read(&args.file)?;
     if file.get("receipt").is_some_and(Value::is_object) {
+        super::refuse_seed(args)?;
         return super::write::check(&file, certificate, expected);
     }
-    if certificate.is_some() {
-        return Err(CliError::usage("the file is no proof of a value of a cft group")
-            .hint("the value of a poa or bft group is checked with --seed URL"));
-    }
+    refuse_certificate(certificate)?;
     let seed = args.seed.as_deref().map(anchor).transpose()?;
     check(&file, seed.as_ref(), expected)
 }
@@ -42,10 +42,6 @@ pub(super) fn run(
 pub fn check(file: &Value, seed: Option<&Seed>, expected: &WrittenArgs) -> Result<Report> {
     let proof: ValueProof = decode(file, "proof")?;
     let (genesis, views) = verified_views(file, seed)?;
-    if file["group_id"].as_str().is_some_and(|named| named != genesis.group.to_string()) {
-        let message = format!("the file names another group than its views, {}", genesis.group);
-        return Err(CliError::failed(message));
-    }
     proof
         .verify_among(&views)
         .map_err(|e| CliError::failed(format!("the proof does not hold: {e}")))?;

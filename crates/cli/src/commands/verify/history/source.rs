@@ -19,7 +19,7 @@ use quorate_storage::disk::RealDisk;
 
 use crate::commands::seed::anchor;
 use crate::commands::signed::{LedgerSummary, visit_ledger};
-use crate::commands::verify::certificate_of;
+use crate::commands::verify::{certificate_of, refuse_certificate};
 use crate::error::{CliError, Result};
 
 /// A copy of a group's ledger.
@@ -42,6 +42,9 @@ impl Source {
             && name.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
             && !Path::new(name).is_file();
         let group = if is_id { stored_group(name, dir)? } else { anchor(name)?.group };
+        if !group.consensus.is_service() {
+            refuse_certificate(certificate)?;
+        }
         let id = group.id.to_string();
         let places = [dir.join("groups").join(&id), dir.join(&id)];
         let own = places.into_iter().find(|place| place.is_dir());
@@ -124,8 +127,7 @@ impl Source {
         })?;
         match &self.certificate {
             None => ledger.belongs_to(&Seed::new(self.group.clone(), Vec::new(), None))?,
-            Some(pem) if pem.trim() == ledger.service_certificate.trim() => {}
-            Some(_) => return Err(self.invalid("the service has another certificate at its end")),
+            Some(pem) => ledger.is_signed_by(pem)?,
         }
         Ok(ledger)
     }

@@ -1,0 +1,231 @@
+//! Runs the command on the genuine and forged files of `vectors/forged`.
+
+use std::path::PathBuf;
+
+use clap::Parser;
+
+use super::*;
+use crate::args::WrittenArgs;
+use crate::error::ErrorKind;
+
+#[derive(Parser)]
+struct Line {
+    #[command(subcommand)]
+    command: VerifyCommand,
+}
+
+struct Vector {
+    name: String,
+    all: Value,
+}
+
+fn folder() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../vectors/forged")
+}
+
+fn vector(name: &str) -> Vector {
+    let all = read(&folder().join(name).with_extension("json")).expect("a vector");
+    Vector { name: name.to_owned(), all }
+}
+
+fn vectors() -> Vec<Vector> {
+    let entries = std::fs::read_dir(folder()).expect("the vectors").flatten();
+    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    let all = Vec::from_iter(names.filter_map(|name| name.strip_suffix(".json").map(vector)));
+    assert!(!all.is_empty());
+    all
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn bytes(base64: &Value) -> Vec<u8> {
+    STANDARD.decode(base64.as_str().expect("a text")).expect("base64")
+}
+
+impl Vector {
+    /// Runs the command on a file, with the anchors that `anchors` has.
+    fn run_with(&self, file: &Value, anchors: &Value, flags: &[&str]) -> Result<Report> {
+        let (dir, check) = (tempfile::tempdir().expect("a directory"), &self.all["check"]);
+        let write = |name: &str, bytes: &[u8]| {
+            std::fs::write(dir.path().join(name), bytes).expect("room for a file");
+            dir.path().join(name).display().to_string()
+        };
+        let path = match file {
+            Value::Object(files) if check == "ledger" => {
+                files.iter().for_each(|(name, file)| drop(write(name, &bytes(file))));
+                dir.path().display().to_string()
+            }
+            Value::String(_) => write("file", &bytes(file)),
+            _ => write("file", file.to_string().as_bytes()),
+        };
+        let mut words = vec!["verify".to_owned(), output::text(&self.all, "check").into(), path];
+        if let Some(seed) = anchors["seed"].as_str() {
+            words.extend(["--seed".to_owned(), seed.to_owned()]);
+        }
+        if let Some(pem) = anchors["service_certificate"].as_str() {
+            words.extend(["--service-cert".to_owned(), write("service.pem", pem.as_bytes())]);
+        }
+        words.extend(flags.iter().map(ToString::to_string));
+        let line = Line::try_parse_from(words).map_err(|e| CliError::usage(e.to_string()))?;
+        let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+        runtime.block_on(run(line.command))
+    }
+
+    fn run(&self, file: &Value) -> Result<Report> {
+        self.run_with(file, &self.all, &[])
+    }
+
+    fn genuine(&self) -> Report {
+        self.run(&self.all["file"]).unwrap_or_else(|error| panic!("{}: {error}", self.name))
+    }
+
+    fn forged(&self, forgery: &Value) -> Value {
+        let mut file = self.all["file"].clone();
+        for edit in items(&forgery["edits"]) {
+            let field = file.pointer_mut(output::text(edit, "at")).expect("the file has the field");
+            *field = match items(&edit["splice"]) {
+                [offset, length, inserted] => {
+                    let [offset, length] =
+                        [offset, length].map(|number| number.as_u64().expect("a number") as usize);
+                    let old = bytes(field);
+                    let new = [&old[..offset], &bytes(inserted)[..], &old[offset + length..]];
+                    STANDARD.encode(new.concat()).into()
+                }
+                _ => edit["set"].clone(),
+            };
+        }
+        file
+    }
+}
+
+/// Whether a report has all these facts, and perhaps more.
+fn has(report: &Value, facts: &Value) -> bool {
+    match facts {
+        Value::Object(facts) => facts.iter().all(|(name, fact)| has(&report[name], fact)),
+        Value::Array(facts) => {
+            items(report).len() == facts.len()
+                && items(report).iter().zip(facts).all(|(item, fact)| has(item, fact))
+        }
+        _ => report == facts,
+    }
+}
+
+/// A report without the fields that it calls unproved.
+fn proved(report: Report) -> Value {
+    let mut value = report.value;
+    for field in items(&value["unproved"].clone()) {
+        value[field.as_str().expect("a name")].take();
+    }
+    value
+}
+
+#[test]
+fn genuine_files_prove_their_facts_and_no_forgery_changes_a_report() {
+    let mut believed = Vec::new();
+    for vector in vectors() {
+        let genuine = proved(vector.genuine());
+        assert!(has(&genuine, &vector.all["facts"]), "{}: {genuine:#}", vector.name);
+        for forgery in items(&vector.all["forgeries"]) {
+            if let Ok(report) = vector.run(&vector.forged(forgery))
+                && (forgery["expect"] == "refused" || proved(report) != genuine)
+            {
+                believed.push(format!("{}: {}", vector.name, forgery["name"]));
+            }
+        }
+    }
+    assert!(believed.is_empty(), "{believed:#?}");
+}
+
+/// The pointers of all JSON fields. The first item of an array stands for all.
+fn fields(at: &str, value: &Value) -> Vec<String> {
+    match value {
+        Value::Object(all) => {
+            all.iter().flat_map(|(name, value)| fields(&format!("{at}/{name}"), value)).collect()
+        }
+        Value::Array(all) if !all.is_empty() => fields(&format!("{at}/0"), &all[0]),
+        _ => vec![at.to_owned()],
+    }
+}
+
+#[test]
+fn every_field_of_every_file_has_a_forgery() {
+    for vector in vectors() {
+        let edits = items(&vector.all["forgeries"]).iter().flat_map(|one| items(&one["edits"]));
+        let edited = Vec::from_iter(edits.map(|edit| output::text(edit, "at")));
+        for field in fields("", &vector.all["file"]) {
+            assert!(edited.contains(&field.as_str()), "{}: {field}", vector.name);
+        }
+    }
+}
+
+#[test]
+fn every_command_that_reads_one_ledger_has_a_vector() {
+    let checks = Vec::from_iter(vectors().into_iter().map(|vector| vector.all["check"].clone()));
+    let line = <Line as clap::CommandFactory>::command();
+    let names = line.get_subcommands().map(clap::Command::get_name);
+    assert_eq!(Vec::from_iter(names.filter(|name| !checks.contains(&json!(name)))), ["history"]);
+}
+
+#[test]
+fn a_claim_holds_exactly_if_the_file_proves_it() {
+    let mut claims = 0;
+    for vector in vectors() {
+        for claim in items(&vector.all["claims"]) {
+            let flag = |flag: &'static str| Some([flag, claim[&flag[2..]].as_str()?]);
+            let flags = ["--map", "--key", "--value"].into_iter().filter_map(flag).flatten();
+            let outcome = vector.run_with(&vector.all["file"], &vector.all, &Vec::from_iter(flags));
+            let expected = (claim["holds"] == false).then_some(ErrorKind::Failed);
+            assert_eq!(outcome.err().map(|error| error.kind), expected, "{}: {claim}", vector.name);
+            claims += 1;
+        }
+    }
+    assert!(claims > 0);
+}
+
+#[test]
+fn an_anchor_that_does_not_apply_is_refused() {
+    let (blocks, service) = (vector("receipt"), vector("cft-receipt"));
+    let both = json!({
+        "seed": blocks.all["seed"],
+        "service_certificate": service.all["service_certificate"],
+    });
+    // Both anchors apply to a ledger, and to the fork of a service.
+    let takes_one = |vector: &Vector| vector.all["check"] != "ledger" && vector.name != "cft-fork";
+    for vector in vectors().into_iter().filter(takes_one) {
+        let error = vector.run_with(&vector.all["file"], &both, &[]).err();
+        assert_eq!(error.map(|error| error.kind), Some(ErrorKind::Usage), "{}", vector.name);
+    }
+}
+
+#[test]
+fn an_entry_that_is_not_that_of_its_receipt_is_refused_without_a_claim() {
+    let vector = vector("cft-receipt");
+    let mut file = vector.all["file"].clone();
+    file[signed::ENTRY] = json!("AAAA");
+    assert!(vector.run(&file).is_err());
+}
+
+#[test]
+fn files_that_are_no_bundles_are_refused_with_the_missing_part() {
+    let receipt: VerifyFn = |file, seed| receipt::check(file, seed, &WrittenArgs::default());
+    for check in [block, receipt, chain] {
+        let error = check(&json!({}), None).expect_err("an empty file proves nothing");
+        assert!(error.message.contains("views"), "{error}");
+    }
+    let error = proof(&json!({}), None).expect_err("an empty file proves nothing");
+    assert!(error.message.contains("req"), "{error}");
+    let garbage = json!({ "views": "AAAA" });
+    let error = chain(&garbage, None).expect_err("garbage proves nothing");
+    assert!(error.message.contains("damaged"), "{error}");
+}
+
+#[test]
+fn a_seed_of_another_text_is_no_anchor() {
+    let text = include_str!("../../../../../vectors/quorum.json");
+    let vectors: Value = serde_json::from_str(text).expect("the vectors are JSON");
+    let url = vectors["seed_url"]["input"].as_str().expect("there is a seed");
+    assert!(anchor(url).is_ok());
+    assert!(anchor("rum://seed?v=1").is_err());
+}
