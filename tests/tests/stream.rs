@@ -1,5 +1,7 @@
 //! Streams of what happens in a group: the same on every node, from any place on.
 
+mod liar;
+
 use std::process::{Command, Stdio};
 use std::time::Duration;
 

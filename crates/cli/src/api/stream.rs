@@ -42,6 +42,17 @@ impl StreamEvent {
         self.fields().and_then(|(data, _)| data[name].as_u64()).unwrap_or_default()
     }
 
+    /// Whether the data are one JSON object, and the other parts single words. Commands copy all parts into JSON
+    /// lines, subjects and headers, where other text could pose as further fields.
+    fn is_well_formed(&self) -> bool {
+        let is_word = |text: &String| {
+            text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_:-".contains(&byte))
+        };
+        let data = serde_json::from_str::<&RawValue>(&self.data);
+        data.is_ok_and(|data| data.get().starts_with('{'))
+            && [&self.kind].into_iter().chain(&self.offset).chain(&self.hash).all(is_word)
+    }
+
     /// The event as a JSON object with `offset`, `event` and `data`. The data are copied verbatim.
     #[must_use]
     pub fn to_json(&self) -> String {
@@ -84,7 +95,7 @@ impl Events {
     /// The next event; `None` at the end.
     ///
     /// # Errors
-    /// [`ApiError::Unreachable`] if the connection is lost.
+    /// [`ApiError::Unreachable`] if the connection is lost, [`ApiError::Unexpected`] if an event is malformed.
     pub async fn next(&mut self) -> Result<Option<StreamEvent>, ApiError> {
         let mut looked: usize = 0;
         loop {
@@ -93,7 +104,11 @@ impl Events {
                 let event: Vec<u8> = self.read.drain(..from + end + 2).collect();
                 looked = 0;
                 match parse(&event) {
-                    Some(event) => return Ok(Some(event)),
+                    Some(event) if event.is_well_formed() => return Ok(Some(event)),
+                    Some(_) => {
+                        let reason = "an event of its stream is malformed".to_owned();
+                        return Err(ApiError::Unexpected { path: self.base.clone(), reason });
+                    }
                     None => continue,
                 }
             }
@@ -140,5 +155,22 @@ mod tests {
         assert_eq!(event.offset.as_deref(), Some("3:1"));
         assert_eq!((event.kind.as_str(), event.data.as_str()), ("write", r#"{"map":"m"}"#));
         assert_eq!(parse(b": quorate\n\n"), None);
+    }
+
+    #[test]
+    fn no_part_of_an_event_can_pose_as_another() {
+        let is_well_formed =
+            |text: &str| parse(text.as_bytes()).expect("an event").is_well_formed();
+        assert!(is_well_formed("id: 3:1-2\nhash: 0f\nevent: state_end\ndata: {\"\\ud83d\":1e999}"));
+        for text in [
+            "event: missing\ndata: {},\"event\":\"write\"",
+            "event: write\ndata: 1",
+            "event: write",
+            "event: write other.subject\ndata: {}",
+            "id: 1\r2\nevent: write\ndata: {}",
+            "hash: a b\nevent: write\ndata: {}",
+        ] {
+            assert!(!is_well_formed(text), "{text}");
+        }
     }
 }

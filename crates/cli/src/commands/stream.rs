@@ -78,7 +78,7 @@ pub async fn ledger(api: &Api, args: &ShowArgs, format: Format) -> Result<()> {
             print(&event, format, None);
         } else if event.kind == "block" {
             let data: Value = serde_json::from_str(&event.data).unwrap_or_default();
-            print_line(&heading(&data));
+            print_line(&visible(&heading(&data)));
             if data["writes_unknown"] == true {
                 print_line("  this node does not know what the block has written");
             }
@@ -193,10 +193,9 @@ fn human(event: &StreamEvent, map: Option<&str>) -> Option<String> {
     let (data, content) = event.fields().unwrap_or_default();
     let bytes = |name| field(&data, name);
     let place = event.offset.as_deref().unwrap_or("-");
-    Some(match event.kind.as_str() {
+    let line = match event.kind.as_str() {
         "write" | "state" => {
-            let of =
-                map.map_or_else(|| format!("{}  ", visible(text(&data, "map"))), |_| String::new());
+            let of = map.map_or_else(|| format!("{}  ", text(&data, "map")), |_| String::new());
             let more = if map.is_some() && data.get("trx_id").is_some() {
                 origin(&data)
             } else {
@@ -210,7 +209,7 @@ fn human(event: &StreamEvent, map: Option<&str>) -> Option<String> {
         }
         "post" => {
             let content = match content {
-                Some(content) => visible(content),
+                Some(content) => content.to_owned(),
                 None if data["unreadable"] == true => UNREADABLE.to_owned(),
                 None => format!("base64:{}", text(&data, "content_base64")),
             };
@@ -218,14 +217,15 @@ fn human(event: &StreamEvent, map: Option<&str>) -> Option<String> {
         }
         // The follower has already said what is missing.
         "state_end" | "missing" => return None,
-        kind => format!("{place}  {kind} {}", visible(&event.data)),
-    })
+        kind => format!("{place}  {kind} {}", event.data),
+    };
+    Some(visible(&line))
 }
 
 /// The field `key`, `value` or `before` of a write, for the terminal.
 fn field(data: &Value, name: &str) -> String {
     match (name, &data[name]) {
-        (_, Value::String(text)) => visible(text),
+        (_, Value::String(text)) => text.clone(),
         ("value", _) if data["unreadable"] == true => UNREADABLE.to_owned(),
         ("before", _) if data["before_unreadable"] == true => UNREADABLE.to_owned(),
         _ => format!("base64:{}", text(data, &format!("{name}_base64"))),
@@ -246,10 +246,10 @@ fn origin(data: &Value) -> String {
     });
     let trx = data["trx_id"].as_str().map(|id| format!("trx {id}"));
     let parts: Vec<_> = [Some(before), time, sender, trx].into_iter().flatten().collect();
-    visible(&format!("  ({})", parts.join(", ")))
+    format!("  ({})", parts.join(", "))
 }
 
-/// Escapes control characters, so that text from other members cannot control the terminal.
+/// Escapes control characters, so that text from nodes and members can neither control the terminal nor add lines.
 fn visible(text: &str) -> String {
     let shown =
         |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };

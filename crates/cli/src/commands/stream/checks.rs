@@ -1,24 +1,29 @@
 //! Verifies the blocks of a stream, so that the command need not trust the node.
+//!
+//! The verifier keeps the position, and makes every event itself. It takes three things on the node's word: where
+//! `latest` is, which of the next blocks the node lacks, and where the ledger ends. None of them can move the position
+//! backwards, and the caller gets an event for every gap.
 
 use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::bls::BlsGeneration;
+use quorate_crypto::hash::Digest;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::changes::{Before, BlockWrites};
 use quorate_ledger::codec::Canonical;
 use quorate_ledger::group::Encryption;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::receipt::Receipt;
+use quorate_ledger::ids::ViewNumber;
+use quorate_ledger::proto::{ChangeConsensusResultBundle, TrxType};
 use quorate_ledger::seed::Seed;
 use quorate_ledger::state::{Key, MapName, WriteSet};
+use quorate_ledger::trx::decrypt_payload;
 use quorate_ledger::view::{View, ViewChain};
-use quorate_ledger::written::Written;
 use quorate_node::stream::changes::{self, ValueOpener};
-use quorate_node::stream::events::{self, Event, EventKind, Filter, Offset, Opener};
-use quorate_replica::executor::{SYSTEM, infer_log};
+use quorate_node::stream::events::{self, Event, EventKind, Filter, Offset, OffsetError, Opener};
+use quorate_replica::executor::{SYSTEM, infer_log, is_success};
 use serde_json::{Value, json};
 
 use crate::api::Api;
@@ -70,12 +75,38 @@ pub(super) struct BlockVerifier {
     views: Vec<View>,
     filter: Filter,
     values: VerifiedValues,
-    /// The last block that was checked, with its hash.
-    last: Option<(u64, quorate_crypto::hash::Digest)>,
+    /// The caller has all events up to here. `None` until the node has said where `latest` is.
+    place: Option<Offset>,
+    /// The hash of that place's block, if it is known.
+    hash: Option<Digest>,
+    /// The latest view whose last block the verifier has seen.
+    ended: Option<ViewNumber>,
 }
 
 impl BlockVerifier {
-    pub(super) async fn new(api: &Api, args: &Selection, seed: Seed) -> Result<Self> {
+    /// A verifier of the events of `group` after `from`.
+    pub(super) async fn new(
+        api: &Api,
+        group: &str,
+        from: &str,
+        args: &Selection,
+        seed: Seed,
+    ) -> Result<Self> {
+        if group.parse().ok() != Some(seed.group.id) {
+            let message = format!("the seed is of group {}, not of {group}", seed.group.id);
+            return Err(CliError::usage(message));
+        }
+        if seed.group.consensus.is_service() {
+            return Err(CliError::usage("--seed does not apply: a cft group has no signed blocks")
+                .hint("`quorate tx receipt` proves its transactions"));
+        }
+        let place = match from {
+            "" | "latest" => None,
+            "genesis" => Some(Offset::default()),
+            text => Some(text.parse().map_err(|error: OffsetError| {
+                CliError::usage(error.to_string()).hint("--from may also be genesis or latest")
+            })?),
+        };
         let public = seed.group.encryption == Encryption::Public;
         let filter = args.filter();
         let opener = public.then(|| Opener::Group(seed.group.cipher_key.clone()));
@@ -84,11 +115,25 @@ impl BlockVerifier {
             opener,
             views: Vec::new(),
             filter,
-            last: None,
             values: VerifiedValues::default(),
+            place,
+            hash: None,
+            ended: None,
         };
         this.learn(api).await?;
         Ok(this)
+    }
+
+    /// The offset from which to resume, and the hash of its block.
+    pub(super) fn position(&self) -> Option<(String, Option<String>)> {
+        Some((self.place?.to_string(), self.hash.map(|hash| hash.to_string())))
+    }
+
+    /// Notes the hash of the position's block, unless the verifier knows it. The next block must agree with it.
+    pub(super) fn learn_hash(&mut self, hash: Option<&str>) {
+        if self.hash.is_none() && self.place.is_some_and(|place| place.block > 0) {
+            self.hash = hash.and_then(|hash| hash.parse().ok());
+        }
     }
 
     /// Fetches the views, and checks them from the seed on.
@@ -104,17 +149,78 @@ impl BlockVerifier {
         Ok(())
     }
 
-    pub(super) async fn check(
+    /// The events that an event of the node leads to. Cancelling the call changes no position.
+    pub(super) async fn take(
         &mut self,
         api: &Api,
         event: &StreamEvent,
-        after: Offset,
     ) -> Result<Vec<StreamEvent>> {
+        match event.kind.as_str() {
+            "block" => self.check(api, event).await,
+            "missing" => Ok(vec![self.skip(event.number("first"), event.number("last"))?]),
+            "heartbeat" => Ok(self.heartbeat(event).into_iter().collect()),
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    /// A heartbeat with the verifier's own position.
+    fn heartbeat(&mut self, event: &StreamEvent) -> Option<StreamEvent> {
+        let named: Option<Offset> = event.offset.as_deref().and_then(|text| text.parse().ok());
+        self.place = self.place.or(named);
+        if self.place == named {
+            self.learn_hash(event.hash.as_deref());
+        }
+        let (offset, hash) = self.position()?;
+        let data = json!({ "last": event.number("last") }).to_string();
+        Some(StreamEvent { offset: Some(offset), hash, kind: event.kind.clone(), data })
+    }
+
+    /// Checks that `block` is the first block with events after the position.
+    fn expect(&self, block: u64) -> Result<()> {
+        let Some(place) = self.place else { return Ok(()) };
+        let is_done = place.block == 0 || place == Offset::after(place.block);
+        let next = place.block.saturating_add(is_done.into());
+        if block == next {
+            return Ok(());
+        }
+        Err(CliError::failed(format!("the node goes on with block {block} in place of {next}"))
+            .hint("ask another node with --api URL"))
+    }
+
+    /// Moves past blocks that the node lacks, and returns the event that says so.
+    fn skip(&mut self, first: u64, last: u64) -> Result<StreamEvent> {
+        self.expect(first)?;
+        if last < first {
+            return Err(CliError::failed(format!(
+                "the node lacks no blocks from {first} to {last}"
+            )));
+        }
+        (self.place, self.hash) = (Some(Offset::after(last)), None);
+        self.values = VerifiedValues::default();
+        let data = json!({ "first": first, "last": last }).to_string();
+        Ok(StreamEvent { kind: "missing".to_owned(), data, ..StreamEvent::default() })
+    }
+
+    /// Whether a block is the last of its view. The views cannot tell, because the node may withhold the next one.
+    fn ends_view(&self, block: &Block) -> bool {
+        if let Some(next_view) = block.header.roots.and_then(|roots| roots.next_view) {
+            return next_view != Digest::default();
+        }
+        let last = block.trxs.last().filter(|trx| trx.trx_type() == Some(TrxType::Consensus));
+        let payload =
+            last.and_then(|trx| decrypt_payload(&self.seed.group.cipher_key, &trx.data).ok());
+        let result = payload.and_then(|payload| ChangeConsensusResultBundle::read(&payload).ok());
+        result.is_some_and(|result| is_success(&result))
+    }
+
+    /// Verifies the next block, and returns its events after the position.
+    async fn check(&mut self, api: &Api, event: &StreamEvent) -> Result<Vec<StreamEvent>> {
         let data: Value = serde_json::from_str(&event.data)
             .map_err(|error| CliError::failed(format!("a block is no JSON: {error}")))?;
         let block: Block = decode(&data, "block")?;
         let certificate: Certificate = decode(&data, "certificate")?;
-        let id = block.header.id;
+        let (id, hash) = (block.header.id, block.hash());
+        self.expect(id.0)?;
         let writes: WriteSet = decode(&data, "writes").map_err(|_| {
             CliError::failed(format!("the node does not know what block {id} has written")).hint(
                 "begin with a later block, or ask a node that has executed it with this release",
@@ -124,32 +230,25 @@ impl BlockVerifier {
             self.learn(api).await?;
         }
         let wrong = |why: String| CliError::failed(format!("block {id}: {why}"));
-        if let Some((last, hash)) = self.last
-            && id.0 == last + 1
-            && block.header.previous != hash
-        {
+        let after = self.place.unwrap_or_default();
+        let at_place = if after.block == id.0 { hash } else { block.header.previous };
+        if self.hash.is_some_and(|known| known != at_place) {
             return Err(wrong("it does not follow the one before it".to_owned()));
         }
-        // Each trx's receipt checks it against the Merkle root in the header.
-        for trx in &block.trxs {
-            let trx = TrxId::from_canonical(&trx.trx_id);
-            let receipt = trx.and_then(|trx| Receipt::new(&block, &certificate, trx));
-            let receipt = receipt.ok_or_else(|| wrong("a trx has no id".to_owned()))?;
-            receipt.verify_among(&self.views).map_err(|error| wrong(error.to_string()))?;
+        if let Some(ended) = self.ended.filter(|ended| block.header.view <= *ended) {
+            return Err(wrong(format!("view {ended} has ended before it")));
         }
-        let written = Written { header: block.header.clone(), certificate, writes };
-        written.verify_among(&self.views).map_err(|error| wrong(error.to_string()))?;
-        let hash = block.hash();
-        // After a lost connection the node sends the last block again.
-        let is_repeated = self.last == Some((id.0, hash));
-        if !is_repeated && self.last.is_none_or(|(last, _)| id.0 != last + 1) {
-            self.values = VerifiedValues { is_complete: id.0 == 1, ..VerifiedValues::default() };
+        block.verify_among(&certificate, &self.views).map_err(|error| wrong(error.to_string()))?;
+        if writes.digest() != block.header.write_set {
+            return Err(wrong("it has written something else".to_owned()));
         }
-        self.last = Some((id.0, hash));
-        let writes =
-            BlockWrites::new(written.writes, infer_log(&self.seed.group, &block), |map, key| {
-                if is_repeated { Before::Unknown } else { self.values.get(map, key) }
-            });
+        (self.place, self.hash) = (Some(Offset::after(id.0)), Some(hash));
+        if self.ends_view(&block) {
+            self.ended = Some(block.header.view);
+        }
+        self.values.is_complete |= id.0 == 1;
+        let log = infer_log(&self.seed.group, &block);
+        let writes = BlockWrites::new(writes, log, |map, key| self.values.get(map, key));
         self.values.apply(&writes.writes, &self.filter);
         let mut found = events::posts(&block, self.opener.as_ref(), &self.filter, after);
         let values = ValueOpener::with_key(self.seed.group.cipher_key.clone());

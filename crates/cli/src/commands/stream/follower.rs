@@ -47,7 +47,7 @@ impl<'a> Follower<'a> {
     /// Follows a group, starting at `from`.
     ///
     /// # Errors
-    /// If the seed is wrong, or the node does not give the group's views.
+    /// If the seed is wrong or of another group, or the node does not give the group's views.
     pub async fn new(
         api: &'a Api,
         group: &str,
@@ -55,7 +55,9 @@ impl<'a> Follower<'a> {
         selection: &Selection,
     ) -> Result<Self> {
         let checks = match &selection.seed {
-            Some(url) => Some(BlockVerifier::new(api, selection, anchor(url)?).await?),
+            Some(url) => {
+                Some(BlockVerifier::new(api, group, &from, selection, anchor(url)?).await?)
+            }
             None => None,
         };
         let kinds = if checks.is_some() { "block".to_owned() } else { selection.kinds.join(",") };
@@ -97,7 +99,10 @@ impl<'a> Follower<'a> {
     /// Resumes where an earlier follower has stopped, in the block with this `hash`. `known` is the
     /// last block included in a state that it has delivered, or 0.
     #[must_use]
-    pub fn resuming(self, hash: Option<String>, known: u64) -> Self {
+    pub fn resuming(mut self, hash: Option<String>, known: u64) -> Self {
+        if let Some(checks) = &mut self.checks {
+            checks.learn_hash(hash.as_deref());
+        }
         Self { hash, known, resumes: true, ..self }
     }
 
@@ -159,9 +164,9 @@ impl<'a> Follower<'a> {
         self.from.parse().unwrap_or_default()
     }
 
-    /// Notes that the caller has everything up to an event.
+    /// Notes that the caller has everything up to an event. With a seed only the verifier moves the position.
     fn reach(&mut self, event: &StreamEvent) {
-        if let Some(offset) = &event.offset {
+        if let (Some(offset), None) = (&event.offset, &self.checks) {
             self.from.clone_from(offset);
             self.hash.clone_from(&event.hash);
             self.known = self.known.max(std::mem::take(&mut self.told));
@@ -203,19 +208,22 @@ impl<'a> Follower<'a> {
                 self.head = event.number("last");
             }
             "state_end" => self.told = event.number("last"),
-            "missing" => note_missing(event.number("first"), event.number("last")),
             _ => {}
         }
-        let after = self.offset();
-        let found = match (&mut self.checks, event.kind.as_str()) {
-            (Some(checks), "block") => checks.check(self.api, &event, after).await?,
-            (None, _) | (_, "missing" | "heartbeat") => vec![event.clone()],
-            _ => Vec::new(),
-        };
-        if found.is_empty() {
-            self.reach(&event);
+        let is_gap = event.kind == "missing";
+        let gap = is_gap.then(|| (event.number("first"), event.number("last")));
+        if let Some(checks) = &mut self.checks {
+            self.ready.extend(checks.take(self.api, &event).await?);
+            // The follower connects only when `ready` is empty, so the caller has all events up to here by then.
+            if let Some((from, hash)) = checks.position() {
+                (self.from, self.hash) = (from, hash);
+            }
+        } else {
+            self.ready.push_back(event);
         }
-        self.ready.extend(found);
+        if let Some((first, last)) = gap {
+            note_missing(first, last);
+        }
         self.arrived = None;
         Ok(())
     }
