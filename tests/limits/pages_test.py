@@ -3,7 +3,7 @@
 import re
 import unittest
 
-from . import ledger_test, maps_test, peers_test, queues_test, requests_test, witness_test  # noqa: F401 (for TRIED)
+from . import budget_test, ledger_test, maps_test, peers_test, queues_test, requests_test, witness_test  # noqa: F401
 from .documented import REFERENCE, TRIED, numbers
 
 LIMIT = re.compile(
@@ -21,6 +21,7 @@ NOT_TRIED = [
     ("api-kv.md", "The latest 16 votes", CACHE),
     ("changes.md", "the latest 32,768 (4 MiB)", CACHE),
     ("changes.md", "it remembers 64 MiB", CACHE),
+    ("changes.md", "for 10 s, up to 16 MiB", CACHE),
     ("changes.md", "each for at most 5 s", NO_INPUT),
     ("consistency.md", "the latest 20,000 drops of a group, up to 8 MiB", CACHE),
     ("consistency.md", "more than 30 s to catch up", NO_INPUT),
@@ -35,6 +36,8 @@ NOT_TRIED = [
     ("wire-format.md", "A packet over 1 MiB", OUTGOING),
     ("wire-format.md", "one of 64 KiB or more", OUTGOING),
     ("wire-format.md", "8 MiB, 32 MiB, 512 KiB; 8192 frames", OUTGOING),
+    ("wire-format.md", "| queues to all peers | 32 to 96 MiB", OUTGOING),
+    ("wire-format.md", "| a frame in a queue | 120 s |", OUTGOING),
     ("wire-format.md", "| peers with queues | 512 |", OUTGOING),
     ("wire-format.md", "10 s to open, 30 s to write, 8 streams", OUTGOING),
 ]

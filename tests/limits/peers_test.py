@@ -121,7 +121,7 @@ class Peers(PeerCase):
 
     @slow
     @tries("wire-format.md", "| packets being checked, of one peer | 4 MiB |")
-    @tries("wire-format.md", "| packets being checked, of all peers | 64 MiB |")
+    @tries("wire-format.md", "| frames and gossip of all peers, until their check is over | 32 to 96 MiB")
     def test_peers_that_send_without_pause(self, of_one, of_all):
         peers, packet = of_all // of_one, self.packet(MIB)
 

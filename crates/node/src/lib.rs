@@ -21,6 +21,7 @@
 //! | `bootstrap` | what differs in a bootstrap node |
 //! | [`health`] | judges whether a group works on this node, and how many of its voters may still fail |
 //! | [`waiting`] | reports what a group waits for while it makes no progress, and which members are missing |
+//! | `budget` | bounds the bytes that are in transit to and from clients and peers |
 //! | [`memory`] | how the process uses the system's memory |
 //! | `resources` | measures disk and memory, and warns before the disk is full |
 //! | [`release`] | the version of the program |
@@ -31,6 +32,7 @@ pub mod archive;
 pub mod audit;
 pub mod backup;
 mod bootstrap;
+mod budget;
 pub mod clocks;
 pub mod config;
 pub mod dropped;

@@ -1,6 +1,42 @@
 //! The limits of the node's queues, tables and files. Those of the HTTP API are in `api/limits.rs`,
 //! and those of the network in `p2p/limits.rs`.
 
+use std::time::Duration;
+
+/// The node's budget for bytes in transit to and from clients and peers. The most that one purpose can take
+/// fits into 256 MB beside the program.
+pub const MAX_BUFFERED_BYTES: usize = 160 * 1024 * 1024;
+
+/// The bytes of the budget that only requests can use, and as many that only answers can use: sixteen of the
+/// largest bodies.
+pub const RESERVE_OF_CLIENTS: usize = 16 * 1024 * 1024;
+
+/// The bytes of the budget that only frames from peers can use, and as many for frames to peers: two of the
+/// largest frames.
+pub const RESERVE_OF_PEERS: usize = 32 * 1024 * 1024;
+
+/// With less room, in bytes, the budget counts as used up. One read of a ledger usually takes less, decoded.
+pub const MIN_ROOM: usize = 3 * 1024 * 1024;
+
+/// With less room, in bytes, the budget counts as tight: the node drops what it keeps for slow readers, and
+/// streams that are behind wait. One more read of a ledger then still leaves [`MIN_ROOM`].
+pub const AMPLE_ROOM: usize = 8 * 1024 * 1024;
+
+/// Largest size of the decoded entries that the node keeps for the streams of one ledger, in bytes: some full
+/// blocks. A stream that is further behind reads the ledger itself.
+pub const MAX_TAIL_BYTES: usize = 16 * 1024 * 1024;
+
+/// How long the node keeps such an entry. Thousands of streams take it within that time.
+pub const MAX_TAIL_AGE: Duration = Duration::from_secs(10);
+
+/// A stream sends new entries of up to so many bytes even if the budget is used up. So watches of ordinary
+/// writes go on.
+pub const MAX_SMALL_ENTRIES: usize = 64 * 1024;
+
+/// How long a stream waits for room in the budget before it ends with an error. The node ends the answers of
+/// clients that hang several times within it.
+pub const MAX_WAIT_FOR_ROOM: Duration = Duration::from_secs(30);
+
 /// Size in bytes at which the current file of the audit log replaces the previous one. A file holds
 /// some 15,000 records, and both are small enough to be part of every backup.
 pub const MAX_AUDIT_FILE: u64 = 4 << 20;

@@ -1,16 +1,20 @@
 //! Follows the ledger of a group or parallel chain from any entry on, without gaps.
 //!
-//! A [`LedgerCursor`] reads what is final, and then waits for new entries. It reads only as fast as its
-//! owner takes the entries, so a slow owner misses nothing. [`events`] and [`changes`] describe what has
-//! happened. Their offsets are the same on every node. [`history`] finds earlier writes to a key.
+//! A stream gets its entries from a `Subscription`, only as fast as it takes them, so a slow one misses
+//! nothing. All streams of a ledger share one reader of new entries (`tail`). [`events`] and [`changes`]
+//! describe what has happened. Their offsets are the same on every node. [`history`] finds earlier writes
+//! to a key.
 
 pub mod changes;
 pub mod events;
 pub mod history;
 pub mod index;
+pub(crate) mod shared;
+pub(crate) mod subscription;
+pub(crate) mod tail;
+mod topics;
 
 use std::collections::VecDeque;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +24,7 @@ use quorate_ledger::ccf::Transaction;
 use quorate_ledger::changes::{Before, BlockWrites};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_ledger::ids::BlockId;
 use quorate_ledger::state::{State, WriteSet};
 use quorate_replica::api::{CommandError, QueryError};
 use quorate_replica::cft::api as cft;
@@ -28,10 +32,8 @@ use quorate_replica::executor::infer_log;
 use quorate_replica::limits::MAX_STREAMED_BLOCKS;
 use quorate_replica::parallel::block::Block as ChainBlock;
 use quorate_replica::query::ledger::Stored;
-use tokio::sync::{broadcast, watch};
 
 use crate::groups::AskError;
-use crate::groups::blocks::Committed;
 use crate::groups::cft::{Ledger, Service};
 use crate::groups::parallel::{Finality, Follower};
 use crate::node::Hosted;
@@ -56,6 +58,16 @@ impl StreamedLedger {
             Self::Group(Hosted::Group(group)) => group.live().status.head.0,
             Self::Group(Hosted::Service(service)) => service.live().committed().seqno,
             Self::Chain(chain) => chain.finality().height(),
+        }
+    }
+
+    /// Whether both are the same open ledger. A group that the node has opened again is another one.
+    fn is(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Group(Hosted::Group(a)), Self::Group(Hosted::Group(b))) => Arc::ptr_eq(a, b),
+            (Self::Group(Hosted::Service(a)), Self::Group(Hosted::Service(b))) => Arc::ptr_eq(a, b),
+            (Self::Chain(a), Self::Chain(b)) => Arc::ptr_eq(a, b),
+            _ => false,
         }
     }
 }
@@ -128,105 +140,62 @@ impl FinalEntry {
             Self::Transaction { bytes, .. } => sha256(bytes),
         }
     }
-}
 
-/// Tells when a group has more final entries.
-enum CommitSignal {
-    Blocks(GroupId, broadcast::Receiver<Committed>),
-    Log(watch::Receiver<u64>),
-    Chain(watch::Receiver<Finality>),
-}
-
-impl CommitSignal {
-    /// Waits for more entries. Returns `false` if the group is closed.
-    async fn wait(&mut self) -> bool {
+    /// What the entry has written, if this node knows it.
+    fn writes(&self) -> Option<&WriteSet> {
         match self {
-            Self::Log(committed) => committed.changed().await.is_ok(),
-            Self::Chain(finality) => finality.changed().await.is_ok(),
-            Self::Blocks(group, blocks) => loop {
-                match blocks.recv().await {
-                    Ok(committed) if committed.group != *group => {}
-                    Ok(_) | Err(broadcast::error::RecvError::Lagged(_)) => return true,
-                    Err(broadcast::error::RecvError::Closed) => return false,
-                }
-            },
+            Self::Block { writes, .. } => writes.as_ref().map(|all| &all.writes),
+            Self::Derived { writes, .. } => Some(&writes.writes),
+            Self::Transaction { transaction, .. } => Some(&transaction.writes),
         }
+    }
+
+    /// How many posts the entry has.
+    fn posts(&self) -> u32 {
+        if let Self::Block { block, .. } = self { events::count_posts(block) } else { 0 }
     }
 }
 
-/// A place in a ledger.
+/// A place in a ledger, for a reader that does not wait for new entries.
 pub struct LedgerCursor {
     ledger: StreamedLedger,
     next: u64,
     found: VecDeque<FinalEntry>,
-    growth: CommitSignal,
 }
 
 impl LedgerCursor {
-    /// A reader that begins with entry `next`. `blocks` reports the blocks of all groups of the
-    /// node.
+    /// A reader that begins with entry `next`.
     #[must_use]
-    pub fn new(ledger: StreamedLedger, next: u64, blocks: broadcast::Receiver<Committed>) -> Self {
-        let growth = match &ledger {
-            StreamedLedger::Group(group @ Hosted::Group(_)) => {
-                CommitSignal::Blocks(group.id(), blocks)
-            }
-            StreamedLedger::Group(Hosted::Service(service)) => CommitSignal::Log(service.commits()),
-            StreamedLedger::Chain(chain) => CommitSignal::Chain(chain.finality_changes()),
-        };
-        Self { ledger, next: next.max(1), found: VecDeque::new(), growth }
+    pub fn new(ledger: StreamedLedger, next: u64) -> Self {
+        Self { ledger, next: next.max(1), found: VecDeque::new() }
     }
 
-    /// The next entry. With `waits` it waits for one. Without, it returns `None` at the end of the
-    /// ledger. It also returns `None` when the group is closed. Cancelling the future loses no
-    /// entry.
+    /// The next entry; `None` at the end of the ledger.
     ///
     /// # Errors
     /// [`AskError`]. [`is_missing`] tells whether this node has never had the entry, or no longer has it.
-    pub async fn next(&mut self, waits: bool) -> Result<Option<FinalEntry>, AskError> {
-        loop {
-            if let Some(entry) = self.found.pop_front() {
-                self.next = entry.number() + 1;
-                return Ok(Some(entry));
-            }
+    pub async fn next_entry(&mut self) -> Result<Option<FinalEntry>, AskError> {
+        if self.found.is_empty() {
             self.found = read(&self.ledger, self.next).await?;
-            if self.found.is_empty() && !(waits && self.growth.wait().await) {
-                return Ok(None);
-            }
+        }
+        Ok(self.found.pop_front().inspect(|entry| self.next = entry.number() + 1))
+    }
+}
+
+/// The first entry that this node has after one that it lacks.
+async fn first_after(ledger: &StreamedLedger, missing: u64) -> Result<u64, AskError> {
+    if let StreamedLedger::Group(Hosted::Group(group)) = ledger {
+        return Ok(group.live().status.first.0.max(missing + 1));
+    }
+    let (mut lacks, mut has) = (missing, ledger.head().max(missing) + 1);
+    while has - lacks > 1 {
+        let middle = lacks + (has - lacks) / 2;
+        match entry(ledger, middle).await? {
+            Some(_) => has = middle,
+            None => lacks = middle,
         }
     }
-
-    /// The entries that the cursor has read already and will return next.
-    #[must_use]
-    pub const fn ahead(&self) -> &VecDeque<FinalEntry> {
-        &self.found
-    }
-
-    /// Goes on with the first entry that this node has, after [`Self::next`] has found that it lacks one.
-    /// Returns the entries that it leaves out.
-    ///
-    /// # Errors
-    /// [`AskError`].
-    pub async fn skip_missing(&mut self) -> Result<RangeInclusive<u64>, AskError> {
-        let missing = self.next;
-        self.next = match &self.ledger {
-            StreamedLedger::Group(Hosted::Group(group)) => {
-                group.live().status.first.0.max(missing + 1)
-            }
-            ledger => {
-                let (mut lacks, mut has) = (missing, ledger.head() + 1);
-                while has - lacks > 1 {
-                    let middle = lacks + (has - lacks) / 2;
-                    match entry(ledger, middle).await? {
-                        Some(_) => has = middle,
-                        None => lacks = middle,
-                    }
-                }
-                has
-            }
-        };
-        Ok(missing..=self.next - 1)
-    }
+    Ok(has)
 }
 
 /// Whether the error means that this node does not have the entry.

@@ -96,7 +96,7 @@ impl Authorization {
     /// the token again.
     ///
     /// # Errors
-    /// 400, 401 or 413.
+    /// 400, 401, 413 or 503.
     pub async fn receive(
         &self,
         context: &Context,

@@ -15,13 +15,23 @@ use std::time::{Duration, Instant};
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 
-use super::limits::Limits;
+use super::download::Downloads;
+use super::limits::{Limits, MAX_SMALL_REQUEST};
+use crate::budget::{ByteBudget, Purpose, Share};
 
 /// Shortest time between two warnings that connections were closed for new ones.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
+/// Counts a request or answer that the node has not transferred to its end.
+pub fn count_cut(reason: &'static str) {
+    metrics::counter!("quorate_api_transfers_cut_total", "reason" => reason).increment(1);
+}
+
 /// All open connections.
 pub struct Connections {
+    /// The answers that they have not sent completely.
+    pub downloads: Downloads,
+    budget: ByteBudget,
     limits: Limits,
     started: Instant,
     next: AtomicU64,
@@ -31,8 +41,10 @@ pub struct Connections {
 
 impl Connections {
     /// A node without connections.
-    pub fn new(limits: Limits) -> Self {
+    pub fn new(limits: Limits, budget: ByteBudget) -> Self {
         Self {
+            downloads: Downloads::new(budget.clone()),
+            budget,
             limits,
             started: Instant::now(),
             next: AtomicU64::new(0),
@@ -46,10 +58,15 @@ impl Connections {
         &self.limits
     }
 
+    /// The node's budget of bytes.
+    pub const fn budget(&self) -> &ByteBudget {
+        &self.budget
+    }
+
     /// Counts a new connection. If there are too many, this closes the one that has been idle for
     /// longest. `None` if none is idle, so that there is no room for the new one.
     pub fn enter(self: &Arc<Self>) -> Option<ConnectionGuard> {
-        let activity = Arc::new(Activity::new(self.started));
+        let activity = Arc::new(Activity::new(self.started, &self.budget));
         let number = self.next.fetch_add(1, Relaxed);
         let mut open = self.open.lock();
         let room = open.len() < self.limits.connections || close_longest_idle(&open);
@@ -82,13 +99,18 @@ impl Connections {
         open.values().filter(|one| one.is_websocket()).count() < self.limits.websockets
     }
 
-    /// Closes every connection whose peer has taken too long.
+    /// Closes every connection and ends every answer whose peer has taken too long.
     pub fn close_overdue(&self) {
+        let mut limits = self.limits.clone();
+        if self.budget.is_tight(Purpose::Answers) {
+            limits.blocked = limits.blocked_without_room;
+        }
         for activity in self.open.lock().values() {
-            if let Some(reason) = activity.overdue(&self.limits) {
+            if let Some(reason) = activity.overdue(&limits) {
                 activity.close(reason);
             }
         }
+        self.downloads.end_overdue(limits.blocked);
     }
 
     fn warn(&self, count: usize) {
@@ -151,14 +173,26 @@ pub struct Activity {
     head: AtomicU64,
     /// Since when the peer has accepted none of the waiting bytes.
     blocked: AtomicU64,
+    unfinished: Mutex<Unfinished>,
     closed: AtomicBool,
     reader: AtomicWaker,
     writer: AtomicWaker,
 }
 
+/// The head of a request, or the websocket message, that is still arriving. The libraries that parse them do
+/// not show their buffers, so the connection counts what it reads.
+struct Unfinished {
+    bytes: usize,
+    /// Empty while the head or message is small.
+    share: Share,
+    /// Whether the budget has had no room for it.
+    is_refused: bool,
+}
+
 impl Activity {
     /// The state of a connection that has just been opened.
-    pub fn new(started: Instant) -> Self {
+    pub fn new(started: Instant, budget: &ByteBudget) -> Self {
+        let share = budget.share(Purpose::Requests);
         let activity = Self {
             started,
             under_way: AtomicU32::new(0),
@@ -168,6 +202,7 @@ impl Activity {
             answered: AtomicU64::new(0),
             head: AtomicU64::new(0),
             blocked: AtomicU64::new(0),
+            unfinished: Mutex::new(Unfinished { bytes: 0, share, is_refused: false }),
             closed: AtomicBool::new(false),
             reader: AtomicWaker::new(),
             writer: AtomicWaker::new(),
@@ -185,14 +220,41 @@ impl Activity {
         self.closed.load(Relaxed)
     }
 
-    /// Notes that the connection has received bytes.
-    pub fn has_read(&self) {
-        let between_requests = self.under_way.load(Relaxed) == 0
-            && !self.is_websocket()
-            && !self.multiplexed.load(Relaxed);
-        if between_requests && self.head.load(Relaxed) == 0 {
-            self.head.store(self.now(), Relaxed);
+    /// Notes that the connection has received so many bytes. Returns `false` if the budget has no room for them.
+    pub fn has_read(&self, bytes: usize) -> bool {
+        if !self.is_websocket() {
+            // Bodies count where the node collects them, and HTTP/2 allows only small heads.
+            if self.under_way.load(Relaxed) > 0 || self.multiplexed.load(Relaxed) {
+                return true;
+            }
+            if self.head.load(Relaxed) == 0 {
+                self.head.store(self.now(), Relaxed);
+            }
         }
+        let mut unfinished = self.unfinished.lock();
+        // The bytes that end a small head or message can come with the beginning of the next thing.
+        let is_small = unfinished.bytes <= MAX_SMALL_REQUEST;
+        unfinished.bytes += bytes;
+        let uncounted = unfinished.bytes.saturating_sub(unfinished.share.bytes());
+        if !is_small && !unfinished.share.grow(uncounted) {
+            unfinished.is_refused = true;
+            count_cut("no_room");
+        }
+        !unfinished.is_refused
+    }
+
+    /// Notes that so many of the bytes read have become a whole head or message. Returns whether that were all.
+    pub fn has_finished(&self, bytes: usize) -> bool {
+        let mut unfinished = self.unfinished.lock();
+        unfinished.bytes = unfinished.bytes.saturating_sub(bytes);
+        let counted = unfinished.share.bytes().min(unfinished.bytes);
+        unfinished.share.resize(counted);
+        unfinished.bytes == 0
+    }
+
+    /// Whether a read has failed because the budget had no room.
+    pub fn lacked_room(&self) -> bool {
+        self.unfinished.lock().is_refused
     }
 
     /// Notes that the connection waits for bytes. Returns `false` if it has to end instead.
@@ -222,6 +284,7 @@ impl Activity {
         self.asked.store(true, Relaxed);
         self.multiplexed.store(multiplexed, Relaxed);
         self.head.store(0, Relaxed);
+        self.has_finished(usize::MAX);
         RequestGuard(Arc::clone(self))
     }
 
@@ -261,8 +324,11 @@ impl Activity {
         longer(idle, limits.idle).then_some("idle")
     }
 
-    fn close(&self, reason: &'static str) {
-        self.closed.store(true, Relaxed);
+    /// Ends the connection at once.
+    pub fn close(&self, reason: &'static str) {
+        if self.closed.swap(true, Relaxed) {
+            return;
+        }
         metrics::counter!("quorate_api_connections_closed_total", "reason" => reason).increment(1);
         self.reader.wake();
         self.writer.wake();
@@ -286,11 +352,8 @@ mod tests {
     use super::*;
 
     fn connections(limit: usize) -> Arc<Connections> {
-        Arc::new(Connections::new(Limits {
-            connections: limit,
-            websockets: 1,
-            ..Limits::default()
-        }))
+        let limits = Limits { connections: limit, websockets: 1, ..Limits::default() };
+        Arc::new(Connections::new(limits, ByteBudget::default()))
     }
 
     /// An activity that looks `ago` milliseconds older.
@@ -332,7 +395,7 @@ mod tests {
             ..Limits::default()
         };
         let started = Instant::now() - Duration::from_secs(10);
-        let new = || Arc::new(Activity::new(started));
+        let new = || Arc::new(Activity::new(started, &ByteBudget::default()));
         let activity = new();
         assert_eq!(activity.overdue(&limits), None);
         age(&activity, 200);
@@ -340,11 +403,11 @@ mod tests {
         drop(activity.request(false));
         age(&activity, 200);
         assert_eq!(activity.overdue(&limits), None, "it may ask again");
-        activity.has_read();
+        assert!(activity.has_read(1));
         let begun = activity.head.load(Relaxed);
         assert_ne!(begun, 0);
         activity.head.store(begun - 200, Relaxed);
-        activity.has_read();
+        assert!(activity.has_read(1));
         assert_eq!(activity.overdue(&limits), Some("head"), "further bytes give no further time");
         let busy = activity.request(false);
         age(&activity, 2000);

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use axum::serve::Listener;
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -29,7 +29,8 @@ use crate::api::limits::{
 
 /// How long a peer may continue to send after its last answer.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How many bytes are read at once.
+/// How many bytes are read at once. The HTTP library enlarges a connection's buffer while reads fill it, to
+/// 400 KB that no budget would count.
 const PIECE: usize = 16 * 1024;
 /// Bytes that the operating system buffers for a websocket peer that does not read. Without this limit the
 /// buffer grows to megabytes, each of them copied.
@@ -165,15 +166,17 @@ impl AsyncRead for Connection {
         if self.activity().is_closed() {
             return Poll::Ready(Ok(()));
         }
-        let polled = self.stream().poll_read(cx, into);
+        let polled = Pin::new(&mut self.stream().take(PIECE as u64)).poll_read(cx, into);
         if polled.is_pending() && !self.activity().waits_to_read(cx.waker()) {
             return Poll::Ready(Ok(()));
         }
         let result = ready!(polled);
-        if into.filled().len() > before {
-            self.activity().has_read();
+        let read = into.filled().len() - before;
+        if read > 0 && !self.activity().has_read(read) {
+            into.set_filled(before);
+            return Poll::Ready(Err(ErrorKind::OutOfMemory.into()));
         }
-        self.ended |= result.is_err() || (room > 0 && into.filled().len() == before);
+        self.ended |= result.is_err() || (room > 0 && read == 0);
         Poll::Ready(result)
     }
 }
@@ -249,13 +252,12 @@ async fn leave(mut stream: TcpStream, _permit: OwnedSemaphorePermit) {
 mod tests {
     use std::io::{Read as _, Write as _};
 
-    use tokio::io::AsyncReadExt as _;
-
     use super::*;
     use crate::api::limits::Limits;
 
     fn connections(limit: usize) -> Arc<Connections> {
-        Arc::new(Connections::new(Limits { connections: limit, ..Limits::default() }))
+        let limits = Limits { connections: limit, ..Limits::default() };
+        Arc::new(Connections::new(limits, crate::budget::ByteBudget::default()))
     }
 
     /// A peer that sends so much before it reads, and what it reads then.

@@ -287,6 +287,21 @@ impl ApiError {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "timeout", "no answer in time").retry(1)
     }
 
+    /// The body of a request has stopped arriving.
+    pub fn late_body() -> Self {
+        Self::unavailable("timeout", "the body has not arrived in time")
+            .hint("nothing was accepted; send the whole body again, without a long pause")
+    }
+
+    /// The node's budget of bytes has no room for a request or its answer.
+    pub fn overloaded() -> Self {
+        Self::unavailable(
+            "overloaded",
+            "the node's buffers for large requests and answers are full",
+        )
+        .hint("nothing was accepted; send again later, with fewer large requests at a time")
+    }
+
     /// An internal error.
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message)

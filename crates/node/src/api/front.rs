@@ -1,5 +1,6 @@
 //! Decides how a request is handled: by the fast path of keys or of posts, or by the router. It also
-//! reports the requests of each connection to its [`Activity`].
+//! reports the requests of each connection to its [`Activity`], and gives every body and answer its deadline
+//! and its share of the node's budget.
 
 use std::convert::Infallible;
 use std::future::{Future, Ready, ready};
@@ -19,7 +20,9 @@ use tower::Service;
 use super::connections::Activity;
 use super::door::Acceptor;
 use super::limits::Limits;
-use super::{ApiError, Context, TIMEOUT, context, is_post_path, posts_router, router, service};
+use super::{
+    ApiError, Context, TIMEOUT, context, is_post_path, posts_router, router, service, upload,
+};
 use crate::node::{Node, NodeKind};
 
 /// Makes a [`ConnectionService`] for each connection.
@@ -53,7 +56,8 @@ impl ServiceFactory {
     /// [`Connections`](super::connections::Connections).
     #[cfg(test)]
     pub fn lane(&self, peer: SocketAddr) -> ConnectionService {
-        let activity = Arc::new(Activity::new(std::time::Instant::now()));
+        let budget = self.context.connections.budget();
+        let activity = Arc::new(Activity::new(std::time::Instant::now(), budget));
         ConnectionService { front: self.clone(), peer, activity }
     }
 }
@@ -81,16 +85,33 @@ pub struct ConnectionService {
     activity: Arc<Activity>,
 }
 
+type Answer = Pin<Box<dyn Future<Output = Result<Response, Infallible>> + Send>>;
+
 impl Service<Request<Body>> for ConnectionService {
     type Response = Response;
     type Error = Infallible;
-    type Future = Pin<Box<dyn Future<Output = Result<Response, Infallible>> + Send>>;
+    type Future = Answer;
 
     fn poll_ready(&mut self, _: &mut TaskContext<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+    fn call(&mut self, mut request: Request<Body>) -> Answer {
+        let connections = Arc::clone(&self.front.context.connections);
+        let activity = Arc::clone(&self.activity);
+        let read = request.method().is_safe().then(|| request.uri().clone());
+        let received = upload::guard(&mut request, &connections);
+        let answer = self.route(request);
+        Box::pin(async move {
+            let answer = answer.await;
+            drop(received);
+            answer.map(|answer| connections.downloads.guard(answer, read.as_ref(), &activity))
+        })
+    }
+}
+
+impl ConnectionService {
+    fn route(&mut self, mut request: Request<Body>) -> Answer {
         let (peer, activity) = (self.peer, Arc::clone(&self.activity));
         let under_way = activity.request(request.version() == Version::HTTP_2);
         if self.front.services && service::is_key(request.uri().path()) {
@@ -115,14 +136,12 @@ impl Service<Request<Body>> for ConnectionService {
                 answer.unwrap_or_else(|_| Ok(ApiError::timeout().into_response()))
             });
         }
+        request.extensions_mut().insert(Arc::clone(&activity));
         let answer = self.front.router.call(request);
         Box::pin(async move {
             let answer = answer.await;
-            let opened = |response: &Response| {
-                response.status() == StatusCode::SWITCHING_PROTOCOLS
-                    || response.status().is_success()
-            };
-            if websocket && answer.as_ref().is_ok_and(opened) {
+            let opened = |response: &Response| response.status() == StatusCode::SWITCHING_PROTOCOLS;
+            if answer.as_ref().is_ok_and(opened) {
                 activity.becomes_websocket();
             }
             drop(under_way);
@@ -131,9 +150,8 @@ impl Service<Request<Body>> for ConnectionService {
     }
 }
 
-/// Whether a request opens a websocket: by an upgrade, or over HTTP/2 by CONNECT.
+/// Whether a request opens a websocket. No path takes CONNECT, so HTTP/2 has none.
 fn asks_for_websocket(request: &Request<Body>) -> bool {
     let upgrade = request.headers().get(header::UPGRADE);
-    request.method() == Method::CONNECT
-        || upgrade.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"websocket"))
+    upgrade.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"websocket"))
 }

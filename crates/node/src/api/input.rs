@@ -98,6 +98,9 @@ pub async fn bytes_of(body: Body, limit: usize) -> Result<Bytes, ApiError> {
         while let Some(next) = cause.source() {
             cause = next;
         }
+        if let Some(refusal) = super::upload::refusal(cause) {
+            return refusal;
+        }
         // If the body is too large, that is the innermost cause. Every other error means a broken
         // connection.
         if cause.to_string().contains("length limit exceeded") {

@@ -19,17 +19,23 @@ pub struct Limits {
     /// Time for the first request of a connection to arrive, and for the head of every request from
     /// its first byte on. The connection is closed.
     pub head: Duration,
+    /// Time for which a request's body may pause. Bytes that arrive add time at [`MIN_BODY_RATE`], up to this
+    /// much. The answer is 503 `timeout`. Shorter than the 30 s for an answer, so that the caller learns that
+    /// the node has accepted nothing.
+    pub body: Duration,
     /// Time between two requests. The connection is closed. Longer than the 60 to 120 s for which
     /// the usual proxies keep idle connections, so that they close first and never send a request
     /// into a connection that the node is closing.
     pub idle: Duration,
     /// Time for which a peer may take no byte although some are to be sent. The connection is closed.
     pub blocked: Duration,
+    /// The same while the budget for answers is tight, so that clients that hang give way to those that read.
+    pub blocked_without_room: Duration,
     /// Time between two pings on a websocket. Shorter than the 60 s after which the usual proxies
     /// close a websocket on which nothing is sent.
     pub ping: Duration,
-    /// Time for which nothing may come from the peer of a websocket, not even the answer to a ping.
-    /// The websocket is closed.
+    /// Time for which nothing may come from the peer of a websocket, not even the answer to a ping,
+    /// and for which a message may stay unfinished. The websocket is closed.
     pub silent: Duration,
 }
 
@@ -42,8 +48,10 @@ impl Default for Limits {
             connections,
             websockets: connections / 2,
             head: Duration::from_secs(30),
+            body: Duration::from_secs(25),
             idle: Duration::from_secs(150),
             blocked: Duration::from_secs(30),
+            blocked_without_room: Duration::from_secs(5),
             ping: Duration::from_secs(20),
             silent: Duration::from_secs(65),
         }
@@ -77,9 +85,23 @@ pub const MAX_EXCESS_CONNECTIONS: usize = 16;
 /// How often in a row the API pauses for such connections before it accepts the next one anyway.
 pub const MAX_ACCEPT_PAUSES: usize = 100;
 
-/// Largest sum of the bytes of texts that are kept for slow readers. The newest block is kept
-/// whatever its size.
-pub const MAX_FEED_BYTES: usize = 64 * 1024 * 1024;
+/// Bytes of texts that the node keeps for slow websockets even if its budget is tight: a burst of full blocks.
+pub const MIN_FEED_BYTES: usize = 4 * 1024 * 1024;
+
+/// Slowest upload that the node accepts for long, in bytes per second. A mobile link of the second
+/// generation is faster.
+pub const MIN_BODY_RATE: usize = 1024;
+
+/// The node takes a head, body or websocket message of up to so many bytes even if its budget is used up.
+/// Most posts and writes are smaller, and all connections together can hold only 64 MiB in this way.
+pub const MAX_SMALL_REQUEST: usize = 16 * 1024;
+
+/// The node answers a read with up to so many bytes even if its budget is used up, so that monitors get
+/// status and metrics.
+pub const MAX_SMALL_ANSWER: usize = 256 * 1024;
+
+/// An answer of up to so many bytes does not count against the budget. The state of its request takes as much.
+pub const MAX_UNCOUNTED_ANSWER: usize = 4 * 1024;
 
 /// Longest text of a field, in bytes. The longest that a handler can use is an encrypted post in
 /// base64, 400 KiB.
@@ -147,8 +169,8 @@ pub const MAX_UNSENT_BYTES: usize = 512 * 1024;
 pub const MAX_OPENED_RESULTS: usize = 16;
 
 /// Largest number of parts of a streamed ledger that wait for the client. When there are so many,
-/// the node stops reading the ledger.
-pub const MAX_STREAM_PARTS: usize = 8;
+/// the node stops reading the ledger. The connection has buffers of its own.
+pub const MAX_STREAM_PARTS: usize = 1;
 
 /// Largest number of groups in a token, so that it fits into a header.
 pub const MAX_TOKEN_GROUPS: usize = 20;

@@ -6,7 +6,7 @@
 //!   error.
 //! * Programs on this machine may do everything. Other callers need a token (see [`access`]).
 //! * The node closes connections whose peers stop reading or sending, and idle ones beyond a limit
-//!   ([`limits`]).
+//!   ([`limits`]). Bodies ([`upload`]) and answers ([`download`]) draw on the node's budget of bytes.
 //! * [`service`] has the key-value API of all groups, and the other paths of `cft` groups.
 //!
 //! [`routes`] lists every path with its documentation, from which `/openapi.json` is made.
@@ -23,6 +23,7 @@ mod connections;
 mod consensus;
 mod content;
 mod door;
+mod download;
 mod error;
 mod feed;
 mod front;
@@ -50,6 +51,7 @@ mod service;
 mod stream;
 pub mod token;
 mod tokens;
+mod upload;
 mod users;
 mod watch;
 mod witnesses;
@@ -71,6 +73,7 @@ use tower_http::cors::{AllowHeaders, Any, CorsLayer};
 
 use crate::groups::blocks::Group;
 use crate::node::{Hosted, Node, NodeKind};
+use crate::stream::tail::Tails;
 use crate::telemetry;
 use connections::Connections;
 use door::Acceptor;
@@ -99,6 +102,7 @@ struct Context {
     openapi: Arc<Value>,
     connections: Arc<Connections>,
     feed: Arc<Feed>,
+    tails: Arc<Tails>,
     searches: Arc<Searches>,
     acknowledged: Arc<Acknowledged>,
 }
@@ -149,6 +153,7 @@ async fn serve_within(node: Node, listener: TcpListener, limits: Limits) {
         loop {
             tokio::time::sleep(CONNECTIONS_UPKEEP).await;
             connections.close_overdue();
+            connections.budget().report();
         }
     };
     let upkeep = async {
@@ -180,10 +185,12 @@ fn context(node: Node, limits: Limits) -> Context {
         endpoints.extend(service::routes::endpoints());
     }
     let openapi = Arc::new(openapi::document(endpoints.iter()));
-    let connections = Arc::new(Connections::new(limits));
-    let (feed, searches) = (Arc::new(Feed::new()), Arc::new(Searches::new()));
+    let budget = node.inner().network.budget();
+    let connections = Arc::new(Connections::new(limits, budget.clone()));
+    let tails = Arc::new(Tails::new(budget.clone(), node.inner().events.clone()));
+    let (feed, searches) = (Arc::new(Feed::new(budget)), Arc::new(Searches::new()));
     let acknowledged = Arc::default();
-    Context { node, openapi, connections, feed, searches, acknowledged }
+    Context { node, openapi, connections, feed, tails, searches, acknowledged }
 }
 
 /// The API as a service. The peer's address must be given as `ConnectInfo<SocketAddr>`.
@@ -274,7 +281,7 @@ async fn no_path(uri: Uri) -> Response {
 
 async fn limit_time(request: Request, next: Next) -> Response {
     match tokio::time::timeout(TIMEOUT, next.run(request)).await {
-        Ok(response) => response,
+        Ok(response) => download::note_size(response),
         Err(_) => ApiError::timeout().into_response(),
     }
 }

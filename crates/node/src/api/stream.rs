@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
+use axum::body::{Body, Bytes};
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
@@ -32,13 +33,16 @@ use super::routes::{Endpoint, endpoint, may};
 use super::watch::stopped;
 use super::{ApiError, Context, HandlerResult};
 use crate::api::limits::MAX_STREAM_PARTS;
+use crate::budget::Purpose;
 use crate::groups::AskError;
 use crate::limits::MAX_LOOKUPS;
 use crate::node::Hosted;
 use crate::stream::changes::{self, Change, ValueOpener};
 use crate::stream::events::{self, Event, EventKind, Filter, Offset};
 use crate::stream::history::values_before;
-use crate::stream::{FinalEntry, LedgerCursor, StreamedLedger, entry, is_missing, state};
+use crate::stream::shared::SharedEntry;
+use crate::stream::subscription::Subscription;
+use crate::stream::{FinalEntry, StreamedLedger, entry, is_missing, state};
 
 /// A part is sent when it has so many bytes, or when no more events are there.
 const PART_BYTES: usize = 64 * 1024;
@@ -255,16 +259,16 @@ pub async fn serve_filtered(
     let stop = telling.ctx.node.inner().stop.subscribe();
     tokio::spawn(telling.run());
     // The first bytes are sent at once, so that the client knows that it is connected.
-    let mut first = ": quorate\n\n".to_owned();
+    let mut first = vec![Bytes::from_static(b": quorate\n\n")];
     if is_event_source && !follow {
         match parts.recv().await {
-            Some(part) => first += &part,
+            Some(part) => first.push(part),
             None if stop.borrow().is_some() => {}
             None => return Ok(StatusCode::NO_CONTENT.into_response()),
         }
     }
     let parts = futures::stream::poll_fn(move |context| parts.poll_recv(context));
-    let parts = futures::stream::iter([first]).chain(parts).map(Ok::<String, Infallible>);
+    let parts = futures::stream::iter(first).chain(parts).map(Ok::<Bytes, Infallible>);
     let headers = [
         (header::CONTENT_TYPE, "text/event-stream"),
         (header::CACHE_CONTROL, "no-store"),
@@ -338,16 +342,17 @@ struct StreamState {
     ends_with_heartbeat: bool,
     /// The last entry that the stream reports.
     until: u64,
-    sender: mpsc::Sender<String>,
+    sender: mpsc::Sender<Bytes>,
     part: String,
 }
 
 impl StreamState {
     async fn run(mut self) {
         let mut stop = self.ctx.node.inner().stop.subscribe();
-        let (pass, ctx) = (self.pass.clone(), self.ctx.clone());
+        let (pass, ctx, sender) = (self.pass.clone(), self.ctx.clone(), self.sender.clone());
         tokio::select! {
             _ = self.tell() => {}
+            () = sender.closed() => {}
             () = pass.ended(&ctx) => {}
             () = stopped(&mut stop) => {}
         }
@@ -355,8 +360,10 @@ impl StreamState {
 
     async fn tell(&mut self) -> Result<(), ReaderGone> {
         let (start, next) = (self.from, next_entry(self.from));
-        let blocks = self.ctx.node.inner().events.subscribe();
-        let mut reader = LedgerCursor::new(self.ledger.clone(), next, blocks);
+        // With proofs, every entry has a `block` event.
+        let wanted = if self.proof { Filter::default() } else { self.filter.clone() };
+        let (tails, follows) = (Arc::clone(&self.ctx.tails), self.until == u64::MAX);
+        let mut reader = Subscription::new(tails, self.ledger.clone(), next, wanted, follows);
         let mut heartbeat = interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
         self.flush().await?;
         loop {
@@ -364,7 +371,7 @@ impl StreamState {
                 None
             } else {
                 tokio::select! {
-                    entry = reader.next(self.until == u64::MAX) => match entry {
+                    entry = reader.next() => match entry {
                         Ok(entry) => entry,
                         Err(error) if is_missing(&error) => {
                             let missing = match reader.skip_missing().await {
@@ -380,6 +387,7 @@ impl StreamState {
                         Err(error) => return self.fail(&error).await,
                     },
                     _ = heartbeat.tick() => {
+                        self.skip_unwanted(&mut reader);
                         self.add_heartbeat();
                         self.flush().await?;
                         continue;
@@ -387,47 +395,58 @@ impl StreamState {
                 }
             };
             let Some(entry) = entry else {
+                self.skip_unwanted(&mut reader);
                 if self.ends_with_heartbeat && self.from != start {
                     self.add_heartbeat();
                 }
                 return self.flush().await;
             };
             let number = entry.number();
-            if matches!(&entry, FinalEntry::Block { writes: None, .. }) {
+            if matches!(&entry.entry, FinalEntry::Block { writes: None, .. }) {
                 self.tell_state_for(number).await?;
             }
             self.hash = self.hashes.then(|| entry.hash());
             self.tell_entry(entry, &reader).await?;
             self.from = Offset::after(number);
-            if self.part.len() >= PART_BYTES || number >= self.ledger.head() {
+            if self.part.len() >= PART_BYTES || reader.ahead().is_empty() {
                 self.flush().await?;
             }
+        }
+    }
+
+    /// Moves the offset past the new entries that have no event for this reader.
+    fn skip_unwanted(&mut self, reader: &mut Subscription) {
+        if let Some((last, hash)) = reader.skip_unwanted() {
+            (self.from, self.hash) = (Offset::after(last), Some(hash));
         }
     }
 
     /// Sends the events of an entry, but no writes that the reader's state has already.
     async fn tell_entry(
         &mut self,
-        entry: FinalEntry,
-        reader: &LedgerCursor,
+        entry: Arc<SharedEntry>,
+        reader: &Subscription,
     ) -> Result<(), ReaderGone> {
-        let (filter, from, opener) = (self.filter.clone(), self.from, self.opener.clone());
-        let opened = self.decrypting(move || {
-            let posts = match &entry {
+        let from = self.from;
+        if self.filter.wants(EventKind::Post) && entry.has_posts() {
+            let (entry, filter, opener) =
+                (Arc::clone(&entry), self.filter.clone(), self.opener.clone());
+            let posts = self.decrypting(move || match &entry.entry {
                 FinalEntry::Block { block, .. } => {
                     events::posts(block, Some(&opener), &filter, from)
                 }
                 _ => Vec::new(),
-            };
-            (entry, posts)
-        });
-        let (entry, posts) = opened.await?;
-        self.tell_events(posts).await?;
+            });
+            let posts = posts.await?;
+            let bytes = posts.iter().map(|post| post.data.len()).sum();
+            let _share = self.ctx.connections.budget().forced(Purpose::Answers, bytes);
+            self.tell_events(posts).await?;
+        }
         if entry.number() > self.state_until {
-            self.tell_changes(&changes::of(&entry, &self.filter, from), reader).await?;
+            self.tell_changes(&entry.changes(&self.filter, from), reader).await?;
         }
         if self.filter.wants(EventKind::Block) || self.proof {
-            let data = self.block_json(&entry).await.to_string();
+            let data = self.block_json(&entry.entry).await.to_string();
             self.add(EventKind::Block.name(), Some(Offset::after(entry.number())), &data);
         }
         Ok(())
@@ -447,7 +466,7 @@ impl StreamState {
     async fn tell_changes(
         &mut self,
         mut rest: &[Change],
-        reader: &LedgerCursor,
+        reader: &Subscription,
     ) -> Result<(), ReaderGone> {
         while !rest.is_empty() {
             let mut some = rest[..rest.len().min(VALUES)].to_vec();
@@ -469,7 +488,7 @@ impl StreamState {
     async fn look_up(
         &mut self,
         next: &[Change],
-        reader: &LedgerCursor,
+        reader: &Subscription,
     ) -> Result<Before, ReaderGone> {
         let StreamedLedger::Group(group) = self.ledger.clone() else { return Ok(Before::Unknown) };
         loop {
@@ -477,8 +496,7 @@ impl StreamState {
                 return Ok(before);
             }
             let wanted: Vec<_> = {
-                let later =
-                    reader.ahead().iter().flat_map(|e| changes::of(e, &self.filter, self.from));
+                let later = reader.ahead().iter().flat_map(|e| e.changes(&self.filter, self.from));
                 next.iter()
                     .cloned()
                     .chain(later)
@@ -628,6 +646,8 @@ impl StreamState {
         if !self.pass.still_holds(&self.ctx) {
             return Err(ReaderGone);
         }
-        self.sender.send(std::mem::take(&mut self.part)).await.map_err(|_| ReaderGone)
+        let part = std::mem::take(&mut self.part);
+        let share = self.ctx.connections.budget().forced(Purpose::Answers, part.capacity());
+        self.sender.send(share.attach(part)).await.map_err(|_| ReaderGone)
     }
 }

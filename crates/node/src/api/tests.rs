@@ -5,7 +5,9 @@ mod metrics;
 mod parallel;
 mod reference;
 mod refusals;
+mod transfers;
 mod users;
+mod watchers;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -2,24 +2,30 @@
 //! final. This module also has what all websockets of the API share: pings, and the rules by which
 //! the node closes them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Extension;
-use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade, close_code};
+use axum::extract::{FromRequestParts, State};
+use axum::http::request::Parts;
 use axum::response::Response;
 use futures::{FutureExt as _, SinkExt as _};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
 use super::access::Authorization;
+use super::connections::Activity;
 use super::feed::{FeedCursor, Missed, Texts};
 use super::input::Params;
-use super::limits::Limits;
 use super::pubqueue::Failures;
 use super::{ApiError, Context};
 
+/// Largest message and frame that a client may send on `/api/v1/ws/trx`, in bytes. The node ignores them.
+const IGNORED_BYTES: usize = 1024;
+/// The bytes of a client's ping or pong beside its payload (RFC 6455, section 5.2).
+const CONTROL_HEAD: usize = 6;
 /// How many bytes are collected before they are written to the connection.
 const WRITE_AT_ONCE: usize = 16 * 1024;
 /// How many bytes are written to one websocket before it is the next one's turn.
@@ -33,6 +39,7 @@ const GOODBYE: Duration = Duration::from_secs(2);
 pub async fn trxs(
     State(ctx): State<Context>,
     pass: Extension<Authorization>,
+    pulse: KeepAlive,
     params: Params,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, ApiError> {
@@ -42,19 +49,20 @@ pub async fn trxs(
     })?;
     let reader = ctx.feed.reader();
     let failures = Failures::new(&ctx, params.flag("dropped", false)?);
-    let upgrade = upgrade.max_message_size(1024).write_buffer_size(WRITE_AT_ONCE);
-    Ok(upgrade.on_upgrade(move |socket| follow(ctx, pass.0, socket, reader, failures)))
+    let upgrade = upgrade.max_message_size(IGNORED_BYTES).max_frame_size(IGNORED_BYTES);
+    let upgrade = upgrade.read_buffer_size(IGNORED_BYTES).write_buffer_size(WRITE_AT_ONCE);
+    Ok(upgrade.on_upgrade(move |socket| follow(ctx, pass.0, socket, pulse, reader, failures)))
 }
 
 async fn follow(
     ctx: Context,
     pass: Authorization,
     mut socket: WebSocket,
+    mut pulse: KeepAlive,
     mut reader: FeedCursor,
     mut failures: Failures,
 ) {
     let mut stop = ctx.node.inner().stop.subscribe();
-    let mut pulse = KeepAlive::new(ctx.connections.limits());
     let mut token_ended = std::pin::pin!(pass.ended(&ctx));
     loop {
         tokio::select! {
@@ -62,7 +70,7 @@ async fn follow(
                 Ok(_) if !pass.still_holds(&ctx) => return dismiss(socket).await,
                 Ok(texts) => {
                     let begun = Instant::now();
-                    if !write(&mut socket, &texts, &ctx.feed.turns).await {
+                    if !write(&mut socket, &texts.lines, &ctx.feed.turns).await {
                         return;
                     }
                     pulse.did_not_listen_since(begun);
@@ -72,7 +80,7 @@ async fn follow(
                 }
             },
             message = socket.recv() => match message {
-                Some(Ok(_)) => pulse.heard(),
+                Some(Ok(message)) => pulse.received(&message),
                 _ => return,
             },
             () = &mut token_ended => return dismiss(socket).await,
@@ -89,10 +97,15 @@ async fn follow(
 }
 
 /// The next messages for a websocket: trxs that have become final, or one that the node has dropped.
-async fn next_texts(reader: &mut FeedCursor, failures: &mut Failures) -> Result<Texts, Missed> {
+async fn next_texts(
+    reader: &mut FeedCursor,
+    failures: &mut Failures,
+) -> Result<Arc<Texts>, Missed> {
     tokio::select! {
         texts = reader.next() => texts,
-        item = failures.next() => item.map(|item| [item.to_string().into()].into()).ok_or(Missed),
+        item = failures.next() => {
+            item.map(|item| reader.texts(vec![item.to_string().into()])).ok_or(Missed)
+        }
     }
 }
 
@@ -130,24 +143,53 @@ async fn flush(socket: &mut WebSocket) -> bool {
     matches!(timeout(SLOWEST, socket.flush()).await, Ok(Ok(())))
 }
 
-/// Pings the peer of a websocket, and notices when it is gone.
+/// Pings the peer of a websocket, and notices when it is gone or leaves a message unfinished.
 pub struct KeepAlive {
+    connection: Arc<Activity>,
     tick: Interval,
     heard: Instant,
     silent: Duration,
 }
 
-impl KeepAlive {
-    /// The pulse of a websocket that has just been opened.
-    pub fn new(limits: &Limits) -> Self {
-        let now = Instant::now();
+impl FromRequestParts<Context> for KeepAlive {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, ctx: &Context) -> Result<Self, ApiError> {
+        let connection = parts.extensions.get::<Arc<Activity>>().cloned();
+        let connection =
+            connection.ok_or_else(|| ApiError::internal("the request has no connection"))?;
+        let (limits, now) = (ctx.connections.limits(), Instant::now());
         let mut tick = interval_at(now + limits.ping, limits.ping);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Self { tick, heard: now, silent: limits.silent }
+        Ok(Self { connection, tick, heard: now, silent: limits.silent })
+    }
+}
+
+impl KeepAlive {
+    /// Notes a message of the peer. A ping or pong between the fragments of another message gives that one no
+    /// further time.
+    pub fn received(&mut self, message: &Message) {
+        let bytes = match message {
+            Message::Ping(payload) | Message::Pong(payload) => CONTROL_HEAD + payload.len(),
+            Message::Text(_) | Message::Binary(_) | Message::Close(_) => usize::MAX,
+        };
+        if self.connection.has_finished(bytes) {
+            self.heard();
+        }
     }
 
-    /// Restarts the measurement of the peer's silence: it has sent something, or the node has stopped
-    /// reading.
+    /// Closes a websocket from which a message could not be read. If the connection is broken, the reason is lost.
+    pub async fn refuse(&self, socket: WebSocket) {
+        if self.connection.lacked_room() {
+            let reason =
+                "the node's buffers are full: connect again later, and repeat what has no answer";
+            close(socket, close_code::AGAIN, reason).await;
+        } else {
+            close(socket, close_code::SIZE, "a message has at most 1 MiB").await;
+        }
+    }
+
+    /// Restarts the measurement of the peer's silence, for example because the node has stopped reading.
     pub fn heard(&mut self) {
         self.heard = Instant::now();
     }

@@ -116,33 +116,44 @@ pub async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> Result<FrameHea
     Ok(FrameHeader { kind, group: GroupId(Uuid::from_bytes(id)), len })
 }
 
-/// How many bytes are allocated for a payload before any of it has arrived.
-const FIRST: usize = 64 * 1024;
+/// How many bytes of a payload the node reads at a time.
+pub const PART: usize = 64 * 1024;
 
-/// Reads a payload. Memory is allocated as bytes arrive, so a false length costs nothing.
+/// Appends the next part of a payload of `len` bytes, and returns the size of the part. Memory is allocated
+/// as bytes arrive, so a false length costs nothing.
 ///
 /// # Errors
 /// [`FrameError`].
-pub async fn read_payload(
+pub async fn read_part(
     stream: &mut (impl AsyncRead + Unpin),
+    payload: &mut Vec<u8>,
     len: usize,
-) -> Result<Vec<u8>, FrameError> {
-    let mut payload = Vec::new();
-    while payload.len() < len {
-        let read = payload.len();
-        payload.resize(len.min(FIRST.max(2 * read)), 0);
-        stream.read_exact(&mut payload[read..]).await?;
+) -> Result<usize, FrameError> {
+    let (read, part) = (payload.len(), PART.min(len - payload.len()));
+    if payload.capacity() < read + part {
+        payload.reserve_exact(read.clamp(part, len - read));
     }
-    Ok(payload)
+    payload.resize(read + part, 0);
+    stream.read_exact(&mut payload[read..]).await?;
+    Ok(part)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{FIRST, Frame, FrameError, FrameKind, MAX_PAYLOAD, read_head, read_payload};
+    use super::{Frame, FrameError, FrameKind, MAX_PAYLOAD, PART, read_head, read_part};
     use futures::executor::block_on;
     use futures::io::Cursor;
     use quorate_ledger::ids::GroupId;
     use uuid::Uuid;
+
+    async fn read_payload(
+        stream: &mut (impl futures::AsyncRead + Unpin),
+        len: usize,
+    ) -> Result<Vec<u8>, FrameError> {
+        let mut payload = Vec::new();
+        while read_part(stream, &mut payload, len).await? > 0 {}
+        Ok(payload)
+    }
 
     #[test]
     fn frames_in_one_batch_are_read_back_one_by_one() {
@@ -186,7 +197,7 @@ mod tests {
 
     #[test]
     fn payloads_of_any_size_are_read_whole() {
-        for len in [0, 1, FIRST - 1, FIRST, FIRST + 1, 2 * FIRST + 1, 5 * FIRST] {
+        for len in [0, 1, PART - 1, PART, PART + 1, 2 * PART + 1, 5 * PART] {
             let bytes: Vec<u8> = (0..len + 7).map(|n| (n % 251) as u8).collect();
             let mut stream = Cursor::new(&bytes);
             let payload = block_on(read_payload(&mut stream, len)).expect("all of it is there");

@@ -38,9 +38,6 @@ pub const MAX_ROUTES: usize = 4096;
 /// Largest payload of a frame, in bytes. If a peer announces more, the stream is closed.
 pub const MAX_PAYLOAD: usize = 16 * 1024 * 1024;
 
-/// How many KiB of packets of all peers may be between reading and the end of their check.
-pub const MAX_INBOUND_KIB: usize = 64 * 1024;
-
 /// How many KiB of packets of one peer may be between reading and the end of their check.
 pub const MAX_PEER_INBOUND_KIB: usize = 4 * 1024;
 
@@ -53,6 +50,9 @@ pub const MAX_QUEUED_BYTES: [usize; 2] = [8 * 1024 * 1024, 32 * 1024 * 1024];
 /// The same for a peer that is not connected. When it returns, it learns from statuses where the
 /// others are, and old messages would only delay that.
 pub const MAX_QUEUED_AWAY: usize = 512 * 1024;
+
+/// How long a frame may wait in a lane. Its receiver has asked again long before.
+pub const MAX_QUEUED_TIME: Duration = Duration::from_secs(120);
 
 /// Largest number of queued frames in a lane.
 pub const MAX_QUEUED_FRAMES: usize = 8192;

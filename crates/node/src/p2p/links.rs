@@ -4,10 +4,11 @@
 //! Small frames (votes, shares) and large ones (fetched blocks) travel on different streams, so
 //! that an epoch never waits behind a download. When a writer gets its turn, it sends everything in
 //! its queue in one write. A full queue drops its oldest frame. The protocols above repeat what is
-//! important, and the oldest frames are worth least.
+//! important, and the oldest frames are worth least. When the node's budget of bytes is used up, the longest
+//! queue drops its oldest frames, so that a peer that does not read costs the other peers none of theirs.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use futures::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -20,7 +21,10 @@ use tokio::time::timeout;
 
 use super::frame::{Frame, READY};
 use super::swarm::SwarmCommand;
-use crate::p2p::limits::{MAX_LINKS, MAX_QUEUED_AWAY, MAX_QUEUED_BYTES, MAX_QUEUED_FRAMES};
+use crate::budget::{ByteBudget, Purpose, Share};
+use crate::p2p::limits::{
+    MAX_LINKS, MAX_QUEUED_AWAY, MAX_QUEUED_BYTES, MAX_QUEUED_FRAMES, MAX_QUEUED_TIME,
+};
 
 /// Frames of at most this size, in bytes, use the first lane.
 const SMALL: usize = 64 * 1024;
@@ -52,18 +56,30 @@ enum LinkState {
     Closed,
 }
 
+/// A frame in the queues of one or more peers. It counts against the budget once.
+struct Queued {
+    frame: Frame,
+    share: Share,
+}
+
+impl Queued {
+    fn new(frame: Frame, budget: &ByteBudget) -> Arc<Self> {
+        Arc::new(Self { share: budget.forced(Purpose::ToPeers, frame.len()), frame })
+    }
+}
+
 #[derive(Default)]
 struct LaneQueue {
     /// Each frame with the time at which it was queued.
-    frames: VecDeque<(Instant, Frame)>,
+    frames: VecDeque<(Instant, Arc<Queued>)>,
     bytes: usize,
 }
 
 impl LaneQueue {
     /// Adds a frame at the end. Drops the oldest frames: those beyond `limit` bytes and, if the
     /// peer is not connected, those that are outdated. Returns how many were dropped.
-    fn push(&mut self, now: Instant, frame: Frame, limit: usize, away: bool) -> usize {
-        self.bytes += frame.len();
+    fn push(&mut self, now: Instant, frame: Arc<Queued>, limit: usize, away: bool) -> usize {
+        self.bytes += frame.share.bytes();
         self.frames.push_back((now, frame));
         let before = self.frames.len();
         while let Some((came, _)) = self.frames.front() {
@@ -76,9 +92,18 @@ impl LaneQueue {
         before - self.frames.len()
     }
 
-    fn pop(&mut self) -> Option<Frame> {
+    /// Drops the frames that have waited too long.
+    fn expire(&mut self, now: Instant) {
+        let is_late = |came: Instant| now.saturating_duration_since(came) > MAX_QUEUED_TIME;
+        while self.frames.front().is_some_and(|(came, _)| is_late(*came)) {
+            self.pop();
+            dropped("queue");
+        }
+    }
+
+    fn pop(&mut self) -> Option<Arc<Queued>> {
         let (_, frame) = self.frames.pop_front()?;
-        self.bytes -= frame.len();
+        self.bytes -= frame.share.bytes();
         Some(frame)
     }
 }
@@ -87,6 +112,20 @@ impl LaneQueue {
 struct Lane {
     queue: Mutex<LaneQueue>,
     wake: Notify,
+}
+
+/// Drops the oldest frames of the longest queues while the budget is used up. Each queue keeps its newest
+/// frame, and as many bytes as that of a peer that is away.
+fn make_room<'a>(lanes: &(impl Iterator<Item = &'a Lane> + Clone), budget: &ByteBudget) {
+    while budget.is_used_up(Purpose::ToPeers) {
+        let sizes = lanes.clone().filter_map(|lane| {
+            let queue = lane.queue.lock();
+            (queue.frames.len() > 1 && queue.bytes > MAX_QUEUED_AWAY).then_some((queue.bytes, lane))
+        });
+        let Some((_, longest)) = sizes.max_by_key(|(bytes, _)| *bytes) else { return };
+        longest.queue.lock().pop();
+        dropped("no_room");
+    }
 }
 
 struct Link {
@@ -98,6 +137,9 @@ struct Link {
 /// All outgoing links.
 pub struct Links {
     map: Mutex<BTreeMap<PeerId, Arc<Link>>>,
+    budget: ByteBudget,
+    /// The last frame queued. A group sends a packet to its peers one after the other.
+    latest: Mutex<Weak<Queued>>,
     control: Control,
     protocol: StreamProtocol,
     commands: mpsc::Sender<SwarmCommand>,
@@ -110,9 +152,12 @@ impl Links {
         control: Control,
         protocol: StreamProtocol,
         commands: mpsc::Sender<SwarmCommand>,
+        budget: ByteBudget,
     ) -> Self {
         Self {
             map: Mutex::default(),
+            budget,
+            latest: Mutex::default(),
             control,
             protocol,
             commands,
@@ -132,9 +177,25 @@ impl Links {
         let lane = &link.lanes[index];
         let away = *link.state.borrow() != LinkState::Up;
         let limit = if away { MAX_QUEUED_AWAY } else { MAX_QUEUED_BYTES[index] };
+        let frame = self.queued(frame);
         let gone = lane.queue.lock().push(now, frame, limit, away);
         (0..gone).for_each(|_| dropped("queue"));
         lane.wake.notify_one();
+        if self.budget.is_used_up(Purpose::ToPeers) {
+            make_room(&self.map.lock().values().flat_map(|link| &link.lanes), &self.budget);
+        }
+    }
+
+    /// Counts a frame against the budget, unless it is the last one again.
+    fn queued(&self, frame: Frame) -> Arc<Queued> {
+        let mut latest = self.latest.lock();
+        let same = latest.upgrade().filter(|last| {
+            let Frame { kind, group, payload } = &last.frame;
+            (*kind, *group) == (frame.kind, frame.group) && Arc::ptr_eq(payload, &frame.payload)
+        });
+        let queued = same.unwrap_or_else(|| Queued::new(frame, &self.budget));
+        *latest = Arc::downgrade(&queued);
+        queued
     }
 
     /// Notes whether the swarm has a connection to the peer.
@@ -151,11 +212,12 @@ impl Links {
         }
     }
 
-    /// Drops links that are idle and not connected. Returns how many bytes are queued in all links.
+    /// Drops late frames, and links that are idle and not connected. Returns how many bytes are queued in all links.
     pub fn prune(&self) -> usize {
         let now = Instant::now();
         let mut queued = 0;
         self.map.lock().retain(|_, link| {
+            link.lanes.iter().for_each(|lane| lane.queue.lock().expire(now));
             let bytes: usize = link.lanes.iter().map(|lane| lane.queue.lock().bytes).sum();
             queued += bytes;
             let idle = now.saturating_duration_since(*link.used.lock()) > IDLE;
@@ -196,6 +258,7 @@ impl Links {
                 control: self.control.clone(),
                 protocol: self.protocol.clone(),
                 commands: self.commands.clone(),
+                share: self.budget.share(Purpose::ToPeers),
                 batches: metrics::counter!("rex_success_total"),
                 bytes: metrics::counter!("rex_out_bytes_total"),
             };
@@ -217,6 +280,8 @@ struct LinkWriter {
     control: Control,
     protocol: StreamProtocol,
     commands: mpsc::Sender<SwarmCommand>,
+    /// Counts the batch against the budget.
+    share: Share,
     /// Counts written batches.
     batches: Counter,
     /// Counts the bytes of written batches.
@@ -231,13 +296,22 @@ impl LinkWriter {
         let mut pause = BACKOFF.0;
         let mut dialed: Option<Instant> = None;
         let mut attempts = 0;
+        let mut filled = Instant::now();
         loop {
             if *state.borrow_and_update() == LinkState::Closed {
                 return;
             }
+            if !batch.is_empty() && filled.elapsed() > MAX_QUEUED_TIME {
+                dropped("queue");
+                batch.clear();
+            }
             if batch.is_empty() {
                 attempts = 0;
-                if !self.fill(&mut batch) {
+                batch.shrink_to(BATCH);
+                let has_frames = self.fill(&mut batch);
+                self.share.resize(batch.len());
+                filled = Instant::now();
+                if !has_frames {
                     tokio::select! {
                         () = self.link.lanes[self.index].wake.notified() => {}
                         _ = state.changed() => {}
@@ -265,7 +339,6 @@ impl LinkWriter {
                     self.batches.increment(1);
                     self.bytes.increment(batch.len() as u64);
                     batch.clear();
-                    batch.shrink_to(BATCH);
                     dialed = None;
                 }
                 Err(error) => {
@@ -292,8 +365,8 @@ impl LinkWriter {
     fn fill(&self, batch: &mut Vec<u8>) -> bool {
         let mut queue = self.link.lanes[self.index].queue.lock();
         while batch.len() < BATCH {
-            let Some(frame) = queue.pop() else { break };
-            frame.encode(batch);
+            let Some(queued) = queue.pop() else { break };
+            queued.frame.encode(batch);
         }
         !batch.is_empty()
     }
@@ -325,20 +398,23 @@ impl LinkWriter {
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, Instant};
-
     use quorate_ledger::ids::GroupId;
 
-    use super::{Frame, LaneQueue, MAX_QUEUED_AWAY, MAX_QUEUED_FRAMES, OUTDATED};
+    use super::*;
+    use crate::limits::{MAX_BUFFERED_BYTES, RESERVE_OF_PEERS};
     use crate::p2p::frame::FrameKind;
 
-    fn frame(byte: u8, size: usize) -> Frame {
+    fn frame(byte: u8, size: usize) -> Arc<Queued> {
+        Queued::new(plain(byte, size), &ByteBudget::default())
+    }
+
+    fn plain(byte: u8, size: usize) -> Frame {
         let group = GroupId(uuid::Uuid::from_u128(1));
         Frame { kind: FrameKind::Packet, group, payload: vec![byte; size].into() }
     }
 
     fn left(mut queue: LaneQueue) -> Vec<u8> {
-        std::iter::from_fn(|| queue.pop()).map(|frame| frame.payload[0]).collect()
+        std::iter::from_fn(|| queue.pop()).map(|queued| queued.frame.payload[0]).collect()
     }
 
     #[test]
@@ -354,12 +430,48 @@ mod tests {
             assert_eq!(gone, 4 - expected.len());
             assert_eq!(left(queue), expected);
         }
-        // The last frame waits for an absent peer, however long the peer is away.
+        // The last frame waits for an absent peer, also when it is outdated.
         let mut queue = LaneQueue::default();
         for n in 0..5 {
             queue.push(start + OUTDATED * 2 * u32::from(n), frame(n, 10), MAX_QUEUED_AWAY, true);
         }
         assert_eq!(left(queue), [4]);
+    }
+
+    #[test]
+    fn no_frame_waits_for_ever() {
+        let (start, mut queue) = (Instant::now(), LaneQueue::default());
+        queue.push(start, frame(0, 10), MAX_QUEUED_AWAY, false);
+        queue.push(start + OUTDATED, frame(1, 10), MAX_QUEUED_AWAY, false);
+        queue.expire(start + OUTDATED + MAX_QUEUED_TIME);
+        assert_eq!(left(queue), [1]);
+    }
+
+    #[tokio::test]
+    async fn a_packet_counts_once_and_the_longest_queue_gives_way() {
+        const MIB: usize = 1 << 20;
+        let (budget, (commands, _receiver)) = (ByteBudget::default(), mpsc::channel(1));
+        let _clients = budget.forced(Purpose::Answers, MAX_BUFFERED_BYTES);
+        let control = libp2p_stream::Behaviour::new().new_control();
+        // The test never yields, so no writer empties a queue.
+        let links = Links::new(control, StreamProtocol::new("/test"), commands, budget.clone());
+        let peers = [(); 3].map(|()| PeerId::random());
+        let proposal = plain(0, MIB);
+        for peer in peers {
+            links.set_connected(peer, true);
+            links.send(peer, proposal.clone());
+        }
+        assert_eq!(budget.used(Purpose::ToPeers), proposal.len());
+        links.send(peers[0], plain(1, MIB));
+        for byte in 2..40 {
+            links.send(peers[1 + usize::from(byte) % 2], plain(byte, MIB));
+        }
+        assert!(budget.used(Purpose::ToPeers) <= RESERVE_OF_PEERS);
+        let queued =
+            |peer| left(std::mem::take(&mut *links.map.lock()[&peer].lanes[1].queue.lock()));
+        let [short, long, _] = peers.map(queued);
+        assert_eq!(short, [0, 1]);
+        assert!(long[0] > 2 && long.ends_with(&[38]), "{long:?}");
     }
 
     #[test]

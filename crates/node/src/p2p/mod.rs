@@ -72,6 +72,7 @@ pub use reports::{Report, Said};
 pub use seed::{Introduction, SeedLookup};
 use swarm::SwarmCommand;
 
+use crate::budget::ByteBudget;
 use crate::p2p::limits::{MAX_COMMANDS, MAX_LOOKUPS};
 
 /// The network does not start if a listener is not bound after this time.
@@ -326,6 +327,7 @@ impl Network {
 
         let stream_protocol = behaviour::protocol(&settings.name, "packets/1");
         let (commands, receiver) = mpsc::channel(MAX_COMMANDS);
+        let budget = ByteBudget::default();
         let shared = Arc::new(Shared {
             expected: Mutex::default(),
             groups: RwLock::default(),
@@ -335,7 +337,7 @@ impl Network {
             saving: Mutex::default(),
             listen: RwLock::new(swarm.listeners().cloned().collect()),
             refused: Refused::default(),
-            budgets: Budgets::new(),
+            budgets: Budgets::new(budget.clone()),
             open: watch::Sender::new(!settings.closed),
             stopped: watch::Sender::new(false),
         });
@@ -343,7 +345,7 @@ impl Network {
         let incoming = control
             .accept(stream_protocol.clone())
             .map_err(|_| NetworkError::Setup("the stream protocol is taken".to_owned()))?;
-        let links = Arc::new(Links::new(control, stream_protocol, commands.clone()));
+        let links = Arc::new(Links::new(control, stream_protocol, commands.clone(), budget));
         tokio::spawn(inbound::accept(incoming, Arc::clone(&shared), commands.clone()));
 
         let (end, ended) = watch::channel(false);
@@ -404,6 +406,11 @@ impl Network {
     fn announced_addresses(&self) -> Vec<Multiaddr> {
         let external = self.external.iter().map(|a| a.clone().with(Protocol::P2p(self.local)));
         external.chain(self.listen_addresses()).collect()
+    }
+
+    /// The node's budget of bytes, which the network shares with the API.
+    pub(crate) fn budget(&self) -> ByteBudget {
+        self.shared.budgets.total.clone()
     }
 
     /// Connected peers.

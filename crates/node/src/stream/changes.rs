@@ -11,10 +11,10 @@ use quorate_ledger::block::Block;
 use quorate_ledger::ccf::stamp::Stamp;
 use quorate_ledger::changes::{Author, Before, BlockWrites, KeyChange};
 use quorate_ledger::sealed;
-use quorate_ledger::state::{Key, MapName, Value};
+use quorate_ledger::state::{Key, MapName, Value, WriteSet};
 use serde::Serialize;
 
-use super::events::{EventKind, Filter, Offset, is_hidden, json, posts_of};
+use super::events::{EventKind, Filter, Offset, count_posts, is_hidden, json};
 use super::{FinalEntry, StreamedLedger};
 use crate::node::Hosted;
 
@@ -182,13 +182,34 @@ impl Change {
 /// The changes of an entry after `from`.
 #[must_use]
 pub fn of(entry: &FinalEntry, filter: &Filter, from: Offset) -> Vec<Change> {
+    let all = entry.writes().into_iter().flat_map(WriteSet::iter);
+    among(entry, entry.posts(), all.enumerate(), filter, from)
+}
+
+/// A write with its place in the write set.
+type Placed<'a> = (usize, (&'a str, &'a [u8], Option<&'a Value>));
+
+/// The offset of the write at a place, in an entry whose writes follow `start`.
+fn offset_of(start: Offset, place: usize) -> Offset {
+    Offset::new(start.block, start.event + place as u32 + 1)
+}
+
+/// The changes after `from` among some writes of an entry that has so many posts.
+pub(super) fn among<'a>(
+    entry: &FinalEntry,
+    posts: u32,
+    some: impl Iterator<Item = Placed<'a>>,
+    filter: &Filter,
+    from: Offset,
+) -> Vec<Change> {
+    let start = Offset::new(entry.number(), posts);
     match entry {
         FinalEntry::Block { writes: None, .. } => Vec::new(),
         FinalEntry::Block { block, writes: Some(writes), .. } => {
-            of_block(block, writes, filter, from)
+            of_writes(start, block.header.timestamp, writes, some, filter, from)
         }
         FinalEntry::Derived { block, writes } => {
-            of_writes(Offset::new(block.height, 0), block.timestamp, writes, filter, from)
+            of_writes(start, block.timestamp, writes, some, filter, from)
         }
         FinalEntry::Transaction { transaction, before, .. } => {
             let stamp = Stamp::read(&transaction.claims, Some(&transaction.writes));
@@ -199,10 +220,10 @@ pub fn of(entry: &FinalEntry, filter: &Filter, from: Offset) -> Vec<Change> {
                 time: stamp.map(|stamp| stamp.time_ns().to_string()),
             });
             let mut changes = Vec::new();
-            for (event, (map, key, value)) in (1..).zip(transaction.writes.iter()) {
-                let offset = Offset::new(transaction.id.seqno, event);
+            for (place, (map, key, value)) in some {
+                let offset = offset_of(start, place);
                 if offset > from && filter.wants(EventKind::Write) && filter.wants_key(map, key) {
-                    let before = before.get(event as usize - 1).cloned().unwrap_or_default();
+                    let before = before.get(place).cloned().unwrap_or_default();
                     let (map, key, value) = (map.into(), key.into(), value.cloned());
                     changes.push(Change {
                         offset,
@@ -222,14 +243,15 @@ pub fn of(entry: &FinalEntry, filter: &Filter, from: Offset) -> Vec<Change> {
 /// The changes of a block after `from`. Their events follow those of its posts.
 #[must_use]
 pub fn of_block(block: &Block, writes: &BlockWrites, filter: &Filter, from: Offset) -> Vec<Change> {
-    let posts = u32::try_from(posts_of(block).count()).unwrap_or_default();
-    of_writes(Offset::new(block.header.id.0, posts), block.header.timestamp, writes, filter, from)
+    let start = Offset::new(block.header.id.0, count_posts(block));
+    of_writes(start, block.header.timestamp, writes, writes.writes.iter().enumerate(), filter, from)
 }
 
-fn of_writes(
-    mut at: Offset,
+fn of_writes<'a>(
+    start: Offset,
     time: i64,
     all: &BlockWrites,
+    some: impl Iterator<Item = Placed<'a>>,
     filter: &Filter,
     from: Offset,
 ) -> Vec<Change> {
@@ -240,8 +262,8 @@ fn of_writes(
         time: Some(time.to_string()),
     };
     let (mut changes, unknown) = (Vec::new(), KeyChange::default());
-    for (place, (map, key, last)) in all.writes.iter().enumerate() {
-        at.event += 1;
+    for (place, (map, key, last)) in some {
+        let at = offset_of(start, place);
         if at <= from || !filter.wants(EventKind::Write) || !filter.wants_key(map, key) {
             continue;
         }
@@ -279,7 +301,7 @@ mod tests {
         }
         let (writes, log) = view.into_logged();
         let all = BlockWrites::new(writes, log, |_, _| Before::Absent);
-        of_writes(Offset::new(7, 0), 9, &all, filter, from)
+        of_writes(Offset::new(7, 0), 9, &all, all.writes.iter().enumerate(), filter, from)
     }
 
     #[test]

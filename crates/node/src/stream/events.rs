@@ -209,8 +209,12 @@ pub fn add_failed(block: &Block, data: &mut serde_json::Value) {
     }
 }
 
-pub(super) fn posts_of(block: &Block) -> impl Iterator<Item = &Trx> {
+fn posts_of(block: &Block) -> impl Iterator<Item = &Trx> {
     block.trxs.iter().filter(|trx| trx.trx_type() == Some(TrxType::Post))
+}
+
+pub(super) fn count_posts(block: &Block) -> u32 {
+    u32::try_from(posts_of(block).count()).unwrap_or(u32::MAX)
 }
 
 /// The events of a block's posts after `from`. `opener` decrypts the posts. Without it the events
@@ -228,15 +232,8 @@ pub fn posts(block: &Block, opener: Option<&Opener>, filter: &Filter, from: Offs
 /// How many events a block or transaction has, with those that a filter would leave out.
 #[must_use]
 pub fn count(entry: &FinalEntry) -> u32 {
-    let count = match entry {
-        FinalEntry::Block { block, writes, .. } => {
-            let posts = posts_of(block);
-            posts.count() + writes.as_ref().map_or(0, |all| all.writes.len())
-        }
-        FinalEntry::Derived { writes, .. } => writes.writes.len(),
-        FinalEntry::Transaction { transaction, .. } => transaction.writes.len(),
-    };
-    u32::try_from(count).unwrap_or(u32::MAX)
+    let writes = entry.writes().map_or(0, |writes| writes.len());
+    entry.posts().saturating_add(u32::try_from(writes).unwrap_or(u32::MAX))
 }
 
 #[cfg(test)]

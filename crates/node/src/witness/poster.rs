@@ -229,11 +229,10 @@ impl Poster {
 
     /// What the entries after `after` bring, up to `last`.
     async fn news(&self, group: &Hosted, after: u64, last: u64) -> Result<News, AskError> {
-        let (ledger, blocks) =
-            (StreamedLedger::Group(group.clone()), self.node.inner().events.subscribe());
-        let (mut cursor, mut news) = (LedgerCursor::new(ledger, after + 1, blocks), News::Nothing);
+        let ledger = StreamedLedger::Group(group.clone());
+        let (mut cursor, mut news) = (LedgerCursor::new(ledger, after + 1), News::Nothing);
         while news < News::Content {
-            match cursor.next(false).await {
+            match cursor.next_entry().await {
                 Ok(Some(entry)) if entry.number() <= last => {
                     news = news.max(News::of_entry(group.descriptor(), &entry));
                 }

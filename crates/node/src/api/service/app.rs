@@ -21,7 +21,7 @@ use super::terms::Terms;
 use super::{Refusal, Served, TRANSACTION, blocks, refusal_of, tx_header};
 use crate::api::input::{self, Params};
 use crate::api::limits::{MAX_BATCH_BODY, MAX_RANGE_ENTRIES};
-use crate::api::{ApiError, Context};
+use crate::api::{ApiError, Context, download};
 use crate::config::text;
 use crate::groups::cft::unexpected;
 use crate::node::Hosted;
@@ -198,6 +198,9 @@ pub async fn batch(State(ctx): State<Context>, store: Store, request: Request) -
     if is_local && let (Some(service), Position::Entry(tx)) = (store.group.service(), answer.at) {
         answer.status = Some(service.read(move |ledger| ledger.tx_status(tx)).await?);
     }
-    let shown = Shown::all(&answer, encoding, writes)?;
-    Ok(written(&answer, Some(&json!(shown).to_string())))
+    let shown = json!(Shown::all(&answer, encoding, writes)?).to_string();
+    if !writes && download::lacks_room(ctx.connections.budget(), shown.len()) {
+        return Err(refusal_of(ApiError::overloaded()));
+    }
+    Ok(written(&answer, Some(&shown)))
 }

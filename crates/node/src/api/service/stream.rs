@@ -33,7 +33,8 @@ use super::terms::{Terms, good_idempotency_key, good_timeout};
 use super::{Refusal, Served, status_name};
 use crate::api::limits::{MAX_OPENED_RESULTS, MAX_UNDER_WAY, MAX_UNSENT_BYTES};
 use crate::api::watch::{KeepAlive, close, dismiss, stopped};
-use crate::api::{Context, MAX_BODY};
+use crate::api::{ApiError, Context, MAX_BODY, download};
+use crate::budget::{ByteBudget, Purpose};
 use crate::groups::cft::{CommandResult, ReplyChannel, patience, unanswered};
 use crate::node::Hosted;
 
@@ -47,6 +48,7 @@ const LOOK: Duration = Duration::from_secs(1);
 /// `GET /app/stream`
 pub async fn open(
     State(context): State<Context>,
+    pulse: KeepAlive,
     store: Store,
     parts: Parts,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
@@ -62,11 +64,12 @@ pub async fn open(
     }
     let upgrade = upgrade.max_message_size(MAX_BODY).max_frame_size(MAX_BODY);
     let upgrade = upgrade.read_buffer_size(READ);
-    Ok(upgrade.on_upgrade(move |socket| serve(context, store, socket)))
+    Ok(upgrade.on_upgrade(move |socket| serve(context, store, pulse, socket)))
 }
 
 /// Serves a stream until it, its token or the node ends.
-async fn serve(context: Context, store: Store, mut socket: WebSocket) {
+async fn serve(context: Context, store: Store, mut pulse: KeepAlive, mut socket: WebSocket) {
+    let budget = context.connections.budget();
     let mut stop = context.node.inner().stop.subscribe();
     let (line, mut outcomes) = mpsc::unbounded_channel();
     let pass = store.pass.clone();
@@ -80,8 +83,8 @@ async fn serve(context: Context, store: Store, mut socket: WebSocket) {
         permits: Arc::new(Semaphore::new(MAX_OPENED_RESULTS)),
         decided: VecDeque::new(),
         unsaid: Vec::new(),
+        budget: budget.clone(),
     };
-    let mut pulse = KeepAlive::new(context.connections.limits());
     let mut look = interval(LOOK);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -107,15 +110,13 @@ async fn serve(context: Context, store: Store, mut socket: WebSocket) {
                     if !pass.still_holds(&context) {
                         return dismiss(socket).await;
                     }
-                    pulse.heard();
-                    desk.unread = message.into_data();
+                    pulse.received(&message);
+                    let data = message.into_data();
+                    desk.unread = budget.forced(Purpose::Requests, data.len()).attach(data);
                 }
-                Some(Ok(Message::Ping(_) | Message::Pong(_))) => pulse.heard(),
+                Some(Ok(message @ (Message::Ping(_) | Message::Pong(_)))) => pulse.received(&message),
                 Some(Ok(Message::Close(_))) | None => return,
-                // If the connection is broken, this message is lost.
-                Some(Err(_)) => {
-                    return close(socket, close_code::SIZE, "a message has at most 1 MiB").await;
-                }
+                Some(Err(_)) => return pulse.refuse(socket).await,
             },
             _ = look.tick() => {
                 if !pass.still_holds(&context) {
@@ -142,6 +143,7 @@ async fn serve(context: Context, store: Store, mut socket: WebSocket) {
             continue;
         }
         let said = String::from_utf8(std::mem::take(&mut desk.unsaid)).expect("JSON is UTF-8");
+        let _share = budget.forced(Purpose::Answers, said.len());
         if !matches!(timeout(SLOWEST, socket.send(Message::Text(said.into()))).await, Ok(Ok(()))) {
             return;
         }
@@ -264,6 +266,7 @@ struct Dispatcher {
     decided: VecDeque<Decided>,
     /// Answers that have not been sent, one per line.
     unsaid: Vec<u8>,
+    budget: ByteBudget,
 }
 
 impl Dispatcher {
@@ -379,7 +382,16 @@ impl Dispatcher {
 
     fn finish(&mut self, id: u64, encoding: Encoding, answer: Result<Answer, Refusal>) {
         match answer.and_then(|answer| answer_to(id, encoding, &answer)) {
-            Ok(answer) => self.say(&answer),
+            Ok(answer) => {
+                let before = self.unsaid.len();
+                self.say(&answer);
+                // Only a write has a status. Its caller must learn what has become of it.
+                let size = self.unsaid.len() - before;
+                if answer.status.is_none() && download::lacks_room(&self.budget, size) {
+                    self.unsaid.truncate(before);
+                    self.refuse(Some(id), &super::refusal_of(ApiError::overloaded()));
+                }
+            }
             Err(refusal) => self.refuse(Some(id), &refusal),
         }
     }
