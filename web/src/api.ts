@@ -11,6 +11,8 @@ export class Problem extends Error {
     readonly code: string,
     message: string,
     readonly hint = "",
+    /** Tells errors with one code apart. */
+    override readonly cause = "",
   ) {
     super(message);
   }
@@ -65,8 +67,14 @@ async function problem(response: Response): Promise<Problem> {
   try {
     const body = JSON.parse(text) as { error?: unknown };
     // The key-value API puts its errors one level deeper.
-    const said = (body.error ?? body) as Partial<Record<"code" | "message" | "hint", string>>;
-    return new Problem(response.status, said.code ?? "", said.message ?? "the node refused", said.hint);
+    const said = (body.error ?? body) as Partial<Record<"code" | "message" | "hint" | "cause", string>>;
+    return new Problem(
+      response.status,
+      said.code ?? "",
+      said.message ?? "the node refused",
+      said.hint,
+      said.cause,
+    );
   } catch {
     return new Problem(
       response.status,

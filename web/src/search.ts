@@ -56,6 +56,7 @@ const inLedger: Finder = async ({ group: { group_id: id }, links }, text, signal
       () => "Transaction",
       (error: unknown) => {
         if (isDropped(error)) return "Dropped transaction";
+        if (error instanceof Problem && error.cause === "pruned") return "Pruned transaction";
         throw error;
       },
     ),

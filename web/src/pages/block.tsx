@@ -12,14 +12,16 @@ import { useApi, usePoll } from "../use";
 import { readBlock } from "../verify/block";
 import { fromBase64, fromHex, toHex } from "../verify/bytes";
 import { trxReport } from "../verify/content";
+import { refuse } from "../verify/refused";
 import type { GroupProps } from "./group";
 
 /** Reads the block's canonical bytes, because its JSON lacks the results of the transactions. */
-function Contents({ group, id }: { group: Group; id: number }): JSX.Element {
+function Contents({ group, id, hash }: { group: Group; id: number; hash: string }): JSX.Element {
   const from = path`api/v1/group/${group.group_id}/certified/${id}`;
   const { data, problem } = usePoll(from, 0, async (signal) => {
     const { block } = await get<{ block: string }>(from, signal);
-    const { trxs, results } = readBlock(fromBase64(block, "the block"));
+    const { header, trxs, results } = readBlock(fromBase64(block, "the block"));
+    if (toHex(header.hash) !== hash) refuse("The node has sent the transactions of another block.");
     const cipher = fromHex(group.cipher_key, "the cipher key");
     return trxs.map((trx, place) => trxReport(trx, results[place], cipher));
   });
@@ -28,6 +30,7 @@ function Contents({ group, id }: { group: Group; id: number }): JSX.Element {
 
 export function BlockPage({ group, status, id }: GroupProps & { id: number }): JSX.Element {
   const { data: block, problem } = useApi<Block>(blockPath(group.group_id, id));
+  const hash = toHex(fromBase64(block?.BlockHash ?? "", "the hash"));
   const to = (other: number): string => `#/group/${group.group_id}/block/${other}`;
   return (
     <>
@@ -41,7 +44,7 @@ export function BlockPage({ group, status, id }: GroupProps & { id: number }): J
         <>
           <Facts
             rows={[
-              ["Hash", <Whole key="hash" value={toHex(fromBase64(block.BlockHash, "the hash"))} />],
+              ["Hash", <Whole key="hash" value={hash} />],
               ["Made", <When key="at" at={milliseconds(block.TimeStamp)} />],
               block.Epoch !== undefined && ["Epoch", number(block.Epoch)],
               block.Quorate && ["View", number(block.Quorate.header.view)],
@@ -53,10 +56,22 @@ export function BlockPage({ group, status, id }: GroupProps & { id: number }): J
                 : ["Signed by", <Key key="owner" value={block.ProducerPubkey} />],
             ]}
           />
-          {id > 0 && <Prove group={group} what={{ block: id }} />}
+          {id > 0 && (
+            <Prove
+              group={group}
+              what={{ block: id }}
+              fields={{
+                hash,
+                blockTime: block.TimeStamp,
+                epoch: block.Epoch,
+                view: block.Quorate?.header.view,
+                signers: block.Quorate?.certificate.signatures.map(({ producer }) => producer),
+              }}
+            />
+          )}
           {id > 0 && (
             <Part title={plural(block.Trxs?.length ?? 0, "transaction")}>
-              <Contents group={group} id={id} />
+              <Contents group={group} id={id} hash={hash} />
             </Part>
           )}
         </>

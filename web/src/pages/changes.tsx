@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
-import type { Proof } from "../answers";
+import type { Group, Proof } from "../answers";
 import { get, path, problemOf, type Problem } from "../api";
 import { Facts, Foreign, Keys, Kind, Part, State, Trouble, When } from "../parts/basics";
 import { Prove, save } from "../parts/prove";
@@ -10,6 +10,7 @@ import { originText } from "../parts/report";
 import { plural } from "../format";
 import { useApi } from "../use";
 import { verify } from "../verify/ask";
+import { requireCovered } from "../verify/covered";
 import type { Report, ViewReport } from "../verify/file";
 import { Refused } from "../verify/refused";
 import type { GroupProps } from "./group";
@@ -23,13 +24,19 @@ interface Checked {
 }
 
 /** The view chain, checked again whenever a view was added. */
-export function useViews(group: string, view: number, ready: boolean): Checked {
+export function useViews(
+  { group_id: group, owner_pubkey: owner }: Group,
+  view: number,
+  ready: boolean,
+): Checked {
   const [checked, setChecked] = useState<Checked>({});
   useEffect(() => {
     const stop = new AbortController();
     const look = async (): Promise<Checked> => {
       const { encoded } = await get<{ encoded: string }>(path`api/v1/group/${group}/views`, stop.signal);
-      return { report: await verify(new TextEncoder().encode(JSON.stringify({ views: encoded })), "") };
+      const report = await verify(new TextEncoder().encode(JSON.stringify({ views: encoded })), "");
+      requireCovered(report.covered, { group, owner });
+      return { report };
     };
     look().then(
       (found) => stop.signal.aborted || setChecked(found),
@@ -40,7 +47,7 @@ export function useViews(group: string, view: number, ready: boolean): Checked {
       },
     );
     return () => stop.abort();
-  }, [group, view, ready]);
+  }, [group, owner, view, ready]);
   return checked;
 }
 
@@ -139,7 +146,7 @@ function Failed({ proof, group }: { proof: Proof; group: string }): JSX.Element 
 
 export function ChangesPage({ group, status }: GroupProps): JSX.Element {
   const id = group.group_id;
-  const { report, refused, failed } = useViews(id, status.view, status.ready);
+  const { report, refused, failed } = useViews(group, status.view, status.ready);
   const { data } = useApi<{ proofs: Proof[] | null }>(path`api/v1/group/${id}/consensus/proof/history`, 5000);
   const unsuccessful = (data?.proofs ?? []).filter((proof) => proof.result !== "SUCCESS");
   const views = report?.views ?? [];

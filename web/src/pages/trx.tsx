@@ -50,7 +50,7 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
   useEffect(() => {
     if (trx) setFound(base);
   }, [trx, base]);
-  const waiting = problem?.code === "not_found";
+  const waiting = problem?.code === "not_found" && problem.cause !== "pruned";
   const { data: proof } = useApi<Receipt>(
     trx ? path`api/v1/group/${group.group_id}/receipt/${id}` : undefined,
   );
@@ -96,7 +96,18 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
               result?.status === "done" && ["Result", describeResult(result)],
             ]}
           />
-          <Prove group={group} what={{ trx: trx.TrxId }} />
+          <Prove
+            group={group}
+            what={{ trx: trx.TrxId }}
+            fields={{
+              type: trx.Type ?? 0,
+              sender: trx.SenderPubkey,
+              senderTime: trx.TimeStamp ?? "0",
+              data: trx.Data ?? "",
+              block: header?.id,
+              result: result?.status,
+            }}
+          />
           <Part title="Content">
             <Payload trx={trx} group={group} />
           </Part>

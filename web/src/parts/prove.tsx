@@ -6,10 +6,10 @@ import type { Group } from "../answers";
 import { get, path, problemOf, type Problem } from "../api";
 import { keyPath, sameValue, type Place } from "../maps";
 import { verify } from "../verify/ask";
-import { same, utf8ToBytes } from "../verify/bytes";
+import { toBase64, utf8ToBytes } from "../verify/bytes";
 import type { Value } from "../verify/content";
+import { requireCovered, type Shown } from "../verify/covered";
 import type { Report } from "../verify/file";
-import { refuse } from "../verify/refused";
 import { Trouble } from "./basics";
 import { Proved, Says } from "./report";
 
@@ -34,7 +34,7 @@ async function bundle(
     return ["value.json", (await get<{ proof: object }>(`${keyPath(what.place)}&prove=true`)).proof];
   if ("block" in what) {
     const parts = await get<object>(path`api/v1/group/${group}/certified/${what.block}`);
-    return [`block-${what.block}.json`, await withViews({ kind: "quorate.block.v1", ...parts })];
+    return [`block-${what.block}.json`, await withViews({ ...parts, kind: "quorate.block.v1" })];
   }
   const name = `receipt-${what.trx}.json`;
   if (kind === "CFT")
@@ -60,7 +60,22 @@ export function save(name: string, file: object | string): void {
   setTimeout(() => URL.revokeObjectURL(link.href), 10_000);
 }
 
-export function Prove({ group, what }: { group: Group; what: What }): JSX.Element {
+/** What every proof of this subject must cover. */
+function subjectOf({ group_id: group, owner_pubkey: owner, consensus_type: kind }: Group, what: What): Shown {
+  const ofGroup = kind === "CFT" ? {} : { group, owner };
+  if (what === "views") return ofGroup;
+  if ("place" in what) return { ...ofGroup, map: what.place.map, key: toBase64(what.place.key) };
+  return { ...ofGroup, ...("block" in what ? { block: what.block } : { transaction: what.trx }) };
+}
+
+interface Props {
+  group: Group;
+  what: What;
+  /** The other fields that the page shows of it. */
+  fields?: Shown;
+}
+
+export function Prove({ group, what, fields }: Props): JSX.Element {
   const [busy, setBusy] = useState(false);
   const [report, setReport] = useState<Report>();
   const [problem, setProblem] = useState<Problem>();
@@ -77,10 +92,7 @@ export function Prove({ group, what }: { group: Group; what: What }): JSX.Elemen
     setReport(undefined);
     const [, file] = await bundle(group, what);
     const found = await verify(utf8ToBytes(JSON.stringify(file)), service ? await certificateOf(group) : "");
-    if (!service && (found.group !== group.group_id || found.owner !== group.owner_pubkey))
-      refuse("The node has sent a proof of another group.");
-    if (shown && !(found.value?.map === shown.place.map && same(found.value.key, shown.place.key)))
-      refuse("The node has sent a proof of another key.");
+    requireCovered(found.covered, { ...subjectOf(group, what), ...fields });
     setReport(found);
   });
   const proved = report?.value?.value;

@@ -184,12 +184,15 @@ export function certifies(certificate: Certificate, header: Header, view: View):
   }
 }
 
-/** A certificate of an old view counts only for the blocks that the view made. */
+/** A view certifies only its own heights. Its first block follows its parent, and its last is the next view's parent. */
 export function withinView(header: Header, view: View, next: View | undefined): void {
   const after =
     next &&
     (header.id > next.parent.id || (header.id === next.parent.id && !same(header.hash, next.parent.hash)));
   if (header.id <= view.parent.id || after) {
     refuse(`block ${header.id} lies outside view ${view.number}, whose committee has signed it`);
+  }
+  if (header.id === view.parent.id + 1n && !same(header.previous, view.parent.hash)) {
+    refuse(`block ${header.id} does not follow the block after which view ${view.number} begins`);
   }
 }

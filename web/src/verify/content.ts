@@ -1,12 +1,15 @@
 /** What a transaction contains, as far as the group's cipher key opens it. */
 import type { TrxResult } from "./block";
-import { decode, MAP_WRITES, type Trx } from "./proto";
+import { decodePayload, MAP_WRITES, PARALLEL_WRITES, type Message, type Trx } from "./proto";
 import { Refused } from "./refused";
 import { openValue } from "./sealed";
 import { openPayload } from "./trx";
 
 const POST = 0;
 const MAP_WRITE = 16;
+const PARALLEL = 18;
+const WRITE_ACTION = 0;
+const FORMAT_WITH_WAITING = 4;
 const DELETE = 1;
 const COMPARE_AND_SET = 2;
 
@@ -47,12 +50,46 @@ function recipientsOf(data: Uint8Array): number | undefined {
   return header.startsWith("age-encryption.org/v1\n") ? header.split("\n-> X25519 ").length - 1 : undefined;
 }
 
-function writesOf(payload: Uint8Array, cipher: Uint8Array): Write[] {
-  return decode(MAP_WRITES, payload, "the writes").entries.map(({ map, key, op, value, expected }) => {
-    const open = (stored: Uint8Array): Value => openValue(cipher, map, key, stored) ?? "unreadable";
-    const write = { map, key, value: op === DELETE ? null : open(value) };
-    return op === COMPARE_AND_SET ? { ...write, expected: expected ? open(expected) : null } : write;
+/** A write with its values as the ledger stores them. */
+export interface StoredWrite extends Write {
+  value: Uint8Array | null;
+  expected?: Uint8Array | null;
+}
+
+function storedWrites(batch: Message<typeof MAP_WRITES> | undefined): StoredWrite[] {
+  return (batch?.entries ?? []).map(({ map, key, op, value, expected }) => {
+    const write = { map, key, value: op === DELETE ? null : value };
+    return op === COMPARE_AND_SET ? { ...write, expected: expected ?? null } : write;
   });
+}
+
+function writesOf(payload: Uint8Array, cipher: Uint8Array): Write[] {
+  return storedWrites(decodePayload(MAP_WRITES, payload)).map(({ map, key, value, expected }) => {
+    const open = (stored: Uint8Array | null): Value =>
+      stored && (openValue(cipher, map, key, stored) ?? "unreadable");
+    return { map, key, value: open(value), ...(expected !== undefined && { expected: open(expected) }) };
+  });
+}
+
+/** What a transaction of a certified block writes to the group's maps in that block, if it takes effect. */
+export function immediateWrites(
+  { type, data }: Pick<Trx, "type" | "data">,
+  cipher: Uint8Array,
+  format: number,
+): StoredWrite[] {
+  const payload = type === MAP_WRITE || type === PARALLEL ? openPayload(cipher, data) : undefined;
+  if (!payload) return [];
+  if (type === MAP_WRITE) return storedWrites(decodePayload(MAP_WRITES, payload));
+  const { action, parts } = decodePayload(PARALLEL_WRITES, payload);
+  // A condition in a parallel chain decides later whether the group's own part is written.
+  const waits =
+    format >= FORMAT_WITH_WAITING &&
+    parts.some(
+      ({ title, writes }) => title !== "" && writes?.entries.some(({ op }) => op === COMPARE_AND_SET),
+    );
+  return action === WRITE_ACTION && !waits
+    ? storedWrites(parts.find(({ title }) => title === "")?.writes)
+    : [];
 }
 
 /** Opens the data of a transaction of this type. Senders choose these bytes, so no bytes are an error. */

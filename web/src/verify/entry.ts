@@ -3,7 +3,7 @@ import { concatBytes, same, toHex, toText } from "./bytes";
 import { Reader } from "./codec";
 import { sha256 } from "./hash";
 import { refuse } from "./refused";
-import type { ServiceReceipt } from "./service";
+import type { Path } from "./service";
 
 /** Bytes before an entry's sequence number: version, flags, size and the tag of the encryption. */
 const FRONT = 24;
@@ -56,8 +56,8 @@ const join = (right: Uint8Array, left: Uint8Array): Uint8Array => sha256(concatB
 export class Frontier {
   private roots: Uint8Array[] = [];
 
-  /** Checks the next entry with its checked receipt. The first one must not be a signature. */
-  append(entry: Entry, { leaf, before, root }: ServiceReceipt): void {
+  /** Checks the next entry with the path of its receipt. The first one must not be a signature. */
+  append(entry: Entry, { leaf, before, root }: Path): void {
     const isFirst = this.roots.length === 0;
     const follows = leaf
       ? same(leaf, entry.leaf) && (isFirst || same(concatBytes(...this.roots), concatBytes(...before)))

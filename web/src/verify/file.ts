@@ -4,10 +4,11 @@
  * compare.
  */
 import { certifies, describeResult, readBlock, readCertificate, withinView } from "./block";
-import { fromBase64, toBase64, toHex, toText } from "./bytes";
+import { fromBase64, same, toBase64, toHex, toText } from "./bytes";
 import { checkBundle, RESULTS } from "./change";
 import { Reader, VERSION } from "./codec";
 import { trxReport, type TrxReport, type Value } from "./content";
+import { ofBlock, ofTrx, type Covered } from "./covered";
 import type { Bundle, Request, Response } from "./proto";
 import { checkReceipt, readWholeReceipt } from "./receipt";
 import { Refused, refuse } from "./refused";
@@ -43,6 +44,7 @@ export interface Report {
   /** One sentence. */
   says: string;
   facts: [name: string, value: string][];
+  covered: Covered;
   /** Of a block or a receipt: the transactions that it proves. */
   trxs?: TrxReport[];
   /** Of the proof of a value: what it proves. */
@@ -92,8 +94,6 @@ function viewReports(chain: Chain, views: readonly View[]): ViewReport[] {
 interface Checked {
   chain: Chain;
   views: View[];
-  /** The group's key: that of the seed, or without a seed that of the file. */
-  cipher: Uint8Array;
   base: Pick<Report, "group" | "owner" | "anchored" | "views">;
 }
 
@@ -106,6 +106,7 @@ function anchor(genesis: Genesis, seed: Seed | undefined): void {
 function checkViews(file: Json, seed: Seed | undefined, progress: Progress): Checked {
   const chain = readChain(part(file, "views"));
   anchor(chain.genesis, seed);
+  if (seed && !same(seed.cipher, chain.cipher)) refuse("the view chain has another cipher key than the seed");
   let views: View[];
   try {
     views = checkChain(chain, progress);
@@ -117,7 +118,6 @@ function checkViews(file: Json, seed: Seed | undefined, progress: Progress): Che
   return {
     chain,
     views,
-    cipher: (seed ?? chain).cipher,
     base: { group, owner, anchored: seed !== undefined, views: viewReports(chain, views) },
   };
 }
@@ -144,7 +144,7 @@ function viewOf(views: readonly View[], number: bigint): { view: View; next: Vie
 
 const time = (nanoseconds: bigint): string => new Date(Number(nanoseconds / 1_000_000n)).toISOString();
 
-function checkBlock(file: Json, { views, base, chain, cipher }: Checked): Report {
+function checkBlock(file: Json, { views, base, chain: { cipher } }: Checked): Report {
   const { header, trxs, results } = readBlock(part(file, "block"));
   const reader = Reader.versioned(part(file, "certificate"), "the certificate", VERSION.first);
   const certificate = readCertificate(reader);
@@ -152,14 +152,12 @@ function checkBlock(file: Json, { views, base, chain, cipher }: Checked): Report
   const { view, next } = viewOf(views, header.view);
   certifies(certificate, header, view);
   withinView(header, view, next);
-  if (header.id === 1n && toHex(header.previous) !== toHex(chain.genesis.hash)) {
-    refuse("block 1 does not follow the genesis block");
-  }
   const unsigned = trxs.find((trx) => !isSigned(trx));
   if (unsigned) refuse(`trx ${unsigned.trxId} is not signed by its sender`);
   return {
     ...base,
     kind: "block",
+    covered: ofBlock(header, certificate),
     trxs: trxs.map((trx, place) => trxReport(trx, results[place], cipher)),
     says: `Block ${header.id} holds: ${certificate.signatures.length} of ${view.producers.length} producers signed it.`,
     facts: [
@@ -172,18 +170,24 @@ function checkBlock(file: Json, { views, base, chain, cipher }: Checked): Report
   };
 }
 
-function checkReceiptFile(file: Json, { views, base, cipher }: Checked): Report {
+function checkReceiptFile(file: Json, { views, base, chain: { cipher } }: Checked): Report {
   const receipt = readWholeReceipt(part(file, "receipt"));
   const { header, trx, certificate, result } = receipt;
   const { view, next } = viewOf(views, header.view);
   checkReceipt(receipt, view);
   withinView(header, view, next);
   const named = file["trx_id"];
-  if (typeof named === "string" && named !== trx.trxId)
-    refuse(`the receipt is of trx ${trx.trxId}, not ${named}`);
+  if (named !== undefined && named !== trx.trxId)
+    refuse(`the receipt is of trx ${trx.trxId}, not ${JSON.stringify(named)}`);
+  if ((file["written"] ?? null) !== null) {
+    const written = readWritten(part(file, "written"));
+    checkWritten(written, view, next);
+    if (!same(written.header.hash, header.hash)) refuse("the write set is of another block than the receipt");
+  }
   return {
     ...base,
     kind: "receipt",
+    covered: { ...ofBlock(header, certificate), ...ofTrx(trx, result) },
     trxs: [trxReport(trx, result, cipher)],
     says: `Transaction ${trx.trxId} is in block ${header.id}.`,
     facts: [
@@ -212,6 +216,7 @@ function checkFinal(file: Json, { views, base }: Checked): Report {
   return {
     ...base,
     kind: "final",
+    covered: ofBlock(written.header, written.certificate),
     says: `Height ${String(height)} of the parallel chain ${title} is final.`,
     facts: [
       ["Hash of the height", toHex(final.hash)],
@@ -231,7 +236,7 @@ function quoted(bytes: Uint8Array): string {
   }
 }
 
-function checkValue(file: Json, { views, base, cipher }: Checked): Report {
+function checkValue(file: Json, { views, base, chain: { cipher } }: Checked): Report {
   const proof = readValueProof(part(file, "proof"));
   const { header, certificate, map, key, end } = proof;
   const { view, next } = viewOf(views, header.view);
@@ -242,6 +247,7 @@ function checkValue(file: Json, { views, base, cipher }: Checked): Report {
   return {
     ...base,
     kind: "value",
+    covered: { ...ofBlock(header, certificate), map, key: toBase64(key) },
     value: { map, key, value },
     says: `The key has ${value ? "this" : "no"} value after block ${header.id}. The proof says nothing about later blocks.`,
     facts: [
@@ -258,11 +264,12 @@ function checkValue(file: Json, { views, base, cipher }: Checked): Report {
   };
 }
 
-function checkViewChain({ views, base }: Checked): Report {
+function checkViewChain(_: Json, { views, base }: Checked): Report {
   const last = views.at(-1);
   return {
     ...base,
     kind: "chain",
+    covered: {},
     says: `${views.length === 1 ? "The one view holds" : `All ${views.length} views hold`}, each proved by the one before.`,
     facts: [["Producers now", String(last?.producers.length ?? 0)]],
   };
@@ -362,12 +369,14 @@ function checkProof(file: Json, seed: Seed | undefined): Report {
   );
   return {
     kind: "proof",
-    says: `The change of the consensus ended with ${change.result}.`,
+    covered: { group, owner },
+    says: `The owner has asked for this change of the consensus, and ${change.responders.length} of its participants have signed an answer. Only a view chain proves that a change has taken effect.`,
     facts: [
       ["Request", request.reqId],
       ["Number of the request", String(request.nonce)],
       ["Listed producers", String(request.producerPubkeyList.length)],
       ["Answered and signed", String(change.responders.length)],
+      ["Result, which no signature covers", change.result],
     ],
     views: [],
     ...{ group, owner, anchored: seed !== undefined },
@@ -389,6 +398,11 @@ function checkService(file: Json, certificate: string): Report {
   }
   const write = isServiceWrite(file) ? checkServiceWrite(file, certificate) : undefined;
   const { transaction, node, root, writeSet, claims } = write ?? checkServiceReceipt(file, certificate);
+  if (transaction === undefined) {
+    refuse(
+      "this is the receipt of a signature, which names no transaction: take the receipt of the write before it",
+    );
+  }
   const facts: Report["facts"] = [
     ["Signed by node", node],
     ["Merkle root", root],
@@ -408,6 +422,7 @@ function checkService(file: Json, certificate: string): Report {
     return {
       ...base,
       kind: "value",
+      covered: { transaction, map, key: toBase64(key) },
       value: { map, key, value },
       says: `Transaction ${transaction} has ${value ? "written this value" : "deleted the key"}. The proof does not show that this is the latest write to the key.`,
       facts: [["Map", map], ["Key", quoted(key)], ["Value", value ? quoted(value) : "none"], ...facts],
@@ -415,11 +430,21 @@ function checkService(file: Json, certificate: string): Report {
   }
   return {
     kind: "service receipt",
+    covered: { transaction },
     says: `Transaction ${transaction} is in the ledger of this service.`,
     facts,
     ...base,
   };
 }
+
+/** The files with a view chain: their `kind`, the part that tells them apart without one, and their check. */
+const KINDS = [
+  ["quorate.value.v1", "proof", checkValue],
+  ["quorate.block.v1", "block", checkBlock],
+  ["quorate.receipt.v1", "receipt", checkReceiptFile],
+  ["quorate.final.v1", "written", checkFinal],
+  ["quorate.views.v1", "views", checkViewChain],
+] as const;
 
 /**
  * Checks a file. `trusted` is the seed of its group, or for a `cft` group the certificate of its service; empty
@@ -446,13 +471,15 @@ export function checkFile(bytes: Uint8Array, trusted: string, progress: Progress
       'the file has no "views", the proof of who may sign: it is none of the files that this page checks',
     );
   }
+  // The views alone must not let a file of another kind pass.
+  const { kind, group_id: named } = file;
+  const [, , check] =
+    KINDS.find(([name, part]) => (kind === undefined ? part in file : kind === name)) ??
+    refuse(`this page does not check files of the kind ${JSON.stringify(kind)}: try \`quorate verify\``);
   const checked = knownViews(file, trusted, progress);
-  const group = file["group_id"];
-  if (typeof group === "string" && group !== checked.base.group)
-    refuse(`the file names group ${group}, its views are of ${checked.base.group}`);
-  if ("proof" in file || file["kind"] === "quorate.value.v1") return checkValue(file, checked);
-  if ("block" in file) return checkBlock(file, checked);
-  if ("receipt" in file) return checkReceiptFile(file, checked);
-  if ("written" in file) return checkFinal(file, checked);
-  return checkViewChain(checked);
+  const { group, owner } = checked.base;
+  if (named !== undefined && named !== group)
+    refuse(`the file names group ${JSON.stringify(named)}, its views are of ${group}`);
+  const report = check(file, checked);
+  return { ...report, covered: { ...report.covered, group, owner } };
 }

@@ -1,11 +1,12 @@
 /**
  * The protobuf messages of the ledger. Each has one spelling: fields in the order of their numbers, default values
  * left out, nothing unknown. What is hashed and signed is that spelling, so a message that is spelled otherwise is
- * refused.
+ * refused. Only the payloads of transactions can have any spelling.
  */
 import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 
-import { same } from "./bytes";
+import { same, toText } from "./bytes";
+import { Reader } from "./codec";
 import { Refused, refuse } from "./refused";
 
 /** How a field is written. A list is repeated; a message is optional. */
@@ -105,6 +106,11 @@ const MAP_WRITE = {
 /** Payload of a MAP_WRITE trx. */
 export const MAP_WRITES = { entries: [1, [MAP_WRITE]] } as const satisfies Schema;
 
+const PART = { title: [1, "text"], writes: [2, MAP_WRITES] } as const satisfies Schema;
+
+/** The fields of a PARALLEL trx's payload that say what it writes. */
+export const PARALLEL_WRITES = { action: [2, "i32"], parts: [4, [PART]] } as const satisfies Schema;
+
 /** The genesis block; the fields of other blocks are not among what is hashed here. */
 export const GENESIS = {
   groupId: [1, "text"],
@@ -200,4 +206,48 @@ export function decode<S extends Schema>(schema: S, bytes: Uint8Array, what: str
   return same(encode(schema, message), bytes)
     ? message
     : refuse(`${what} is damaged: not in its one spelling`);
+}
+
+/** The fields of a message in any spelling, without those in groups: numbers and byte strings. */
+function* fieldsOf(bytes: Uint8Array): Generator<[number, bigint | Uint8Array]> {
+  const reader = Reader.plain(bytes, "a payload");
+  const varint = (): bigint => {
+    for (let [value, shift] = [0n, 0n]; shift < 70n; shift += 7n) {
+      const byte = reader.u8();
+      value |= BigInt(byte & 0x7f) << shift;
+      if (byte < 0x80) return value;
+    }
+    return reader.wrong("a number is too long");
+  };
+  for (let groups = 0; reader.position < bytes.length;) {
+    const tag = varint();
+    const wire: WireType = Number(tag & 7n);
+    if (wire === WireType.StartGroup || wire === WireType.EndGroup)
+      groups += wire === WireType.StartGroup ? 1 : -1;
+    else if (wire === WireType.Bit64 || wire === WireType.Bit32) reader.raw(wire === WireType.Bit64 ? 8 : 4);
+    else {
+      const value = wire === WireType.Varint ? varint() : reader.raw(Number(varint()));
+      if (groups === 0) yield [Number(tag >> 3n), value];
+    }
+  }
+}
+
+/**
+ * Reads a transaction's payload as producers do: it skips unknown fields, takes the last of repeated ones, and joins
+ * the parts of a message. A stricter reader would let a member hide a write by spelling it oddly.
+ */
+export function decodePayload<S extends Schema>(schema: S, bytes: Uint8Array | Uint8Array[]): Message<S> {
+  const found = [bytes].flat().flatMap((part) => [...fieldsOf(part)]);
+  const fields = Object.entries(schema).map(([name, [number, kind]]) => {
+    const values = found.filter(([of]) => of === number).map(([, value]) => value);
+    const strings = values.filter((value) => typeof value !== "bigint");
+    const last = values.at(-1);
+    if (Array.isArray(kind)) return [name, strings.map((item) => decodePayload(kind[0], item))];
+    if (last === undefined) return [name, initial(kind)];
+    if ((typeof last === "bigint") !== (kind === "i32")) refuse("a payload is damaged: wrong field type");
+    if (typeof last === "bigint") return [name, Number(BigInt.asIntN(32, last))];
+    if (typeof kind === "object") return [name, decodePayload(kind, strings)];
+    return [name, kind === "text" ? toText(last, "a text of a payload") : last];
+  });
+  return Object.fromEntries(fields) as Message<S>;
 }

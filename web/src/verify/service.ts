@@ -112,7 +112,8 @@ export function handsOver(earlier: string, later: string, signature: Uint8Array)
 }
 
 export interface ServiceReceipt {
-  transaction: string;
+  /** Absent in the receipt of a signature, as `leaf` is. */
+  transaction?: string;
   node: string;
   root: string;
   /** Absent in the receipt of a signature, which proves only that a node has signed `root`. */
@@ -132,15 +133,18 @@ function digest(value: unknown, what: string): Uint8Array {
   return fromHex(text, what);
 }
 
-/** The root that the leaf and the path lead to, and the transaction that the leaf is of. */
-function rootOf(file: Json): { root: Uint8Array } & Pick<ServiceReceipt, "transaction" | "leaf" | "before"> {
+/** What a receipt says of its place in the ledger. */
+export type Path = Pick<ServiceReceipt, "transaction" | "root" | "leaf" | "before">;
+
+/** The root that the leaf and the path lead to, and the transaction that the leaf is of. It checks no signature. */
+export function pathOf(file: Json): Path {
   const steps = Array.isArray(file["proof"])
     ? (file["proof"] as unknown[])
     : refuse("the receipt has no path");
   const parts = file["leaf_components"];
   if (file["is_signature_transaction"] === true) {
     if (steps.length > 0 || parts !== undefined) refuse("the receipt is of no known kind");
-    return { root: digest(file["leaf"], "leaf"), transaction: "a signature", before: [] };
+    return { root: toHex(digest(file["leaf"], "leaf")), before: [] };
   }
   if (!isObject(parts) || file["leaf"] !== undefined || steps.length > MOST_STEPS) {
     return refuse("the receipt is of no known kind");
@@ -164,7 +168,7 @@ function rootOf(file: Json): { root: Uint8Array } & Pick<ServiceReceipt, "transa
       left === undefined ? concatBytes(hash, digest(right, "path")) : concatBytes(digest(left, "path"), hash),
     );
   }, leaf);
-  return { root, transaction, leaf, before };
+  return { root: toHex(root), transaction, leaf, before };
 }
 
 /** Whether a file is a receipt of this kind. */
@@ -172,7 +176,7 @@ export const isServiceReceipt = (file: Json): boolean => "is_signature_transacti
 
 /** Checks a receipt by the certificate of the service. */
 export function checkServiceReceipt(file: Json, service: string): ServiceReceipt {
-  const { root, ...path } = rootOf(file);
+  const path = pathOf(file);
   const text = (value: unknown, what: string): string =>
     typeof value === "string" ? value : refuse(`the receipt has no ${what}`);
   const node = parse(text(file["cert"], "certificate"), "the node's certificate");
@@ -198,14 +202,14 @@ export function checkServiceReceipt(file: Json, service: string): ServiceReceipt
         );
   }, node);
   const signature = fromBase64(text(file["signature"], "signature"), "the signature");
-  if (!node.signed(root, signature, true)) {
+  if (!node.signed(fromHex(path.root, "the root"), signature, true)) {
     refuse("the node has not signed this: the transaction, the path or the signature was changed");
   }
   const parts = isObject(file["leaf_components"]) ? file["leaf_components"] : {};
   const shown = (name: string): string | undefined =>
     typeof parts[name] === "string" ? parts[name] : undefined;
   return {
-    ...{ ...path, node: node.id, root: toHex(root) },
+    ...{ ...path, node: node.id },
     ...{ writeSet: shown("write_set_digest"), claims: shown("claims_digest") },
   };
 }

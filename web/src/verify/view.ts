@@ -6,6 +6,7 @@ import {
   readCertificate,
   readHeader,
   versionOf,
+  withinView,
   type Certificate,
   type Header,
 } from "./block";
@@ -185,6 +186,7 @@ function afterChange(
 function afterSuccession(link: Link & { kind: "succession" }, previous: View): View {
   const { header, certificate, view } = link;
   certifies(certificate, header, previous);
+  withinView(header, previous, undefined);
   const follows =
     previous.protocol === "bft" &&
     view.protocol === "bft" &&

@@ -49,6 +49,19 @@ test("the home page lists the groups, and leads to their blocks", async () => {
   });
 });
 
+test("a genuine proof of another block does not vouch for the page", async () => {
+  await visit(`group/${network.group}/block/2`, async (view) => {
+    await view.page
+      .getByRole("link", { name: /^transaction / })
+      .first()
+      .waitFor();
+    const json = await ask<object>(api, `api/v1/group/${network.group}/certified/1`);
+    await view.page.route(/certified\/2$/, (route) => route.fulfill({ json }), { times: 1 });
+    await view.page.getByRole("button", { name: "Check its proof" }).click();
+    await text(view, "it does not cover the block on this page");
+  });
+});
+
 test("a block that is made meanwhile appears by itself", async () => {
   await visit(`group/${network.group}`, async (view) => {
     await text(view, "Latest of");

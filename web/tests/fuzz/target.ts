@@ -11,7 +11,7 @@ import { Reader } from "../../src/verify/codec";
 import { readEntry } from "../../src/verify/entry";
 import { checkFile } from "../../src/verify/file";
 import { jointKey } from "../../src/verify/keygen";
-import { BUNDLE, decode, encode, MAP_WRITES } from "../../src/verify/proto";
+import { BUNDLE, decode, decodePayload, encode, MAP_WRITES, PARALLEL_WRITES } from "../../src/verify/proto";
 import { Refused } from "../../src/verify/refused";
 import { openValue } from "../../src/verify/sealed";
 import { readSeed } from "../../src/verify/seed";
@@ -139,7 +139,7 @@ const CASES: Case[] = [
   { seeds: [encode(BUNDLE, bundle)], check: (bytes) => void decode(BUNDLE, bytes, "the proof") },
   {
     seeds: [encode(MAP_WRITES, { entries: [write] })],
-    check: (bytes) => void decode(MAP_WRITES, bytes, "the writes"),
+    check: (bytes) => void [MAP_WRITES, PARALLEL_WRITES].map((schema) => decodePayload(schema, bytes)),
   },
   {
     seeds: [utf8ToBytes(seed)],

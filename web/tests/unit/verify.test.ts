@@ -9,7 +9,10 @@ describe("files that a node made hold down to the seed", () => {
     ["poa/block1", "Block 1 holds: 1 of 1 producers signed it."],
     ["poa/block", "Block 10 holds: 3 of 4 producers signed it."],
     ["poa/receipt", "Transaction 9842b869-98b2-4d81-97ab-7e2040d842eb is in block 10."],
-    ["poa/proof", "The change of the consensus ended with SUCCESS."],
+    [
+      "poa/proof",
+      "The owner has asked for this change of the consensus, and 4 of its participants have signed an answer. Only a view chain proves that a change has taken effect.",
+    ],
     ["bft/block", "Block 24 holds: 3 of 4 producers signed it."],
     ["para/block", "Block 8 holds: 3 of 4 producers signed it."],
     ["para/final", "Height 2 of the parallel chain store is final."],

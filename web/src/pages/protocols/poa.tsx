@@ -22,7 +22,7 @@ const SHOWN = 20;
 function Epochs({ group, status, producers }: GroupProps & { producers: string[] }): JSX.Element {
   const id = group.group_id;
   const { data, problem } = useApi<{ epochs: Epoch[] }>(path`api/v1/group/${id}/epochs?num=${ASKED}`, 2000);
-  const { report } = useViews(id, status.view, status.ready);
+  const { report } = useViews(group, status.view, status.ready);
   const old = problem?.code === "no_such_path";
   if (!data && !old) return <Asking problem={problem} />;
   const epochs = data?.epochs ?? [];
