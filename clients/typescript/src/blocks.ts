@@ -2,7 +2,7 @@
 import { certifies, readBlock, readCertificate, withinView, type Block, type Header } from "#verify/block";
 import { same, toHex, toUuid, utf8ToBytes } from "#verify/bytes";
 import { Reader, VERSION } from "#verify/codec";
-import { contentOf, type Value as Opened, type Write } from "#verify/content";
+import { contentOf, type Value as Opened } from "#verify/content";
 import { hashFields } from "#verify/hash";
 import type { Trx } from "#verify/proto";
 import { checkReceipt, readWholeReceipt } from "#verify/receipt";
@@ -14,15 +14,25 @@ import { checkChain, readChain, type View } from "#verify/view";
 import { readWriteSet } from "#verify/written";
 
 import { ensure, equal, verifying, type Answer } from "./answer.js";
+import { except, Shared, type Call } from "./call.js";
+import { leadingTo, versionsIn } from "./changes.js";
 import { NodeError, NotFinal, StaleAnswer } from "./errors.js";
-import { except, poll } from "./http.js";
-import { Ledger, nameOf, type AskedWrite, type Frame, type Step } from "./ledger.js";
+import type { Headers } from "./http.js";
+import {
+  Ledger,
+  nameOf,
+  UPGRADE,
+  type AskedWrite,
+  type Claim,
+  type Frame,
+  type Step,
+  type Verifier,
+} from "./ledger.js";
 import { placed, type Position } from "./position.js";
 import type { KeyValue, Post, Receipt, Value } from "./types.js";
 
 export const POST = 0;
 export const FORMAT_WITH_ROOT = 4;
-const UPGRADE = "let the owner run `quorate group upgrade GROUP`";
 
 const timeOf = (header: Header): Date => new Date(Number(header.timestamp / 1_000_000n));
 
@@ -32,21 +42,17 @@ const isSameValue = (one: Opened | undefined, other: Opened | undefined): boolea
 const isSameView = (one: View, other: View): boolean =>
   same(one.parent.hash, other.parent.hash) && same(one.keyMaterial, other.keyMaterial);
 
-/** The id of a transaction with an idempotency key: a digest as a UUID of version 4. */
-function idOf(cipher: Uint8Array, key: string): string {
-  const digest = hashFields("quorate.idempotency.v1", [cipher, utf8ToBytes(key)]).subarray(0, 16);
-  return toUuid(digest.map((byte, at) => (at === 6 ? (byte & 0x0f) | 0x40 : at === 8 ? (byte & 0x3f) | 0x80 : byte)));
-}
-
 export class BlockLedger extends Ledger {
   readonly idPattern = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
   readonly linksBlocks = true;
+  readonly keepsKeysMs = Infinity;
   #views: View[] = [];
   #chain: string | undefined;
+  readonly #fetching = new Shared();
   readonly #lastBlocks = new Map<number, number>();
 
-  async anchor(): Promise<void> {
-    const answer = await this.http.get(`${this.path}/views`).catch(except(403));
+  async anchor(call: Call): Promise<void> {
+    const answer = await call.get(`${this.path}/views`).catch(except(403));
     const hint = "verification needs a member's token: `quorate token create ... --member KEY`";
     if (!answer) throw new NodeError("the token may not read the group's view chain", hint, 403, "forbidden");
     if (answer.text("encoded") === this.#chain) return;
@@ -62,9 +68,14 @@ export class BlockLedger extends Ledger {
   }
 
   /** Runs `check`, which checks the header's certificate, with the view that made the block. */
-  async #certify(header: Header, check: (view: View) => void): Promise<Position> {
+  async #certify(call: Call, header: Header, check: (view: View) => void): Promise<Position> {
     const at = { view: Number(header.view), block: Number(header.id), hash: toHex(header.hash) };
-    if (at.view >= this.#views.length) await this.anchor();
+    // A chain that ends before a view that the client has seen would let a former committee certify any height.
+    const newest = this.seen.view;
+    const lacksViews = (): boolean => Math.max(at.view, newest) >= this.#views.length;
+    await this.#fetching.fetch(call, lacksViews, () => this.anchor(call));
+    if (newest >= this.#views.length)
+      throw new StaleAnswer(`the view chain lacks view ${newest}, which was verified before`);
     const [view, next] = this.#views.slice(at.view, at.view + 2);
     ensure(view, `the view chain has no view ${at.view}, which made the block`);
     verifying(() => {
@@ -76,7 +87,7 @@ export class BlockLedger extends Ledger {
       `view ${at.view} has ended before block ${at.block}`,
     );
     if (header.nextView?.some(Boolean)) this.#lastBlocks.set(at.view, at.block);
-    return this.note(at, toHex(header.previous));
+    return this.note(call, at, toHex(header.previous));
   }
 
   #file(kind: string, parts: Record<string, string>): Record<string, unknown> {
@@ -95,16 +106,41 @@ export class BlockLedger extends Ledger {
     return { map, key, value, unreadable: stored !== undefined && !value, verified };
   }
 
-  async value(map: string, key: Uint8Array): Promise<Value> {
+  /** A digest as a UUID of version 4. */
+  idOf(idempotencyKey: string): string {
+    const digest = hashFields("quorate.idempotency.v1", [this.seed.cipher, utf8ToBytes(idempotencyKey)]).subarray(
+      0,
+      16,
+    );
+    return toUuid(digest.map((byte, at) => (at === 6 ? (byte & 0x0f) | 0x40 : at === 8 ? (byte & 0x3f) | 0x80 : byte)));
+  }
+
+  session(): Headers {
+    return this.seen.block > 0 ? { "x-quorate-session": String(this.seen.block) } : {};
+  }
+
+  async value(call: Call, map: string, key: Uint8Array): Promise<Value> {
     const floor = this.seen.block;
-    // With this header an honest node that is behind waits until it has the block.
-    const session = floor > 0 ? { "x-quorate-session": String(floor) } : {};
-    const answer = await this.http.get(`${this.path}/app/kv`, { map, key, prove: "true" }, session).catch(except(409));
-    if (!answer) return this.#withoutRoot(map, key, floor);
+    const ask = (more = {}): Promise<Answer> =>
+      call.get(`${this.path}/app/kv`, { map, key, prove: "true", ...more }, this.session());
+    let answer = await ask().catch(except(409));
+    if (!answer) {
+      // The node says that its last block has no root of the state.
+      await this.anchor(call);
+      const rooted = this.#views.find((view) => view.format >= FORMAT_WITH_ROOT);
+      ensure(!rooted || floor <= rooted.parent.id, "the node withholds a proof that the group's blocks allow");
+      // A linearizable read orders an empty block, which then has a root.
+      answer = rooted && (await ask({ consistency: "linearizable" }).catch(except(403, 409)));
+      if (!answer) {
+        if (rooted) this.unverifiable("the node has no block that proves values", "write something first");
+        else this.unverifiable("blocks before format 4 prove no values", UPGRADE);
+        return this.claimedValue(call, map, key);
+      }
+    }
     const [file, said] = [answer.object("proof"), answer.bytesOrNull("value")];
     const proof = verifying(() => readValueProof(file.bytes("proof")));
     ensure(proof.map === map && same(proof.key, key), "the proof is of another key");
-    const at = await this.#certify(proof.header, (view) => checkValueProof(proof, view, undefined));
+    const at = await this.#certify(call, proof.header, (view) => checkValueProof(proof, view, undefined));
     if (at.block < floor)
       throw new StaleAnswer(`the value is of block ${at.block}, but block ${floor} was verified before`);
     const found = this.#open(map, key, proof.end.kind === "value" ? proof.end.stored : undefined, said);
@@ -113,44 +149,25 @@ export class BlockLedger extends Ledger {
     return { ...found, ...placed(at), proof: this.#file("quorate.value.v1", { proof: file.text("proof") }) };
   }
 
-  /** The node says that its last block has no state root. */
-  async #withoutRoot(map: string, key: Uint8Array, floor: number): Promise<Value> {
-    await this.anchor();
-    const rooted = this.#views.find((view) => view.format >= FORMAT_WITH_ROOT);
-    ensure(!rooted || floor <= rooted.parent.id, "the node withholds a proof that the group's blocks allow");
-    if (rooted?.number === 0n && !map.startsWith("quorate.")) {
-      // The maps of applications are empty before block 1.
-      return { map, key, value: null, unreadable: false, verified: true, ...placed(this.genesis) };
-    }
-    this.unverifiable("blocks before format 4 prove no values", rooted ? "write something first" : UPGRADE);
-    return this.claimedValue(map, key);
-  }
-
-  async final(trxId: string, timeoutMs: number): Promise<{ receipt: Receipt & { time: Date }; trx: Trx }> {
-    const answer = await poll(timeoutMs, () =>
-      this.http.get(`${this.path}/receipt/${trxId}`).catch(except("not_found")),
-    );
+  async final(call: Call, trxId: string): Promise<{ receipt: Receipt & { time: Date }; trx: Trx }> {
+    let misses = 0;
+    const answer = await call.poll(async () => {
+      const found = await call.get(`${this.path}/receipt/${trxId}`).catch(except("not_found"));
+      if (!found && (misses += 1) === 1) await this.requireNotPruned(call, trxId);
+      return found;
+    });
     if (!answer) throw new NotFinal(trxId);
     const found = verifying(() => readWholeReceipt(answer.bytes("encoded")));
     const { trx, header, result } = found;
     ensure(trx.trxId === trxId, "the receipt is of another transaction");
-    const at = await this.#certify(header, (view) => checkReceipt(found, view));
+    const at = await this.#certify(call, header, (view) => checkReceipt(found, view));
     const proof = this.#file("quorate.receipt.v1", { trx_id: trxId, receipt: answer.text("encoded") });
     const [time, sender, status] = [timeOf(header), trx.senderPubkey, result?.status ?? null];
     return { receipt: { trxId, ...placed(at), time, sender, status, proof, verified: true }, trx };
   }
 
-  #writesOf(trx: Trx): Write[] {
-    const content = contentOf(trx.type, trx.data, this.seed.cipher);
-    return content.kind === "writes" ? content.writes : [];
-  }
-
-  async confirm(trxId: string, writes: AskedWrite[], idempotencyKey?: string): Promise<Receipt> {
-    ensure(
-      !idempotencyKey || trxId === idOf(this.seed.cipher, idempotencyKey),
-      "the transaction has another idempotency key",
-    );
-    const { receipt, trx } = await this.final(trxId, this.http.timeoutMs);
+  async confirm(call: Call, trxId: string, writes: AskedWrite[]): Promise<Receipt> {
+    const { receipt, trx } = await this.final(call, trxId);
     // The ledger has no conditional delete: it compares and empties the key, and then deletes it.
     const asked = writes.flatMap((write) =>
       write.expected === undefined || write.value
@@ -160,7 +177,8 @@ export class BlockLedger extends Ledger {
             { ...write, expected: undefined },
           ],
     );
-    const found = this.#writesOf(trx);
+    const content = contentOf(trx.type, trx.data, this.seed.cipher);
+    const found = content.kind === "writes" ? content.writes : [];
     const fits = (write: AskedWrite, at: number): boolean => {
       const other = found[at];
       const has = (part: "value" | "expected"): boolean =>
@@ -172,20 +190,16 @@ export class BlockLedger extends Ledger {
       "the transaction has other writes than the client has sent",
     );
     if (receipt.status || writes.every((write) => write.expected === undefined)) return receipt;
-    this.#noResults();
-    const status = (await this.claimedStatus(trxId)) === "Committed" ? "done" : "condition_failed";
+    this.noResults();
+    const status = (await this.claimedStatus(call, trxId)) === "Committed" ? "done" : "condition_failed";
     return { ...receipt, status, verified: false };
   }
 
-  async provesConditions(): Promise<boolean> {
+  async provesConditions(call: Call): Promise<boolean> {
     const hasResults = (): boolean => this.#views.at(-1)?.format !== 1;
-    if (!hasResults()) await this.anchor();
-    if (!hasResults()) this.#noResults();
+    if (!hasResults()) await this.anchor(call);
+    if (!hasResults()) this.noResults();
     return hasResults();
-  }
-
-  #noResults(): void {
-    this.unverifiable("blocks of format 1 do not prove whether a condition has held", UPGRADE);
   }
 
   /** A verified transaction as a post. That of a private group has no content. */
@@ -195,9 +209,9 @@ export class BlockLedger extends Ledger {
     return { kind: "post", trxId: trx.trxId, sender: trx.senderPubkey, data, block, position, time, verified };
   }
 
-  async #block(answer: Answer): Promise<Block & { at: Position }> {
+  async #block(call: Call, answer: Answer): Promise<Block & { at: Position }> {
     const block = verifying(() => readBlock(answer.bytes("block")));
-    const at = await this.#certify(block.header, (view) => {
+    const at = await this.#certify(call, block.header, (view) => {
       const reader = Reader.versioned(answer.bytes("certificate"), "the certificate", VERSION.first);
       certifies(readCertificate(reader), block.header, view);
       reader.finish();
@@ -205,41 +219,55 @@ export class BlockLedger extends Ledger {
     return { ...block, at };
   }
 
-  async head(): Promise<Position> {
-    const head = await this.claimedHead();
-    return head > 0 ? (await this.#block(await this.http.get(`${this.path}/certified/${head}`))).at : this.genesis;
+  protected hashOf(block: Answer): Uint8Array {
+    return verifying(() => readBlock(block.bytes("block"))).header.hash;
   }
 
-  verifier(): (frame: Frame) => Promise<Step> {
-    return (frame) => this.#step(frame);
+  async head(call: Call): Promise<Position> {
+    const head = await this.claimedHead(call);
+    return head > 0 ? (await this.#block(call, await call.get(`${this.path}/certified/${head}`))).at : this.genesis;
   }
 
-  async #step({ block, claims }: Frame): Promise<Step> {
-    const { header, trxs, results, at } = await this.#block(block);
-    const events: Step["events"] = [];
-    const nextPlace = () => ({ ...placed(at, events.length + 1), time: timeOf(header) });
-    const lastWrites = new Map<string, { trx: Trx; value: Opened }>();
-    for (const [index, trx] of trxs.entries()) {
-      verifying(() => checkTrx(trx, header.group));
-      if (trx.type === POST) events.push(this.post(trx, nextPlace()));
-      else if (results[index]?.status === "done") {
-        for (const write of this.#writesOf(trx)) lastWrites.set(nameOf(write), { trx, value: write.value });
-      }
+  verifier(overwritten: boolean): Verifier {
+    return (call, frame) => this.#step(call, frame, overwritten);
+  }
+
+  async #step(call: Call, frame: Frame, overwritten: boolean): Promise<Step> {
+    const block = await this.#block(call, frame.block);
+    const { header, trxs, at } = block;
+    const time = timeOf(header);
+    for (const trx of trxs) verifying(() => checkTrx(trx, header.group));
+    const posts = trxs.filter(({ type }) => type === POST);
+    const events: Step["events"] = posts.map((trx, index) => this.post(trx, { ...placed(at, index + 1), time }));
+    const writes = frame.block.bytesOrNull("writes");
+    const rows = writes ? verifying(() => readWriteSet(writes, header)) : [];
+    const versions = verifying(() => versionsIn(block, this.seed.cipher));
+    const said = new Map<string, Claim[]>();
+    for (const claim of frame.claims) {
+      const claims = said.get(nameOf(claim)) ?? [];
+      claims.push(claim);
+      said.set(nameOf(claim), claims);
     }
-    const writes = block.bytesOrNull("writes");
-    const said = new Map(claims.map((claim) => [nameOf(claim), claim.value]));
-    for (const row of writes ? verifying(() => readWriteSet(writes, header)) : []) {
-      const found = this.#open(row.map, row.key, row.value, said.get(nameOf(row)) ?? null);
-      const last = lastWrites.get(nameOf(row));
-      const opened = found.verified && !found.unreadable ? found.value : "unreadable";
-      const author = isSameValue(last?.value, opened) ? last?.trx : undefined;
-      events.push({
-        kind: "change",
-        ...found,
-        trxId: author?.trxId ?? null,
-        sender: author?.senderPubkey ?? null,
-        ...nextPlace(),
-      });
+    for (const [index, row] of rows.entries()) {
+      const all = leadingTo(row.value ?? null, versions.get(nameOf(row))).slice(overwritten ? 0 : -1);
+      const claims = said.get(nameOf(row)) ?? [];
+      const lastClaim = claims.pop();
+      const claimOf = new Map(claims.map((claim) => [claim.trxId, claim]));
+      for (const [place, { value, trx, mayHaveFailed }] of all.entries()) {
+        const before = all.length - 1 - place;
+        const claim = before > 0 && trx ? claimOf.get(trx.trxId) : lastClaim;
+        if (mayHaveFailed && this.options.allowUnverified && !claim) continue;
+        const found = this.#open(row.map, row.key, value ?? undefined, claim?.value ?? null);
+        events.push({
+          kind: "change",
+          ...found,
+          verified: found.verified && !mayHaveFailed,
+          trxId: trx?.trxId ?? null,
+          sender: trx?.senderPubkey ?? null,
+          ...placed(at, posts.length + index + 1, before),
+          time,
+        });
+      }
     }
     return { at, events, previous: toHex(header.previous), lacksWrites: !writes };
   }

@@ -4,9 +4,10 @@ import { readSeed, type Seed } from "#verify/seed";
 
 import { ensure, verifying } from "./answer.js";
 import { BlockLedger, FORMAT_WITH_ROOT } from "./blocks.js";
+import { Call, except } from "./call.js";
 import { InvalidInput } from "./errors.js";
 import { Group } from "./group.js";
-import { except, Http } from "./http.js";
+import { Http } from "./http.js";
 import type { Ledger } from "./ledger.js";
 import { ServiceLedger } from "./service.js";
 import type { ClientOptions, CreateOptions, GroupOptions } from "./types.js";
@@ -36,7 +37,8 @@ export class Client {
   /** Creates a group that the node owns, with a block format that proves values. Store its `seed`. */
   async createGroup(name: string, options: CreateOptions = {}): Promise<Group> {
     const { protocol = "bft", private: isPrivate = false, appKey = "quorate" } = options;
-    const answer = await this.#http.post("/api/v1/group", {
+    const call = new Call(this.#http);
+    const answer = await call.post("/api/v1/group", {
       group_name: name,
       consensus_type: protocol,
       encryption_type: isPrivate ? "private" : "public",
@@ -49,16 +51,22 @@ export class Client {
       "the seed is of another group",
     );
     const ledger = this.#ledger(seed, options);
-    await ledger.anchor();
+    await ledger.anchor(call);
     return new Group(ledger, answer.text("seed"));
   }
 
   /** Lets the node join a group, unless it has. A `cft` group answers only after `quorate member add`. */
   async joinGroup(seed: string, options: GroupOptions = {}): Promise<Group> {
     const ledger = this.#ledger(givenSeed(seed), options);
-    await this.#http.post("/api/v2/group/join", { seed: seed.replace(/\s/g, "") }).catch(except("already_joined"));
-    if (ledger instanceof BlockLedger) await ledger.anchor();
+    const call = new Call(this.#http);
+    await call.post("/api/v2/group/join", { seed: seed.replace(/\s/g, "") }).catch(except("already_joined"));
+    if (ledger instanceof BlockLedger) await ledger.anchor(call);
     return new Group(ledger, seed);
+  }
+
+  /** Ends the running calls and streams of all its groups, and all later ones, with `ClientClosed`. */
+  close(): void {
+    this.#http.close();
   }
 
   #ledger(seed: Seed, options: GroupOptions): Ledger {

@@ -2,6 +2,11 @@
 
 /** Base of all errors. `hint` says what to do, and is also the end of the message. */
 export class QuorateError extends Error {
+  /** The transaction of the write or `wait` that has failed; empty if the client does not know one. */
+  trxId = "";
+  /** The key with which the write that has failed can be repeated. */
+  idempotencyKey: string | undefined;
+
   constructor(
     message: string,
     readonly hint: string,
@@ -15,22 +20,37 @@ export class QuorateError extends Error {
 /** An argument is wrong. The client has sent nothing. */
 export class InvalidInput extends QuorateError {}
 
-/** The node has not answered. A write may have reached it nevertheless. */
-export class Unreachable extends QuorateError {
-  constructor(message: string, options?: ErrorOptions) {
-    super(message, "check the URL and that the node runs; repeat a write only with the same idempotency key", options);
+/** The application has closed the client. A write may have reached the node nevertheless. */
+export class ClientClosed extends QuorateError {
+  constructor() {
+    super("the client is closed", "make a new Client; repeat a write only with this error's idempotencyKey");
   }
 }
 
-/** The node has refused a request, with this HTTP `status` and `code`. A refusal has no proof. */
+/** The node has not answered. A write may have reached it nevertheless. */
+export class Unreachable extends QuorateError {
+  constructor(message: string, options?: ErrorOptions) {
+    super(
+      message,
+      "check the URL and that the node runs; repeat a write only with this error's idempotencyKey",
+      options,
+    );
+  }
+}
+
+/** The node has refused a request, with this HTTP `status`, `code` and perhaps `cause`. A refusal has no proof. */
 export class NodeError extends QuorateError {
+  /** @internal */
+  retryAfterMs = 0;
+
   constructor(
     message: string,
     hint: string,
     readonly status: number,
     readonly code = "",
+    options?: ErrorOptions,
   ) {
-    super(message, hint);
+    super(message, hint, options);
   }
 }
 
@@ -59,25 +79,32 @@ export class Unverifiable extends QuorateError {
   }
 }
 
-/** The node lacks a part of the ledger, so following it would leave a gap. */
+/** The node lacks a part of the ledger: the block of a final transaction, or blocks that a stream needs. */
 export class MissingHistory extends QuorateError {
   constructor(message: string) {
-    super(message, "follow from the same position on a node that has the whole ledger");
+    super(message, "ask a node that has the whole ledger, with the same position or id; do not send a write again");
   }
 }
 
 /** The transaction `trxId` has not become final in time. It still may. */
 export class NotFinal extends QuorateError {
-  constructor(readonly trxId: string) {
+  constructor(
+    readonly trxId: string,
+    options?: ErrorOptions,
+  ) {
     super(
       `transaction ${trxId} is not final on this node`,
       "call wait() with this error's trxId; `quorate group status` says what the group waits for",
+      options,
     );
   }
 }
 
 /** A write has changed nothing. `verified` says whether a receipt proves that. */
 export class Rejected extends QuorateError {
+  /** @internal Whether an election has undone the write. */
+  isUndone = false;
+
   constructor(
     message: string,
     hint: string,

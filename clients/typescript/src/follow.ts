@@ -1,55 +1,119 @@
 /** Follows a ledger block by block. The client filters, because a node's filter could drop events unnoticed. */
+import { same } from "#verify/bytes";
+
 import { ensure } from "./answer.js";
-import { NodeError, StaleAnswer, Unreachable } from "./errors.js";
-import { sleep } from "./http.js";
+import { Call, mayPass } from "./call.js";
+import { MissingHistory, NodeError, StaleAnswer, Unreachable } from "./errors.js";
 import type { Ledger, Step } from "./ledger.js";
-import { parsePosition } from "./position.js";
-import type { FollowOptions } from "./types.js";
+import { isAfter, parsePosition } from "./position.js";
+import type { Change, FollowOptions, HistoryOptions } from "./types.js";
 
-/** The pause before the client opens a lost stream again. */
+/** The pause before the client opens a lost stream again, in milliseconds. */
 const PAUSE_MS = 250;
+/** A live stream counts as lost after three missed heartbeats, which take this many milliseconds. */
+const SILENCE_MS = 30_000;
+/** Milliseconds after which an open live stream counts as restored. A quiet one has its first heartbeat much later. */
+const RESTORED_MS = 1000;
 
-/** `not_found`: the node has not reached the position yet. */
-const mayPass = (error: unknown): boolean =>
-  error instanceof Unreachable || (error instanceof NodeError && (error.status >= 502 || error.code === "not_found"));
+export function requireWrites({ lacksWrites, at }: Step): void {
+  if (lacksWrites) throw new MissingHistory(`the node does not know what block ${at.block} has written`);
+}
 
 /** Every block after a position, once and in order. The first may be the rest of the position's own block. */
 export async function* steps(ledger: Ledger, options: FollowOptions): AsyncGenerator<Step> {
-  const { live = true, signal } = options;
+  const { live = true, overwritten = false, signal } = options;
   let after = options.after === undefined ? ledger.genesis : parsePosition(options.after);
   ensure(after.block > 0 || after.hash === ledger.genesis.hash, "the position is of another group");
-  const goal = live ? 0 : Math.max(await ledger.claimedHead(), ledger.seen.block, after.block);
+  // Its deadline counts from the last sign that the stream moves.
+  const call = new Call(ledger.http, { signal });
+  const goal = live ? 0 : Math.max(await ledger.claimedHead(call), ledger.seen.block, after.block);
+  const silenceMs = Math.max(SILENCE_MS, ledger.http.timeoutMs);
   let reached = 0;
-  let lostAt: number | undefined;
   for (;;) {
     // The position's block comes again if it has more events, or if the next block does not name its hash.
     const repeats = after.block > 0 && (after.event !== undefined || !ledger.linksBlocks);
     let number = repeats ? after.block : after.block + 1;
-    const [before, verify] = [reached, ledger.verifier()];
+    const [before, verify] = [reached, ledger.verifier(overwritten)];
+    const reading = live ? call.lasting(silenceMs) : call;
+    let [openedAt, hasMoved] = [Infinity, false];
+    const opened = (): Call => {
+      openedAt = performance.now();
+      if (live) reading.renew();
+      return reading;
+    };
     try {
-      for await (const frame of ledger.frames(number, live, signal)) {
-        if (!frame) {
-          lostAt = undefined;
-          continue;
+      for await (const frame of ledger.frames(call, { first: number, live, overwritten, opened })) {
+        if (frame) {
+          const step = await verify(live ? call.lasting(ledger.http.timeoutMs) : call, frame);
+          const { at, previous = after.hash } = step;
+          ensure(at.block === number, `the stream has block ${at.block} where block ${number} belongs`);
+          const fits = (at.block === after.block ? at.hash : previous) === after.hash;
+          ensure(fits && at.view >= after.view, `block ${at.block} is of another history than the position`);
+          if (at.block > after.block) yield step;
+          else if (after.event !== undefined) {
+            yield { ...step, events: step.events.filter(({ position }) => isAfter(parsePosition(position), after)) };
+          }
+          if (!step.isSignature) after = at;
+          number += 1;
         }
-        const step = await verify(frame);
-        const { at, previous = after.hash } = step;
-        ensure(at.block === number, `the stream has block ${at.block} where block ${number} belongs`);
-        const fits = (at.block === after.block ? at.hash : previous) === after.hash;
-        ensure(fits && at.view >= after.view, `block ${at.block} is of another history than the position`);
-        if (at.block > reached) [reached, lostAt] = [at.block, undefined];
-        if (at.block > after.block) yield step;
-        else if (after.event !== undefined) yield { ...step, events: step.events.slice(after.event) };
-        if (!step.isSignature) after = at;
-        number += 1;
+        if (frame ? number - 1 > reached : live) {
+          [reached, hasMoved] = [Math.max(reached, frame ? number - 1 : 0), true];
+          reading.renew();
+        }
       }
       if (!live && number > goal) return;
       if (!live && reached === before) throw new StaleAnswer(`the stream ends before block ${goal}`);
       throw new Unreachable("the node has ended the stream");
     } catch (error) {
-      lostAt ??= performance.now();
-      if (!mayPass(error) || performance.now() - lostAt >= ledger.http.timeoutMs) throw error;
+      const hasLasted = performance.now() - openedAt >= RESTORED_MS && reading.left > 0;
+      if (live && (hasMoved || hasLasted)) call.renew();
+      // `not_found`: the node has not reached the position yet.
+      const passes = mayPass(error) || (error instanceof NodeError && error.code === "not_found");
+      if (!passes || !(await call.pause(Math.min(PAUSE_MS, ledger.http.timeoutMs / 4)))) throw error;
     }
-    await sleep(PAUSE_MS);
+  }
+}
+
+/** The writes to one key. The node only names their blocks, and the client computes the writes from these. */
+export async function* changesOf(
+  ledger: Ledger,
+  map: string,
+  key: Uint8Array,
+  { newestFirst = false, signal }: HistoryOptions,
+): AsyncGenerator<Change> {
+  const call = new Call(ledger.http, { signal });
+  const [query, floor] = [{ map, key, order: newestFirst ? "newest" : "oldest" }, ledger.seen.block];
+  let last = newestFirst ? Infinity : 0;
+  for (let from = {}; ;) {
+    const page = await call.get(`${ledger.path}/app/history`, { ...query, ...from }, ledger.session());
+    const head = page.number("head");
+    if (head < floor)
+      throw new StaleAnswer(`the history ends with block ${head}, but block ${floor} was verified before`);
+    const requireAll = (): void => {
+      if (!page.has("missing")) return;
+      throw new MissingHistory(
+        `the node lacks the writes of the blocks up to ${page.object("missing").number("last")}`,
+      );
+    };
+    if (!newestFirst) requireAll();
+    for (const block of page.list("changes").map((change) => change.number("block"))) {
+      if (block === last) continue;
+      ensure(newestFirst ? block < last : block > last, "the history has a block out of place");
+      last = block;
+      const verify = ledger.verifier(true);
+      const step = await verify(call, await ledger.frame(call, block));
+      requireWrites(step);
+      const changes = step.events.filter(
+        (event): event is Change => event.kind === "change" && event.map === map && same(event.key, key),
+      );
+      ensure(step.at.block === block && changes.length > 0, `block ${block} of the history has not written the key`);
+      yield* newestFirst ? changes.reverse() : changes;
+      call.renew();
+    }
+    if (!page.has("next")) {
+      requireAll();
+      return;
+    }
+    from = { from: page.text("next") };
   }
 }

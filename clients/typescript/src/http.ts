@@ -1,51 +1,71 @@
-/** Requests to a node, with limits on the size of answers and the time for them. */
+/** Single requests to a node. This is the only file that calls `fetch`; docs/use/typescript.md lists its decisions. */
 import { toHex, utf8ToBytes } from "#verify/bytes";
 
 import { Answer, ensure } from "./answer.js";
-import { InvalidInput, NodeError, QuorateError, Unreachable } from "./errors.js";
+import { InvalidInput, MissingHistory, NodeError, QuorateError, Unreachable } from "./errors.js";
 import type { Bytes, ClientOptions } from "./types.js";
 
 /** Bytes of an answer or event. The largest are view chains, which grow with each change of the producers. */
 export const MAX_ANSWER = 128 * 2 ** 20;
-/** A stream counts as lost after three missed heartbeats. */
-const SILENCE_MS = 30_000;
+/**
+ * Milliseconds for which a stream keeps its connection while the application asks for no event. `fetch` keeps the
+ * process alive as long as an answer is open, so a script that drops a watch could otherwise never exit.
+ */
+const UNREAD_MS = 3000;
 
 export type Query = Record<string, Bytes>;
-type Headers = Record<string, string>;
+export type Headers = Record<string, string>;
 
-export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-
-/** Repeats an attempt with growing pauses, until it has a result or the time is over. */
-export async function poll<T>(timeoutMs: number, attempt: () => Promise<T | undefined>): Promise<T | undefined> {
-  const deadline = performance.now() + timeoutMs;
-  for (let pause = 10; ; pause = Math.min(pause * 1.5, 250)) {
-    const [result, left] = [await attempt(), deadline - performance.now()];
-    if (result !== undefined || left <= 0) return result;
-    await sleep(Math.min(pause, left));
-  }
+export interface Request {
+  path: string;
+  query: Query;
+  headers?: Headers;
+  /** Makes it a POST. */
+  body?: string;
 }
 
-/** For `catch`: turns the node's refusal with this code or status into `undefined`. */
-export const except =
-  (expected: string | number) =>
-  (error: unknown): undefined => {
-    if (!(error instanceof NodeError && (error.code === expected || error.status === expected))) throw error;
-  };
+/** The call that waits for a request. */
+export interface Waiter {
+  /** Throws if the application has aborted the call or closed the client. */
+  requireOpen(): void;
+  /** Runs `listener` when that happens. Returns a function that removes it. */
+  onEnd(listener: () => void): () => void;
+  /** Waits for work until the deadline. An abort alone does not do: it never ends a read that is being decompressed. */
+  race<T>(work: () => Promise<T>): Promise<T>;
+}
+
+/** Why `fetch` has failed: the code or message of the innermost cause. Browsers give only a general message. */
+function reasonOf(error: unknown): string {
+  if (!(error instanceof Error)) return "";
+  const { code } = error as { code?: unknown };
+  return typeof code === "string" ? code : reasonOf(error.cause) || error.message;
+}
+
+/** Whether TLS has failed, or `fetch` refuses the port. A repetition would fail in the same way. */
+export const isPermanent = ({ cause }: Unreachable): boolean => /CERT|SSL|TLS|_VERIFY_|bad port/.test(reasonOf(cause));
+
+/** Whether no connection came about, so that the node cannot have the request. */
+export const wasNotSent = ({ cause }: Unreachable): boolean =>
+  ["ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "UND_ERR_CONNECT_TIMEOUT"].includes(reasonOf(cause));
 
 const escaped = (value: Bytes): string =>
   typeof value === "string" && /^[\w.-]*$/.test(value)
     ? value
     : toHex(typeof value === "string" ? utf8ToBytes(value) : value).replace(/../g, "%$&");
 
-async function* chunksOf(response: Response): AsyncGenerator<Uint8Array> {
+async function* chunksOf(call: Waiter, response: Response): AsyncGenerator<Uint8Array> {
   const reader = response.body?.getReader();
-  for (let read = await reader?.read(); read?.value; read = await reader?.read()) yield read.value;
+  while (reader) {
+    const { value } = await call.race(() => reader.read());
+    if (!value) return;
+    yield value;
+  }
 }
 
-async function bodyOf(response: Response): Promise<Uint8Array> {
+async function bodyOf(call: Waiter, response: Response): Promise<Uint8Array> {
   const chunks: [at: number, chunk: Uint8Array][] = [];
   let size = 0;
-  for await (const chunk of chunksOf(response)) {
+  for await (const chunk of chunksOf(call, response)) {
     chunks.push([size, chunk]);
     size += chunk.length;
     ensure(size <= MAX_ANSWER, "the answer is too long");
@@ -58,110 +78,117 @@ async function bodyOf(response: Response): Promise<Uint8Array> {
 const TOKEN_HINT =
   "pass a valid token as new Client(url, { token }); `quorate token create` makes one on the node's machine";
 
-function refusal({ status, headers }: Response, body: Uint8Array): NodeError {
-  const location = headers.get("location");
+function refusal({ status, headers, type }: Response, body: Uint8Array): QuorateError {
+  const location = type === "opaqueredirect" ? "another node" : headers.get("location");
   if (location) return new NodeError(`the node redirects to ${location}`, "connect to that node", status);
+  let refused: NodeError;
   try {
     const answer = Answer.parse(body);
     const error = answer.has("error") ? answer.object("error") : answer;
+    const [message, cause] = [error.text("message"), error.has("cause") ? error.text("cause") : ""];
+    if (cause === "pruned") return new MissingHistory(message);
     const hint = status === 401 ? TOKEN_HINT : error.text("hint");
-    return new NodeError(error.text("message"), hint, status, error.text("code"));
+    refused = new NodeError(message, hint, status, error.text("code"), cause ? { cause } : {});
   } catch {
-    return new NodeError(
-      `the server answers with status ${status}`,
-      "check the URL, and any proxy before the node",
-      status,
-    );
+    const hint = "check the URL, and any proxy before the node";
+    refused = new NodeError(`the server answers with status ${status}`, hint, status);
   }
+  refused.retryAfterMs = 1000 * (Number(headers.get("retry-after")) || 0);
+  return refused;
 }
 
 export class Http {
   readonly timeoutMs: number;
+  readonly host: string;
+  /** What `close` must run. An `AbortSignal` would warn of a leak from eleven listeners on. */
+  readonly closers = new Set<() => void>();
+  isClosed = false;
   readonly #url: string;
-  readonly #headers: Headers;
+  readonly #headers: Headers = { "Accept-Encoding": "identity" };
 
   constructor(url: string, { token, timeoutMs = 30_000 }: ClientOptions) {
-    if (!/^https?:\/\//.test(url) || !URL.canParse(url)) {
-      throw new InvalidInput("the node's URL is not valid", "write it like http://127.0.0.1:8002");
+    if (!/^https?:\/\/[^/@?#]+(\/[^?#]*)?$/.test(url) || !URL.canParse(url)) {
+      const hint = "write it like http://127.0.0.1:8002, without a password or a query";
+      throw new InvalidInput("the node's URL is not valid", hint);
     }
-    this.#url = url.replace(/\/$/, "");
-    this.#headers = token ? { Authorization: `Bearer ${token.trim()}` } : {};
-    this.timeoutMs = timeoutMs;
+    if (!(timeoutMs > 0)) throw new InvalidInput("timeoutMs is not a positive number", "pass milliseconds");
+    if (token && !/^[ -~]*$/.test(token.trim())) {
+      throw new InvalidInput("the token is not valid", "pass the one line that `quorate token create` prints");
+    }
+    if (token) this.#headers["Authorization"] = `Bearer ${token.trim()}`;
+    [this.#url, this.host, this.timeoutMs] = [url.replace(/\/$/, ""), new URL(url).host, timeoutMs];
   }
 
-  async #open(path: string, query: Query, headers: Headers, init: RequestInit): Promise<Response> {
+  close(): void {
+    this.isClosed = true;
+    for (const closer of this.closers) closer();
+  }
+
+  async #open(call: Waiter, { path, query, headers, body }: Request, signal: AbortSignal): Promise<Response> {
     const pairs = Object.entries(query).map(([name, value]) => `${name}=${escaped(value)}`);
     const url = this.#url + path + (pairs.length > 0 ? `?${pairs.join("&")}` : "");
-    const response = await fetch(url, { ...init, headers: { ...this.#headers, ...headers }, redirect: "manual" });
-    if (!response.ok) throw refusal(response, await bodyOf(response));
+    const init: RequestInit = {
+      ...(body !== undefined && { method: "POST", body }),
+      headers: { ...this.#headers, ...headers },
+      redirect: "manual",
+      cache: "no-store",
+      signal,
+    };
+    const response = await call.race(() => fetch(url, init));
+    if (!response.ok) throw refusal(response, await bodyOf(call, response));
     return response;
   }
 
-  #failure(cause: unknown): QuorateError {
-    return cause instanceof QuorateError
-      ? cause
-      : new Unreachable(`no answer from ${new URL(this.#url).host}`, { cause });
+  #failure(call: Waiter, cause: unknown): QuorateError {
+    call.requireOpen();
+    if (cause instanceof QuorateError) return cause;
+    return new Unreachable(`no answer from ${this.host}: ${reasonOf(cause)}`, { cause });
   }
 
-  async #send(path: string, query: Query, headers: Headers, init: RequestInit = {}): Promise<Uint8Array> {
+  async send(call: Waiter, request: Request): Promise<Uint8Array> {
     const abort = new AbortController();
-    const timer = setTimeout(() => abort.abort(), this.timeoutMs);
     try {
-      return await bodyOf(await this.#open(path, query, headers, { ...init, signal: abort.signal }));
+      return await bodyOf(call, await this.#open(call, request, abort.signal));
     } catch (error) {
       abort.abort();
-      throw this.#failure(error);
-    } finally {
-      clearTimeout(timer);
+      throw this.#failure(call, error);
     }
   }
 
-  /** Sends a GET, and repeats it while the node is not ready (503). */
-  async raw(path: string, query: Query = {}, headers: Headers = {}): Promise<Uint8Array> {
-    const send = (): Promise<Uint8Array> => this.#send(path, query, headers);
-    return (await poll(this.timeoutMs, () => send().catch(except(503)))) ?? send();
-  }
-
-  async get(path: string, query: Query = {}, headers: Headers = {}): Promise<Answer> {
-    return Answer.parse(await this.raw(path, query, headers));
-  }
-
-  /** Sends JSON once. A text is JSON already. */
-  async post(path: string, json: object | string, query: Query = {}, headers: Headers = {}): Promise<Answer> {
-    const body = typeof json === "string" ? json : JSON.stringify(json);
-    return Answer.parse(
-      await this.#send(path, query, { "Content-Type": "application/json", ...headers }, { method: "POST", body }),
-    );
-  }
-
-  /** Name and data of each server-sent event. A node writes the data in one line, after the name. */
-  async *events(path: string, query: Query, signal?: AbortSignal): AsyncGenerator<[string, string]> {
-    signal?.throwIfAborted();
+  /**
+   * Name and data of each server-sent event; a node writes the data in one line, after the name. `call` bounds the
+   * wait for the headers, and `opened` then returns what bounds the wait for events.
+   */
+  async *events(call: Waiter, request: Request, opened: () => Waiter): AsyncGenerator<[string, string]> {
     const [abort, decoder] = [new AbortController(), new TextDecoder()];
-    const end = (): void => abort.abort();
-    signal?.addEventListener("abort", end);
-    let [timer, begun, name] = [setTimeout(end, this.timeoutMs), "", ""];
+    const end = (): void => {
+      abort.abort();
+      clearTimeout(unread);
+      forget();
+    };
+    const forget = call.onEnd(end);
+    let unread: ReturnType<typeof setTimeout> | undefined;
+    let [begun, name] = ["", ""];
     try {
-      for await (const chunk of chunksOf(await this.#open(path, query, {}, { signal: abort.signal }))) {
-        // The time that the caller takes for an event is not the node's silence.
-        clearTimeout(timer);
+      const response = await this.#open(call, request, abort.signal);
+      for await (const chunk of chunksOf(opened(), response)) {
         const [first = "", ...others] = decoder.decode(chunk, { stream: true }).split("\n");
         const lines = [begun + first, ...others];
         begun = lines.pop() ?? "";
         ensure(begun.length <= MAX_ANSWER, "an event is too long");
         for (const line of lines) {
-          signal?.throwIfAborted();
+          call.requireOpen();
           if (line.startsWith("event: ")) name = line.slice("event: ".length);
-          else if (line.startsWith("data: ")) yield [name, line.slice("data: ".length)];
+          if (!line.startsWith("data: ")) continue;
+          unread = setTimeout(end, UNREAD_MS);
+          yield [name, line.slice("data: ".length)];
+          clearTimeout(unread);
         }
-        timer = setTimeout(end, SILENCE_MS);
+        abort.signal.throwIfAborted();
       }
     } catch (error) {
-      signal?.throwIfAborted();
-      throw this.#failure(error);
+      throw this.#failure(call, error);
     } finally {
-      clearTimeout(timer);
-      signal?.removeEventListener("abort", end);
       end();
     }
   }

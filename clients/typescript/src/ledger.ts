@@ -3,16 +3,29 @@ import { toHex } from "#verify/bytes";
 import type { Seed } from "#verify/seed";
 
 import { Answer, ensure } from "./answer.js";
-import { MissingHistory, Unreachable, Unverifiable } from "./errors.js";
-import { except, MAX_ANSWER, type Http } from "./http.js";
+import { except, Shared, type Call } from "./call.js";
+import { MissingHistory, NodeError, Unreachable, Unverifiable } from "./errors.js";
+import { MAX_ANSWER, type Headers, type Http } from "./http.js";
 import { parsePosition, type Position } from "./position.js";
 import type { Change, GroupOptions, Post, Receipt, Value } from "./types.js";
+
+export const UPGRADE = "let the owner run `quorate group upgrade GROUP`";
 
 /** What a stream says of one block, not yet verified. */
 export interface Frame {
   block: Answer;
   /** The events `write`, as the node has decrypted them. */
-  claims: Row[];
+  claims: Claim[];
+}
+
+/** Which frames a caller wants. */
+export interface FrameOptions {
+  first: number;
+  live: boolean;
+  /** Whether the claims include overwritten writes. */
+  overwritten?: boolean;
+  /** Runs when the node has answered, and returns what bounds the wait for frames. Default: the call that opens. */
+  opened?: () => Call;
 }
 
 /** A verified block of a stream. */
@@ -26,10 +39,17 @@ export interface Step {
   lacksWrites?: boolean;
 }
 
+export type Verifier = (call: Call, frame: Frame) => Promise<Step>;
+
 export interface Row {
   map: string;
   key: Uint8Array;
   value: Uint8Array | null;
+}
+
+/** A write as the node tells it. The value is also `null` if the node cannot decrypt it. */
+export interface Claim extends Row {
+  trxId: string | null;
 }
 
 export interface AskedWrite extends Row {
@@ -39,14 +59,23 @@ export interface AskedWrite extends Row {
 /** A text that stands for a key of a map. */
 export const nameOf = ({ map, key }: Pick<Row, "map" | "key">): string => `${toHex(key)}/${map}`;
 
+const anotherHistory = (found: number, seen: number): string =>
+  `block ${found} is of another history than block ${seen}, which was verified before`;
+
 export abstract class Ledger {
   abstract readonly idPattern: RegExp;
   /** Whether a block names the hash of the one before. */
   abstract readonly linksBlocks: boolean;
+  /** Milliseconds for which the group remembers an idempotency key. */
+  abstract readonly keepsKeysMs: number;
   readonly path: string;
   readonly genesis: Position;
   seen: Position;
+  /** Whether the client knows that the node's ledger has `seen`. After a restart or a recovery it does not. */
+  protected isSeenConfirmed: boolean;
   #isAnchored = false;
+  readonly #anchoring = new Shared();
+  readonly #confirming = new Shared();
 
   constructor(
     readonly http: Http,
@@ -56,41 +85,71 @@ export abstract class Ledger {
     this.path = `/api/v1/group/${seed.genesis.group}`;
     this.genesis = { view: 0, block: 0, hash: toHex(seed.genesis.hash) };
     this.seen = options.seen ? parsePosition(options.seen) : this.genesis;
+    this.isSeenConfirmed = this.seen.block === 0;
+    ensure(this.seen.block > 0 || this.seen.hash === this.genesis.hash, "`seen` is of another group");
   }
 
   /** Fetches and checks the chain from the seed to the keys that sign the ledger now. */
-  abstract anchor(): Promise<void>;
+  abstract anchor(call: Call): Promise<void>;
   /** Whether nodes encrypt this map with a key that the seed lacks. */
   abstract isHidden(map: string): boolean;
+  /** The id of the transaction with an idempotency key, if it follows from the key. */
+  abstract idOf(idempotencyKey: string): string | undefined;
+  /** The headers with which an honest node that is behind `seen` waits until it has caught up. */
+  abstract session(): Headers;
   /** Whether a write whose condition fails gets a receipt that says so. */
-  abstract provesConditions(): Promise<boolean>;
-  abstract value(map: string, key: Uint8Array): Promise<Value>;
+  abstract provesConditions(call: Call): Promise<boolean>;
+  abstract value(call: Call, map: string, key: Uint8Array): Promise<Value>;
   /** Waits until a transaction is final. */
-  abstract final(trxId: string, timeoutMs: number): Promise<{ receipt: Receipt }>;
-  /** Waits until a transaction is final, and checks that it has these writes and this key. */
-  abstract confirm(trxId: string, writes: AskedWrite[], idempotencyKey?: string): Promise<Receipt>;
+  abstract final(call: Call, trxId: string): Promise<{ receipt: Receipt }>;
+  /** Waits until a transaction is final, and checks that it is the request with these writes and this key. */
+  abstract confirm(call: Call, trxId: string, writes: AskedWrite[], idempotencyKey: string): Promise<Receipt>;
   /** The verified end of the node's ledger. */
-  abstract head(): Promise<Position>;
+  abstract head(call: Call): Promise<Position>;
   /** A function that verifies the frames of one stream in order. */
-  abstract verifier(): (frame: Frame) => Promise<Step>;
+  abstract verifier(overwritten: boolean): Verifier;
+  /** The hash of the block in a frame, whatever has signed it. */
+  protected abstract hashOf(block: Answer): Uint8Array;
 
   /** Compares a verified block with the newest one so far, and keeps the newer. */
-  protected note(found: Position, previous?: string): Position {
+  protected async note(call: Call, found: Position, previous?: string): Promise<Position> {
+    const isLinked = (): boolean => found.block === this.seen.block + 1 && previous !== undefined;
+    if (found.block > this.seen.block && !isLinked()) await this.#confirmSeen(call);
     const { block, view, hash } = this.seen;
     const forks =
       (found.block === block && found.hash !== hash) ||
-      (found.block === block + 1 && (previous ?? hash) !== hash) ||
+      (isLinked() && previous !== hash) ||
       (found.block > block ? found.view < view : found.view > view);
-    ensure(!forks, `block ${found.block} is of another history than block ${block}, which was verified before`);
-    if (found.block > block) this.seen = found;
+    ensure(!forks, anotherHistory(found.block, block));
+    if (found.block >= block) [this.seen, this.isSeenConfirmed] = [found, true];
     return found;
   }
 
-  /** The newest verified block. A client that could not verify the write fails here, before it sends it. */
-  async beforeWrite(): Promise<number> {
-    if (!this.#isAnchored) await this.anchor();
-    this.#isAnchored = true;
-    return this.seen.block;
+  /** Finds a node whose ledger has forked before `seen`. A node that lacks that block passes. */
+  async #confirmSeen(call: Call): Promise<void> {
+    const confirm = async (): Promise<void> => {
+      const { block, hash } = this.seen;
+      try {
+        const frame = await call
+          .read(() => this.#first(call, { first: block, live: false }))
+          .catch(except("not_found"));
+        ensure(!frame || toHex(this.hashOf(frame.block)) === hash, anotherHistory(block, block));
+        if (frame) this.isSeenConfirmed = true;
+      } catch (error) {
+        if (!(error instanceof MissingHistory)) throw error;
+      }
+    };
+    await this.#confirming.fetch(call, () => !this.isSeenConfirmed, confirm);
+  }
+
+  /** A client that could not verify a write fails here, before it sends it. */
+  async beforeWrite(call: Call): Promise<void> {
+    const anchor = async (): Promise<void> => {
+      await this.anchor(call);
+      this.#isAnchored = true;
+    };
+    await this.#anchoring.fetch(call, () => !this.#isAnchored, anchor);
+    await this.#confirmSeen(call);
   }
 
   /** Returns only if the caller accepts answers without proof. */
@@ -102,33 +161,73 @@ export abstract class Ledger {
     this.unverifiable("only nodes can decrypt this map, so its values have no proof", "use a map named public:...");
   }
 
-  async claimedHead(): Promise<number> {
-    return (await this.http.get(`${this.path}/status`)).number("head");
+  noResults(): void {
+    this.unverifiable("blocks of format 1 do not prove whether a condition has held", UPGRADE);
   }
 
-  protected async claimedStatus(trxId: string): Promise<string> {
-    return (await this.http.get(`${this.path}/app/tx`, { transaction_id: trxId })).text("status");
+  /** Returns a change only if it is verified, or if the caller accepts answers without proof. */
+  admitted(change: Change): Change {
+    if (change.verified) return change;
+    if (this.isHidden(change.map)) this.hiddenMap();
+    else this.noResults();
+    return change;
+  }
+
+  async claimedHead(call: Call): Promise<number> {
+    return (await call.get(`${this.path}/status`)).number("head");
+  }
+
+  protected async claimedStatus(call: Call, trxId: string): Promise<string> {
+    return (await call.get(`${this.path}/app/tx`, { transaction_id: trxId })).text("status");
+  }
+
+  /** Nodes of earlier releases say only in the status of a transaction that they have pruned its block. */
+  async requireNotPruned(call: Call, trxId: string): Promise<void> {
+    try {
+      await this.claimedStatus(call, trxId);
+    } catch (error) {
+      if (!(error instanceof NodeError)) throw error;
+      if (error.code === "ResourceNotFound")
+        throw new MissingHistory(`transaction ${trxId} is in a block that the node has removed`);
+    }
   }
 
   /** Throws NodeError if the node lacks the group. The key-value API has one code for that and for absent keys. */
-  protected async requireGroup(): Promise<void> {
-    await this.http.get(`${this.path}/app/commit`);
+  protected async requireGroup(call: Call): Promise<void> {
+    await call.get(`${this.path}/app/commit`);
   }
 
-  protected async claimedValue(map: string, key: Uint8Array): Promise<Value> {
-    const read = this.http.raw(`${this.path}/app/kv`, { map, key }).catch(except("ResourceNotFound"));
+  protected async claimedValue(call: Call, map: string, key: Uint8Array): Promise<Value> {
+    const read = call.raw(`${this.path}/app/kv`, { map, key }, this.session()).catch(except("ResourceNotFound"));
     const found = await read.then((value) => ({ value }), except("Unreadable"));
-    if (found && !found.value) await this.requireGroup();
+    if (found && !found.value) await this.requireGroup(call);
     return { map, key, value: found?.value ?? null, unreadable: !found, verified: false };
   }
 
-  /** The node's stream from block `first` on. `null` stands for a heartbeat. */
-  async *frames(first: number, live: boolean, signal?: AbortSignal): AsyncGenerator<Frame | null> {
-    const type = this.options.allowUnverified ? "write,block" : "block";
-    const query = { from: String(first - 1), type, proof: "true", state: "false", follow: String(live) };
-    let claims: Row[] = [];
+  async #first(call: Call, options: FrameOptions): Promise<Frame | null> {
+    for await (const frame of this.frames(call, options)) return frame;
+    return null;
+  }
+
+  /** What the node gives for a block that it has called final. */
+  frame(call: Call, block: number): Promise<Frame> {
+    return call.read(async () => {
+      const frame = await this.#first(call, { first: block, live: true, overwritten: true });
+      if (frame) return frame;
+      throw new Unreachable(`the node does not send block ${block}`);
+    });
+  }
+
+  /** The node's stream. `null` stands for a heartbeat. */
+  async *frames(call: Call, { first, live, overwritten = false, opened }: FrameOptions): AsyncGenerator<Frame | null> {
+    const query = {
+      ...{ from: String(first - 1), proof: "true", state: "false", follow: String(live) },
+      ...(this.options.allowUnverified ? { type: "write,block", overwritten: String(overwritten) } : { type: "block" }),
+    };
+    let claims: Claim[] = [];
     let size = 0;
-    for await (const [name, text] of this.http.events(`${this.path}/stream`, query, signal)) {
+    const events = this.http.events(call, { path: `${this.path}/stream`, query }, opened ?? (() => call));
+    for await (const [name, text] of events) {
       const data = Answer.parse(text);
       if (name === "block") {
         yield { block: data, claims };
@@ -139,13 +238,14 @@ export abstract class Ledger {
         throw new MissingHistory(`the node lacks the blocks up to ${data.number("last")}`);
       } else if (name === "error") {
         throw new (data.has("retry") ? Unreachable : MissingHistory)(data.text("message"));
-      } else if (name === "write" && !data.has("unreadable")) {
+      } else if (name === "write") {
         size += text.length;
         ensure(size <= MAX_ANSWER, "the events of a block are too long");
         claims.push({
           map: data.text("map"),
           key: data.textOrBase64("key") ?? new Uint8Array(),
-          value: data.textOrBase64("value"),
+          value: data.has("unreadable") ? null : data.textOrBase64("value"),
+          trxId: data.has("trx_id") ? data.text("trx_id") : null,
         });
       }
     }

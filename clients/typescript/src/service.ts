@@ -1,13 +1,16 @@
 /** Verified answers of `cft` groups. */
-import { same, toHex, utf8ToBytes } from "#verify/bytes";
+import { concatBytes, same, toHex, utf8ToBytes } from "#verify/bytes";
+import { string, u32 } from "#verify/codec";
 import { Frontier, readEntry, type Entry } from "#verify/entry";
-import { checkServiceReceipt, handsOver, isFounded, type ServiceReceipt } from "#verify/service";
+import { sha256 } from "#verify/hash";
+import { checkServiceReceipt, handsOver, isFounded, pathOf, type ServiceReceipt } from "#verify/service";
 import { readStamp } from "#verify/write";
 
 import { Answer, ensure, equal, verifying } from "./answer.js";
-import { NotFinal, Rejected, StaleAnswer, Unreachable, VerificationFailed } from "./errors.js";
-import { except, poll, type Query } from "./http.js";
-import { Ledger, nameOf, type AskedWrite, type Frame, type Step } from "./ledger.js";
+import { except, Shared, type Call } from "./call.js";
+import { NodeError, NotFinal, Rejected, StaleAnswer, Unreachable, VerificationFailed } from "./errors.js";
+import type { Headers, Query } from "./http.js";
+import { Ledger, nameOf, type AskedWrite, type Verifier } from "./ledger.js";
 import { placed, type Position } from "./position.js";
 import type { Change, Receipt, Value } from "./types.js";
 
@@ -18,46 +21,75 @@ const MAX_RECOVERIES = 100;
 const MAX_SIGNATURES = 1000;
 const IDEMPOTENCY = "public:quorate.idempotency";
 const RESERVED = /^public:(ccf|quorate)\./;
+/** Entries before the `seen` of an earlier run in which the client looks for a later write of a key. */
+const LOOK_BACK = 1000;
 
-function origin({ transaction, claims }: ServiceReceipt): Pick<Receipt, "trxId" | "sender" | "time"> {
+function origin({ transaction = "", claims }: ServiceReceipt): Pick<Receipt, "trxId" | "sender" | "time"> {
   const stamp = readStamp(claims);
   return { trxId: transaction, sender: null, time: stamp ? new Date(stamp.time) : null };
+}
+
+/** The digest of a request, with its conditions and hidden values. The leader stores it under the idempotency key. */
+function digestOf(writes: AskedWrite[]): Uint8Array {
+  const option = (value: Uint8Array | null): Uint8Array =>
+    value ? concatBytes(Uint8Array.of(1), string(value)) : Uint8Array.of(0);
+  const hash = sha256.create().update(u32(writes.length));
+  for (const { map, key, value, expected } of writes) {
+    const [kind, rest] =
+      expected !== undefined ? [4, [option(expected), option(value)]] : value ? [2, [string(value)]] : [3, []];
+    hash.update(concatBytes(Uint8Array.of(kind), string(utf8ToBytes(map)), string(key), ...rest));
+  }
+  return hash.digest();
 }
 
 export class ServiceLedger extends Ledger {
   readonly idPattern = /^\d{1,15}\.\d{1,15}$/;
   readonly linksBlocks = false;
+  readonly keepsKeysMs = 600_000;
   #certificate = this.options.serviceCertificate;
   readonly #latest = new Map<string, number>();
+  /** The `seen` of an earlier run, and the entry from which on `#latest` has the writes up to there. */
+  readonly #start = this.seen;
+  #knownFrom = this.seen.block + 1;
+  readonly #lookingBack = new Shared();
 
-  async anchor(): Promise<void> {
-    const present = (await this.http.get(`${this.path}/node/network`)).text("service_certificate");
-    const isTrusted = (): boolean => present.replace(/\s/g, "") === this.#certificate?.replace(/\s/g, "");
-    if (isTrusted()) return;
-    const statement = await this.http.raw(`${this.path}/app/kv/public:quorate.genesis/owner_signature`);
+  async anchor(call: Call): Promise<void> {
+    const known = this.#certificate;
+    const ask = async (): Promise<string> => (await call.get(`${this.path}/node/network`)).text("service_certificate");
+    const present = await ask();
+    if (present.replace(/\s/g, "") === this.#certificate?.replace(/\s/g, "")) return;
+    const statement = await call.raw(`${this.path}/app/kv/public:quorate.genesis/owner_signature`);
     const isFirst = (pem: string): boolean => verifying(() => isFounded(this.seed.genesis.owner, pem, statement));
-    // Another call may have checked it meanwhile.
-    if (isTrusted()) return;
-    if ((this.#certificate || !isFirst(present)) && (await this.#afterRecoveries(isFirst)) !== present) {
+    const trusted = !known && isFirst(present) ? present : await this.#afterRecoveries(call, known, isFirst);
+    // A recovery may have replaced `present` meanwhile.
+    if (trusted !== present && trusted !== (await ask())) {
       throw new VerificationFailed(
         "no chain of signatures leads from the seed to the service's certificate",
         "ask a node with the whole ledger; after a recovery without the old key, get the certificate from the operator and pass it as serviceCertificate",
       );
     }
-    this.#certificate = present;
+    // Another call may have moved on meanwhile.
+    if (this.#certificate !== known) return;
+    this.#certificate = trusted;
+    // A recovery can lose the end of the ledger.
+    if (known && this.seen.block > 0) this.isSeenConfirmed = false;
   }
 
   /** The last certificate to which handovers lead from the trusted one. */
-  async #afterRecoveries(isFirst: (pem: string) => boolean): Promise<string | undefined> {
-    const rows = await this.http.get(`${this.path}/app/kv/public:quorate.service_handovers`);
+  async #afterRecoveries(
+    call: Call,
+    known: string | undefined,
+    isFirst: (pem: string) => boolean,
+  ): Promise<string | undefined> {
+    const rows = await call.get(`${this.path}/app/kv/public:quorate.service_handovers`);
     const handovers = rows.list("entries").slice(0, MAX_RECOVERIES);
     const leadsTo = (earlier: string, later: string): boolean =>
       handovers.some((row) => verifying(() => handsOver(earlier, later, row.bytes("value"))));
     const query: Query = { map: "public:ccf.gov.service.info", key: new Uint8Array(8), order: "oldest", limit: "1" };
-    let trusted = this.#certificate;
+    let trusted = known;
     // A recovery writes the row twice: with the new certificate, and when the service opens.
     for (let left = 2 * MAX_RECOVERIES; left > 0; left -= 1) {
-      const page = await this.http.get(`${this.path}/app/history`, query);
+      const page = await call.get(`${this.path}/app/history`, query);
       const [change] = page.list("changes");
       const later = change && Answer.parse(change.text("value")).text("cert");
       if (later && (trusted ? leadsTo(trusted, later) : isFirst(later))) trusted = later;
@@ -68,7 +100,7 @@ export class ServiceLedger extends Ledger {
   }
 
   /** Checks `entry` and `receipt` of an answer. Of a signature it checks only the receipt. */
-  async #check(proof: Answer): Promise<{ entry: Entry; receipt: ServiceReceipt; at: Position }> {
+  async #check(call: Call, proof: Answer): Promise<{ entry: Entry; receipt: ServiceReceipt; at: Position }> {
     const entry = verifying(() => readEntry(proof.bytes("entry")));
     const check = (): ServiceReceipt => checkServiceReceipt(proof.object("receipt").json, this.#certificate ?? "");
     let receipt: ServiceReceipt;
@@ -76,37 +108,80 @@ export class ServiceLedger extends Ledger {
       receipt = check();
     } catch {
       // The client has no certificate yet, or a recovery has replaced it.
-      await this.anchor();
+      await this.anchor(call);
       receipt = verifying(check);
     }
     const at = { view: entry.view, block: entry.seqno, hash: toHex(entry.leaf) };
     if (receipt.leaf) {
       ensure(same(receipt.leaf, entry.leaf), "the receipt is of another entry");
-      this.note(at);
-      this.#remember(entry);
+      await this.note(call, at);
+      for (const row of entry.rows) this.#remember(nameOf(row), entry.seqno);
     }
     return { entry, receipt, at };
   }
 
-  #remember({ rows, seqno }: Entry): void {
-    for (const name of rows.map(nameOf)) {
-      const latest = Math.max(seqno, this.#latest.get(name) ?? 0);
-      this.#latest.delete(name);
-      this.#latest.set(name, latest);
-    }
+  #remember(name: string, seqno: number): void {
+    const latest = Math.max(seqno, this.#latest.get(name) ?? 0);
+    this.#latest.delete(name);
+    this.#latest.set(name, latest);
     for (const oldest of this.#latest.keys()) {
       if (this.#latest.size <= MAX_KEYS) break;
       this.#latest.delete(oldest);
     }
   }
 
-  /** What the node gives for this sequence number. */
-  async #claimedEntry(seqno: number): Promise<Answer> {
-    for await (const frame of this.frames(seqno, true)) {
-      if (!frame) break;
-      return frame.block;
-    }
-    throw new Unreachable(`the node does not send entry ${seqno}`);
+  /**
+   * Learns the writes between a proved entry and the `seen` of an earlier run. The one checked receipt is that of
+   * `seen`: its path contains the hashes of all entries before it.
+   */
+  async #lookBack(call: Call, proved: number): Promise<void> {
+    const { block: last, hash } = this.#start;
+    const first = Math.max(proved, last - LOOK_BACK);
+    const readFrom = async (from: number): Promise<void> => {
+      const [frontier, latest] = [new Frontier(), new Map<string, number>()];
+      let seqno = from;
+      for await (const frame of this.frames(call, { first: from, live: true })) {
+        if (!frame) break;
+        const entry = verifying(() => readEntry(frame.block.bytes("entry")));
+        const path = verifying(() => pathOf(frame.block.object("receipt").json));
+        // A signature has no path with which the frontier could begin.
+        if (seqno === from && !path.leaf && from > proved) return readFrom(from - 1);
+        ensure(entry.seqno === seqno, `the stream has entry ${entry.seqno} where entry ${seqno} belongs`);
+        verifying(() => frontier.append(entry, path));
+        for (const row of entry.rows) latest.set(nameOf(row), seqno);
+        if (seqno === last) {
+          const { at, receipt } = await this.#check(call, frame.block);
+          ensure(receipt.leaf && at.hash === hash, `entry ${last} is of another history than \`seen\``);
+          for (const [name, written] of latest) this.#remember(name, written);
+          this.#knownFrom = from;
+          return;
+        }
+        seqno += 1;
+      }
+      throw new StaleAnswer(`the node does not have entry ${last}, which was verified before`);
+    };
+    const learn = (): Promise<void> =>
+      call
+        .read(() => readFrom(first))
+        .catch((error: unknown) => {
+          const isBehind =
+            error instanceof NodeError ? error.code === "not_found" : error instanceof Unreachable && call.left <= 0;
+          throw isBehind ? new StaleAnswer(`the node does not send entry ${last}, which was verified before`) : error;
+        });
+    await this.#lookingBack.fetch(call, () => proved < last && first < this.#knownFrom, learn);
+  }
+
+  protected hashOf(block: Answer): Uint8Array {
+    return verifying(() => readEntry(block.bytes("entry"))).leaf;
+  }
+
+  idOf(): undefined {
+    return undefined;
+  }
+
+  /** Reads are linearizable. */
+  session(): Headers {
+    return {};
   }
 
   isHidden(map: string): boolean {
@@ -117,50 +192,55 @@ export class ServiceLedger extends Ledger {
     return Promise.resolve(false);
   }
 
-  async value(map: string, key: Uint8Array): Promise<Value> {
+  async value(call: Call, map: string, key: Uint8Array): Promise<Value> {
     if (this.isHidden(map)) {
       this.hiddenMap();
-      return this.claimedValue(map, key);
+      return this.claimedValue(call, map, key);
     }
     const name = nameOf({ map, key });
     const floor = this.#latest.get(name) ?? 0;
-    const answer = await this.http
-      .get(`${this.path}/app/kv`, { map, key, prove: "true" })
-      .catch(except("ResourceNotFound"));
+    const answer = await call.get(`${this.path}/app/kv`, { map, key, prove: "true" }).catch(except("ResourceNotFound"));
     if (!answer) {
-      await this.requireGroup();
+      await this.requireGroup(call);
       if (floor > 0) throw new StaleAnswer(`the node knows no write of the key, but entry ${floor} has one`);
       this.unverifiable("the node knows no write of the key, and a cft group cannot prove absence");
-      return this.claimedValue(map, key);
+      return this.claimedValue(call, map, key);
     }
     const file = answer.object("proof");
-    const { entry, receipt, at } = await this.#check(file);
+    const { entry, receipt, at } = await this.#check(call, file);
     const row = entry.rows.find((row) => nameOf(row) === name);
     const isNamed =
       file.text("group_id") === this.seed.genesis.group && file.text("map") === map && same(file.bytes("key"), key);
     ensure(receipt.leaf && row && isNamed, "the proof is of another key");
-    if (at.block < floor)
-      throw new StaleAnswer(`the value is of entry ${at.block}, but entry ${floor} has written the key later`);
+    await this.#lookBack(call, at.block);
+    // A write that this run has verified during the request does not count, because the answer may be older than it.
+    const latest = this.#latest.get(name) ?? 0;
+    const later = Math.max(floor, latest <= this.#start.block ? latest : 0);
+    if (at.block < later)
+      throw new StaleAnswer(`the value is of entry ${at.block}, but entry ${later} has written the key later`);
     ensure(equal(row.value, answer.bytesOrNull("value")), "the value differs from its proof");
-    return { ...row, ...placed(at), proof: file.json, unreadable: false, verified: true };
+    const proof = { ...file.json, kind: "quorate.write.v1" };
+    return { ...row, ...placed(at), proof, unreadable: false, verified: true };
   }
 
-  async final(trxId: string, timeoutMs: number): Promise<{ receipt: Receipt; entry: Entry }> {
-    const proof = await poll(timeoutMs, async () => {
-      const status = await this.claimedStatus(trxId);
-      if (status === "Invalid")
-        throw new Rejected(`an election has undone transaction ${trxId}`, "send the write again", false);
-      return status === "Committed" ? this.#claimedEntry(Number(trxId.split(".")[1])) : undefined;
+  async final(call: Call, trxId: string): Promise<{ receipt: Receipt; entry: Entry }> {
+    const frame = await call.poll(async () => {
+      const status = await this.claimedStatus(call, trxId);
+      if (status === "Invalid") {
+        const undone = new Rejected(`an election has undone transaction ${trxId}`, "send the write again", false);
+        throw Object.assign(undone, { isUndone: true });
+      }
+      return status === "Committed" ? this.frame(call, Number(trxId.split(".")[1])) : undefined;
     });
-    if (!proof) throw new NotFinal(trxId);
-    const { entry, receipt, at } = await this.#check(proof);
-    ensure(receipt.leaf && receipt.transaction === trxId, "the receipt is of another transaction, or of a signature");
-    const { json } = proof.object("receipt");
+    if (!frame) throw new NotFinal(trxId);
+    const { entry, receipt, at } = await this.#check(call, frame.block);
+    ensure(receipt.transaction === trxId, "the receipt is of another transaction, or of a signature");
+    const { json } = frame.block.object("receipt");
     return { receipt: { ...origin(receipt), ...placed(at), status: "done", proof: json, verified: true }, entry };
   }
 
-  async confirm(trxId: string, writes: AskedWrite[], idempotencyKey?: string): Promise<Receipt> {
-    const { receipt, entry } = await this.final(trxId, this.http.timeoutMs);
+  async confirm(call: Call, trxId: string, writes: AskedWrite[], idempotencyKey: string): Promise<Receipt> {
+    const { receipt, entry } = await this.final(call, trxId);
     const visible = writes.filter(({ map }) => !this.isHidden(map));
     const asked = new Map(visible.map((write) => [nameOf(write), write.value]));
     const found = entry.rows.filter(({ map }) => !RESERVED.test(map));
@@ -169,37 +249,43 @@ export class ServiceLedger extends Ledger {
       found.every((row) => asked.has(nameOf(row)) && equal(asked.get(nameOf(row)) ?? null, row.value));
     const hides = visible.length < writes.length;
     ensure(isSame && hides === entry.hasPrivatePart, "the transaction has other writes than the client has sent");
-    const keys = entry.rows.filter(({ map, value }) => map === IDEMPOTENCY && value);
+    const row = entry.rows.find(({ map, key }) => map === IDEMPOTENCY && same(key, utf8ToBytes(idempotencyKey)));
+    ensure(row?.value, "the transaction has another idempotency key");
+    const digest = digestOf(writes);
     ensure(
-      !idempotencyKey || keys.some(({ key }) => same(key, utf8ToBytes(idempotencyKey))),
-      "the transaction has another idempotency key",
+      same(row.value.subarray(-digest.length), digest),
+      "the transaction has other writes or conditions than the client has sent",
     );
     return receipt;
   }
 
-  async head(): Promise<Position> {
-    const head = await this.claimedHead();
+  async head(call: Call): Promise<Position> {
+    const head = await this.claimedHead(call);
     for (let seqno = head; seqno > Math.max(0, head - MAX_SIGNATURES); seqno -= 1) {
-      const { receipt, at } = await this.#check(await this.#claimedEntry(seqno));
+      const { receipt, at } = await this.#check(call, (await this.frame(call, seqno)).block);
       if (receipt.leaf) return at;
     }
-    return this.seen;
+    return head < this.seen.block ? this.genesis : this.seen;
   }
 
-  verifier(): (frame: Frame) => Promise<Step> {
-    const frontier = new Frontier();
-    return async ({ block, claims }) => {
-      const { entry, receipt, at } = await this.#check(block);
+  verifier(): Verifier {
+    const [frontier, atFirst] = [new Frontier(), this.#certificate];
+    return async (call, { block, claims }) => {
+      const { entry, receipt, at } = await this.#check(call, block).catch((error: unknown) => {
+        // Events that have waited in the connection have the certificate of their time. A new stream has the present one.
+        const isOutdated = error instanceof VerificationFailed && this.#certificate !== atFirst;
+        throw isOutdated ? new Unreachable("the group was recovered during the stream", { cause: error }) : error;
+      });
       verifying(() => frontier.append(entry, receipt));
       if (!receipt.leaf) return { at, events: [], isSignature: true };
       const hidden = claims.filter(({ map }) => entry.hasPrivatePart && this.isHidden(map));
-      const events = [...entry.rows, ...hidden].map((row, index): Change => ({
+      const events = [...entry.rows, ...hidden].map(({ map, key, value }, index): Change => ({
         kind: "change",
-        ...row,
+        ...{ map, key, value },
         ...origin(receipt),
         ...placed(at, index + 1),
         unreadable: false,
-        verified: !this.isHidden(row.map),
+        verified: !this.isHidden(map),
       }));
       return { at, events, hasHiddenWrites: entry.hasPrivatePart };
     };

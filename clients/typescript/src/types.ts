@@ -1,6 +1,7 @@
 /**
  * What callers pass and get. In a `cft` group, `block` is the sequence number of a transaction. A `position` is a text
- * to store and to pass as `after`. `verified` is false only with `allowUnverified`, where a part is just the node's word.
+ * to store and to pass as `after`. `verified` is false where a part is just the node's word: with `allowUnverified`, and
+ * for a post through a node that ignores idempotency keys.
  */
 
 /** A key or value. Texts are written as UTF-8. */
@@ -8,7 +9,7 @@ export type Bytes = string | Uint8Array;
 
 export interface ClientOptions {
   token?: string | undefined;
-  /** Bounds a request, the wait for a block, and the attempts to reopen a stream. Default: 30,000. */
+  /** Bounds each call as a whole, and in a stream the wait for the next block or connection. Default: 30,000. */
   timeoutMs?: number;
 }
 
@@ -44,8 +45,8 @@ export interface Write extends Condition {
 }
 
 export interface WriteOptions {
-  /** 1 to 64 visible ASCII characters. A repetition with the same key writes nothing. */
-  idempotencyKey?: string;
+  /** 1 to 64 visible ASCII characters. A repetition with the same key writes nothing. Default: a random one. */
+  idempotencyKey?: string | undefined;
 }
 
 export interface FollowOptions {
@@ -54,6 +55,19 @@ export interface FollowOptions {
   /** `false`: end at the node's last block. */
   live?: boolean;
   /** Ends the stream, which then throws the signal's reason. */
+  signal?: AbortSignal;
+  /** Also yields the writes that a later transaction of the same block has overwritten. */
+  overwritten?: boolean;
+}
+
+export interface ProgressOptions {
+  /** Yields a `Progress` for each block without a matching event. */
+  progress: boolean;
+}
+
+export interface HistoryOptions {
+  newestFirst?: boolean;
+  /** Ends the history, which then throws the signal's reason. */
   signal?: AbortSignal;
 }
 
@@ -71,12 +85,16 @@ export interface Receipt {
   /** As JSON, a file for `quorate verify receipt`. In a `poa` or `bft` group it contains the group's cipher key. */
   proof: Record<string, unknown>;
   verified: boolean;
+  /** The key of the request; absent in the result of `wait`. Not enumerable: it is no part of the transaction. */
+  readonly idempotencyKey?: string | undefined;
 }
 
 /** A post that the node says it has accepted. Nothing about it is verified before `wait` returns. */
 export interface PendingPost {
   trxId: string;
-  /** Waits until a new block has exactly this post. Throws `NotFinal` when the time is over. */
+  /** Absent if the node ignores the keys of posts. */
+  idempotencyKey?: string | undefined;
+  /** Waits until a block has exactly this post. Throws `NotFinal` when the time is over. */
   wait(timeoutMs?: number): Promise<Receipt>;
 }
 
@@ -112,7 +130,7 @@ export interface Post {
   verified: boolean;
 }
 
-/** The last write of a block to a key. */
+/** A write to a key: the last of its block, or with `overwritten` and in `history` that of each transaction. */
 export interface Change extends KeyValue {
   kind: "change";
   /** `null` if the block does not show which transaction has written it. */
@@ -120,5 +138,12 @@ export interface Change extends KeyValue {
   sender: string | null;
   block: number;
   time: Date | null;
+  position: string;
+}
+
+/** A verified block without a matching event. Store its `position`, so that a restart need not read that block again. */
+export interface Progress {
+  kind: "progress";
+  block: number;
   position: string;
 }

@@ -81,7 +81,7 @@ forEach(["poa", "bft"], "a second node joins and posts", async (group) => {
 });
 
 forEach(["bft"], "encrypted values and absence have proofs", async (group) => {
-  equal((await group.get("secret", "k")).block, 0);
+  equal(verifyOffline("value", (await group.get("secret", "k")).proof, group.seed)["present"], false);
   await group.put("secret", "k", "1");
   await group.put("secret", "k", "2", { expected: "1" });
   deepEqual(values(await all(group.watch("secret", ONCE))), ["1", "2"]);

@@ -35,31 +35,28 @@ forEach(["bft", "cft"], "the lie that there is no proof", async (group, protocol
   await rejects(victim.get(M, "k"), /withholds a proof|knows no write/);
 });
 
-forEach(["bft", "cft"], "an old value", async (group, protocol) => {
+forEach(["bft", "cft"], "an old value", async (group) => {
   const victim = lying("replay", group);
   await group.put(M, "k", "old");
   await victim.get(M, "k");
   await victim.put(M, "k", "new");
   await rejects(victim.get(M, "k"), StaleAnswer);
-  if (protocol === "bft") await rejects(lying("replay", group, { seen: victim.seen }).get(M, "k"), StaleAnswer);
+  await rejects(lying("replay", group, { seen: victim.seen }).get(M, "k"), StaleAnswer);
 });
 
-forEach(["bft", "cft"], "lies about a write", async (group, protocol) => {
+forEach(["bft", "cft"], "lies about a write", async (group) => {
   await rejects(lying("alter", group).put(M, "k", "honest"), failed(/other writes/));
   const victim = lying("replay", group);
   await victim.put(M, "k", "v");
-  await rejects(victim.put(M, "k", "v"), StaleAnswer);
+  await rejects(victim.put(M, "k", "v"), failed(/another idempotency key/));
   await rejects(victim.put(M, "k", "v", { idempotencyKey: "new" }), failed(/another idempotency key/));
-  if (protocol === "bft") {
-    await rejects(lying("unconditional", group).put(M, "k", "w", { expected: null }), failed(/other writes/));
-  }
 });
 
 forEach(["bft"], "lies about a post", async (group) => {
   await rejects(lying("alter", group).post({ text: "honest" }), failed(/other content/));
   const victim = lying("replay", group);
   const [first, second] = [await victim.post({ n: 1 }), await group.post({ n: 2 })];
-  await rejects(victim.post({ n: 1 }), StaleAnswer);
+  await rejects(victim.post({ n: 1 }), failed(/another idempotency key/));
   await rejects(lying(`receipt=${second.trxId}`, group).getPost(first.trxId), failed(/of another transaction/));
 });
 

@@ -1,0 +1,226 @@
+/** Sends writes and posts, each exactly once, and accepts only the receipt of the caller's own request. */
+import { toBase64, toHex, utf8ToBytes } from "#verify/bytes";
+
+import { Answer, ensure, equal } from "./answer.js";
+import { POST, type BlockLedger } from "./blocks.js";
+import { Call, mayPass, Shared } from "./call.js";
+import {
+  ConditionFailed,
+  InvalidInput,
+  NodeError,
+  NotFinal,
+  QuorateError,
+  Rejected,
+  StaleAnswer,
+  Unreachable,
+  VerificationFailed,
+} from "./errors.js";
+import { wasNotSent, type Http } from "./http.js";
+import type { AskedWrite, Ledger } from "./ledger.js";
+import type { Receipt } from "./types.js";
+
+/** The longest time for which a request lets the node wait for the block, in milliseconds. Proxies allow that. */
+const NODE_WAIT_MS = 10_000;
+/** Milliseconds for which the client believes that a node ignores keys of posts. An upgrade may end that. */
+const OLD_NODE_MS = 60_000;
+/** The codes of 503 after which a node has accepted nothing. */
+const NOT_ACCEPTED = ["stalled", "not_ready", "not_open", "wrong_clock"];
+
+/** What an application needs to find out what has become of its request. */
+export interface Identity {
+  trxId: string;
+  idempotencyKey?: string | undefined;
+}
+
+/** Runs a step of a request, and puts the request's identity, as it is then, into each error. */
+export async function naming<T>(identity: Identity, step: () => Promise<T>): Promise<T> {
+  try {
+    return await step();
+  } catch (error) {
+    throw error instanceof QuorateError ? Object.assign(error, identity) : error;
+  }
+}
+
+/** The caller's idempotency key, or a random one. */
+async function keyOf(given: string | undefined): Promise<string> {
+  if (given !== undefined) {
+    if (typeof given === "string" && /^[!-~]{1,64}$/.test(given)) return given;
+    throw new InvalidInput("the idempotency key is not valid", "use 1 to 64 visible ASCII characters");
+  }
+  // Node.js 18 has no global `crypto`. The name in a variable keeps bundlers for browsers from looking for the module.
+  const module = "node:crypto";
+  const source =
+    (globalThis.crypto as Crypto | undefined) ?? ((await import(module)) as { webcrypto: Crypto }).webcrypto;
+  return toHex(source.getRandomValues(new Uint8Array(16)));
+}
+
+/** The key is not enumerable, so that all receipts of one transaction compare as equal. */
+const keyed = (receipt: Receipt, value: string | undefined): Receipt =>
+  Object.defineProperty(receipt, "idempotencyKey", { value });
+
+function answeredId(ledger: Ledger, answer: Answer, name: string): string {
+  ensure(ledger.idPattern.test(answer.text(name)), "the answer has no valid transaction id");
+  return answer.text(name);
+}
+
+/** Waits for a transaction that the node has accepted. From here on, a lack of answers means that it is not final. */
+async function accepted<T>(trxId: string, final: Promise<T>): Promise<T> {
+  try {
+    return await final;
+  } catch (cause) {
+    throw mayPass(cause) ? new NotFinal(trxId, { cause }) : cause;
+  }
+}
+
+const operation = ({ map, key, value, expected }: AskedWrite): object => ({
+  op: expected !== undefined ? "cas" : value ? "put" : "delete",
+  map,
+  key: toBase64(key),
+  value: value ? toBase64(value) : expected === undefined ? undefined : null,
+  expected: expected && toBase64(expected),
+});
+
+/** Whether the group has lost the transaction, so that the same request can go out again. */
+const isUndone = (error: unknown): boolean =>
+  error instanceof NodeError ? error.code === "TransactionInvalid" : error instanceof Rejected && error.isUndone;
+
+/** Does all writes or none, and waits until that is final. */
+export async function write(ledger: Ledger, asked: AskedWrite[], givenKey: string | undefined): Promise<Receipt> {
+  const call = new Call(ledger.http, { persistent: true });
+  const key = await keyOf(givenKey);
+  const ownId = ledger.idOf(key);
+  const identity = { trxId: ownId ?? "", idempotencyKey: key };
+  return naming(identity, async () => {
+    const hides = asked.some(({ map }) => ledger.isHidden(map));
+    if (hides) ledger.hiddenMap();
+    await ledger.beforeWrite(call);
+    const hasConditions = asked.some(({ expected }) => expected !== undefined);
+    const byReceipt = !hides && hasConditions && (await ledger.provesConditions(call));
+    // After this time the group may have forgotten the key, and would execute a repetition again.
+    const sending = call.lasting(Math.min(call.left, ledger.keepsKeysMs));
+    const body = JSON.stringify({ ops: asked.map(operation), encoding: "base64" });
+    const refused = async (error: unknown): Promise<undefined> => {
+      if (!(error instanceof NodeError)) throw error;
+      if (ownId && error.status === 409) await ledger.requireNotPruned(call, ownId);
+      if (error.status !== 412) throw error;
+    };
+    const attempt = async (): Promise<Receipt> => {
+      identity.trxId = ownId ?? "";
+      const timeout = Math.max(0, Math.min(sending.left / 2, NODE_WAIT_MS)).toFixed();
+      const wait = byReceipt ? { wait: "response" } : { wait: "committed", timeout_ms: timeout };
+      const headers = { "Idempotency-Key": key };
+      const answer = await sending.post(`${ledger.path}/app/batch`, body, wait, headers).catch(refused);
+      // A failed condition has a receipt where the id follows from the key, and then that receipt decides.
+      const trxId = answer ? answeredId(ledger, answer, "transaction_id") : ownId;
+      if (trxId === undefined) throw new ConditionFailed(false);
+      ensure(trxId === (ownId ?? trxId), "the transaction has another idempotency key");
+      identity.trxId = trxId;
+      return accepted(trxId, ledger.confirm(call, trxId, asked, key));
+    };
+    const receipt = await sending.repeat(attempt, (error) => mayPass(error) || (!ownId && isUndone(error)));
+    const verified = receipt.verified && !hides;
+    if (receipt.status === "condition_failed") throw new ConditionFailed(verified);
+    if (receipt.status === "refused") {
+      const hint = "the group's rules do not allow this write: ask the group's owner";
+      throw new Rejected(`block ${receipt.block} refuses transaction ${receipt.trxId}`, hint, true);
+    }
+    return keyed({ ...receipt, verified }, key);
+  });
+}
+
+/** Whether a node obeys the idempotency keys of posts. Earlier releases ignore them, and would post a repetition twice. */
+class PostKeys {
+  static readonly #ofNodes = new WeakMap<Http, PostKeys>();
+  readonly #shared = new Shared();
+  #obeys = false;
+  #askedAt = -Infinity;
+
+  static of(http: Http): PostKeys {
+    const known = PostKeys.#ofNodes.get(http) ?? new PostKeys();
+    PostKeys.#ofNodes.set(http, known);
+    return known;
+  }
+
+  /** With `anew` the answer is of the program that runs now, which a restart may have replaced. */
+  async areObeyed(call: Call, anew = false): Promise<boolean> {
+    const oldest = anew ? performance.now() : this.#obeys ? -Infinity : performance.now() - OLD_NODE_MS;
+    await this.#shared.fetch(
+      call,
+      () => this.#askedAt < oldest,
+      async () => {
+        const askedAt = performance.now();
+        this.#obeys = await PostKeys.#read(call);
+        this.#askedAt = askedAt;
+      },
+    );
+    return this.#obeys;
+  }
+
+  static async #read(call: Call): Promise<boolean> {
+    try {
+      const paths = (await call.get("/openapi.json")).object("paths");
+      const parameters = paths.object("/api/v1/group/{gid}/content").object("post").list("parameters");
+      return parameters.some(({ json }) => json["name"] === "Idempotency-Key");
+    } catch (error) {
+      if (error instanceof VerificationFailed || (error instanceof NodeError && !mayPass(error))) return false;
+      throw error;
+    }
+  }
+}
+
+const isNotAccepted = (error: unknown): boolean =>
+  error instanceof NodeError
+    ? error.status === 429 || NOT_ACCEPTED.includes(error.code)
+    : error instanceof Unreachable && wasNotSent(error);
+
+export interface Submitted extends Identity {
+  /** Waits until a block has exactly this post. */
+  confirm: (call: Call) => Promise<Receipt>;
+}
+
+/** Hands a post to the node. */
+export async function submit(ledger: BlockLedger, call: Call, json: string, givenKey?: string): Promise<Submitted> {
+  const key = await keyOf(givenKey);
+  const [ownId, keys] = [ledger.idOf(key), PostKeys.of(ledger.http)];
+  const identity: Identity = { trxId: ownId, idempotencyKey: key };
+  const floor = ledger.seen.block;
+  await naming(identity, async () => {
+    await ledger.beforeWrite(call);
+    let isInDoubt = false;
+    const attempt = async (): Promise<void> => {
+      const obeys = await keys.areObeyed(call, isInDoubt);
+      if (!obeys && isInDoubt) return;
+      Object.assign(identity, obeys ? { trxId: ownId, idempotencyKey: key } : { trxId: "", idempotencyKey: undefined });
+      if (!obeys && givenKey !== undefined) {
+        throw new InvalidInput("this node ignores the idempotency keys of posts", "upgrade the node, or pass no key");
+      }
+      const headers = { "Idempotency-Key": key };
+      const answer = await call
+        .post(`${ledger.path}/content`, `{"data":${json}}`, {}, headers)
+        .catch((error: unknown) => {
+          isInDoubt ||= !isNotAccepted(error);
+          throw error;
+        });
+      const trxId = answeredId(ledger, answer, "trx_id");
+      const isOwn = trxId === ownId;
+      const isOld = !isOwn && givenKey === undefined && !(obeys && (await keys.areObeyed(call, true)));
+      ensure(isOwn || isOld, "the transaction has another idempotency key");
+      Object.assign(identity, { trxId, idempotencyKey: isOwn ? key : undefined });
+    };
+    await call.repeat(attempt, (error) => mayPass(error) && (!isInDoubt || identity.idempotencyKey !== undefined));
+  });
+  const confirm = (call: Call): Promise<Receipt> =>
+    naming(identity, async () => {
+      const { receipt, trx } = await accepted(identity.trxId, ledger.final(call, identity.trxId));
+      const { data, verified } = ledger.post(trx, receipt);
+      const isSame = trx.type === POST && (!verified || equal(data, utf8ToBytes(json)));
+      ensure(isSame, "the transaction has other content than the client has sent");
+      // Under an id that the node has chosen, the receipt could be that of an equal post of another caller.
+      const isOwn = identity.trxId === ownId;
+      if (!isOwn && receipt.block <= floor) {
+        throw new StaleAnswer(`the receipt is of block ${receipt.block}, which was final before the request`);
+      }
+      return keyed({ ...receipt, verified: verified && isOwn }, identity.idempotencyKey);
+    });
+  return { ...identity, confirm };
+}

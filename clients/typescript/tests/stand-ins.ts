@@ -1,0 +1,94 @@
+/** Servers that a test controls: a proxy before the first node, and a node of its own. */
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { createServer, type RequestListener } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { createInterface } from "node:readline";
+import { buffer } from "node:stream/consumers";
+
+import { setting } from "./servers.js";
+
+/** Starts a server that does not keep the test's process alive, and returns its URL. */
+export async function serve(listener: RequestListener): Promise<string> {
+  const server = createServer(listener).on("connection", (socket) => socket.unref());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return `http://127.0.0.1:${(server.unref().address() as AddressInfo).port}`;
+}
+
+export interface Request {
+  path: string;
+  body: string;
+  /** The idempotency key. */
+  key: string | undefined;
+}
+
+/** `pass` asks the node, with changes to the request. Without a response the proxy cuts the connection. */
+type Handler = (
+  request: Request,
+  pass: (changes?: Partial<Request>) => Promise<Response>,
+) => Promise<Response | undefined> | Response | undefined;
+
+export const proxy = (handler: Handler, node = setting("TEST_NODE")): Promise<string> =>
+  serve((incoming, outgoing) => {
+    const abort = new AbortController();
+    outgoing.on("close", () => abort.abort());
+    const answer = async (): Promise<void> => {
+      const key = incoming.headers["idempotency-key"] as string | undefined;
+      const request = { path: incoming.url ?? "", body: (await buffer(incoming)).toString(), key };
+      const response = await handler(request, (changes) => {
+        const { path, body, key } = { ...request, ...changes };
+        const headers = { "Accept-Encoding": "identity", ...(key && { "Idempotency-Key": key }) };
+        return fetch(node + path, { headers, signal: abort.signal, ...(body && { method: "POST", body }) });
+      });
+      if (!response) throw new Error("cut");
+      outgoing.writeHead(response.status, { "Retry-After": response.headers.get("retry-after") ?? "" }).flushHeaders();
+      const reader = response.body?.getReader();
+      for (let read = await reader?.read(); read?.value; read = await reader?.read()) outgoing.write(read.value);
+      outgoing.end();
+    };
+    answer().catch(() => outgoing.destroy());
+  });
+
+export const json = (body: unknown, status = 200, headers = {}): Response =>
+  new Response(JSON.stringify(body), { status, headers });
+
+export const refusal = (status: number, code: string, more = {}, headers = {}): Response =>
+  json({ error: { code, message: "refused", hint: "none", ...more } }, status, headers);
+
+export interface OwnNode {
+  url: string;
+  /** Kills the node, runs these commands on its data, and starts it at the same address. */
+  restart: (...commands: string[]) => Promise<void>;
+}
+
+/** Runs a test with a node that belongs to no network. */
+export async function withOwnNode(run: (node: OwnNode) => Promise<void>): Promise<void> {
+  const [program, dir] = [setting("QUORATE_BIN"), mkdtempSync(`${tmpdir()}/quorate-client-`)];
+  const env = { QUORATE_KEYSTORE_PASSWORD: "correct-horse" };
+  const start = async (address: string) => {
+    const words = `node run --output json --exit-with-parent --keystore-cost 4 --listen /ip4/127.0.0.1/tcp/0`;
+    const child = spawn(program, [...words.split(" "), "--api-listen", address, "--data-dir", dir], {
+      env,
+      stdio: ["pipe", "pipe", "ignore"],
+    });
+    const ended = once(child, "exit");
+    for await (const line of createInterface(child.stdout)) {
+      return { url: (JSON.parse(line) as { api: string }).api, kill: () => (child.kill("SIGKILL"), ended) };
+    }
+    throw new Error("the node has not started");
+  };
+  let running = await start("127.0.0.1:0");
+  const restart = async (...commands: string[]): Promise<void> => {
+    await running.kill();
+    for (const words of commands) execFileSync(program, [...words.split(" "), "--data-dir", dir], { env });
+    running = await start(new URL(running.url).host);
+  };
+  try {
+    await run({ url: running.url, restart });
+  } finally {
+    await running.kill();
+    rmSync(dir, { recursive: true });
+  }
+}
