@@ -10,7 +10,7 @@ import { isEncrypted, openValue } from "#verify/sealed";
 import { isAnchor } from "#verify/seed";
 import { checkTrx, openPayload } from "#verify/trx";
 import { checkValueProof, readValueProof } from "#verify/value";
-import { checkChain, readChain, type View } from "#verify/view";
+import { checkChain, endsView, readChain, type View } from "#verify/view";
 import { readWriteSet } from "#verify/written";
 
 import { ensure, equal, verifying, type Answer } from "./answer.js";
@@ -68,7 +68,7 @@ export class BlockLedger extends Ledger {
   }
 
   /** Runs `check`, which checks the header's certificate, with the view that made the block. */
-  async #certify(call: Call, header: Header, check: (view: View) => void): Promise<Position> {
+  async #certify(call: Call, header: Header, trxs: Trx[], check: (view: View) => void): Promise<Position> {
     const at = { view: Number(header.view), block: Number(header.id), hash: toHex(header.hash) };
     // A chain that ends before a view that the client has seen would let a former committee certify any height.
     const newest = this.seen.view;
@@ -86,7 +86,7 @@ export class BlockLedger extends Ledger {
       at.block <= (this.#lastBlocks.get(at.view) ?? at.block),
       `view ${at.view} has ended before block ${at.block}`,
     );
-    if (header.nextView?.some(Boolean)) this.#lastBlocks.set(at.view, at.block);
+    if (verifying(() => endsView(header, trxs, this.seed.cipher))) this.#lastBlocks.set(at.view, at.block);
     return this.note(call, at, toHex(header.previous));
   }
 
@@ -140,7 +140,7 @@ export class BlockLedger extends Ledger {
     const [file, said] = [answer.object("proof"), answer.bytesOrNull("value")];
     const proof = verifying(() => readValueProof(file.bytes("proof")));
     ensure(proof.map === map && same(proof.key, key), "the proof is of another key");
-    const at = await this.#certify(call, proof.header, (view) => checkValueProof(proof, view, undefined));
+    const at = await this.#certify(call, proof.header, [], (view) => checkValueProof(proof, view, undefined));
     if (at.block < floor)
       throw new StaleAnswer(`the value is of block ${at.block}, but block ${floor} was verified before`);
     const found = this.#open(map, key, proof.end.kind === "value" ? proof.end.stored : undefined, said);
@@ -160,7 +160,7 @@ export class BlockLedger extends Ledger {
     const found = verifying(() => readWholeReceipt(answer.bytes("encoded")));
     const { trx, header, result } = found;
     ensure(trx.trxId === trxId, "the receipt is of another transaction");
-    const at = await this.#certify(call, header, (view) => checkReceipt(found, view));
+    const at = await this.#certify(call, header, [trx], (view) => checkReceipt(found, view));
     const proof = this.#file("quorate.receipt.v1", { trx_id: trxId, receipt: answer.text("encoded") });
     const [time, sender, status] = [timeOf(header), trx.senderPubkey, result?.status ?? null];
     return { receipt: { trxId, ...placed(at), time, sender, status, proof, verified: true }, trx };
@@ -211,7 +211,7 @@ export class BlockLedger extends Ledger {
 
   async #block(call: Call, answer: Answer): Promise<Block & { at: Position }> {
     const block = verifying(() => readBlock(answer.bytes("block")));
-    const at = await this.#certify(call, block.header, (view) => {
+    const at = await this.#certify(call, block.header, block.trxs, (view) => {
       const reader = Reader.versioned(answer.bytes("certificate"), "the certificate", VERSION.first);
       certifies(readCertificate(reader), block.header, view);
       reader.finish();

@@ -15,7 +15,7 @@ import { Refused, refuse } from "./refused";
 import { openValue } from "./sealed";
 import { isAnchor, readSeed, type Seed } from "./seed";
 import { checkServiceReceipt, isCertificate, isServiceReceipt } from "./service";
-import { isSigned, TRX_TYPES } from "./trx";
+import { checkTrx, TRX_TYPES } from "./trx";
 import { checkValueProof, readValueProof } from "./value";
 import { checkChain, readChain, type Chain, type Genesis, type Origin, type View } from "./view";
 import { checkServiceWrite, isServiceWrite, readStamp } from "./write";
@@ -152,8 +152,7 @@ function checkBlock(file: Json, { views, base, chain: { cipher } }: Checked): Re
   const { view, next } = viewOf(views, header.view);
   certifies(certificate, header, view);
   withinView(header, view, next);
-  const unsigned = trxs.find((trx) => !isSigned(trx));
-  if (unsigned) refuse(`trx ${unsigned.trxId} is not signed by its sender`);
+  for (const trx of trxs) checkTrx(trx, header.group);
   return {
     ...base,
     kind: "block",

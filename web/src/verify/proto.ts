@@ -221,12 +221,11 @@ function* fieldsOf(bytes: Uint8Array): Generator<[number, bigint | Uint8Array]> 
   };
   for (let groups = 0; reader.position < bytes.length;) {
     const tag = varint();
-    const wire: WireType = Number(tag & 7n);
-    if (wire === WireType.StartGroup || wire === WireType.EndGroup)
-      groups += wire === WireType.StartGroup ? 1 : -1;
-    else if (wire === WireType.Bit64 || wire === WireType.Bit32) reader.raw(wire === WireType.Bit64 ? 8 : 4);
+    const wire = WireType[Number(tag & 7n)];
+    if (wire === "StartGroup" || wire === "EndGroup") groups += wire === "StartGroup" ? 1 : -1;
+    else if (wire === "Bit64" || wire === "Bit32") reader.raw(wire === "Bit64" ? 8 : 4);
     else {
-      const value = wire === WireType.Varint ? varint() : reader.raw(Number(varint()));
+      const value = wire === "Varint" ? varint() : reader.raw(Number(varint()));
       if (groups === 0) yield [Number(tag >> 3n), value];
     }
   }

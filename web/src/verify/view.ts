@@ -10,11 +10,11 @@ import {
   type Certificate,
   type Header,
 } from "./block";
-import { checkBundle, nextView } from "./change";
+import { checkBundle, nextView, RESULTS } from "./change";
 import { Reader, string, u32, u64, VERSION } from "./codec";
 import { hashFields, sha256 } from "./hash";
 import { isMemberKey, memberKey, signedBy, signerOf } from "./keys";
-import { BUNDLE, GENESIS, decode, encode, type Bundle } from "./proto";
+import { BUNDLE, GENESIS, decode, decodePayload, encode, type Bundle, type Trx } from "./proto";
 import { checkReceipt, readReceipt, type Receipt } from "./receipt";
 import { Refused, refuse } from "./refused";
 import { CONSENSUS, isSender, openPayload } from "./trx";
@@ -199,6 +199,17 @@ function afterSuccession(link: Link & { kind: "succession" }, previous: View): V
   if (!header.nextView || !same(header.nextView, announcement(view)))
     refuse("the block announces another view");
   return view;
+}
+
+/** Whether a certified block is the last of its view. Before format 3 only the owner's change among its trxs shows that. */
+export function endsView({ nextView }: Header, trxs: readonly Trx[], cipher: Uint8Array): boolean {
+  if (nextView) return !same(nextView, NOTHING);
+  return trxs.some(({ type, data }) => {
+    const payload = type === CONSENSUS ? openPayload(cipher, data) : undefined;
+    return (
+      payload !== undefined && RESULTS[decodePayload({ result: BUNDLE.result }, payload).result] === "SUCCESS"
+    );
+  });
 }
 
 /** Checks a chain from its genesis block on. Returns the views in order; `step` is told of each. */

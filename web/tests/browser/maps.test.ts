@@ -176,7 +176,7 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
     await tree().getByRole("link", { name: "1008" }).click();
     await shows("item 8");
     await button("Check its proof").click();
-    await text("The node has sent a proof of another key");
+    await text("it does not cover the key on this page");
 
     expect(await checkFile(view, file, service ? readFileSync(anchor, "utf8") : seed)).toMatch(
       /items\/1007\s+item 7/,

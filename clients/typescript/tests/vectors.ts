@@ -1,0 +1,1 @@
+../../../web/tests/unit/vectors.ts
