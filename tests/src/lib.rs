@@ -29,6 +29,7 @@
 //! | `committee` | groups with a leader, whose committee changes by votes |
 //! | `conformance` | other projects' Raft scenarios and age files (`make test-conformance`) |
 //! | `database` | the key-value API in groups of all kinds: conditions, encryption, writers, and its tutorial |
+//! | `disk` | the data directory: full, limited in size, and searched for secrets |
 //! | `documents` | links and commands of the documents |
 //! | `first_minutes` | installing, the tour in a hurry, files and requests as people write them |
 //! | `commands` | the command line: exit codes, one JSON object, errors that say what to do |

@@ -82,12 +82,17 @@ fn only_the_true_state_verifies(file: &str, changed: &str, seed: &str) {
 }
 
 /// Gives the state of block 256 the name and number of that of block 512. Its checksum stays right.
-fn doctor_finds_a_swapped_state(dir: &Path, group: &Group) {
+fn doctor_finds_a_swapped_state(dir: &Path, group: &Group, password: &str) {
     let doctor = ["doctor", "--data-dir", dir.to_str().expect("text")];
     let proved = |more: &[&str]| {
-        told(&[&doctor[..], more, &["--output", "json"]].concat())["groups"][0]["proved_states"]
-            .clone()
+        let arguments = [&doctor[..], more, &["--output", "json"]].concat();
+        let output = quorate_with(&arguments, &[("QUORATE_KEYSTORE_PASSWORD", password)]);
+        assert!(output.status.success(), "{output:?}");
+        json_of(&output)["groups"][0]["proved_states"].clone()
     };
+    // The proof of the group's second view is encrypted.
+    let without_password = told(&[&doctor[..], &["--output", "json"]].concat());
+    assert_eq!(without_password["groups"][0]["proved_states"], json!([]));
     assert_eq!(proved(&[]), json!([256, 512]));
     let store = dir.join("groups").join(&group.id);
     let mut bytes = std::fs::read(store.join("snapshot_256")).expect("readable");
@@ -175,7 +180,7 @@ fn a_pruned_group_grows_by_a_node_that_has_its_state_from_one_follower() {
         );
         fails_with(&["verify", "state", &file, "--seed", text(&other, "seed")], "another group");
 
-        doctor_finds_a_swapped_state(cluster.node("p1").dir(), &group);
+        doctor_finds_a_swapped_state(cluster.node("p1").dir(), &group, cluster.password());
         start(&mut cluster, "p1").await;
         add_producer(&cluster, "u2", &group).await;
         cluster.node_mut("u2").kill();

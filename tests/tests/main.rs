@@ -15,6 +15,7 @@ mod committee;
 mod conformance;
 mod database;
 mod dev_run;
+mod disk;
 mod documents;
 mod dropped;
 mod durability;

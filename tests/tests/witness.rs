@@ -404,10 +404,13 @@ fn groups_that_witness_each_other_become_idle_and_a_liar_frames_nobody() {
         assert_eq!(object(&api, "witness list")["witnesses"], json!([]));
         stop(&mut cluster, "p1").await;
 
-        let (code, report) = outcome(&format!(
-            "verify history {one} --witness {other} --dir {}",
-            dir(&cluster, "p1")
-        ));
+        let by_ids =
+            format!("verify history {one} --witness {other} --dir {}", dir(&cluster, "p1"));
+        let (code, report) = outcome(&by_ids);
+        assert!(code == 2 && report.to_string().contains("--password-file"), "{report}");
+        let password = cluster.dir().join("password");
+        std::fs::write(&password, cluster.password()).expect("written");
+        let (code, report) = outcome(&format!("{by_ids} --password-file {}", password.display()));
         assert_eq!(
             (code, &report["heads"]["invalid"], &report["anchored"]),
             (0, &json!(1), &json!(false)),

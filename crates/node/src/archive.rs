@@ -296,7 +296,7 @@ async fn save_node(node: &Node, place: &ArchiveStore) -> Result<(), ArchiveError
     let failed = |why: String| ArchiveError::Place { to: place.name().to_owned(), why };
     let saver = node.clone();
     let saved = tokio::task::spawn_blocking(move || {
-        let groups = save::Groups::read(&saver.inner().config.data_dir)?;
+        let groups = save::Groups::of(&saver)?;
         let mut bytes = Vec::new();
         save::running(&saver, &groups, Ledgers::None, &mut bytes).map(|()| bytes)
     });

@@ -11,8 +11,8 @@
 //! ```
 //! All files but the first are encrypted with AES-256-GCM under the master key, with the file name
 //! as associated data. So a start takes one scrypt however many groups there are, and no file can
-//! replace another one. The keys that encrypt each group's vault are also derived from the master
-//! key.
+//! replace another one. The keys that encrypt each group's vault and the seeds are also derived from
+//! the master key.
 
 use std::fs::{self, File};
 use std::io;
@@ -417,6 +417,13 @@ impl Keystore {
             .field(group.0.as_bytes())
             .finish();
         SymmetricKey(digest.0)
+    }
+
+    /// The key that encrypts the seeds in the data directory, derived from the master key.
+    #[must_use]
+    pub fn seeds_key(&self) -> SymmetricKey {
+        let hasher = Hasher::new("quorate.keystore.seeds.v1").field(self.master.as_bytes());
+        SymmetricKey(hasher.finish().0)
     }
 
     fn decode_group(&self, name: &str, bytes: &[u8]) -> Option<GroupKeys> {

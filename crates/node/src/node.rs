@@ -3,7 +3,7 @@
 //! ```text
 //! <data>/lock                      held while a node runs
 //! <data>/keystore/                 see [`crate::keystore`] (unless configured elsewhere)
-//! <data>/descriptors/<gid>.json    seed of a group, and whether this node is in it
+//! <data>/descriptors/<gid>.json    sealed seed of a group, and whether this node is in it
 //! <data>/groups/<gid>/             the group's store
 //! ```
 
@@ -13,6 +13,7 @@ mod groups;
 mod left;
 mod main_service;
 mod opening;
+mod record;
 mod unopened;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,6 +56,7 @@ pub use address::address_of;
 pub(crate) use files::{Files, GroupRecord, make_private};
 pub use files::{lock, stored_groups};
 use groups::stop_group;
+pub use record::StoredGroup;
 
 use crate::limits::MAX_GROUPS;
 pub(crate) use opening::ends_node;
@@ -264,7 +266,7 @@ impl Node {
 
     async fn start_unboxed(config: NodeConfig, kind: NodeKind) -> Result<Self, NodeError> {
         telemetry::metrics();
-        let files = Files::open(&config.data_dir)?;
+        let lock = files::claim(&config.data_dir)?;
         let (witnesses, forks) =
             (Witnesses::open(&config.data_dir)?, Forks::open(&config.data_dir));
         // The API's port comes first. If it is taken, the node ends before it has made a keystore
@@ -275,6 +277,8 @@ impl Node {
         let api_addr = listener.local_addr().map_err(listen)?;
         crate::clocks::keep_in(&config.data_dir);
         let keystore = Arc::new(open_keystore(&config).await?);
+        let files = Files::new(&config.data_dir, &keystore, Some(lock));
+        files.seal_earlier_seeds(&keystore);
         let identity = keystore.node_key()?;
         tracing::debug!("the keystore is open");
         let tokens = Tokens::of(&config, Arc::clone(&keystore))?;

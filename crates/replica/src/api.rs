@@ -15,12 +15,10 @@ use quorate_ledger::format::Format;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
 use quorate_ledger::proto;
-use quorate_ledger::state::State;
 use quorate_ledger::view::{Protocol, View};
 
 use crate::dropped::Dropped;
 use crate::executor::users::UserError;
-use crate::limits::SNAPSHOT_BYTES;
 use crate::wire::{Inbound, Packet};
 
 /// Identifies a command, so that its reply finds the caller.
@@ -65,8 +63,8 @@ pub struct GroupConfig {
     /// Whether a node without blocks takes a stored state of its peers, instead of executing all
     /// blocks. The owner's node ignores this.
     pub from_checkpoint: bool,
-    /// How many blocks lie between two snapshots of a small state. All nodes must have the same:
-    /// usually [`SNAPSHOT_BLOCKS`](crate::limits::SNAPSHOT_BLOCKS).
+    /// How many blocks lie at most between two snapshots of a small state. All nodes must have the same:
+    /// usually [`SNAPSHOT_BLOCKS`](crate::limits::SNAPSHOT_BLOCKS). The bytes between them scale with it.
     pub snapshot_blocks: u64,
 }
 
@@ -74,14 +72,6 @@ impl GroupConfig {
     /// Whether this node's member owns the group.
     pub(crate) fn is_owner(&self) -> bool {
         self.member.public() == self.descriptor.owner
-    }
-
-    /// How many blocks lie between two snapshots of this state. It takes longer to store a large
-    /// state, and longer to fetch it.
-    #[must_use]
-    pub fn snapshot_blocks(&self, state: &State) -> u64 {
-        let scale = (state.size() / SNAPSHOT_BYTES + 1).next_power_of_two();
-        self.snapshot_blocks.max(1) * scale
     }
 }
 
@@ -255,6 +245,19 @@ pub enum CommandError {
     /// The group's genesis documents have not been fetched yet.
     #[error("the group is not synchronised yet")]
     NotReady,
+    /// The node has carried the command out in memory, and the disk has refused the result. The command takes effect
+    /// if the disk accepts it before the node ends.
+    #[error("the node cannot write now: {reason}; the request may still take effect{}", as_trx(*trx_id))]
+    Unstored {
+        /// The error of the disk.
+        reason: String,
+        /// The trx of the command, if it has one.
+        trx_id: Option<TrxId>,
+    },
+}
+
+fn as_trx(id: Option<TrxId>) -> String {
+    id.map(|id| format!(" as transaction {id}")).unwrap_or_default()
 }
 
 fn eligible() -> String {

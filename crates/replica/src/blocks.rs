@@ -2,6 +2,7 @@
 
 mod recording;
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt::Display;
 
@@ -9,9 +10,9 @@ use quorate_consensus::core::{Core, Env, Journal, Record, Recovered, Step, Time}
 use quorate_consensus::evidence::Evidence;
 use quorate_consensus::footprint::Footprint;
 use quorate_crypto::keygen::KeyGeneration;
-use quorate_ledger::stored;
+use quorate_ledger::ids::TrxId;
 
-use crate::api::{CommandError, GroupConfig, GroupStatus, Input, Notice, Output};
+use crate::api::{Command, CommandError, GroupConfig, GroupStatus, Input, Notice, Output, Ticket};
 use crate::driver::{Driver, TurnOutput};
 use crate::incident::journal::Reads;
 use crate::machine::Machine;
@@ -28,25 +29,37 @@ pub struct Blocks<C: Core> {
     pub(crate) durable: GroupStatus,
     /// The records of dropped trxs with lower numbers are durable.
     durable_drops: u64,
-    /// The disk's error, while the state in memory differs from the durable one.
-    unstored: Option<String>,
+    /// While the disk refuses the last turn: the commands that it has carried out, with their trxs.
+    unstored: Option<BTreeMap<Ticket, Option<TrxId>>>,
 }
 
 impl<C: Core> Blocks<C> {
     pub(crate) fn new(replica: Replica<C>) -> Self {
-        let durable = replica.status();
+        let mut durable = replica.status();
+        // The step that has opened the replica is not durable yet.
+        match replica.ledger.chain_before_turn() {
+            Some(chain) => {
+                (durable.head, durable.head_hash) = (chain.head.id, chain.head.hash);
+                (durable.view, durable.last_update) = (chain.view().number, chain.head.timestamp);
+            }
+            None => durable.ready = false,
+        }
         Self { replica, durable, durable_drops: 0, unstored: None }
     }
-}
 
-/// Whether all blocks among the records have only posts.
-fn has_posts_only(records: &[Record]) -> bool {
-    records.iter().all(|record| match record {
-        Record::Block { bytes, trx_ids, .. } => {
-            stored::posts(bytes).is_ok_and(|posts| posts.len() == trx_ids.len())
+    /// The error for a command that arrives while the disk refuses the last turn. That turn may have taken its trx.
+    fn refusal(&self, command: &Command, reason: &str) -> CommandError {
+        let trx_id = match command {
+            Command::SubmitChecked(trx) => Some(trx.id),
+            Command::SubmitSigned(trx) => trx.id(),
+            _ => None,
+        };
+        let reason = reason.to_owned();
+        match trx_id.and_then(|id| self.replica.pool.before_turn().get(&id)) {
+            Some(None) => CommandError::Unstored { reason, trx_id },
+            _ => CommandError::Stalled(reason),
         }
-        _ => true,
-    })
+    }
 }
 
 impl<C: Core, J: Journal<Error: Display>> Machine<J> for Blocks<C> {
@@ -74,17 +87,19 @@ impl<C: Core, J: Journal<Error: Display>> Machine<J> for Blocks<C> {
         evidence.into_iter().map(|fault| Output::Notice(Notice::Evidence(fault))).collect()
     }
 
-    fn stalled(&mut self, records: &[Record], reason: &str) {
-        // Posts change no state, so callers can go on reading it.
-        let differs = self.replica.status().head != self.durable.head && !has_posts_only(records);
-        self.unstored = differs.then(|| reason.to_owned());
+    fn stalled(&mut self, _: &[Record], outputs: &[Output], _: &str) {
+        let done = outputs.iter().filter_map(|output| match output {
+            Output::Reply(ticket, Ok(reply)) => Some((*ticket, reply.trx_id())),
+            _ => None,
+        });
+        self.unstored = Some(done.collect());
     }
 
     /// Only commands get an answer. Peers send their packets again.
-    fn refuse(inputs: Self::Inputs<'_>, reason: &str) -> Vec<Output> {
+    fn refuse(&self, inputs: Self::Inputs<'_>, reason: &str) -> Vec<Output> {
         let refusal = |input| match input {
-            Input::Command(ticket, _) => {
-                Some(Output::Reply(ticket, Err(CommandError::Stalled(reason.to_owned()))))
+            Input::Command(ticket, command) => {
+                Some(Output::Reply(ticket, Err(self.refusal(&command, reason))))
             }
             _ => None,
         };
@@ -92,8 +107,8 @@ impl<C: Core, J: Journal<Error: Display>> Machine<J> for Blocks<C> {
     }
 
     fn ledger<'a>(&'a self, journal: &'a J) -> BlockLedger<'a, C, J> {
-        let (drops, unstored) = (self.durable_drops, self.unstored.as_deref());
-        BlockLedger { replica: &self.replica, journal, status: &self.durable, drops, unstored }
+        let (drops, stalled) = (self.durable_drops, self.unstored.is_some());
+        BlockLedger { replica: &self.replica, journal, status: &self.durable, drops, stalled }
     }
 
     fn wake(&self) -> Option<Time> {
@@ -150,6 +165,17 @@ impl<C: Core, J: Journal<Error: Display>> BlockDriver<C, J> {
     #[must_use]
     pub fn status(&self) -> GroupStatus {
         self.machine.durable.clone()
+    }
+
+    /// The answer for a caller that cannot wait until the disk accepts the turn with its command. `reason` is the
+    /// disk's error.
+    #[must_use]
+    pub fn answer_stalled(&self, ticket: Ticket, reason: &str) -> CommandError {
+        let reason = reason.to_owned();
+        match self.machine.unstored.as_ref().and_then(|done| done.get(&ticket)) {
+            Some(&trx_id) => CommandError::Unstored { reason, trx_id },
+            None => CommandError::Stalled(reason),
+        }
     }
 
     /// The replica, which may be ahead of the disk.

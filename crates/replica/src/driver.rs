@@ -3,7 +3,8 @@
 //! The driver releases nothing of a step before its records are durable. If the journal cannot
 //! write them (a full disk), the driver keeps the step and is *stalled*. It then refuses commands
 //! with the reason, drops packets, because their senders send them again, and tries to write every
-//! [`STALL_RETRY_MS`]. When a write succeeds, the driver releases the kept step and continues.
+//! [`STALL_RETRY_MS`]. When a write succeeds, the driver releases the kept step and continues. Reads
+//! go on meanwhile, without what the kept step has changed.
 
 use std::convert::Infallible;
 use std::fmt::Display;
@@ -81,7 +82,7 @@ impl<M: Machine<J>, J: Journal<Error: Display>> Driver<M, J> {
         let due = self.kept.take_if(|kept| kept.retry_at <= env.now);
         let retried = due.map(|kept| self.finish(env, kept.step));
         if let Some(kept) = &self.kept {
-            let refusals = M::refuse(inputs, &kept.reason);
+            let refusals = self.machine.refuse(inputs, &kept.reason);
             self.stats.refused += refusals.len() as u64;
             return kept.turn(refusals);
         }
@@ -150,7 +151,11 @@ impl<M: Machine<J>, J: Journal<Error: Display>> Driver<M, J> {
             Err((reason, step)) => {
                 self.stats.failures += 1;
                 let retry_at = env.now.after(STALL_RETRY_MS);
-                self.machine.stalled(step.records(), &reason);
+                let (mut step, outputs) = step.adopt(|never| never);
+                self.machine.stalled(step.records(), &outputs, &reason);
+                for output in outputs {
+                    step.output(output);
+                }
                 self.kept.insert(StalledStep { step, reason, retry_at }).turn(Vec::new())
             }
         }

@@ -24,6 +24,7 @@
 //! | [`cft`] | the member of a signed Raft group: a driver of its own |
 pub mod api;
 pub mod author;
+mod backlog;
 pub mod block_maker;
 pub mod blocks;
 pub mod catchup;

@@ -148,8 +148,12 @@ pub const VOTE_WINDOW: u64 = 16;
 /// A replica records a snapshot of a small state every so many blocks.
 pub const SNAPSHOT_BLOCKS: u64 = 256;
 
-/// A state with more bytes than this is recorded less often: half as often for twice as many bytes.
+/// A state with more bytes than this is recorded after more blocks: twice as many for twice as many bytes.
 pub const SNAPSHOT_BYTES: u64 = 128 * 1024 * 1024;
+
+/// Bytes of ledger after which a member of any kind stores a small state, however few blocks or transactions have
+/// them. It bounds what a start executes again to a few seconds. All members must agree on this value.
+pub const SNAPSHOT_BACKLOG: u64 = 64 * 1024 * 1024;
 
 /// Largest number of stored states that a producer offers to nodes that join late.
 pub const MAX_OFFERED: usize = 8;

@@ -32,11 +32,11 @@ pub trait Machine<J> {
     /// Notes that the last turn is durable. Returns the outputs that report its evidence.
     fn stored(&mut self, evidence: Vec<Evidence>) -> Vec<Self::Output>;
 
-    /// Notes that the disk has refused the records of the last turn.
-    fn stalled(&mut self, records: &[Record], reason: &str);
+    /// Notes that the disk has refused the records of the last turn, whose `outputs` the driver keeps.
+    fn stalled(&mut self, records: &[Record], outputs: &[Self::Output], reason: &str);
 
     /// The answers to inputs that arrive while the driver is stalled. The driver drops these inputs.
-    fn refuse(inputs: Self::Inputs<'_>, reason: &str) -> Vec<Self::Output>;
+    fn refuse(&self, inputs: Self::Inputs<'_>, reason: &str) -> Vec<Self::Output>;
 
     /// Gives access to the reads.
     fn ledger<'a>(&'a self, journal: &'a J) -> Self::Ledger<'a>;

@@ -8,6 +8,7 @@ pub mod progress;
 pub mod search;
 mod witness;
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -99,7 +100,7 @@ pub struct Certified {
 ///
 /// A read fails with [`QueryError::NotReady`] until the node has the genesis documents, and with
 /// [`QueryError::NotFound`] if the node lacks the block or trx. It fails with [`QueryError::Storage`]
-/// if the disk cannot be read, or if it needs state that a block has changed which the disk refuses.
+/// if the disk cannot be read. While the disk refuses a turn, reads show the group before that turn.
 pub struct BlockLedger<'a, C: Core, J> {
     pub(crate) replica: &'a Replica<C>,
     pub(crate) journal: &'a J,
@@ -107,23 +108,27 @@ pub struct BlockLedger<'a, C: Core, J> {
     pub(crate) status: &'a GroupStatus,
     /// The records of dropped trxs with lower numbers are durable.
     pub(crate) drops: u64,
-    /// The disk's error, while the state in memory differs from the durable one.
-    pub(crate) unstored: Option<&'a str>,
+    /// Whether the disk refuses the last turn. Then the replica is ahead of the disk.
+    pub(crate) stalled: bool,
 }
 
 impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
-    /// The chain in memory, which may be ahead of the disk.
+    /// Head, views and state, as far as they are durable.
     fn chain(&self) -> Result<&'a Chain, QueryError> {
-        self.replica.ledger.chain().ok_or(QueryError::NotReady)
+        let ledger = &self.replica.ledger;
+        let chain = if self.stalled { ledger.chain_before_turn() } else { ledger.chain() };
+        chain.ok_or(QueryError::NotReady)
     }
 
-    fn check_stored(&self) -> Result<(), QueryError> {
-        self.unstored.map_or(Ok(()), |reason| Err(storage(reason)))
+    /// The own trxs about which pool and journal differ, each with what the journal has.
+    fn unstored_trxs(&self) -> &'a BTreeMap<TrxId, Option<CheckedTrx>> {
+        static NONE: BTreeMap<TrxId, Option<CheckedTrx>> = BTreeMap::new();
+        if self.stalled { self.replica.pool.before_turn() } else { &NONE }
     }
 
-    /// The chain, if its state and views are durable.
-    fn stored_chain(&self) -> Result<&'a Chain, QueryError> {
-        self.check_stored().and_then(|()| self.chain())
+    /// The view in force after [`Self::head`].
+    pub fn view(&self) -> Result<&'a Arc<View>, QueryError> {
+        self.chain().map(Chain::view)
     }
 
     /// The last block that is certified and durable.
@@ -133,17 +138,17 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
 
     /// The state after [`Self::head`].
     pub fn state(&self) -> Result<&'a State, QueryError> {
-        Ok(&self.stored_chain()?.state)
+        Ok(&self.chain()?.state)
     }
 
     /// The configuration in force. It does not need the genesis documents.
     pub fn consensus(&self) -> Result<ConsensusInfo, QueryError> {
-        self.check_stored().map(|()| self.replica.consensus(self.status.clone()))
+        Ok(self.replica.consensus(self.chain().ok(), self.status.clone()))
     }
 
     /// The members that can be chosen to order a `bft` group, and the view in force.
     pub fn committee(&self) -> Result<(Roster, Arc<View>), QueryError> {
-        let chain = self.stored_chain()?;
+        let chain = self.chain()?;
         Ok((Roster::of(&chain.state, chain.view()), Arc::clone(chain.view())))
     }
 
@@ -155,9 +160,11 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// The oldest trxs of this node's clients that wait for their block, each with how often this
     /// node has sent it again.
     pub fn waiting(&self) -> Result<Vec<(CheckedTrx, u32)>, QueryError> {
-        self.stored_chain()?;
-        let waiting = self.replica.pool.waiting().take(MAX_CONTENT);
-        Ok(waiting.map(|(own, sent)| (own.clone(), sent)).collect())
+        self.chain()?;
+        let unstored = self.unstored_trxs();
+        let pooled = self.replica.pool.waiting().filter(|(own, _)| !unstored.contains_key(&own.id));
+        let waiting = unstored.values().flatten().map(|own| (own, 0)).chain(pooled);
+        Ok(waiting.take(MAX_CONTENT).map(|(own, sent)| (own.clone(), sent)).collect())
     }
 
     /// The dropped trx of this id, or without an id the latest ones, newest first.
@@ -223,7 +230,7 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
 
     /// The head, if the view's format has state roots and no block has one yet.
     pub fn head_before_first_root(&self) -> Result<Option<BlockId>, QueryError> {
-        let (chain, head) = (self.stored_chain()?, self.head()?);
+        let (chain, head) = (self.chain()?, self.head()?);
         let has_root = chain.header.is_some() && chain.tree.is_some();
         Ok((chain.view().format.has_state_root() && !has_root).then_some(head))
     }
@@ -232,20 +239,12 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// [`QueryError::NoStateRoot`] if that block has a format before 4, and with
     /// [`QueryError::NotFound`] if the map's name or the key is longer than a state allows.
     pub fn prove(&self, map: &str, key: &[u8]) -> Result<ValueProof, QueryError> {
-        let (chain, head) = (self.stored_chain()?, self.head()?);
+        let (chain, head) = (self.chain()?, self.head()?);
         check_write(map, key, &[]).map_err(|error| QueryError::NotFound(error.what))?;
         let Some((header, tree)) = chain.header.as_ref().zip(chain.tree.as_ref()) else {
             return Err(QueryError::NoStateRoot { format: chain.view().format });
         };
-        // The chain is ahead while the disk refuses blocks that have only posts.
-        let header = if header.id == head {
-            header.clone()
-        } else {
-            block(self.journal, head, head)?.header
-        };
-        if header.state_root() != Some(tree.root()) {
-            return Err(storage("the disk refuses the block that has the root of the state"));
-        }
+        let header = header.clone();
         let (certificate, path) =
             (certificate(self.journal, head)?, tree.path(&chain.state, map, key));
         Ok(ValueProof { header, certificate, map: map.to_owned(), key: key.to_vec(), path })
@@ -306,7 +305,7 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
 
     /// The proof of all views.
     pub fn view_chain(&self) -> Result<ViewChain, QueryError> {
-        let chain = self.stored_chain()?;
+        let chain = self.chain()?;
         let links = self.replica.view_links(self.journal, chain, ViewNumber(0));
         let links = links.collect::<Result<_, _>>()?;
         let cipher_key = self.replica.config.descriptor.cipher_key.clone();
@@ -320,7 +319,7 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
 
     /// The stored states that other nodes can take over, oldest first.
     pub fn checkpoints(&self) -> Result<Vec<Checkpoint>, QueryError> {
-        self.stored_chain()?;
+        self.chain()?;
         Replica::<C>::stored_states(self.journal).map_err(storage)
     }
 
@@ -336,15 +335,15 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
 
     /// A segment of the stored state after a block. `None` if a later state has replaced it.
     pub fn segment(&self, id: BlockId, index: usize) -> Result<Option<Arc<[u8]>>, QueryError> {
-        self.stored_chain()?;
+        self.chain()?;
         Ok(self.journal.segment(id, index).map_err(storage)?.filter(|bytes| !bytes.is_empty()))
     }
 }
 
 impl<C: Core> Replica<C> {
-    fn consensus(&self, status: GroupStatus) -> ConsensusInfo {
+    fn consensus(&self, chain: Option<&Chain>, status: GroupStatus) -> ConsensusInfo {
         let descriptor = &self.config.descriptor;
-        let view = match self.ledger.chain() {
+        let view = match chain {
             Some(chain) => Arc::clone(chain.view()),
             // Until the genesis documents have arrived: the view with which every group begins.
             None => Arc::new(View {
@@ -366,7 +365,7 @@ impl<C: Core> Replica<C> {
             }),
         };
         // A view that a committee has chosen has no proof of its own.
-        let mut views = self.ledger.chain().into_iter().flat_map(|chain| &chain.views);
+        let mut views = chain.into_iter().flat_map(|chain| &chain.views);
         let proven = views.rfind(|view| !view.req_id.is_empty()).unwrap_or(&view);
         let memo = if view.number == ViewNumber(0) { OWNER_PRODUCER_MEMO } else { "" };
         let items = view.producers.iter().map(|producer| ProducerItem {

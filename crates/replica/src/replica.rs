@@ -271,6 +271,7 @@ impl<C: Core> Replica<C> {
     ) -> Out {
         let mut out = Step::new();
         self.ledger.begin_turn();
+        self.pool.begin_turn();
         self.ledger.update_missing_ids(journal);
         self.now = env.now;
         for input in inputs {

@@ -56,6 +56,35 @@ pub(crate) fn write(
     Ok(true)
 }
 
+/// Lets `fill` write a temporary file, and renames it to `path` in `dir` once its content is durable. If `fill` returns
+/// `false` or anything fails, it removes that file: half a snapshot may take the last space of the disk.
+///
+/// # Errors
+/// The disk's.
+pub(crate) fn replace<D: Disk>(
+    disk: &mut D,
+    (dir, path): (&str, &str),
+    fill: impl FnOnce(&mut D, &str) -> Result<bool, DiskError>,
+) -> Result<(), DiskError> {
+    let temp = format!("{path}.tmp");
+    if disk.exists(&temp)? {
+        disk.remove(&temp)?;
+    }
+    let placed = fill(disk, &temp).and_then(|is_whole| {
+        if is_whole {
+            disk.sync(&temp)?;
+            disk.rename(&temp, path)?;
+        }
+        Ok(is_whole)
+    });
+    if placed == Ok(true) {
+        return disk.sync_dir(dir);
+    }
+    // The first error says more, and the next start removes what stays.
+    let _ = disk.remove(&temp);
+    placed.map(drop)
+}
+
 /// Lowers the priority of this thread.
 fn give_way() {
     // Other systems have one priority for the whole process.

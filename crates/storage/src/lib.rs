@@ -10,7 +10,7 @@
 //! | `journal` | notes, and the commit point of every append |
 //! | `frame` | the frames of this journal and of that of a `cft` node |
 //! | `witness` | how far the journal was durable |
-//! | `vault` | sealed secrets, one file each, erasable |
+//! | [`vault`] | sealed secrets, one file each, erasable |
 //! | `snapshot` | snapshots of the state |
 //! | [`store`] | all of them behind the trait `Journal`. After a crash an append is there as a whole or not at all |
 //! | [`cft`] | the log of a `cft` node in CCF's files, with its vote, snapshots and secrets |
@@ -35,5 +35,5 @@ mod snapshot;
 pub mod store;
 #[cfg(test)]
 mod testing;
-mod vault;
+pub mod vault;
 mod witness;

@@ -68,21 +68,16 @@ fn write_slowly(
     payload: &[u8],
     rest: impl FnMut(Duration) -> bool,
 ) -> Result<(), StoreError> {
-    let name = snapshot_name(id);
-    let temp = format!("{name}.tmp");
-    if disk.exists(&temp)? {
-        disk.remove(&temp)?;
-    }
-    disk.write(&temp, 0, &header(MAGIC, id, payload))?;
-    if !background::write(disk, &temp, HEADER, payload, rest)? {
-        return Ok(());
-    }
-    let mut segments = Segments::of(payload).to_bytes();
-    segments.extend_from_slice(&crc32fast::hash(&segments).to_le_bytes());
-    disk.write(&temp, (HEADER + payload.len()) as u64, &segments)?;
-    disk.sync(&temp)?;
-    disk.rename(&temp, &name)?;
-    Ok(disk.sync_dir("")?)
+    Ok(background::replace(disk, ("", &snapshot_name(id)), |disk, temp| {
+        disk.write(temp, 0, &header(MAGIC, id, payload))?;
+        if !background::write(disk, temp, HEADER, payload, rest)? {
+            return Ok(false);
+        }
+        let mut segments = Segments::of(payload).to_bytes();
+        segments.extend_from_slice(&crc32fast::hash(&segments).to_le_bytes());
+        disk.write(temp, (HEADER + payload.len()) as u64, &segments)?;
+        Ok(true)
+    })?)
 }
 
 /// Reads and checks a snapshot.
@@ -171,6 +166,7 @@ mod tests {
         };
         write_slowly(&mut disk, 5, &payload, rest).expect("the disk is good");
         assert_eq!((pieces, list(&disk).expect("readable")), (2, vec![]));
+        assert!(disk.files().is_empty(), "it takes no space");
         write(&mut disk, 5, &payload[1..]).expect("the disk is good");
         assert_eq!(read(&disk, 5).expect("whole")[..], payload[1..]);
     }

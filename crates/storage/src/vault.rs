@@ -110,6 +110,15 @@ pub(crate) fn read(
         .map_err(|_| OpenError::WrongKey { name: name.to_owned() })
 }
 
+/// Whether the vault on this disk has a secret that another key has sealed.
+#[must_use]
+pub fn has_other_key(disk: &impl Disk, key: &SymmetricKey) -> bool {
+    let files = disk.list(DIR).unwrap_or_default();
+    files.iter().filter_map(|file| parse_name(file)).any(|(name, version)| {
+        matches!(read(disk, key, &name, version), Err(OpenError::WrongKey { .. }))
+    })
+}
+
 /// Overwrites with zeros, syncs and unlinks; the caller syncs the directory.
 pub(crate) fn erase(disk: &mut impl Disk, path: &str) -> Result<(), DiskError> {
     if !disk.exists(path)? {

@@ -108,6 +108,10 @@ pub struct DoctorArgs {
     /// Configuration file of the node (TOML).
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
+    /// File with the keystore's password. Without a password, the command checks stored states against their
+    /// blocks, but not the changes of the consensus before them.
+    #[arg(long, value_name = "FILE")]
+    pub password_file: Option<PathBuf>,
     /// Set damaged data aside; the node fetches it again from peers at its next start.
     #[arg(long)]
     pub repair: bool,

@@ -68,6 +68,9 @@ pub struct VerifyHistoryArgs {
     /// The same for the witness.
     #[arg(long, value_name = "FILE")]
     pub witness_service_cert: Option<PathBuf>,
+    /// File with the keystore's password, which opens the seed of a poa or bft group that is named by its id.
+    #[arg(long, value_name = "FILE")]
+    pub password_file: Option<PathBuf>,
     /// Where to write the proof of a fork. Default: fork-GROUP-HEIGHT.json.
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,

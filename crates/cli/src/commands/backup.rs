@@ -202,7 +202,7 @@ fn of_stopped(args: &BackupArgs, dir: &Path, out: impl Write) -> Result<Vec<Stri
     })?;
     let keystore = Keystore::open(keys, &super::keys::password(&config)?, None)
         .map_err(|e| CliError::failed(e.to_string()))?;
-    let groups = saving::Groups::read(dir).map_err(failed)?;
+    let groups = saving::Groups::read(dir, &keystore).map_err(failed)?;
     let mut out = BufWriter::new(out);
     let ledgers = ledgers(args.ledgers);
     saving::stopped(&config, &keystore, &groups, settings.is_some(), ledgers, &mut out)

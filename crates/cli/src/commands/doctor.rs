@@ -5,11 +5,11 @@ use std::time::{Duration, SystemTime};
 
 use quorate_crypto::bls::BlsGeneration;
 use quorate_ledger::checkpoint::StateError;
-use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::BlockId;
 use quorate_node::clocks::{self, Comparison};
 use quorate_node::config::{NodeConfig, Overrides};
-use quorate_node::node::{lock, stored_groups};
+use quorate_node::keystore::{KeystoreError, password_of};
+use quorate_node::node::{StoredGroup, lock, stored_groups};
 use quorate_replica::{AuditError, audit_state};
 use quorate_storage::check::{
     Problem, StoredStates, check_entries, check_with, put_state_aside, repair,
@@ -38,7 +38,11 @@ const WRONG_PROOF: &str = "leave the group, clear its data, and join it again";
 /// If something is wrong and was not repaired.
 pub fn run(args: &DoctorArgs) -> Result<Report> {
     let groups = groups(&args.data_dir)?;
-    let overrides = Overrides { data_dir: Some(args.data_dir.clone()), ..Overrides::default() };
+    let overrides = Overrides {
+        data_dir: Some(args.data_dir.clone()),
+        keystore_password_file: args.password_file.clone(),
+        ..Overrides::default()
+    };
     let config = NodeConfig::load(args.config.as_deref(), std::env::vars(), overrides)
         .map_err(|e| CliError::usage(e.to_string()))?;
     let read_only = &config.service.read_only_directories;
@@ -50,11 +54,19 @@ pub fn run(args: &DoctorArgs) -> Result<Report> {
     let mut found = Vec::new();
     let mut rows = table(["group", "file", "what is wrong"]);
     let mut broken = 0;
-    let known = stored_groups(&args.data_dir);
+    // Repairs need no key, so a keystore that does not open must not prevent them.
+    let keystore = match password_of(&config) {
+        Err(KeystoreError::NoPassword) => None,
+        _ => super::keys::existing(&config)
+            .inspect_err(|error| print_note(&format!("goes on without the keystore: {error}")))
+            .ok(),
+    };
+    let known = stored_groups(&args.data_dir, keystore.as_ref());
     for (name, dir) in groups {
         let descriptor = known
             .iter()
-            .find(|group| group.id.to_string() == name && !group.consensus.is_service());
+            .find(|group| group.descriptor.id.to_string() == name)
+            .filter(|group| !group.descriptor.consensus.is_service());
         let group = examine(&name, &dir, descriptor, read_only, args.repair)?;
         for problem in &group.problems {
             rows.add_row([name.clone(), problem.file.clone(), problem.to_string()]);
@@ -166,7 +178,7 @@ impl GroupDiagnosis {
 /// Checks the stored states against their certified blocks. Returns the blocks of those that are proved.
 fn check_states(
     disk: &RealDisk,
-    group: &GroupDescriptor,
+    group: &StoredGroup,
     problems: &mut Vec<Problem>,
 ) -> std::result::Result<Vec<u64>, DiskError> {
     let stored = StoredStates::read(disk)?;
@@ -174,11 +186,26 @@ fn check_states(
     for &id in &stored.blocks {
         let read = |id: BlockId| stored.certified(id.0);
         let audited = stored.state(id).map(|state| {
-            audit_state::<BlsGeneration>(group, &stored.notes, BlockId(id), &state, read)
+            audit_state::<BlsGeneration>(
+                &group.descriptor,
+                group.has_key,
+                &stored.notes,
+                BlockId(id),
+                &state,
+                read,
+            )
         });
         let (what, hint) = match audited {
             Ok(Ok(is_proved)) => {
                 proved.extend(is_proved.then_some(id));
+                continue;
+            }
+            Ok(Err(AuditError::NoKey)) => {
+                let group = group.descriptor.id;
+                print_note(&format!(
+                    "group {group}: state {id} fits its block; with the keystore's password the command also checks \
+                     who has signed that block"
+                ));
                 continue;
             }
             Ok(Err(error @ AuditError::State(StateError::Wrong(_)))) => {
@@ -195,7 +222,7 @@ fn check_states(
 fn examine(
     name: &str,
     dir: &Path,
-    descriptor: Option<&GroupDescriptor>,
+    descriptor: Option<&StoredGroup>,
     read_only: &[PathBuf],
     mend: bool,
 ) -> Result<GroupDiagnosis> {

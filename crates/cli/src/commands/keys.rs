@@ -49,6 +49,19 @@ pub fn password(config: &NodeConfig) -> Result<Secret> {
     }
 }
 
+/// Opens the keystore of a node for a command that only reads.
+///
+/// # Errors
+/// If there is no keystore, no password, or a wrong one.
+pub fn existing(config: &NodeConfig) -> Result<Keystore> {
+    let dir = config.keystore_dir();
+    // Opening would make a keystore where there is none.
+    if !Keystore::is_made(&dir) {
+        return Err(CliError::usage(format!("there is no keystore in {}", dir.display())));
+    }
+    Keystore::open(dir, &password(config)?, None).map_err(failed)
+}
+
 /// Whether the command can ask the user.
 pub fn has_terminal() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()

@@ -59,8 +59,8 @@ async fn take(State(ctx): State<Context>, params: Params) -> Result<Response, Ap
         Some("none") => Ledgers::None,
         Some(_) => return Err(ApiError::invalid("ledgers must be one of [needed all none]")),
     };
-    let dir = ctx.node.inner().config.data_dir.clone();
-    let groups = tokio::task::spawn_blocking(move || save::Groups::read(&dir)).await;
+    let node = ctx.node.clone();
+    let groups = tokio::task::spawn_blocking(move || save::Groups::of(&node)).await;
     let groups = groups.map_err(|error| ApiError::internal(error.to_string()))?;
     let groups = groups.map_err(|error| ApiError::internal(error.to_string()))?;
     let left_out = groups.left_out();

@@ -89,7 +89,7 @@ pub struct ApiError {
     pub(super) cause: Option<Cause>,
     retry_seconds: Option<u64>,
     /// The trx that the request has made, or may have made.
-    trx_id: Option<TrxId>,
+    trx_id: Option<String>,
     /// The first block of this node, if the answer depends on earlier ones.
     first: Option<u64>,
 }
@@ -140,7 +140,7 @@ impl ApiError {
 
     /// The same error with the id of the request's trx.
     pub fn about(self, id: TrxId) -> Self {
-        Self { trx_id: Some(id), ..self }
+        Self { trx_id: Some(id.to_string()), ..self }
     }
 
     /// The same error with the first block of this node.
@@ -302,6 +302,12 @@ impl ApiError {
         .hint("nothing was accepted; send again later, with fewer large requests at a time")
     }
 
+    /// The disk has refused a change of the node's own files.
+    pub fn stalled(message: String) -> Self {
+        Self::unavailable("stalled", message)
+            .hint("nothing was changed; look at the node's disk and its log")
+    }
+
     /// An internal error.
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message)
@@ -387,6 +393,11 @@ impl From<CommandError> for ApiError {
             }
             CommandError::Stalled(_) => Self::unavailable("stalled", message)
                 .hint("nothing was accepted; look at the free space of the node's disk"),
+            // Clients know this code as the one after which the outcome is open.
+            CommandError::Unstored { trx_id, .. } => Self {
+                trx_id: trx_id.map(|id| id.to_string()),
+                ..Self::unavailable("timeout", message)
+            },
             CommandError::NotReady => Self::unavailable("not_ready", message)
                 .hint("the node is looking for members of the group; check its peers"),
         }
@@ -422,9 +433,10 @@ impl From<AskError> for ApiError {
             AskError::Service(error) if is_invalid(error.code) => {
                 Self::invalid(error.message).hint(error.code.hint())
             }
-            AskError::Service(error) => {
-                Self::unavailable(error.code.name(), error.message).hint(error.code.hint())
-            }
+            AskError::Service(error) => Self {
+                trx_id: error.pending.map(|tx| tx.to_string()),
+                ..Self::unavailable(error.code.name(), error.message).hint(error.code.hint())
+            },
             AskError::Clock(_) => Self::unavailable("wrong_clock", message)
                 .hint("nothing was accepted; set the clock of the node's machine, best by NTP"),
             AskError::Busy => Self::new(StatusCode::TOO_MANY_REQUESTS, "busy", message)
@@ -457,8 +469,7 @@ impl From<TokenError> for ApiError {
                 Self::new(StatusCode::TOO_MANY_REQUESTS, "too_many_tokens", message)
                     .hint("revoke tokens that are not needed, and give new ones an earlier end")
             }
-            TokenError::File { .. } | TokenError::Key(_) => Self::unavailable("stalled", message)
-                .hint("nothing was changed; look at the node's disk and its log"),
+            TokenError::File { .. } | TokenError::Key(_) => Self::stalled(message),
         }
     }
 }
@@ -508,6 +519,7 @@ impl From<NodeError> for ApiError {
             NodeError::Stopping | NodeError::Network(NetworkError::Stopped) => {
                 Self::unavailable("stopping", message)
             }
+            _ if error.is_of_disk() => Self::stalled(message),
             _ => Self::internal(message),
         }
     }

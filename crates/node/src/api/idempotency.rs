@@ -32,8 +32,6 @@ pub async fn earlier_trx(group: &Group, id: TrxId, error: AskError) -> Result<Pr
             Err(Error::new(Code::TransactionReplicationFailed, error.to_string()).into())
         }
         Progress::Unknown | Progress::Dropped(_) => Err(error),
-        // The pool may have a trx that the disk has refused.
-        Progress::Waiting(_) if group.live().stalled.is_some() => Err(error),
         known => Ok(known),
     }
 }

@@ -39,7 +39,7 @@ impl From<WitnessError> for ApiError {
             WitnessError::Interval | WitnessError::TooMany => Self::invalid(message),
             WitnessError::Unknown => Self::missing(message)
                 .hint("GET /api/v1/witnesses lists the witnesses of this node"),
-            WitnessError::Io(_) => Self::internal(message),
+            WitnessError::Io(_) => Self::stalled(message),
         }
     }
 }

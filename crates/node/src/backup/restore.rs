@@ -4,6 +4,7 @@
 //! moves it to its place: keys, then ledgers, then descriptors. So a node that is started after a
 //! crash in between hosts no group with missing parts.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{BufReader, Write as _};
@@ -28,7 +29,7 @@ use crate::config::Secret;
 use crate::groups::blocks::{Ordering, trx_ids};
 use crate::groups::rng;
 use crate::keystore::{Keystore, open_backup_key};
-use crate::node::{Files, make_private};
+use crate::node::{Files, GroupRecord, make_private};
 use crate::{audit, token};
 
 /// The temporary directory.
@@ -127,24 +128,30 @@ fn note_restore(half: &Path, contents: &Contents) -> Result<(), BackupError> {
 
 fn write(file: &Path, password: &Secret, half: &Path) -> Result<(), BackupError> {
     let mut items = open(file, password)?;
-    let mut keystore = None;
+    let keystore = OnceCell::new();
+    // In a backup, all files of the keystore come before the first descriptor or ledger.
+    let keys = || -> Result<&Keystore, BackupError> {
+        if let Some(keys) = keystore.get() {
+            return Ok(keys);
+        }
+        let opened = Keystore::open(half.join("keystore"), password, None)?;
+        Ok(keystore.get_or_init(|| opened))
+    };
     let mut ledger: Option<LedgerWriter> = None;
     let mut services = BTreeSet::new();
     while let Some((name, bytes)) = items.item()? {
         if name == CONTENTS {
             continue;
         }
+        if let Some(file) = name.strip_prefix("descriptors/") {
+            write_record(half, keys()?, file, &bytes)?;
+            continue;
+        }
         match name.strip_prefix("groups/").and_then(|rest| rest.split_once('/')) {
             Some((group, part)) => {
                 let group: GroupId = group.parse().map_err(|_| BackupError::Damaged)?;
                 if part == "genesis" {
-                    // In a backup, all files of the keystore come before the first ledger.
-                    let keys = match keystore.take() {
-                        Some(keys) => keys,
-                        None => Keystore::open(half.join("keystore"), password, None)?,
-                    };
-                    ledger = Some(LedgerWriter::begin(half, &keys, group, &bytes)?);
-                    keystore = Some(keys);
+                    ledger = Some(LedgerWriter::begin(half, keys()?, group, &bytes)?);
                 } else if part.starts_with("ledger/") {
                     write_file(&half.join(place(&name)?), &bytes)?;
                     services.insert(group);
@@ -155,17 +162,26 @@ fn write(file: &Path, password: &Secret, half: &Path) -> Result<(), BackupError>
             None => write_file(&half.join(place(&name)?), &bytes)?,
         }
     }
-    if services.is_empty() {
-        return Ok(());
-    }
-    let keys = match keystore {
-        Some(keys) => keys,
-        None => Keystore::open(half.join("keystore"), password, None)?,
-    };
     for group in services {
-        service::adopt(&half.join("groups").join(group.to_string()), &keys, group)?;
+        service::adopt(&half.join("groups").join(group.to_string()), keys()?, group)?;
     }
     Ok(())
+}
+
+/// Writes the record of a group with its seed sealed. The item has it in clear, inside the encryption of the backup.
+fn write_record(
+    half: &Path,
+    keystore: &Keystore,
+    file: &str,
+    item: &[u8],
+) -> Result<(), BackupError> {
+    let id = file.strip_suffix(".json").and_then(|id| id.parse::<GroupId>().ok());
+    let (id, record) =
+        id.zip(serde_json::from_slice::<GroupRecord>(item).ok()).ok_or(BackupError::Damaged)?;
+    let dir = half.join("descriptors");
+    make_private(&dir).map_err(io(&dir))?;
+    let written = Files::new(half, keystore, None).write(id, &record);
+    written.map_err(|error| BackupError::Group { group: id.to_string(), why: error.to_string() })
 }
 
 fn write_file(path: &Path, bytes: &[u8]) -> Result<(), BackupError> {
@@ -215,9 +231,13 @@ fn settle(half: &Path, dir: &Path) -> Result<(), BackupError> {
 
 /// Begins to execute the ledger of a group whose descriptor is in `half`. `None` if descriptor or documents are
 /// wrong, which the node reports when it opens the group.
-fn replay(half: &Path, group: GroupId, documents: &[u8]) -> Option<Replay<Ordering>> {
-    let (_, record) = Files::records(half).ok()?.into_iter().find(|(id, _)| *id == group)?;
-    let seed = Seed::parse(&record.ok()?.seed).ok()?;
+fn replay(
+    half: &Path,
+    keystore: &Keystore,
+    group: GroupId,
+    documents: &[u8],
+) -> Option<Replay<Ordering>> {
+    let seed = Seed::parse(&Files::new(half, keystore, None).read(group).ok()??.seed).ok()?;
     Replay::new(seed.group, GenesisDocuments::from_bytes(documents).ok()?).ok()
 }
 
@@ -252,8 +272,13 @@ impl LedgerWriter {
         if let Some(keys) = keystore.producer_keys(group)? {
             records.extend(returned(keys.view(), keys.secret.clone(), keys.last_word()));
         }
-        let mut this =
-            Self { group, store, next: 1, last: None, replay: replay(half, group, documents) };
+        let mut this = Self {
+            group,
+            store,
+            next: 1,
+            last: None,
+            replay: replay(half, keystore, group, documents),
+        };
         this.append(&records)?;
         Ok(this)
     }

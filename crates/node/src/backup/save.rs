@@ -60,9 +60,9 @@ impl Groups {
     ///
     /// # Errors
     /// [`BackupError::Read`] if the directory cannot be read.
-    pub fn read(data_dir: &Path) -> Result<Self, BackupError> {
+    pub fn read(data_dir: &Path, keystore: &Keystore) -> Result<Self, BackupError> {
         let (mut listed, mut left_out) = (Vec::new(), Vec::new());
-        let records = Files::records(data_dir);
+        let records = Files::new(data_dir, keystore, None).all();
         for (id, record) in records.map_err(|error| BackupError::Read(error.to_string()))? {
             let read = record.map_err(|error| error.to_string()).and_then(|record| {
                 let seed = Seed::parse(&record.seed).map_err(|error| error.to_string())?;
@@ -77,6 +77,14 @@ impl Groups {
             }
         }
         Ok(Self { listed, left_out })
+    }
+
+    /// As [`Self::read`], for a running node.
+    ///
+    /// # Errors
+    /// As [`Self::read`].
+    pub fn of(node: &Node) -> Result<Self, BackupError> {
+        Self::read(&node.inner().config.data_dir, &node.inner().keystore)
     }
 
     /// Groups whose descriptors cannot be read. The backup lacks them, and whoever asked for it must be told.

@@ -50,7 +50,7 @@ use quorate_storage::disk::{DiskError, RealDisk};
 use quorate_storage::error::OpenError as StoreError;
 use quorate_storage::posts::Tail;
 use quorate_storage::store::{GroupStore, Options};
-use tokio::sync::{broadcast, oneshot};
+use tokio::sync::{broadcast, oneshot, watch};
 
 use super::{
     AskError, AtOnce, Busy, Callers, Class, Died, Host, NextTurn, QueueLimits, Timer, Worker,
@@ -313,7 +313,7 @@ pub struct Opening {
     pub genesis_format: Option<Format>,
     /// Whether the node takes the state from the producers instead of executing all blocks.
     pub from_checkpoint: bool,
-    /// Size of blocks and certificates, in bytes, above which the node removes old ones. 0: never.
+    /// Size of all files of the group, in bytes, above which the node removes old blocks. 0: never.
     pub max_ledger: u64,
     /// Whether posts that wait at the same time share one signature.
     pub batch_signatures: bool,
@@ -442,12 +442,20 @@ impl Group {
             lag: opening.lag,
             lagged: false,
             callers: Callers::new(),
-            limit: limit::Limit::new(opening.max_ledger, opening.parallel, opening.archive),
+            limit: limit::Limit {
+                group,
+                most: opening.max_ledger,
+                dir: opening.dir.clone(),
+                parallel: opening.parallel,
+                archive: opening.archive,
+            }
+            .start(),
         };
         waiting::opened(group);
         // The first outputs are dispatched before the caller has the handle, so that the first
         // answers are there at once.
         worker.dispatch(first);
+        worker.limit_ledger();
         port.host
             .start(group, worker, opening.died)
             .map_err(|source| GroupError::Thread { group, source })?;
@@ -560,12 +568,6 @@ impl Group {
         self.command(Command::Announce { action, kind, memo }, pick).await
     }
 
-    /// Removes old blocks, at most those up to `up_to`. Returns the first block that stays.
-    pub(crate) async fn prune(&self, up_to: BlockId) -> Result<BlockId, AskError> {
-        let pick = |reply| if let Reply::Pruned { first } = reply { Some(first) } else { None };
-        self.command(Command::Prune { up_to }, pick).await
-    }
-
     /// See [`Command::Resume`].
     pub(crate) async fn resume(&self) -> Result<(), AskError> {
         self.command(Command::Resume, |_| Some(())).await
@@ -656,7 +658,8 @@ struct BlockWorker {
     /// Whether the last turn has told the replica of a lag.
     lagged: bool,
     callers: Callers<CommandAnswer>,
-    limit: limit::Limit,
+    /// Tells the task that limits the group's files about the ledger, if there is a limit.
+    limit: Option<watch::Sender<limit::Extent>>,
 }
 
 impl Worker for BlockWorker {
@@ -717,6 +720,12 @@ impl BlockWorker {
                     }
                 }
                 Output::Notice(notice) => self.notice(notice),
+            }
+        }
+        if let Some(reason) = &turn.stalled {
+            // The disk may stay full for longer than any caller waits.
+            for (ticket, answer) in std::mem::take(&mut self.callers.waiting) {
+                let _ = answer.send(Err(self.driver.answer_stalled(ticket, reason)));
             }
         }
         self.timer.wake = turn.wake;

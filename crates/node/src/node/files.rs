@@ -1,52 +1,34 @@
 //! The data directory.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::io::{self, Read as _};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
-use quorate_ledger::format::Format;
-use quorate_ledger::group::GroupDescriptor;
+use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::ids::GroupId;
-use quorate_ledger::seed::Seed;
+use quorate_storage::disk::RealDisk;
+use quorate_storage::vault::has_other_key;
 use rustix::fs::{FlockOperation, flock};
-use serde::{Deserialize, Serialize};
 
 use super::NodeError;
+pub use super::record::{GroupRecord, NEVER_OPEN};
+use super::record::{RecordFile, StoredGroup};
+use crate::keystore::Keystore;
+use crate::private_file;
 
-/// [`GroupRecord::place`] of a group that was never open on this node.
-pub const NEVER_OPEN: u64 = u64::MAX;
-
-/// What the node stores about a group outside the group's own directory.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GroupRecord {
-    /// The seed with which the node has joined or created the group.
-    pub seed: String,
-    /// Whether this node is creating the group and its genesis documents are not durable yet.
-    /// Afterwards it stays false: if the store is lost, the documents must come from peers and not
-    /// be made a second time.
-    pub create: bool,
-    /// Whether this node is a member of the group.
-    pub joined: bool,
-    /// The group's place in the order in which this node created or joined its groups, or [`NEVER_OPEN`]. 0
-    /// in records of releases that did not store it.
-    #[serde(default)]
-    pub place: u64,
-    /// Whether the node has joined with a state of the producers instead of all blocks.
-    #[serde(default)]
-    pub from_checkpoint: bool,
-    /// The block format that the owner has chosen for the genesis documents.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub format: Option<Format>,
-}
+/// The directory of the records.
+const DESCRIPTORS: &str = "descriptors";
 
 /// A record, or the error that prevents reading it.
 pub type Read = Result<GroupRecord, NodeError>;
 
-/// The data directory, locked against other processes.
+/// The data directory.
 pub struct Files {
     root: PathBuf,
+    /// Seals the seeds.
+    key: SymmetricKey,
     lock: Mutex<Option<File>>,
 }
 
@@ -74,13 +56,65 @@ pub fn lock(root: &Path) -> Result<File, NodeError> {
     }
 }
 
-/// The groups of a data directory whose seeds can be read and verified.
+/// Opens and locks the data directory, or makes it. Only the node's user can read it afterwards.
+///
+/// # Errors
+/// [`NodeError::Locked`], [`NodeError::Io`].
+pub fn claim(root: &Path) -> Result<File, NodeError> {
+    for dir in [root.to_owned(), root.join(DESCRIPTORS), root.join("groups")] {
+        make_private(&dir).map_err(error(&dir))?;
+    }
+    lock(root)
+}
+
+/// The groups of a data directory whose descriptors can be read and verified. Their cipher keys need the keystore.
 #[must_use]
-pub fn stored_groups(root: &Path) -> Vec<GroupDescriptor> {
-    let records = Files::records(root).unwrap_or_default().into_iter();
-    records
-        .filter_map(|(_, record)| Some(Seed::parse_verified(&record.ok()?.seed).ok()?.group))
-        .collect()
+pub fn stored_groups(root: &Path, keystore: Option<&Keystore>) -> Vec<StoredGroup> {
+    let key = keystore.map(Keystore::seeds_key);
+    let group = |id| read_file(&record_path(root, id)).ok()??.group(key.as_ref(), id);
+    ids(root, ".json").unwrap_or_default().into_iter().filter_map(group).collect()
+}
+
+fn record_path(root: &Path, id: GroupId) -> PathBuf {
+    root.join(DESCRIPTORS).join(format!("{id}.json"))
+}
+
+/// The groups that have a file with this ending among the records, in order.
+fn ids(root: &Path, ending: &str) -> Result<Vec<GroupId>, NodeError> {
+    let dir = root.join(DESCRIPTORS);
+    let mut ids = Vec::new();
+    for entry in fs::read_dir(&dir).map_err(error(&dir))? {
+        let name = entry.map_err(error(&dir))?.file_name();
+        let id = name.to_str().and_then(|name| name.strip_suffix(ending));
+        ids.extend(id.and_then(|id| id.parse::<GroupId>().ok()));
+    }
+    ids.sort_unstable();
+    Ok(ids)
+}
+
+fn read_file(path: &Path) -> Result<Option<RecordFile>, NodeError> {
+    match fs::read(path) {
+        Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| {
+            NodeError::Descriptor { path: path.to_owned(), why: error.to_string() }
+        }),
+        Err(source) if source.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(error(path)(source)),
+    }
+}
+
+/// Lets `unlink` take the name of a file, and then overwrites the old content with zeros, unless a copy of the
+/// directory has a hard link to it.
+fn erase(path: &Path, unlink: impl FnOnce() -> Result<(), NodeError>) -> Result<(), NodeError> {
+    let mut old = OpenOptions::new().write(true).open(path).map_err(error(path))?;
+    unlink()?;
+    let mut wipe = || -> io::Result<()> {
+        let found = old.metadata()?;
+        if found.nlink() == 0 {
+            io::copy(&mut io::repeat(0).take(found.len()), &mut old)?;
+        }
+        old.sync_data()
+    };
+    wipe().map_err(error(path))
 }
 
 /// Makes a directory if there is none, and takes all rights to it from other users.
@@ -106,24 +140,54 @@ pub fn make_private(dir: &Path) -> io::Result<()> {
 }
 
 impl Files {
-    /// Opens and locks the data directory, or makes it. Only the node's user can read it afterwards.
-    ///
-    /// # Errors
-    /// [`NodeError::Locked`], [`NodeError::Io`].
-    pub fn open(root: &Path) -> Result<Self, NodeError> {
-        for dir in [root.to_owned(), root.join("descriptors"), root.join("groups")] {
-            make_private(&dir).map_err(error(&dir))?;
-        }
-        let file = lock(root)?;
-        Ok(Self { root: root.to_owned(), lock: Mutex::new(Some(file)) })
+    /// The data directory whose seeds this keystore seals. `lock` is that of [`claim`], if the caller hands it over.
+    pub fn new(root: &Path, keystore: &Keystore, lock: Option<File>) -> Self {
+        Self { root: root.to_owned(), key: keystore.seeds_key(), lock: Mutex::new(lock) }
     }
 
-    /// All records of a data directory, as [`Files::all`], without its lock.
-    ///
-    /// # Errors
-    /// As [`Files::all`].
-    pub fn records(root: &Path) -> Result<Vec<(GroupId, Read)>, NodeError> {
-        Self { root: root.to_owned(), lock: Mutex::new(None) }.all()
+    /// Seals the seeds that earlier releases have stored in clear. Each record is replaced in one step, and both forms
+    /// can be read. So a failure or a crash leaves the rest to the next start.
+    pub fn seal_earlier_seeds(&self, keystore: &Keystore) {
+        let warn = |id: GroupId, done: Result<(), NodeError>| {
+            if let Err(error) = done {
+                tracing::warn!(group = %id, %error, "the group's key may lie in clear in the data directory");
+            }
+        };
+        for id in ids(&self.root, ".json").unwrap_or_default() {
+            warn(id, self.seal_earlier_seed(id, keystore));
+        }
+        for ending in [".new", ".json.damaged"] {
+            for id in ids(&self.root, ending).unwrap_or_default() {
+                warn(id, self.erase_leftover(id, ending));
+            }
+        }
+    }
+
+    fn seal_earlier_seed(&self, id: GroupId, keystore: &Keystore) -> Result<(), NodeError> {
+        let path = self.descriptor(id);
+        if read_file(&path)?.is_none_or(|file| file.is_sealed()) {
+            return Ok(());
+        }
+        // A node whose keystore is not mounted makes a new one. The only copy of a seed must not depend on that.
+        if has_other_key(&RealDisk::read_only(self.store(id)), &keystore.storage_key(id)) {
+            let why = "the group's vault belongs to another keystore".to_owned();
+            return Err(NodeError::Descriptor { path, why });
+        }
+        let Some(record) = self.read(id)? else { return Ok(()) };
+        erase(&path, || self.write(id, &record))
+    }
+
+    /// Erases a half-written or damaged record, unless the group's data may have no other copy of their seed.
+    fn erase_leftover(&self, id: GroupId, ending: &str) -> Result<(), NodeError> {
+        let path = self.root.join(DESCRIPTORS).join(format!("{id}{ending}"));
+        let has_seed = matches!(self.read(id), Ok(Some(record)) if !record.seed.is_empty());
+        if !has_seed && self.store(id).exists() {
+            return Err(NodeError::Descriptor {
+                path,
+                why: "no record has replaced it".to_owned(),
+            });
+        }
+        erase(&path, || fs::remove_file(&path).map_err(error(&path)))
     }
 
     /// Unlocks the data directory for other processes.
@@ -139,7 +203,7 @@ impl Files {
 
     /// File of a group's record.
     pub fn descriptor(&self, id: GroupId) -> PathBuf {
-        self.root.join("descriptors").join(format!("{id}.json"))
+        record_path(&self.root, id)
     }
 
     /// All records, by id. If a record cannot be read, it has the error instead.
@@ -147,20 +211,8 @@ impl Files {
     /// # Errors
     /// [`NodeError::Io`] if their directory cannot be read.
     pub fn all(&self) -> Result<Vec<(GroupId, Read)>, NodeError> {
-        let dir = self.root.join("descriptors");
-        let mut records = Vec::new();
-        for entry in fs::read_dir(&dir).map_err(error(&dir))? {
-            let entry = entry.map_err(error(&dir))?;
-            let name = entry.file_name();
-            let id = name.to_str().and_then(|n| n.strip_suffix(".json")).map(str::parse);
-            if let Some(Ok(id)) = id
-                && let Some(record) = self.read(id).transpose()
-            {
-                records.push((id, record));
-            }
-        }
-        records.sort_by_key(|(id, _)| *id);
-        Ok(records)
+        let record = |id| Some((id, self.read(id).transpose()?));
+        Ok(ids(&self.root, ".json")?.into_iter().filter_map(record).collect())
     }
 
     /// A group's record.
@@ -169,13 +221,8 @@ impl Files {
     /// [`NodeError::Io`], [`NodeError::Descriptor`].
     pub fn read(&self, id: GroupId) -> Result<Option<GroupRecord>, NodeError> {
         let path = self.descriptor(id);
-        match fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| {
-                NodeError::Descriptor { path: path.clone(), why: error.to_string() }
-            }),
-            Err(source) if source.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(source) => Err(NodeError::Io { path, source }),
-        }
+        let record = read_file(&path)?.map(|file| file.open(&self.key, id));
+        record.transpose().map_err(|why| NodeError::Descriptor { path, why })
     }
 
     /// A group's record. A damaged one is renamed to `<gid>.json.damaged`, and counts as missing.
@@ -198,22 +245,11 @@ impl Files {
     /// # Errors
     /// [`NodeError::Io`].
     pub fn write(&self, id: GroupId, record: &GroupRecord) -> Result<(), NodeError> {
-        let path = self.descriptor(id);
-        let half = path.with_extension("new");
-        let bytes = serde_json::to_vec_pretty(record).expect("a record is JSON");
-        let write = || -> io::Result<()> {
-            let mut file = OpenOptions::new()
-                .write(true)
-                .create(true)
-                .truncate(true)
-                .mode(0o600)
-                .open(&half)?;
-            file.write_all(&bytes)?;
-            file.sync_all()?;
-            fs::rename(&half, &path)?;
-            File::open(self.root.join("descriptors"))?.sync_all()
-        };
-        write().map_err(error(&path))
+        let file = RecordFile::seal(&self.key, id, record);
+        let bytes = serde_json::to_vec_pretty(&file).expect("a record is JSON");
+        let written =
+            private_file::replace(&self.root.join(DESCRIPTORS), &format!("{id}.json"), &bytes);
+        written.map_err(error(&self.descriptor(id)))
     }
 
     /// Removes a group's store, then its record. So after a crash in between, the removal can be
@@ -235,15 +271,26 @@ impl Files {
 
 #[cfg(test)]
 mod tests {
-    use super::{Files, GroupRecord};
-    use crate::node::NodeError;
+    use std::path::Path;
+
     use quorate_ledger::ids::GroupId;
+
+    use super::{Files, GroupRecord, claim};
+    use crate::config::Secret;
+    use crate::keystore::Keystore;
+    use crate::node::NodeError;
+
+    fn open(root: &Path) -> Result<Files, NodeError> {
+        let lock = claim(root)?;
+        let keystore = Keystore::open(root.join("keystore"), &Secret::new("password"), Some(2))?;
+        Ok(Files::new(root, &keystore, Some(lock)))
+    }
 
     #[test]
     fn records_are_kept_and_the_directory_is_locked() {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let files = Files::open(dir.path()).expect("opened");
-        assert!(matches!(Files::open(dir.path()), Err(NodeError::Locked(_))));
+        let files = open(dir.path()).expect("opened");
+        assert!(matches!(open(dir.path()), Err(NodeError::Locked(_))));
         let id = GroupId(uuid::Uuid::from_u128(3));
         let seed = "rum://seed?".to_owned();
         let record =
@@ -256,7 +303,7 @@ mod tests {
         files.remove(id).expect("removed");
         assert!(!files.store(id).exists() && files.all().expect("readable").is_empty());
         files.unlock();
-        Files::open(dir.path()).expect("free again");
+        open(dir.path()).expect("free again");
     }
 
     #[test]
@@ -269,7 +316,7 @@ mod tests {
                 std::fs::create_dir_all(&path).expect("made");
                 std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).expect("set");
             }
-            Files::open(dir.path()).expect("opened");
+            open(dir.path()).expect("opened");
             let mode = |name| {
                 dir.path().join(name).metadata().expect("there").permissions().mode() & 0o7777
             };
@@ -280,7 +327,7 @@ mod tests {
     #[test]
     fn a_damaged_record_is_one_groups_trouble_and_can_be_put_aside() {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let files = Files::open(dir.path()).expect("opened");
+        let files = open(dir.path()).expect("opened");
         let [bad, old] = [4, 5].map(|n| GroupId(uuid::Uuid::from_u128(n)));
         std::fs::write(files.descriptor(bad), "{").expect("written");
         // A record as earlier releases wrote it.

@@ -58,7 +58,7 @@ impl Node {
         descriptor: Option<GroupDescriptor>,
         error: &NodeError,
     ) {
-        let (reason, tried_again) = (reason_of(id, error), may_pass(error));
+        let (reason, tried_again) = (reason_of(id, error), error.is_of_disk());
         let name = descriptor.as_ref().map(|group| group.name.clone()).unwrap_or_default();
         let recover = needs_recovery(error);
         let group = Unopened { id, descriptor, reason: reason.clone(), tried_again, recover };
@@ -144,22 +144,24 @@ pub(super) const fn needs_recovery(error: &NodeError) -> bool {
     matches!(error, NodeError::Service(Recovering { .. } | NoKey { .. } | OtherService { .. }))
 }
 
-/// Whether an error comes from the disk itself (no space, too many open files, a directory that is not
-/// mounted), not from the data on it.
-fn may_pass(error: &NodeError) -> bool {
-    let mut next: Option<&(dyn Error + 'static)> = Some(error);
-    while let Some(cause) = next {
-        if cause.is::<std::io::Error>()
-            || cause.is::<DiskError>()
-            || matches!(cause.downcast_ref(), Some(OpenError::Disk(_)))
-            || matches!(cause.downcast_ref(), Some(StoreError::Disk(_)))
-            || matches!(cause.downcast_ref(), Some(MemberError::Log(_)))
-        {
-            return true;
+impl NodeError {
+    /// Whether the error comes from the disk itself (no space, too many open files, a directory that is not
+    /// mounted), not from the data on it.
+    pub(crate) fn is_of_disk(&self) -> bool {
+        let mut next: Option<&(dyn Error + 'static)> = Some(self);
+        while let Some(cause) = next {
+            if cause.is::<std::io::Error>()
+                || cause.is::<DiskError>()
+                || matches!(cause.downcast_ref(), Some(OpenError::Disk(_)))
+                || matches!(cause.downcast_ref(), Some(StoreError::Disk(_)))
+                || matches!(cause.downcast_ref(), Some(MemberError::Log(_)))
+            {
+                return true;
+            }
+            next = cause.source();
         }
-        next = cause.source();
+        false
     }
-    false
 }
 
 #[cfg(test)]
@@ -169,18 +171,18 @@ mod tests {
     use quorate_storage::error::{Corruption, OpenError};
     use uuid::Uuid;
 
-    use super::{NodeError, ServiceError, may_pass};
+    use super::{NodeError, ServiceError};
 
     #[test]
     fn only_what_the_disk_refused_is_tried_again() {
         let group = GroupId(Uuid::from_u128(1));
         let log = |source| NodeError::Service(ServiceError::Log { group, source });
         let path = "journal".to_owned();
-        assert!(may_pass(&log(OpenError::Disk(DiskError::Full { path: path.clone() }))));
+        assert!(log(OpenError::Disk(DiskError::Full { path: path.clone() })).is_of_disk());
         let source = std::io::Error::other("too many open files");
-        assert!(may_pass(&NodeError::Io { path: path.into(), source }));
+        assert!(NodeError::Io { path: path.into(), source }.is_of_disk());
         let damage = Corruption { file: "j".into(), offset: 1, id: None, what: "x".into() };
-        assert!(!may_pass(&log(OpenError::Corrupt(damage))));
-        assert!(!may_pass(&NodeError::Service(ServiceError::NoKey { group })));
+        assert!(!log(OpenError::Corrupt(damage)).is_of_disk());
+        assert!(!NodeError::Service(ServiceError::NoKey { group }).is_of_disk());
     }
 }

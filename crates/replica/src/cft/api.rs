@@ -461,13 +461,15 @@ pub struct Error {
     pub code: Code,
     /// A description for people.
     pub message: String,
+    /// The transaction of a write that may still take effect, if this node knows it. It is never sent to other nodes.
+    pub pending: Option<TxId>,
 }
 
 impl Error {
     /// An error with a description.
     #[must_use]
     pub fn new(code: Code, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
+        Self { code, message: message.into(), pending: None }
     }
 }
 

@@ -28,7 +28,8 @@ use self::filling::{Withheld, fill};
 pub use self::queries::CftLedger;
 use self::taped::TapedLog;
 use super::api::{
-    Address, Begin, Code, Config, Error, Input, LedgerSecret, Notice, Output, PeerRef, Status, TxId,
+    Address, Begin, Code, Config, Error, Input, LedgerSecret, Notice, Output, PeerRef, Status,
+    Ticket, TxId,
 };
 use super::joining::{Joining, Progress};
 use super::keys::Keys;
@@ -167,6 +168,8 @@ struct Installing<K> {
 #[derive(Debug)]
 struct StalledStep {
     step: MemberStep,
+    /// The transactions of the callers that wait for their writes.
+    writes: BTreeMap<Ticket, TxId>,
     reason: String,
     retry_at: Time,
 }
@@ -438,6 +441,19 @@ where
         }
     }
 
+    /// The answer for a caller that cannot wait until the disk accepts the turn with its command. `reason` is the
+    /// disk's error.
+    #[must_use]
+    pub fn answer_stalled(&self, ticket: Ticket, reason: &str) -> Error {
+        let pending = self.kept.as_ref().and_then(|kept| kept.writes.get(&ticket)).copied();
+        // After a crash, a node can give the ids of a view that was not durable to other transactions.
+        let pending = pending.filter(|tx| tx.view <= self.durable.as_ref().map_or(0, |s| s.view));
+        let id = pending.map(|tx| format!(" as transaction {tx}")).unwrap_or_default();
+        let message =
+            format!("the node cannot write now: {reason}; the request may still take effect{id}");
+        Error { pending, ..Error::new(Code::TransactionReplicationFailed, message) }
+    }
+
     /// Whether the caller should collect writes that wait for their commit, and give them to the
     /// driver later in one batch.
     #[must_use]
@@ -523,7 +539,12 @@ where
                 self.stats.failures += 1;
                 let reason = error.to_string();
                 let retry_at = env.now.after(STALL_RETRY_MS);
-                self.kept = Some(StalledStep { step, reason: reason.clone(), retry_at });
+                let (mut step, outputs) = step.adopt(|message| message);
+                let writes = self.member().map(|m| m.open_writes(&outputs)).unwrap_or_default();
+                for output in outputs {
+                    step.output(output);
+                }
+                self.kept = Some(StalledStep { step, writes, reason: reason.clone(), retry_at });
                 CftTurnOutput {
                     ahead,
                     wake: Some(retry_at),

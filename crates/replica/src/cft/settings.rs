@@ -26,8 +26,8 @@ pub struct Settings {
     /// `service.ledger.chunk_size` in bytes. When a chunk has this size, it ends with the next
     /// signature.
     pub chunk_size: u64,
-    /// `service.snapshots.tx_count`: the node makes a snapshot every so many transactions. 0: never
-    /// for this reason.
+    /// `service.snapshots.tx_count`: the node makes a snapshot every so many transactions, or earlier
+    /// if they have many bytes. 0: never for these reasons.
     pub snapshot_tx_count: u64,
     /// `service.snapshots.min_tx_count`: a snapshot that is due because of the time must have at
     /// least so many transactions more than the last one.

@@ -66,6 +66,14 @@ impl Waits {
         self.waiters.len()
     }
 
+    /// The callers of this node that wait for their own write, each with its transaction.
+    pub fn writers(&self) -> impl Iterator<Item = (Ticket, TxId)> + '_ {
+        self.waiters.values().filter_map(|waiter| match (&waiter.origin, &waiter.answer) {
+            (Origin::Local(ticket), PendingAnswer::Written { .. }) => Some((*ticket, waiter.tx)),
+            _ => None,
+        })
+    }
+
     /// Adds a waiter.
     pub fn add(&mut self, waiter: Waiter) -> WaiterId {
         self.next += 1;

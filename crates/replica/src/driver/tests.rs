@@ -1,12 +1,16 @@
 //! Tests of a driver whose disk fails.
 
-use quorate_ledger::proto::AnnounceType;
+use prost::Message as _;
+use quorate_crypto::bls::BlsGeneration;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::proto::{MapWrite, MapWriteBatch};
 use quorate_ledger::trx::TrxType;
 
 use super::*;
 use crate::OpenError;
 use crate::api::{Command, CommandError, Input, Notice, Output, QueryError, Reply, Ticket};
 use crate::parallel::MainGroup as _;
+use crate::query::progress::Progress;
 use crate::testing::{MemoryJournal, Net, START, TestDriver, config, env};
 
 fn submit(text: &str) -> Command {
@@ -65,27 +69,63 @@ fn a_stalled_node_shows_nothing_that_is_not_durable() {
     net.run_until("ordered", |net| net.everywhere(&after));
 }
 
+fn put(value: &str) -> Command {
+    let (map, key) = ("public:m".to_owned(), b"k".to_vec());
+    let write = MapWrite { map, key, value: value.into(), ..MapWrite::default() };
+    let payload = MapWriteBatch { entries: vec![write] }.encode_to_vec();
+    Command::Submit { kind: TrxType::MapWrite, payload }
+}
+
+fn accepted(net: &mut Net, command: Command) -> TrxId {
+    let ticket = net.command(0, command);
+    net.reply(0, ticket).expect("accepted").trx_id().expect("a trx")
+}
+
 #[test]
-fn a_stalled_node_shows_no_state_that_a_block_in_memory_has_changed() {
-    let mut net = Net::new(1, 1);
-    net.run_until("ready", |net| net.nodes[0].driver().status().ready);
-    let announced = net.announce(0, AnnounceType::AsUser);
+fn a_stalled_node_shows_the_state_before_the_block_that_its_disk_refuses() {
+    let mut net = Net::with_newest_format(1, 1);
+    let old = accepted(&mut net, put("old"));
+    net.run_until("ordered", |net| net.everywhere(&old));
+    let new = accepted(&mut net, put("new"));
     net.nodes[0].journal.set_full(true);
     net.run_for(5_000);
+    let value = |net: &Net| net.nodes[0].ledger().state().map(|s| s.get("public:m", b"k").cloned());
+    assert_eq!(value(&net), Ok(Some(b"old".as_slice().into())));
     let driver = net.nodes[0].driver();
     assert!(driver.status().head < driver.replica().status().head);
     let ledger = driver.ledger();
-    for error in [
-        ledger.consensus().err(),
-        ledger.proofs().err(),
-        ledger.view_chain().err(),
-        ledger.app_config().err(),
-    ] {
-        assert!(matches!(error, Some(QueryError::Storage(_))), "{error:?}");
-    }
+    let views = ledger.view_chain().expect("readable").verify::<BlsGeneration>().expect("holds");
+    let proof = ledger.prove("public:m", b"k").expect("a proof");
+    assert_eq!((proof.verify_among(&views), proof.header.id), (Ok(()), driver.status().head));
+    assert!(matches!(ledger.progress(new), Ok(Progress::Waiting(_))), "the journal has its note");
+    assert_eq!(ledger.waiting().map(|all| all.len()), Ok(1));
     net.nodes[0].journal.set_full(false);
-    net.run_until("ordered", |net| net.everywhere(&announced));
-    assert!(net.nodes[0].ledger().consensus().is_ok());
+    net.run_until("ordered", |net| net.everywhere(&new));
+    assert_eq!(value(&net), Ok(Some(b"new".as_slice().into())));
+}
+
+#[test]
+fn a_stalled_node_tells_which_commands_may_still_take_effect() {
+    let mut net = Net::new(1, 1);
+    net.nodes[0].journal.set_full(true);
+    let invalid = Command::Submit { kind: TrxType::Consensus, payload: Vec::new() };
+    let inputs = vec![Input::Command(Ticket(1), put("v")), Input::Command(Ticket(2), invalid)];
+    let mut env = env(1, net.now);
+    let driver = net.nodes[0].driver.as_mut().expect("runs");
+    let wake = driver.turn(&mut env, inputs).wake.expect("it tries again");
+    assert_eq!(driver.answer_stalled(Ticket(2), "full"), CommandError::Stalled("full".into()));
+    let CommandError::Unstored { trx_id: Some(id), .. } = driver.answer_stalled(Ticket(1), "full")
+    else {
+        panic!("the write may take effect")
+    };
+    assert!(matches!(driver.ledger().progress(id), Ok(Progress::Unknown)), "a crash loses it");
+    assert_eq!(driver.ledger().waiting().map(|all| all.len()), Ok(0));
+    let again = Command::SubmitChecked(driver.replica().pool.get(&id).expect("in memory").clone());
+    let turn = driver.turn(&mut env, vec![Input::Command(Ticket(3), again)]);
+    assert!(matches!(turn.outputs[..], [Output::Reply(_, Err(CommandError::Unstored { .. }))]));
+    net.nodes[0].journal.set_full(false);
+    net.run_for(wake.0 - env.now.0);
+    net.run_until("it takes effect with that id", |net| net.everywhere(&id));
 }
 
 #[test]
@@ -133,6 +173,7 @@ fn a_disk_that_is_full_at_the_first_opening_delays_the_group() {
     let opened = TestDriver::open(&mut env, config(0), journal.recover(), journal.clone());
     let (mut driver, turn) = opened.expect("opens");
     assert!(turn.outputs.is_empty() && turn.stalled.is_some());
+    assert!(!driver.status().ready, "the genesis documents are not durable");
     journal.set_full(false);
     let early = driver.turn(&mut env, vec![Input::Command(Ticket(1), submit("{}"))]);
     assert!(early.stalled.is_some(), "not before its time");

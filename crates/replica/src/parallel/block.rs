@@ -64,6 +64,12 @@ impl Block {
         (Self { height, previous, main, timestamp, trxs, results, writes: digest }, writes)
     }
 
+    /// The size of what its trxs write, in bytes.
+    #[must_use]
+    pub fn written_bytes(&self) -> usize {
+        self.trxs.iter().map(|trx| prost::Message::encoded_len(&trx.writes)).sum()
+    }
+
     /// What the block has changed by its `writes`, which `undo` takes back.
     #[must_use]
     pub fn changes(&self, writes: WriteSet, undo: &WriteSet) -> BlockWrites {

@@ -74,10 +74,12 @@ impl Chain {
         *self.read.back().expect("there is always one")
     }
 
-    /// Whether no block of the chain can be taken back any more.
+    /// The state after the last block that cannot be taken back.
     #[must_use]
-    pub fn is_settled(&self) -> bool {
-        self.open.is_empty()
+    pub fn settled_state(&self) -> State {
+        let mut state = self.state.clone();
+        self.open.iter().rev().for_each(|open| state.apply(&open.undo));
+        state
     }
 
     /// The block at this height, if it can still be taken back.

@@ -2,6 +2,8 @@
 
 mod ledger;
 mod recording;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -28,12 +30,14 @@ use super::chain::Chain;
 use super::commits::{CommitQueue, Settings};
 use super::failed::FailedTrxs;
 use super::{MainGroup, MainHeights};
+use crate::backlog::{Backlog, period};
 use crate::driver::Driver;
 use crate::executor::parallel::Commits;
 use crate::incident::journal::Reads;
+use crate::limits::SNAPSHOT_BACKLOG;
 use crate::machine::Machine;
 
-/// The member stores a snapshot of the state every so many settled blocks, so that a restart need
+/// The member stores a snapshot of a small state after at most so many settled blocks, so that a restart need
 /// not execute them again.
 const SNAPSHOT_BLOCKS: u64 = 1_000;
 /// How many recomputed write sets share one sync of the disk. They wait in memory until then.
@@ -227,8 +231,13 @@ pub struct Member {
     wake: Time,
     /// Whether the disk refuses the last turn.
     stalled: bool,
+    /// The settled blocks of that turn, which callers cannot read from the journal.
+    #[unsaved]
+    unstored: Vec<Block>,
     /// The last height in the journal.
     stored: u64,
+    /// The settled blocks since the last snapshot.
+    backlog: Backlog,
     /// The outcomes that this member has committed: for each main block, the hash of the chain's
     /// block.
     promised: BTreeMap<Point, Digest>,
@@ -288,8 +297,21 @@ impl<J: Journal<Error: Display>> ChainDriver<J> {
         let promised = recovered.notes.iter().filter_map(read_note).collect();
         let failed = FailedTrxs::recover(&recovered.notes);
         let (chain, wake, stalled, known) = (None, now, false, Reason::CatchingUp);
-        let mut member =
-            Member { config, chain, queue, wake, stalled, stored, promised, failed, known, status };
+        let (unstored, backlog) = (Vec::new(), Backlog::default());
+        let mut member = Member {
+            config,
+            chain,
+            queue,
+            wake,
+            stalled,
+            unstored,
+            stored,
+            backlog,
+            promised,
+            failed,
+            known,
+            status,
+        };
         if stored > 0 {
             member.chain = Some(member.replay(&mut journal, recovered)?);
         }
@@ -342,15 +364,22 @@ impl<J: Journal<Error: Display>> Machine<J> for Member {
 
     fn stored(&mut self, _: Vec<Evidence>) -> Vec<Output> {
         self.stalled = false;
+        self.unstored.clear();
         Vec::new()
     }
 
-    fn stalled(&mut self, _: &[Record], reason: &str) {
-        self.stalled = true;
+    fn stalled(&mut self, records: &[Record], _: &[Output], reason: &str) {
+        if !std::mem::replace(&mut self.stalled, true) {
+            let blocks = records.iter().filter_map(|record| match record {
+                Record::Block { bytes, .. } => Block::from_bytes(bytes).ok(),
+                _ => None,
+            });
+            self.unstored = blocks.collect();
+        }
         self.status.reason = Reason::DiskFails(reason.to_owned());
     }
 
-    fn refuse(_: Self::Inputs<'_>, _: &str) -> Vec<Output> {
+    fn refuse(&self, _: Self::Inputs<'_>, _: &str) -> Vec<Output> {
         Vec::new()
     }
 
@@ -374,7 +403,7 @@ impl Member {
     /// Derives the chain from the last snapshot and the blocks after it. If the journal lacks write
     /// sets, it executes all blocks and stores what they write.
     fn replay(
-        &self,
+        &mut self,
         journal: &mut impl Journal<Error: Display>,
         recovered: Recovered,
     ) -> Result<Chain, OpenError> {
@@ -386,6 +415,7 @@ impl Member {
             (id.0 <= self.stored).then_some((id.0, state))
         });
         let (mut height, mut state) = snapshot.unwrap_or((0, State::new()));
+        self.backlog = Backlog::after(&state);
         let mut hash = root(&self.config.rules.title);
         let mut main = Point::default();
         if height > 0 {
@@ -395,6 +425,7 @@ impl Member {
         while height < self.stored {
             height += 1;
             let block = stored_block(journal, height)?;
+            self.backlog.add(block.written_bytes());
             let draft = Draft {
                 height,
                 main: block.main,
@@ -516,6 +547,7 @@ impl Member {
         let before = self.stored;
         for (block, writes) in chain.settle(ends.settled) {
             self.stored = block.height;
+            self.backlog.add(block.written_bytes());
             step.record(Record::Block {
                 id: BlockId(block.height),
                 bytes: block.to_bytes().into(),
@@ -523,10 +555,12 @@ impl Member {
             });
             step.record(writes_record(block.height, &writes));
         }
-        // The only state that the member has is the one after the last block, so it can make a
-        // snapshot of no earlier one.
-        if self.stored / SNAPSHOT_BLOCKS > before / SNAPSHOT_BLOCKS && chain.is_settled() {
-            let state = chain.state().clone();
+        let blocks = period(SNAPSHOT_BLOCKS, chain.state());
+        if self.stored / blocks > before / blocks
+            || self.backlog.is_due(chain.state(), SNAPSHOT_BACKLOG)
+        {
+            let state = chain.settled_state();
+            self.backlog = Backlog::after(&state);
             step.record(Record::Snapshot { id: BlockId(self.stored), state });
         }
     }

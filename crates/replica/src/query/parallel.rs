@@ -53,7 +53,7 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// See [`BlockLedger`].
     pub fn main(&self) -> Result<impl MainLedger + use<'a, C, J>, QueryError> {
         let (replica, journal) = (self.replica, self.journal);
-        Ok(Main { replica, journal, chain: self.stored_chain()?, head: self.status.head })
+        Ok(Main { replica, journal, chain: self.chain()?, head: self.status.head })
     }
 }
 

@@ -11,6 +11,7 @@ use quorate_ledger::proto::Trx;
 use super::{BlockLedger, block};
 use crate::api::QueryError;
 use crate::dropped::Dropped;
+use crate::wire::CheckedTrx;
 
 /// How far a trx has come on this node.
 #[derive(Clone, Debug)]
@@ -28,6 +29,11 @@ pub enum Progress {
 }
 
 impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
+    /// A trx of the pool, without what the disk refuses.
+    fn pooled(&self, id: &TrxId) -> Option<&CheckedTrx> {
+        self.unstored_trxs().get(id).map_or_else(|| self.replica.pool.get(id), Option::as_ref)
+    }
+
     /// How far a trx has come.
     pub fn progress(&self, id: TrxId) -> Result<Progress, QueryError> {
         match self.place(id) {
@@ -35,7 +41,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
             Ok((found, place)) => {
                 Ok(Progress::Ordered(Arc::new(block(self.journal, self.head()?, found)?), place))
             }
-            Err(QueryError::NotFound(_)) => Ok(match self.replica.pool.get(&id) {
+            Err(QueryError::NotFound(_)) => Ok(match self.pooled(&id) {
                 Some(waiting) => Progress::Waiting(Box::new(Trx::clone(&waiting.trx))),
                 None => self.dropped(Some(id))?.pop().map_or(Progress::Unknown, Progress::Dropped),
             }),

@@ -89,7 +89,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     /// # Errors
     /// See [`BlockLedger`].
     pub fn search(&self, wanted: SearchCriteria) -> Result<Search, QueryError> {
-        self.stored_chain()?;
+        self.chain()?;
         let config = &self.replica.config;
         Ok(Search {
             start: wanted.start.map(|trx| self.place(trx)).transpose()?,

@@ -21,13 +21,13 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
 
     /// All views in order.
     pub fn views(&self) -> Result<Vec<Arc<View>>, QueryError> {
-        Ok(self.stored_chain()?.views.clone())
+        Ok(self.chain()?.views.clone())
     }
 
     /// The headers of the record that follows one of block `after`: those of later blocks that end a view, then the
     /// head, as many as a record takes.
     pub fn to_record(&self, after: BlockId) -> Result<Vec<BlockInfo>, QueryError> {
-        let (chain, head) = (self.stored_chain()?, self.head()?);
+        let (chain, head) = (self.chain()?, self.head()?);
         let view = chain.views.iter().rfind(|view| view.parent.0 <= after);
         let view = view.map_or(ViewNumber(0), |view| view.number);
         let mut headers = Vec::new();

@@ -11,6 +11,7 @@ mod rebuild;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use prost::Message as _;
 use quorate_consensus::core::{BlockTrxIds, Journal, Record};
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
@@ -28,7 +29,9 @@ use quorate_ledger::view::{Link, View};
 use super::Out;
 use super::genesis::genesis_note;
 use crate::api::{GroupConfig, Notice, Output};
+use crate::backlog::{Backlog, period};
 use crate::block_maker::{Head, Pending};
+use crate::limits::{SNAPSHOT_BACKLOG, SNAPSHOT_BLOCKS};
 use before::LedgerPrefix;
 
 /// The certified ledger, as far as the replica keeps it in memory. [`Ledger`] lends it for
@@ -45,6 +48,8 @@ pub(crate) struct Chain {
     /// The tree of the state, if that header has its root.
     #[unsaved]
     pub(crate) tree: Option<StateTree>,
+    /// The blocks since the last one after which all members store their state.
+    backlog: Backlog,
 }
 
 impl Chain {
@@ -98,6 +103,23 @@ impl Chain {
             .extend(next_view.map(|view| Arc::new(View { parent: (header.id, hash), ..view })));
     }
 
+    /// Counts the block that has just become the head. Returns the record of the state, if members store it there.
+    ///
+    /// A node that joins needs the same state from several producers. So the rule depends only on the ledger since the
+    /// last stored state, from which every start executes. Earlier releases store at the multiples of the period alone.
+    fn count(&mut self, config: &GroupConfig, block: &Block) -> Option<Record> {
+        let (id, blocks) = (block.header.id, config.snapshot_blocks);
+        self.backlog.add(block.trxs.iter().map(|trx| trx.encoded_len()).sum());
+        let least = SNAPSHOT_BACKLOG / SNAPSHOT_BLOCKS * blocks.max(1);
+        if !id.0.is_multiple_of(period(blocks, &self.state))
+            && !self.backlog.is_due(&self.state, least)
+        {
+            return None;
+        }
+        self.backlog = Backlog::after(&self.state);
+        Some(Record::Snapshot { id, state: self.state.clone() })
+    }
+
     /// Continues after `block`, with the state and the views that it has led to.
     fn jump_to(
         &mut self,
@@ -109,6 +131,7 @@ impl Chain {
         let ends_view = views.last().is_some_and(|view| view.parent.0 == block.header.id);
         self.head = Head::after(&block.header, block.hash(), ends_view);
         self.views = views;
+        self.backlog = Backlog::after(&state);
         self.state = state;
         self.tree = tree;
         self.header = Some(block.header.clone());
@@ -141,6 +164,17 @@ pub(super) struct Downloaded {
     pub(super) links: BTreeMap<ViewNumber, Arc<[u8]>>,
 }
 
+/// The chain before the present turn.
+#[derive(Default)]
+enum ChainBefore {
+    /// The turn has not changed it.
+    #[default]
+    Same,
+    /// The turn has begun the ledger.
+    Absent,
+    Other(Box<Chain>),
+}
+
 /// The certified ledger of a member, and how much of it the journal has.
 #[derive(Default, Image)]
 pub(crate) struct Ledger {
@@ -153,12 +187,40 @@ pub(crate) struct Ledger {
     fresh: BTreeSet<TrxId>,
     /// The last block that the journal has durably with its certificate.
     durable: BlockId,
+    /// Callers read this while the disk refuses the turn.
+    #[unsaved]
+    chain_before: ChainBefore,
 }
 
 impl Ledger {
     /// Head, views and state; `None` until the genesis documents are known.
     pub(crate) const fn chain(&self) -> Option<&Chain> {
         self.chain.as_ref()
+    }
+
+    /// The chain that the journal has until the records of the last turn are durable.
+    pub(crate) fn chain_before_turn(&self) -> Option<&Chain> {
+        match &self.chain_before {
+            ChainBefore::Same => self.chain(),
+            ChainBefore::Absent => None,
+            ChainBefore::Other(chain) => Some(chain),
+        }
+    }
+
+    /// Lends the chain for a change that this turn records. The copy shares the entries of the state.
+    fn change_chain(&mut self) -> &mut Chain {
+        let chain = self.chain.as_mut().expect("blocks and states follow the genesis documents");
+        if matches!(self.chain_before, ChainBefore::Same) {
+            self.chain_before = ChainBefore::Other(Box::new(chain.clone()));
+        }
+        chain
+    }
+
+    /// Records the genesis documents of the chain, which the journal lacks.
+    pub(super) fn record_genesis(&mut self, out: &mut Out) {
+        let chain = self.chain.as_ref().expect("the caller has made it");
+        out.record(genesis_note(&chain.documents.to_bytes()));
+        self.chain_before = ChainBefore::Absent;
     }
 
     /// Builds the tree of the state, which an image leaves out.
@@ -238,13 +300,14 @@ impl Ledger {
     pub(super) fn begin_turn(&mut self) {
         self.fresh.clear();
         self.durable = self.head_id();
+        self.chain_before = ChainBefore::Same;
     }
 
     /// Begins an empty ledger with verified genesis documents, and records them.
     pub(super) fn begin(&mut self, chain: Chain, out: &mut Out) {
         assert!(self.chain.is_none(), "a ledger begins once");
-        out.record(genesis_note(&chain.documents.to_bytes()));
         self.chain = Some(chain);
+        self.record_genesis(out);
     }
 
     /// Records the block after the head in the ledger files.
@@ -271,7 +334,7 @@ impl Ledger {
         certificate: &Certificate,
         out: &mut Out,
     ) -> Head {
-        let chain = self.chain.as_mut().expect("a certified block follows a chain");
+        let chain = self.change_chain();
         let id = pending.id();
         out.record(Record::Certificate { id, bytes: certificate.to_bytes().into() });
         out.trace(Trace::said("BLK-4", format!("block {id} is certified")));
@@ -287,8 +350,8 @@ impl Ledger {
             next_view,
             pending.tree.clone(),
         );
-        if id.0.is_multiple_of(config.snapshot_blocks(&chain.state)) {
-            out.record(Record::Snapshot { id, state: chain.state.clone() });
+        if let Some(snapshot) = chain.count(config, &pending.block) {
+            out.record(snapshot);
         }
         chain.head
     }
@@ -296,7 +359,6 @@ impl Ledger {
     /// BST-4: continues after a downloaded state, and records block, state and links in one step.
     pub(super) fn take_over(&mut self, downloaded: Downloaded, out: &mut Out) {
         let Downloaded { state, tree, bytes, block, certificate, views, links } = downloaded;
-        let chain = self.chain.as_mut().expect("a download begins with the genesis view");
         let (group, id) = (block.header.group, block.header.id);
         let ids = block.trxs.iter().filter_map(|trx| trx.id());
         let trx_ids = ids.map(|id| *id.0.as_bytes()).collect();
@@ -309,7 +371,7 @@ impl Ledger {
         for record in self.before.records() {
             out.record(record);
         }
-        chain.jump_to(&block, state, tree, views);
+        self.change_chain().jump_to(&block, state, tree, views);
         let text = format!("begins with the state after block {id}, {bytes} bytes");
         out.trace(Trace::said("BST-4", text));
         tracing::info!(%group, block = id.0, bytes, "begins with a stored state");

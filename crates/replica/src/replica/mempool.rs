@@ -7,7 +7,7 @@
 //!
 //! [`super::dropping`] and [`super::outbox`] decide which trxs are dropped or sent again.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Display;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -61,6 +61,9 @@ pub(crate) struct Mempool {
     /// Oldest first.
     early: VecDeque<Early>,
     early_bytes: usize,
+    /// The own trxs that have entered or left the pool in this turn, each with what the pool had before.
+    #[unsaved]
+    before_turn: BTreeMap<TrxId, Option<CheckedTrx>>,
 }
 
 impl Deref for Mempool {
@@ -113,6 +116,23 @@ impl Mempool {
         Ok(())
     }
 
+    /// Notes that all earlier records are durable. The driver begins a turn only then.
+    pub(super) fn begin_turn(&mut self) {
+        self.before_turn.clear();
+    }
+
+    /// The own trxs that the last turn has added or removed, each with what the journal has until that turn is durable.
+    pub(crate) const fn before_turn(&self) -> &BTreeMap<TrxId, Option<CheckedTrx>> {
+        &self.before_turn
+    }
+
+    /// Notes that a trx is about to leave the pool.
+    fn note_leaving(&mut self, id: &TrxId) {
+        if self.pool.is_own(id) {
+            self.before_turn.entry(*id).or_insert_with(|| self.pool.get(id).cloned());
+        }
+    }
+
     /// The own trxs that this node has dropped.
     pub(crate) const fn dropped(&self) -> &DropLog {
         &self.dropped
@@ -144,6 +164,7 @@ impl Mempool {
         if let Some(record) = self.dropped.remove(id) {
             out.record(record);
         }
+        self.before_turn.entry(*id).or_insert(None);
         if self.floor < self.changed {
             self.floor = self.changed;
             let bytes = Arc::from(self.floor.0.to_be_bytes());
@@ -159,6 +180,7 @@ impl Mempool {
                 tracing::warn!(group = %block.header.group, trx = %id, "a block has a trx that this node had dropped");
                 out.record(record);
             }
+            self.note_leaving(&id);
             if self.pool.remove(&id) {
                 out.record(note_trx(&id, Arc::from([])));
             }
@@ -183,6 +205,7 @@ impl Mempool {
         refusal: &Refusal,
         out: &mut Out,
     ) {
+        self.note_leaving(&id);
         let Some(trx) = self.pool.discard(&id).map(|checked| checked.trx.clone()) else { return };
         let dropped = Arc::new(Dropped {
             number: self.dropped.next_number(),

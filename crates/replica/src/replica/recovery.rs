@@ -23,7 +23,7 @@ use super::blocks::{VIEW_SECRET, view_secret};
 use super::changing::Changing;
 use super::dropping::Scope;
 use super::earlier_ids::IdFetch;
-use super::genesis::{self, GENESIS_NOTE, genesis_note};
+use super::genesis::{self, GENESIS_NOTE};
 use super::ledger::{Chain, Ledger};
 use super::mempool::Mempool;
 use super::ordering::recall::{self, Past};
@@ -236,13 +236,16 @@ impl<C: Core> Replica<C> {
         let descriptor = &config.descriptor;
         let chain = Chain::new::<C::Generation>(descriptor, documents)
             .map_err(|error| OpenError::Documents(error.to_string()))?;
-        ledger.recover::<C::Generation, J>(
-            descriptor,
+        let due = ledger.recover::<C::Generation, J>(
+            &config,
             journal,
             chain,
             snapshot,
             last_certificate,
         )?;
+        if let Some(snapshot) = due {
+            out.record(snapshot);
+        }
         let assumes = assumed.is_some();
         if let Some(Assumed { view, keys }) = assumed {
             let secret = keys.map(|(key, joint)| {
@@ -260,8 +263,8 @@ impl<C: Core> Replica<C> {
         )?;
         let mut this = Self::new(env.now, config, ledger, pool, pending);
         if let Some(keys) = created {
+            this.ledger.record_genesis(&mut out);
             let chain = this.ledger.chain().expect("just recovered");
-            out.record(genesis_note(&chain.documents.to_bytes()));
             out.record(Self::keep_keys(chain.view(), &keys));
             sorted.secrets.insert(view_secret(chain.view().number), Self::encode_secret(&keys));
         }

@@ -29,18 +29,12 @@ pub(crate) fn write_slowly(
     bytes: &[u8],
     rest: impl Fn(Duration),
 ) -> Result<(), StoreError> {
-    let path = name.path();
-    let temp = format!("{path}.tmp");
-    if disk.exists(&temp)? {
-        disk.remove(&temp)?;
-    }
-    background::write(disk, &temp, 0, bytes, |time| {
-        rest(time);
-        true
-    })?;
-    disk.sync(&temp)?;
-    disk.rename(&temp, &path)?;
-    Ok(disk.sync_dir(DIR)?)
+    Ok(background::replace(disk, (DIR, &name.path()), |disk, temp| {
+        background::write(disk, temp, 0, bytes, |time| {
+            rest(time);
+            true
+        })
+    })?)
 }
 
 /// Removes all but the last `keep` and the one of entry `base`; the names removed.

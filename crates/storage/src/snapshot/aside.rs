@@ -32,6 +32,8 @@ pub(crate) struct BackgroundWriter<D> {
     /// The thread gives up when this is dropped.
     wanted: Option<Sender<()>>,
     not_before: Instant,
+    /// The latest state that has come while the thread was writing or pausing.
+    next: Option<(u64, State)>,
 }
 
 impl<D> std::fmt::Debug for Ended<D> {
@@ -53,14 +55,28 @@ impl<D> Drop for BackgroundWriter<D> {
 
 impl<D: Disk> BackgroundWriter<D> {
     pub fn new(disk: D) -> Self {
-        Self { disk: Some(disk), thread: None, wanted: None, not_before: Instant::now() }
+        Self {
+            disk: Some(disk),
+            thread: None,
+            wanted: None,
+            not_before: Instant::now(),
+            next: None,
+        }
     }
 
-    /// Begins to write the state after block `id`, unless another snapshot is being written or the
-    /// pause after it is not over. Then the next snapshot takes its place.
+    /// Begins to write the state after block `id`. If another snapshot is being written or the pause after it is
+    /// not over, the state waits for [`Self::resume`], unless a later one takes its place.
     pub fn begin(&mut self, id: u64, state: State) {
-        let is_due = Instant::now() >= self.not_before;
-        let Some(mut disk) = self.disk.take_if(|_| is_due) else { return };
+        self.next = Some((id, state));
+        self.resume();
+    }
+
+    /// Begins to write the state that waits, if the pause is over.
+    pub fn resume(&mut self) {
+        if self.next.is_none() || self.disk.is_none() || Instant::now() < self.not_before {
+            return;
+        }
+        let Some(((id, state), mut disk)) = self.next.take().zip(self.disk.take()) else { return };
         let (wanted, unwanted) = channel();
         self.wanted = Some(wanted);
         let work = move || {

@@ -14,6 +14,12 @@ use crate::index::{self, BadIndexPage, Key, TrxLocation};
 use crate::snapshot;
 
 impl<D: Disk> GroupStore<D> {
+    /// The block of the older of two stored states. Pruning keeps the blocks from this one on.
+    #[must_use]
+    pub fn older_snapshot(&self) -> Option<BlockId> {
+        self.journal.live().snapshots.iter().nth_back(1).copied().map(BlockId)
+    }
+
     fn counted<T>(&self, read: Result<T, StoreError>) -> Result<T, StoreError> {
         if let Err(StoreError::Corrupt(damage)) = &read {
             tracing::error!(%damage, "damage found: run `quorate doctor --repair` on this node");
@@ -40,6 +46,9 @@ impl<D: Disk> GroupStore<D> {
 
 impl<D: Disk> Journal for GroupStore<D> {
     fn settle(&mut self) -> Result<(), StoreError> {
+        if let Some(aside) = &mut self.aside {
+            aside.resume();
+        }
         let ended = self.aside.as_ref().is_some_and(snapshot::BackgroundWriter::has_ended);
         if !ended && self.written.is_empty() {
             return Ok(());

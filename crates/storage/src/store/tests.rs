@@ -528,6 +528,23 @@ fn a_snapshot_written_aside_counts_although_nothing_follows() {
     assert_eq!(open(&MemDisk::copy(&disk)).1.snapshot, Some((BlockId(1), Model::snapshot(1))));
 }
 
+#[test]
+fn a_snapshot_that_comes_while_another_is_written_follows_it() {
+    let disk = MemDisk::default();
+    let (mut store, _) = open(&disk);
+    store.write_snapshots_aside(disk.clone());
+    for id in 1..=3 {
+        let snapshot = Record::Snapshot { id: BlockId(id), state: Model::state(id) };
+        store.append(&[block(id, 0, 0), snapshot]).expect("appends");
+    }
+    let end = std::time::Instant::now() + std::time::Duration::from_secs(60);
+    while store.checkpoints().expect("reads").last().map(|(id, _)| *id) != Some(BlockId(3)) {
+        assert!(std::time::Instant::now() < end, "the last state is never stored");
+        store.settle().expect("writes");
+        std::thread::yield_now();
+    }
+}
+
 /// Blocks with two stored states, the first of them after block 20.
 fn long(disk: &MemDisk) -> GroupStore<MemDisk> {
     let (mut store, _) = open(disk);

@@ -158,9 +158,11 @@ impl Comparison {
 /// # Errors
 /// If a ledger does not verify, the group's ledger lacks a recorded head, or no record can be compared.
 pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
-    let group = Source::find(&args.group, &args.dir, args.service_cert.as_deref())?;
+    let password = args.password_file.as_deref();
+    let group = Source::find(&args.group, &args.dir, args.service_cert.as_deref(), password)?;
     let witness_dir = args.witness_dir.as_ref().unwrap_or(&args.dir);
-    let witness = Source::find(&args.witness, witness_dir, args.witness_service_cert.as_deref())?;
+    let witness =
+        Source::find(&args.witness, witness_dir, args.witness_service_cert.as_deref(), password)?;
     let (id, witness_id) = (group.group.id, witness.group.id);
     if id == witness_id || witness.group.encryption == Encryption::Private {
         return Err(CliError::usage("the witness must be another group, and not a private one"));

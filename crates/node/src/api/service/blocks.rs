@@ -149,7 +149,14 @@ pub async fn reach_a_state_root(group: &Group, deadline: Instant) -> Result<(), 
 async fn barrier(group: &Group, deadline: Instant) -> Result<(), Refusal> {
     let id = group.fresh_id();
     let mut awaited = group.await_trx(id)?;
-    group.write_maps(id, &marker()).await?;
+    let sent = group.write_maps(id, &marker()).await;
+    sent.map_err(|error| match error {
+        // This trx is not the caller's, and changes nothing.
+        AskError::Command(CommandError::Unstored { reason, .. }) => {
+            CommandError::Stalled(reason).into()
+        }
+        error => error,
+    })?;
     if let Some(Progress::Ordered(..)) = awaited.until(deadline).await {
         return Ok(());
     }

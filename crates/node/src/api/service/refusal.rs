@@ -3,6 +3,7 @@
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use quorate_ledger::ids::TrxId;
+use quorate_replica::api::CommandError;
 use quorate_replica::cft::api::{Code, Error};
 use serde_json::{Value, json};
 
@@ -189,12 +190,18 @@ impl From<Error> for Refusal {
     fn from(error: Error) -> Self {
         let code = error.code;
         let name = if code == Code::QuorumLost { "LastQuorum" } else { code.name() };
-        Self::new(status_of(code), name, error.message, code.hint())
+        let details = error.pending.map(|tx| json!({ "transaction_id": tx.to_string() }));
+        Self { details, ..Self::new(status_of(code), name, error.message, code.hint()) }
     }
 }
 
 impl From<AskError> for Refusal {
     fn from(error: AskError) -> Self {
+        if let AskError::Command(CommandError::Unstored { trx_id, .. }) = &error {
+            let details = trx_id.map(|id| json!({ "transaction_id": id }));
+            let open = Error::new(Code::TransactionReplicationFailed, error.to_string());
+            return Self { details, ..open.into() };
+        }
         let refusal = refusal_of(error.into());
         let code = match refusal.status {
             StatusCode::TOO_MANY_REQUESTS => Code::TooManyPendingTransactions,

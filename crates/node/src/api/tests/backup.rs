@@ -18,9 +18,9 @@ async fn save(
     ledgers: Ledgers,
     out: impl io::Write + Send + 'static,
 ) -> Result<(), BackupError> {
-    let (node, dir) = (host.node.clone(), host.dir.path().to_owned());
+    let node = host.node.clone();
     let done =
-        tokio::task::spawn_blocking(move || running(&node, &Groups::read(&dir)?, ledgers, out));
+        tokio::task::spawn_blocking(move || running(&node, &Groups::of(&node)?, ledgers, out));
     done.await.expect("no panic")
 }
 

@@ -1,65 +1,147 @@
-//! Limits the size of a group's ledger on the disk.
+//! Removes old blocks of a group, and keeps its files within `ledger.max_size` that way.
 
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_replica::api::{Command, Reply};
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
-use tokio::runtime::Handle;
+use quorate_storage::disk::RealDisk;
+use quorate_storage::keys::KeyIndex;
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
 
-use super::BlockWorker;
+use super::{BlockWorker, Group};
 use crate::archive::Archive;
-use crate::groups::parallel::{Followers, PruneError};
+use crate::groups::AskError;
+use crate::groups::parallel::Followers;
 
-/// How large the ledger may become.
+/// Shortest pause between two measurements of a group's files.
+const PAUSE: Duration = Duration::from_millis(500);
+/// The pause grows by so many times the duration of a measurement, because a long ledger has many files.
+const PAUSE_FACTOR: u32 = 100;
+/// After a refusal to prune, the task tries again after this time or after [`SNAPSHOT_BLOCKS`] more blocks.
+const RETRY: Duration = Duration::from_secs(60);
+/// Shortest time between two warnings about one group.
+const WARN_AGAIN: Duration = Duration::from_secs(600);
+
+/// The blocks that a ledger has, and those that it needs.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct Extent {
+    first: BlockId,
+    /// The block of the older of its two stored states. 0 if it has fewer.
+    needed: BlockId,
+    head: BlockId,
+}
+
+/// How large the files of a group may become.
 pub(super) struct Limit {
-    /// Size of blocks and certificates in bytes. 0: any.
-    most: u64,
-    /// The head when the size was last looked at.
-    measured: u64,
+    pub group: GroupId,
+    /// Size of all files in `dir`, in bytes. 0: any.
+    pub most: u64,
+    pub dir: PathBuf,
     /// The parallel chains that this node derives from the ledger. They may need old blocks.
-    parallel: Arc<Followers>,
-    archive: Arc<Archive>,
-    /// Asks the archive, for which the group's thread cannot wait.
-    runtime: Handle,
+    pub parallel: Arc<Followers>,
+    pub archive: Arc<Archive>,
+}
+
+/// The size of all files below a directory, in bytes. The node may remove some meanwhile.
+fn size_below(dir: &Path) -> u64 {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    let size = |entry: std::fs::DirEntry| match entry.metadata() {
+        Ok(found) if found.is_dir() => size_below(&entry.path()),
+        found => found.map_or(0, |file| file.len()),
+    };
+    entries.map(size).sum()
 }
 
 impl Limit {
-    pub fn new(most: u64, parallel: Arc<Followers>, archive: Arc<Archive>) -> Self {
-        Self { most, measured: 0, parallel, archive, runtime: Handle::current() }
+    /// Starts the task that enforces the limit, if there is one. It ends with the returned sender. The caller must
+    /// be in a runtime.
+    pub fn start(self) -> Option<watch::Sender<Extent>> {
+        (self.most > 0).then(|| {
+            let (sender, extents) = watch::channel(Extent::default());
+            tokio::spawn(self.enforce(extents));
+            sender
+        })
+    }
+
+    async fn enforce(self, mut extents: watch::Receiver<Extent>) {
+        let mut refused: Option<(Extent, Instant)> = None;
+        let mut warned: Option<Instant> = None;
+        while !matches!(timeout(RETRY, extents.changed()).await, Ok(Err(_))) {
+            // Only attached chains can tell which blocks they need.
+            while !self.parallel.is_attached(self.group) && extents.has_changed().is_ok() {
+                sleep(PAUSE).await;
+            }
+            let (now, began, dir) =
+                (*extents.borrow_and_update(), Instant::now(), self.dir.clone());
+            let Ok(size) = spawn_blocking(move || size_below(&dir)).await else { return };
+            let pause = PAUSE + began.elapsed() * PAUSE_FACTOR;
+            let waits = refused.is_some_and(|(then, at)| {
+                then.needed == now.needed
+                    && now.head.0 < then.head.0 + SNAPSHOT_BLOCKS
+                    && at.elapsed() < RETRY
+            });
+            if size > self.most
+                && !waits
+                && let Err(why) = self.prune(now).await
+            {
+                refused = Some((now, began));
+                if warned.is_none_or(|at| at.elapsed() >= WARN_AGAIN) {
+                    warned = Some(began);
+                    let (group, limit) = (self.group, self.most);
+                    tracing::warn!(%group, size, limit, why, "keeps more than ledger.max_size");
+                }
+            }
+            sleep(pause).await;
+        }
+    }
+
+    /// Removes the blocks that neither the ledger, the archive nor a chain needs, or says why it removes none.
+    async fn prune(&self, extent: Extent) -> Result<(), String> {
+        if extent.needed <= extent.first {
+            return Err(
+                "a node keeps two stored states, and the blocks from the older one on".to_owned()
+            );
+        }
+        let group = self.group;
+        let up_to = self.archive.removable(group, extent.first).await.map_err(|error| {
+            tracing::error!(%group, %error, "keeps old blocks that the archive may lack");
+            error.to_string()
+        })?;
+        self.parallel.prune(group, up_to).await.map(drop).map_err(|error| error.to_string())
     }
 }
 
 impl BlockWorker {
-    /// Removes old blocks if the ledger is larger than the operator allows, as soon as the archive has said that it has
-    /// them.
-    pub(super) fn limit_ledger(&mut self) {
-        let head = self.live.load().status.head.0;
-        if self.limit.most == 0
-            || head < self.limit.measured + SNAPSHOT_BLOCKS
-            || !self.limit.parallel.is_attached(self.group)
-        {
-            return;
+    /// Wakes the task of the limit if the ledger has changed.
+    pub(super) fn limit_ledger(&self) {
+        let Some(limit) = &self.limit else { return };
+        let status = &self.live.load().status;
+        let needed = self.driver.journal().older_snapshot().unwrap_or_default();
+        let now = Extent { first: status.first, needed, head: status.head };
+        limit.send_if_modified(|before| std::mem::replace(before, now) != now);
+    }
+}
+
+impl Group {
+    /// Removes old blocks, at most those up to `up_to`. Returns the first block that stays.
+    pub(crate) async fn prune(&self, up_to: BlockId) -> Result<BlockId, AskError> {
+        let pick = |reply| if let Reply::Pruned { first } = reply { Some(first) } else { None };
+        let first = self.command(Command::Prune { up_to }, pick).await?;
+        // The files of this index mix removed blocks with the others. Its next reader builds it from those that stay.
+        let mut index = Arc::clone(&self.key_index).lock_owned().await;
+        let disk = RealDisk::existing(&self.dir);
+        let emptied = spawn_blocking(move || {
+            *index = None;
+            KeyIndex::open(disk)?.reset(first.0)
+        });
+        if let Ok(Err(error)) = emptied.await {
+            tracing::warn!(group = %self.id(), %error, "the index of keys still has removed blocks");
         }
-        self.limit.measured = head;
-        let stats = self.driver.journal().stats();
-        let size = stats.ledger_bytes + stats.certificate_bytes;
-        if size > self.limit.most {
-            let (archive, parallel) =
-                (Arc::clone(&self.limit.archive), Arc::clone(&self.limit.parallel));
-            let (group, first) = (self.group, self.live.load().status.first);
-            self.limit.runtime.spawn(async move {
-                match archive.removable(group, first).await {
-                    // After a refusal this node tries again when it has [`SNAPSHOT_BLOCKS`] more blocks.
-                    Ok(up_to) => {
-                        let pruned = parallel.prune(group, up_to).await;
-                        if let Err(error @ PruneError::Chain(..)) = pruned {
-                            tracing::warn!(%group, %error, "keeps more than ledger.max_size");
-                        }
-                    }
-                    Err(error) => {
-                        tracing::error!(%group, %error, "keeps old blocks that the archive may lack");
-                    }
-                }
-            });
-        }
+        Ok(first)
     }
 }

@@ -34,11 +34,12 @@ impl Group {
 }
 
 impl BlockWorker {
-    /// Brings [`Group::permissions`] up to the replica's last certified block.
+    /// Brings [`Group::permissions`] up to the last block that is certified and durable.
     pub(super) fn publish_permissions(&self) {
-        let replica = self.driver.replica();
-        let (Some(state), Some(view)) = (replica.state(), replica.view()) else { return };
-        let head = replica.status().head;
+        let ledger = self.driver.ledger();
+        let (Ok(state), Ok(view), Ok(head)) = (ledger.state(), ledger.view(), ledger.head()) else {
+            return;
+        };
         if self.port.permissions.load().as_ref().is_none_or(|known| known.head != head) {
             let (state, view, lists) = (state.clone(), Arc::clone(view), OnceLock::new());
             self.port.permissions.store(Some(Arc::new(Permissions { head, state, view, lists })));

@@ -243,7 +243,6 @@ pub(super) fn start(opening: Opening) -> Result<Started, ServiceError> {
         answers,
         figures: ServiceMetrics::new(group),
         callers: Callers::new(),
-        stalled_at: None,
         unkept: None,
         parallel: changes,
         aside: Vec::new(),

@@ -13,7 +13,7 @@ use metrics::{Counter, Gauge, Histogram};
 use quorate_consensus::core::Time;
 use quorate_consensus::raft::Role;
 use quorate_ledger::ids::GroupId;
-use quorate_replica::cft::api::{Admission, Code, Command, Error, Input, Notice, Output, Reply};
+use quorate_replica::cft::api::{Admission, Command, Error, Input, Notice, Output, Reply};
 use quorate_replica::cft::{CftDriver, CftLedger, CftTurnOutput, DeferredWork};
 use quorate_storage::background;
 use quorate_storage::cft::Reader;
@@ -42,9 +42,6 @@ pub const LIMITS: QueueLimits = QueueLimits {
     look: Duration::from_micros(100),
 };
 
-/// How long a caller waits whose request was accepted before the disk failed, in milliseconds.
-/// Later requests are refused at once.
-const STALL_PATIENCE_MS: u64 = 1_000;
 /// Pause between attempts to store the service's secrets in the keystore, in milliseconds.
 const KEEP_AGAIN_MS: u64 = 500;
 /// How often the member checks whether a thread that works for it has ended.
@@ -129,8 +126,6 @@ pub(super) struct CftWorker {
     pub answers: mpsc::UnboundedSender<Answers>,
     pub figures: ServiceMetrics,
     pub callers: Callers<CommandAnswer>,
-    /// When the disk began to refuse writes. `None` while it accepts them.
-    pub stalled_at: Option<Time>,
     /// The secrets that the service has given this node, while the keystore cannot store them.
     /// Without them the node could not continue after a restart. So it sends nothing until they are
     /// stored, and no other node relies on it.
@@ -274,7 +269,12 @@ impl CftWorker {
                 }
             }
         }
-        self.end_waiting(turn.stalled.as_deref(), &mut answers);
+        if let Some(reason) = &turn.stalled {
+            // The disk may stay full for longer than any caller waits.
+            for (ticket, answer) in std::mem::take(&mut self.callers.waiting) {
+                answers.push((answer, Err(self.driver.answer_stalled(ticket, reason))));
+            }
+        }
         if !answers.is_empty() {
             // When the node stops, the runtime may already have ended. Then no caller waits any
             // more.
@@ -294,25 +294,6 @@ impl CftWorker {
                 Err(error) => tracing::warn!(group = %self.group, %error, "the keystore fails"),
             }
         }
-    }
-
-    /// If a turn cannot be made durable, its requests are answered when the disk can be written again. A
-    /// caller that has waited for [`STALL_PATIENCE_MS`] gets an error that says so.
-    fn end_waiting(&mut self, stalled: Option<&str>, answers: &mut Answers) {
-        let Some(reason) = stalled else {
-            self.stalled_at = None;
-            return;
-        };
-        let since = *self.stalled_at.get_or_insert(self.timer.env.now);
-        if self.timer.env.now < since.after(STALL_PATIENCE_MS) {
-            return;
-        }
-        let message = format!(
-            "the node cannot write now: {reason}; the request may be carried out when it can again"
-        );
-        let error = Error::new(Code::TransactionReplicationFailed, message);
-        let waiting = std::mem::take(&mut self.callers.waiting).into_values();
-        answers.extend(waiting.map(|answer| (answer, Err(error.clone()))));
     }
 
     /// Stores the secrets that the service has given this node in the keystore.

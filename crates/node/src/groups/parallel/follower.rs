@@ -82,8 +82,9 @@ impl Follower {
         let dir = super::dir_of(&main.group).join(title.as_str());
         let disk = RealDisk::open(&dir).map_err(|error| error.to_string())?;
         let options = Options::new(sealing_key, rng(), trx_ids);
-        let (store, recovered) =
+        let (mut store, recovered) =
             GroupStore::open(disk, options).map_err(|error| error.to_string())?;
+        store.write_snapshots_aside(RealDisk::existing(&dir));
         let first = main.first_block();
         if recovered.last_block.0 == 0 && founded.start.0 < first {
             return Err(format!(

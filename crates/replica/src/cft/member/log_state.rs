@@ -17,17 +17,21 @@ use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::{Entry, EntryKind, NodeId, Seqno, View};
 use quorate_ledger::ccf::Transaction;
-use quorate_ledger::ccf::maps::{NodeStatus, SERVICE_INFO, SINGLE, ServiceInfo, read_row};
+use quorate_ledger::ccf::maps::{
+    NodeStatus, SERVICE_INFO, SINGLE, SNAPSHOT_EVIDENCE, ServiceInfo, read_row,
+};
 use quorate_ledger::ccf::signature::is_signature;
 use quorate_ledger::state::WriteSet;
 
 use super::keyed::Keyed;
+use crate::backlog::Backlog;
 use crate::cft::api::{Config, LedgerSecret, PeerRef, ServiceStatus};
 use crate::cft::chain::Chain;
 use crate::cft::kv::Store;
 use crate::cft::limits::MAX_INTRODUCED;
 use crate::cft::nodes::{Change, MEMBER_CHANGE, Nodes, change_of};
 use crate::cft::parallel;
+use crate::limits::SNAPSHOT_BACKLOG;
 use recent::Recent;
 
 /// Which of the things that the node watches a change of the log has touched.
@@ -61,6 +65,9 @@ pub(super) struct LogState {
     service: Option<ServiceInfo>,
     /// The last view in which this member has verified a signature with keys.
     verified_view: View,
+    /// What the committed entries have written since the last one with the digest of a snapshot. Every log has that
+    /// entry, whether its node has taken the snapshot or not.
+    backlog: Backlog,
 }
 
 impl LogState {
@@ -75,6 +82,7 @@ impl LogState {
             keyed: Keyed::default(),
             service: None,
             verified_view: 0,
+            backlog: Backlog::default(),
         }
     }
 
@@ -145,6 +153,13 @@ impl LogState {
             self.chain.commit(seqno);
             return Ok(None);
         };
+        if writes.get(SNAPSHOT_EVIDENCE, &SINGLE).is_some() {
+            self.backlog = Backlog::after(self.store.committed());
+        } else {
+            let rows =
+                writes.iter().map(|(_, key, value)| key.len() + value.map_or(0, |v| v.len()));
+            self.backlog.add(rows.sum());
+        }
         let nodes = self.nodes.commit(at, &writes).map_err(|e| e.to_string())?;
         let parallel = parallel::concerns(&writes);
         Ok(Some((at, writes, Touched { nodes, parallel })))
@@ -163,6 +178,11 @@ impl LogState {
     /// Adds the peer of a node that has proved its identity. Rows have precedence.
     pub(super) fn introduce(&mut self, node: NodeId, peer: PeerRef) {
         self.nodes.introduce(node, peer);
+    }
+
+    /// Whether the committed entries since the last snapshot have so many bytes that the next one is due.
+    pub(super) fn has_backlog(&self) -> bool {
+        self.backlog.is_due(self.store.committed(), SNAPSHOT_BACKLOG)
     }
 
     pub(super) const fn store(&self) -> &Store {

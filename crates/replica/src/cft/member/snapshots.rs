@@ -1,7 +1,8 @@
 //! Snapshots of the state. All nodes take them at the same transactions, with the same content.
 //!
 //! A snapshot is due `service.snapshots.tx_count` transactions after the last one, or later if the
-//! state has many keys (see [`Member::least_txs`]). It is also due
+//! state has many keys (see [`Member::least_txs`]), or earlier if these transactions have many bytes
+//! (see [`Member::is_due_by_bytes`]). It is also due
 //! `service.snapshots.time_interval` after the last one, if there are
 //! `service.snapshots.min_tx_count` more transactions. The leader then ends a chunk with the next
 //! signature, and every node takes the snapshot when that signature is committed. Another thread
@@ -59,6 +60,10 @@ pub(super) struct Snapshots {
     last: Seqno,
     /// When that transaction was committed on this node, or when the member was opened.
     last_at: Time,
+    /// When this member has taken its last snapshot.
+    taken_at: Time,
+    /// Whether no digest of a snapshot has been committed since.
+    awaits_evidence: bool,
     taken: Option<PendingSnapshot>,
     complete: Vec<Arc<SnapshotFile>>,
     latest: Option<Arc<SnapshotFile>>,
@@ -67,7 +72,15 @@ pub(super) struct Snapshots {
 impl Snapshots {
     /// The state of a member that is opened now.
     pub(super) const fn new(now: Time) -> Self {
-        Self { last: 0, last_at: now, taken: None, complete: Vec::new(), latest: None }
+        Self {
+            last: 0,
+            last_at: now,
+            taken_at: now,
+            awaits_evidence: false,
+            taken: None,
+            complete: Vec::new(),
+            latest: None,
+        }
     }
 
     /// Counts towards the next snapshot from the one at `seqno`, with which the member is opened.
@@ -120,15 +133,29 @@ impl<K: Keys> Member<K> {
         self.log.store().committed().entries() as u64 / 4 * 3
     }
 
-    /// Whether the member takes a snapshot at a transaction: because there are `tx_count` and `least`
-    /// transactions since the last one, because `interval_ms` has passed, or because no node could join
-    /// without it.
+    /// Whether the member takes a snapshot at a transaction. It encodes one at a time.
     fn is_due(&self, seqno: Seqno, interval_ms: u64, least: u64) -> bool {
-        let (config, last) = (&self.config, self.snapshots.last);
         let encodes = self.snapshots.taken.as_ref().is_some_and(|taken| taken.encoded.is_none());
-        if encodes && self.now < self.snapshots.last_at.after(ENCODING_MS) {
-            return false;
-        }
+        !(encodes && self.has_just_taken())
+            && (self.is_due_by_settings(seqno, interval_ms, least) || self.is_due_by_bytes())
+    }
+
+    fn has_just_taken(&self) -> bool {
+        self.now < self.snapshots.taken_at.after(ENCODING_MS)
+    }
+
+    /// Whether the bytes of the committed entries call for a snapshot. They count until the digest of one is
+    /// committed, so the member waits for that.
+    fn is_due_by_bytes(&self) -> bool {
+        self.config.settings.snapshot_tx_count > 0
+            && self.log.has_backlog()
+            && !(self.snapshots.awaits_evidence && self.has_just_taken())
+    }
+
+    /// Whether there are `tx_count` and `least` transactions since the last snapshot, `interval_ms` has passed, or no
+    /// node could join without a snapshot.
+    fn is_due_by_settings(&self, seqno: Seqno, interval_ms: u64, least: u64) -> bool {
+        let (config, last) = (&self.config, self.snapshots.last);
         let after = |count: u64| seqno >= last.saturating_add(count.max(1));
         let count = config.settings.snapshot_tx_count;
         let by_count = count > 0 && after(count.max(least));
@@ -176,7 +203,11 @@ impl<K: Keys> Member<K> {
         if !due || !ends.is_some_and(|head| head.flags.ends_chunk()) {
             return Ok(());
         }
-        (self.snapshots.last, self.snapshots.last_at) = (at, self.now);
+        // A leader of an earlier release counts no bytes. Its followers must still take the snapshots that it takes.
+        if self.is_due_by_settings(at, interval, self.least_txs()) {
+            (self.snapshots.last, self.snapshots.last_at) = (at, self.now);
+        }
+        (self.snapshots.taken_at, self.snapshots.awaits_evidence) = (self.now, true);
         let id = TxId::new(self.raft.view_at(at), at);
         let leaf =
             self.log.chain().tree().leaf(at).ok_or("the leaf of a signature is not there")?;
@@ -240,6 +271,7 @@ impl<K: Keys> Member<K> {
     }
 
     fn note_evidence(&mut self, at: Seqno, row: SnapshotEvidence) {
+        self.snapshots.awaits_evidence = false;
         if row.version > self.snapshots.last {
             (self.snapshots.last, self.snapshots.last_at) = (row.version, self.now);
         }

@@ -5,11 +5,15 @@
 //! values, the status of transactions, receipts. It serves reads and refuses whatever needs a
 //! write.
 
+use std::collections::BTreeMap;
+
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::maps::{ENDORSED_CERTIFICATES, NODES_INFO, SERVICE_INFO};
 
 use super::Member;
-use crate::cft::api::{Code, Command, Consistency, Error, Input, Op, Output, Reply, TxStatus};
+use crate::cft::api::{
+    Code, Command, Consistency, Error, Input, Op, Output, Reply, Ticket, TxStatus,
+};
 use crate::cft::execute::{ReadState, check, execute};
 use crate::cft::keys::Keys;
 use crate::cft::nodes::MEMBER_CHANGE;
@@ -31,6 +35,15 @@ impl<K: Keys> Member<K> {
     pub(in crate::cft) fn settled_tx(&self) -> TxId {
         let seqno = self.log.store().settled_idx();
         TxId::new(self.raft.view_at(seqno), seqno)
+    }
+
+    /// The transactions of the callers that wait for their writes. `outputs` are those of the turn that the disk refuses.
+    pub(in crate::cft) fn open_writes(&self, outputs: &[Output]) -> BTreeMap<Ticket, TxId> {
+        let answered = outputs.iter().filter_map(|output| match output {
+            Output::Reply(ticket, Ok(Reply::Written { tx, .. })) => Some((*ticket, *tx)),
+            _ => None,
+        });
+        answered.chain(self.waits.writers()).collect()
     }
 
     /// Answers the commands among the inputs and drops all other inputs.

@@ -284,6 +284,26 @@ fn a_larger_state_has_fewer_snapshots() {
 }
 
 #[test]
+fn few_transactions_with_many_bytes_make_a_snapshot_on_all_nodes() {
+    let mut world = World::three(32, |_| {});
+    let leader = world.leader().expect("one leads");
+    let follower = if leader == "a" { "b" } else { "a" };
+    let value = "x".repeat(900_000);
+    for n in 0..crate::limits::SNAPSHOT_BACKLOG / 900_000 + 8 {
+        world.put(&leader, &(n % 3).to_string(), &value);
+        if n == 5 {
+            world.kill(follower);
+            world.resume(follower);
+            world.run(500);
+        }
+    }
+    world.run(1_000);
+    let all = taken(&world, &leader);
+    assert_eq!(all.len(), 1, "{all:?}");
+    assert!(["a", "b", "c"].iter().all(|name| taken(&world, name) == all));
+}
+
+#[test]
 fn snapshots_are_taken_by_time_too() {
     let mut world = World::three(30, |config| {
         config.settings.snapshot_tx_count = 0;

@@ -62,6 +62,11 @@ fn a_lone_node_shows_what_was_committed_before_its_disk_was_full() {
     let driver = world.driver("a");
     let last = driver.ledger().commit().expect("the last commit");
     let next = TxId::new(last.view, last.seqno + 1);
+    assert_eq!(
+        driver.answer_stalled(kept, "full").pending,
+        Some(next),
+        "only its caller hears of it"
+    );
     let status = driver.ledger().tx_status(next);
     assert!(matches!(status, Ok(TxStatus::Unknown)), "{status:?}");
     assert!(driver.ledger().receipt(before).is_ok(), "receipts are given out");

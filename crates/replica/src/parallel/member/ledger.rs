@@ -53,6 +53,8 @@ impl<'a, J: Journal<Error: Display>> ChainLedger<'a, J> {
             return Ok(None);
         }
         let open = self.member.chain.as_ref().and_then(|chain| chain.open_block(height));
+        let open =
+            open.or_else(|| self.member.unstored.iter().find(|block| block.height == height));
         open.map_or_else(|| stored_block(self.journal, height), |block| Ok(block.clone())).map(Some)
     }
 

@@ -10,6 +10,7 @@ use quorate_ledger::checkpoint::{CertifiedCheckpoint, Segments, StateError, Stat
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
 use quorate_ledger::ids::BlockId;
+use quorate_ledger::view::Link;
 
 use super::before::LedgerPrefix;
 use crate::executor;
@@ -25,6 +26,9 @@ pub enum AuditError {
     /// The node lacks a part of the proof.
     #[error("block {0}, which proves the state, cannot be read")]
     Unreadable(BlockId),
+    /// The state fits its block, but the proof of that block's view is encrypted.
+    #[error("a change of the consensus cannot be checked without the group's cipher key")]
+    NoKey,
 }
 
 /// A note of the journal: topic, key and bytes.
@@ -32,12 +36,13 @@ pub(super) type Note = (Topic, Vec<u8>, Arc<[u8]>);
 
 /// Checks the encoded `state` after block `id`. `notes` are those of the journal, and `read` returns the encodings of
 /// a block and its certificate. Returns `false` if there is nothing to check it against: the block has no state root,
-/// or the node has to fetch the genesis documents again.
+/// or the node has to fetch the genesis documents again. `has_key` tells whether `group` has the true cipher key.
 ///
 /// # Errors
 /// [`AuditError`].
 pub fn audit_state<G: KeyGeneration>(
     group: &GroupDescriptor,
+    has_key: bool,
     notes: &[Note],
     id: BlockId,
     state: &[u8],
@@ -69,6 +74,9 @@ pub fn audit_state<G: KeyGeneration>(
             link_in(&state, &entry, block, certificate).ok()
         });
         links.push(link.ok_or(AuditError::Unreadable(entry.block))?);
+    }
+    if !has_key && links.iter().any(|link| matches!(link, Link::Change(_))) {
+        return Err(AuditError::NoKey);
     }
     StateProof { checkpoint, genesis: documents.link(), links }.verify::<G>(group)?;
     Ok(true)

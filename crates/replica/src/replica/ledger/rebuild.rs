@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use quorate_consensus::core::Journal;
+use quorate_consensus::core::{Journal, Record};
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_ledger::block::Block;
 use quorate_ledger::changes::{BlockWrites, WriteLog};
@@ -14,6 +14,8 @@ use quorate_ledger::state::{State, StateTree, WriteSet, WrongState};
 use quorate_ledger::view::View;
 
 use super::{Chain, Ledger};
+use crate::api::GroupConfig;
+use crate::backlog::Backlog;
 use crate::block_maker::{Head, Pending};
 use crate::executor;
 use crate::replica::recovery::{OpenError, damaged};
@@ -34,6 +36,7 @@ impl Chain {
             head,
             header: None,
             tree: None,
+            backlog: Backlog::default(),
         })
     }
 
@@ -52,21 +55,24 @@ impl Chain {
 
     /// Extends the chain by this member's blocks up to `last`. It builds the tree once, at the end:
     /// the last root covers the whole state, and each block's write set is checked by its digest.
+    /// Also returns the record of the last state that was due among these blocks.
     fn replay_to<G: KeyGeneration, J: Journal<Error: Display>>(
         mut self,
-        descriptor: &GroupDescriptor,
+        config: &GroupConfig,
         journal: &J,
         last: BlockId,
-    ) -> Result<Self, OpenError> {
+    ) -> Result<(Self, Option<Record>), OpenError> {
+        let mut due = None;
         while self.head.id < last {
             let block = read_block(journal, self.head.id.next())?;
-            let (writes, _, next_view) = self.redo::<G>(descriptor, &block)?;
+            let (writes, _, next_view) = self.redo::<G>(&config.descriptor, &block)?;
             self.extend(&block.header, block.hash(), &writes, next_view, None);
+            due = self.count(config, &block).or(due);
         }
         if let Some(header) = &self.header {
             self.tree = StateTree::checked(&self.state, header)?;
         }
-        Ok(self)
+        Ok((self, due))
     }
 
     /// Executes a block of this member's ledger again.
@@ -102,27 +108,28 @@ impl Ledger {
     }
 
     /// Derives the state from the snapshot and every later certified block up to `last`. `chain` has
-    /// the genesis documents only.
+    /// the genesis documents only. Returns the record of a later state that the journal should have, and lacks.
     pub(in crate::replica) fn recover<G: KeyGeneration, J: Journal<Error: Display>>(
         &mut self,
-        descriptor: &GroupDescriptor,
+        config: &GroupConfig,
         journal: &J,
         chain: Chain,
         snapshot: Option<(BlockId, Arc<[u8]>)>,
         last: BlockId,
-    ) -> Result<(), OpenError> {
+    ) -> Result<Option<Record>, OpenError> {
+        let descriptor = &config.descriptor;
         // A snapshot is derived data, so a damaged one, or one ahead of the ledger, is ignored.
-        let chain = if let Some((id, bytes)) = snapshot
+        let (chain, due) = if let Some((id, bytes)) = snapshot
             && id > BlockId(0)
             && id <= last
             && let Ok(state) = State::from_bytes(&bytes)
         {
             let mut later = chain.clone();
             let jumped = self.jump::<G, J>(descriptor, journal, &mut later, id, state);
-            match jumped.and_then(|()| later.replay_to::<G, J>(descriptor, journal, last)) {
+            match jumped.and_then(|()| later.replay_to::<G, J>(config, journal, last)) {
                 Err(OpenError::Damaged(_)) if is_refuted(journal, id, &bytes) => {
                     tracing::warn!(group = %descriptor.id, "ignores a stored state: {}", WrongState(id));
-                    return self.recover::<G, J>(descriptor, journal, chain, None, last);
+                    return self.recover::<G, J>(config, journal, chain, None, last);
                 }
                 replayed => replayed?,
             }
@@ -133,14 +140,14 @@ impl Ledger {
                 self.before.first
             )));
         } else {
-            chain.replay_to::<G, J>(descriptor, journal, last)?
+            chain.replay_to::<G, J>(config, journal, last)?
         };
         self.durable = chain.head.id;
         if self.before.begins > BlockId(0) {
             self.missing_ids = journal.missing_ids();
         }
         self.chain = Some(chain);
-        Ok(())
+        Ok(due)
     }
 
     /// Takes the state after block `id` from a snapshot, and derives the views from it.

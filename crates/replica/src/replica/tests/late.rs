@@ -212,3 +212,51 @@ fn a_state_replaces_a_first_block_without_a_certificate() {
     let posts = post_all(&mut net, late, 10..11);
     ordered(&mut net, &posts);
 }
+
+/// The blocks after which a node has stored its state.
+fn stored_at(net: &Net, index: usize) -> Vec<BlockId> {
+    let stored = net.nodes[index].ledger().checkpoints().expect("readable");
+    stored.iter().map(|state| state.block).collect()
+}
+
+/// Nodes that store a small state after 16 blocks or 4 MiB.
+fn with_large_blocks(mut net: Net, blocks: u32, mut between: impl FnMut(&mut Net, u32)) -> Net {
+    for index in 0..net.nodes.len() {
+        net.nodes[index].config.snapshot_blocks = 16;
+        net.kill(index);
+        net.start(index);
+    }
+    let text = format!("{{\"text\":\"{}\"}}", "x".repeat(250_000));
+    for number in 0..blocks {
+        let posts = [(); 5].map(|()| net.post(0, &text));
+        ordered(&mut net, &posts);
+        between(&mut net, number);
+    }
+    net
+}
+
+#[test]
+fn producers_store_the_same_state_after_many_bytes_whenever_they_have_started() {
+    let mut net = with_large_blocks(Net::with_committee(2, 2, 67), 4, |net, number| {
+        if number == 1 {
+            net.kill(1);
+            net.start(1);
+        }
+    });
+    let stored = stored_at(&net, 0);
+    assert!(matches!(stored[..], [block] if block.0 < 16), "{stored:?}");
+    assert_eq!(stored_at(&net, 1), stored);
+    let late = net.join_late();
+    follows(&mut net, late);
+    assert_eq!(net.nodes[late].driver().status().first, stored[0]);
+}
+
+#[test]
+fn a_start_stores_the_state_that_the_last_run_has_missed() {
+    let mut net = with_large_blocks(Net::new(1, 68), 5, |_, _| {});
+    let stored = stored_at(&net, 0);
+    net.kill(0);
+    net.nodes[0].journal.drop_snapshot();
+    net.start(0);
+    assert_eq!((stored.len(), stored_at(&net, 0)), (1, stored));
+}

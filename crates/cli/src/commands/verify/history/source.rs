@@ -12,11 +12,14 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::seed::Seed;
 use quorate_node::archive::BlockReader;
 use quorate_node::archive::place::ArchiveStore;
-use quorate_node::node::stored_groups;
+use quorate_node::config::{NodeConfig, Overrides};
+use quorate_node::keystore::Keystore;
+use quorate_node::node::{StoredGroup, stored_groups};
 use quorate_replica::HistoryCheck;
 use quorate_storage::check::StoredStates;
 use quorate_storage::disk::RealDisk;
 
+use crate::commands::keys;
 use crate::commands::seed::anchor;
 use crate::commands::signed::{LedgerSummary, visit_ledger};
 use crate::commands::verify::{certificate_of, refuse_certificate};
@@ -36,12 +39,17 @@ pub struct Source {
 }
 
 impl Source {
-    /// Finds the ledger of the group with this seed or id.
-    pub fn find(name: &str, dir: &Path, certificate: Option<&Path>) -> Result<Self> {
+    /// Finds the ledger of the group with this seed or id. `password` is a file with that of the keystore in `dir`.
+    pub fn find(
+        name: &str,
+        dir: &Path,
+        certificate: Option<&Path>,
+        password: Option<&Path>,
+    ) -> Result<Self> {
         let is_id = name.len() >= 4
             && name.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
             && !Path::new(name).is_file();
-        let group = if is_id { stored_group(name, dir)? } else { anchor(name)?.group };
+        let group = if is_id { stored_group(name, dir, password)? } else { anchor(name)?.group };
         if !group.consensus.is_service() {
             refuse_certificate(certificate)?;
         }
@@ -133,12 +141,30 @@ impl Source {
     }
 }
 
-/// The group of a data directory whose id begins with `id`.
-fn stored_group(id: &str, dir: &Path) -> Result<GroupDescriptor> {
-    let mut groups = stored_groups(dir);
-    groups.retain(|group| group.id.to_string().starts_with(id));
-    groups.pop().filter(|_| groups.is_empty()).ok_or_else(|| {
-        CliError::usage(format!("{} has no seed of exactly one group {id}", dir.display()))
-            .hint("give the group's seed URL instead of its id")
-    })
+/// The group of a data directory whose id begins with `id`. The keystore is opened only for the cipher key of a `poa`
+/// or `bft` group, without which its blocks cannot be executed.
+fn stored_group(id: &str, dir: &Path, password: Option<&Path>) -> Result<GroupDescriptor> {
+    let find = |keystore: Option<&Keystore>| {
+        let mut groups = stored_groups(dir, keystore);
+        groups.retain(|group| group.descriptor.id.to_string().starts_with(id));
+        groups.pop().filter(|_| groups.is_empty()).ok_or_else(|| {
+            CliError::usage(format!("{} has no seed of exactly one group {id}", dir.display()))
+                .hint("give the group's seed URL instead of its id")
+        })
+    };
+    let StoredGroup { descriptor, has_key } = find(None)?;
+    if has_key || descriptor.consensus.is_service() {
+        return Ok(descriptor);
+    }
+    let overrides = Overrides {
+        data_dir: Some(dir.to_owned()),
+        keystore_password_file: password.map(Path::to_owned),
+        ..Overrides::default()
+    };
+    let config = NodeConfig::load(None, std::env::vars(), overrides)
+        .map_err(|e| CliError::usage(e.to_string()))?;
+    let keystore = keys::existing(&config).map_err(|error| {
+        error.hint("the seed in the data directory is encrypted: give the group's seed URL instead of its id, or --password-file")
+    })?;
+    Ok(find(Some(&keystore))?.descriptor)
 }
