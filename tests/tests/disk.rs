@@ -63,7 +63,8 @@ fn on_a_full_disk_reads_go_on_and_each_write_learns_whether_it_may_take_effect()
         let ballast =
             format!("/proc/{}/root{}/ballast", node.pid().expect("it runs"), node.dir().display());
         for kind in ["bft", "poa", "cft"] {
-            let app = format!("group/{}/app", create(node, kind).0);
+            let (group, _) = create(node, kind);
+            let app = format!("group/{group}/app");
             let put = format!("PUT {app}/kv/public:m/k?wait=committed&timeout_ms=3000");
             let get = format!("GET {app}/kv/public:m/k?consistency=committed");
             comes(node, &put, "Committed").await;
@@ -91,6 +92,8 @@ fn on_a_full_disk_reads_go_on_and_each_write_learns_whether_it_may_take_effect()
             );
             let (code, value) = ask(node, &get, "").await;
             assert!(code == 200 && value == stored, "{kind}: {code} {value:.200}");
+            let history = format!("kv history public:m k --limit 1 --group {group}");
+            crate::auditor::shown(&node.api(), &history);
             let (code, refused) = ask(node, &put, "refused").await;
             let refused = (code, parsed(&refused)["error"]["code"].clone());
             assert_eq!(refused, (503, json!("NodeCannotHandleRequest")), "{kind}");

@@ -94,6 +94,23 @@ impl Store {
         merge(self.committed.iter_from(map, from), before)
     }
 
+    /// The whole state at [`Store::settled_idx`].
+    pub fn settled_state(&self) -> State {
+        let mut state = self.committed.clone();
+        for (map, keys) in &self.replaced {
+            for (key, before) in keys {
+                let mut undo = WriteSet::new();
+                let written = match before {
+                    Some(value) => undo.put(map, &**key, value.clone()),
+                    None => undo.delete(map, &**key),
+                };
+                written.expect("a committed write has had this key, and another this value");
+                state.apply(&undo);
+            }
+        }
+        state
+    }
+
     /// Whether no commit of the present turn has changed this map since [`Store::settled_idx`].
     pub fn is_settled(&self, map: &str) -> bool {
         !self.replaced.contains_key(map)

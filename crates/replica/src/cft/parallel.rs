@@ -273,6 +273,12 @@ impl<'a> Main<'a> {
         let committed = Named(ReadState::Committed(store.committed()));
         Self { group, committed, head: Named(ReadState::Head(store)) }
     }
+
+    /// The main group while the disk refuses a turn. It ends with what was committed and durable before.
+    pub fn settled(store: &'a Store, group: GroupId) -> Self {
+        let settled = || Named(ReadState::Settled(store));
+        Self { group, committed: settled(), head: settled() }
+    }
 }
 
 impl MainLedger for Main<'_> {

@@ -188,13 +188,18 @@ impl<'a, K: Keys, L: Log<Error: Display>> CftLedger<'a, K, L> {
 
     /// The committed state, and the last transaction in it.
     pub fn contents(&self) -> Result<(State, Seqno), Error> {
-        let store = self.member(|_| false)?.store();
+        let store = self.member(|_| true)?.store();
+        if self.is_stalled() {
+            return Ok((store.settled_state(), store.settled_idx()));
+        }
         Ok((store.committed().clone(), store.commit_idx()))
     }
 
     /// The group as the main group of parallel chains.
     pub fn main(&self) -> Result<impl MainLedger + use<'a, K, L>, Error> {
-        self.member(|_| false).map(|member| Main::new(member.store(), member.config().group))
+        let member = self.member(|_| true)?;
+        let (store, group) = (member.store(), member.config().group);
+        Ok(if self.is_stalled() { Main::settled(store, group) } else { Main::new(store, group) })
     }
 
     /// The receipt of a transaction as JSON. Fails with [`Code::TransactionPendingOrUnknown`] or
@@ -211,11 +216,11 @@ impl<'a, K: Keys, L: Log<Error: Display>> CftLedger<'a, K, L> {
     /// Committed entries from `first` on: some of them, or none at the end of the log. `None` for
     /// some moments after a restart, while the node examines them.
     pub fn entries(&self, first: Seqno) -> Result<Option<Entries>, Error> {
-        let member = self.member(|_| false)?;
+        let member = self.member(|_| true)?;
         if member.show(first).is_err() {
             return Ok(None);
         }
-        let (secret, last) = (member.chain().secret().clone(), member.raft_state().commit_idx());
+        let (secret, last) = (member.chain().secret().clone(), self.commit()?.seqno);
         if first > last {
             return Ok(Some(Entries { entries: Vec::new(), replaced: Vec::new(), secret }));
         }
@@ -231,11 +236,12 @@ impl<'a, K: Keys, L: Log<Error: Display>> CftLedger<'a, K, L> {
     /// The first of these committed entries, as many as fit in one answer, with `None` for those that
     /// this node lacks. Only the very first comes with its replaced values. Otherwise as [`Self::entries`].
     pub fn entries_at(&self, seqnos: &[Seqno]) -> Result<Option<Entries<Option<Value>>>, Error> {
-        let member = self.member(|_| false)?;
+        let (member, last) = (self.member(|_| true)?, self.commit()?.seqno);
         if seqnos.iter().any(|seqno| member.show(*seqno).is_err()) {
             return Ok(None);
         }
         let entries = read_each(seqnos, |seqno| match self.0.entry(member, seqno) {
+            _ if seqno > last => Ok(None),
             Err(error) if error.code == Code::ResourceNotFound => Ok(None),
             found => found.map(Some),
         })?;

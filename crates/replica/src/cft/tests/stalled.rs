@@ -71,6 +71,15 @@ fn a_lone_node_shows_what_was_committed_before_its_disk_was_full() {
     assert!(matches!(status, Ok(TxStatus::Unknown)), "{status:?}");
     assert!(driver.ledger().receipt(before).is_ok(), "receipts are given out");
     assert!(driver.ledger().receipt(next).is_err());
+    // Streams, histories and parallel chains see the same end.
+    let (state, at) = driver.ledger().contents().expect("the state");
+    let values = [b"k", b"l", b"m"].map(|key| state.get("records", key).map(|value| value.len()));
+    assert_eq!((at, values), (last.seqno, [Some(3), Some(5), None]));
+    let entries = driver.ledger().entries(last.seqno).expect("readable").expect("examined");
+    assert_eq!(entries.entries.len(), 1);
+    let entries = driver.ledger().entries_at(&[last.seqno, next.seqno]).expect("readable");
+    assert!(matches!(entries.expect("examined").entries[..], [Some(_), None]));
+    assert!(driver.ledger().main().is_ok());
     assert!(matches!(driver.ledger().nodes(), Ok(nodes) if nodes.len() == 1));
     assert!(matches!(driver.ledger().is_ready(), Ok(false)));
 
