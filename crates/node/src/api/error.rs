@@ -29,7 +29,7 @@ pub const OPEN: &str = "the transaction may still take effect: look it up by its
 /// Whether a trx may take effect although its submission has ended with this error.
 pub const fn leaves_open(error: &AskError) -> bool {
     match error {
-        AskError::Stopped => true,
+        AskError::Stopped | AskError::Command(CommandError::Unstored { .. }) => true,
         AskError::Service(error) => !is_invalid(error.code),
         AskError::Command(_) | AskError::Query(_) | AskError::Clock(_) | AskError::Busy => false,
     }
