@@ -182,7 +182,7 @@ fn of_wait(facts: &Facts, wait: &Wait) -> Finding {
     };
     let (code, level, summary) = match wait.what {
         Awaited::ConsensusChange => ("change_waits", Warning, NEEDS_ATTENTION),
-        Awaited::Join => ("waits_to_join", Unready, "waits to let this node in"),
+        Awaited::Join => ("waits_to_join", Unready, "waits to join on this node"),
         _ => ("stands_still", Unready, "stands still"),
     };
     let message = format!("waiting for {what} since {}{missing}", wait.since);
