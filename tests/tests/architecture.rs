@@ -136,6 +136,24 @@ fn ours(metadata: &Metadata) -> BTreeMap<String, BTreeSet<String>> {
 }
 
 #[test]
+fn the_oldest_rust_is_what_the_locked_dependencies_need_and_the_documents_say() {
+    let metadata = metadata();
+    let needs = |package: &Package| package.rust_version.as_ref().map(|v| (v.major, v.minor));
+    let (ours, others): (Vec<_>, Vec<_>) =
+        metadata.packages.iter().partition(|package| package.source.is_none());
+    let newest = others.into_iter().max_by_key(|package| needs(package)).expect("dependencies");
+    // Clippy's `incompatible_msrv` compares our own code with the same version.
+    for package in ours {
+        assert_eq!(needs(package), needs(newest), "{} and {}", package.name, newest.name);
+    }
+    let (major, minor) = needs(newest).expect("a dependency names a version");
+    for name in ["README.md", "docs/use/install.md", ".ci/setup"] {
+        let text = std::fs::read_to_string(root().join(name)).expect("a file of the project");
+        assert!(text.contains(&format!(" {major}.{minor} or later")), "{name}");
+    }
+}
+
+#[test]
 fn crates_name_only_what_the_design_allows() {
     let crates = ours(&metadata());
     let known: BTreeSet<&str> = ARROWS.iter().map(|(name, _)| *name).collect();
