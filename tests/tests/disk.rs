@@ -117,7 +117,7 @@ fn the_limit_of_a_ledger_counts_all_its_files() {
         cluster.set_settings(&[("ledger.max_size", "12MB")]);
         cluster.start(1, 0).await.expect("the node starts");
         let node = cluster.node("p1");
-        let group = Group::create_newest("bft", node, "limited").await.expect("a group");
+        let group = Group::create_of("bft", node, "limited").await.expect("a group");
         let (app, api) = (format!("group/{}/app", group.id), node.api());
         let names = |dir: &str| -> Vec<PathBuf> {
             let dir = node.dir().join("groups").join(&group.id).join(dir);

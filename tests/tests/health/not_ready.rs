@@ -66,7 +66,7 @@ fn a_node_whose_peers_have_pruned_is_not_ready_until_it_follows_the_remedy() {
     run(async {
         let mut cluster = network();
         cluster.start(1, 1).await.expect("the network starts");
-        let group = Group::create_newest("bft", cluster.node("p1"), "long").await.expect("a group");
+        let group = Group::create_of("bft", cluster.node("p1"), "long").await.expect("a group");
         let (id, owner, late) = (&group.id, cluster.node("p1").api(), cluster.node("u1").api());
         // Two stored states, and a file of blocks (4 MiB) before the first of them.
         let post = json!({ "text": "x".repeat(20_000) });
