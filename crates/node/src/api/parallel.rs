@@ -23,13 +23,12 @@ use quorate_replica::executor::parallel::assets::{self, ASSETS};
 use quorate_replica::executor::parallel::{self as records, Founded, commits, proposals};
 use quorate_replica::parallel::block::Block;
 use quorate_replica::parallel::member::Status;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::access::{Authorization, members};
 use super::input::{ExactInput, JsonInput, Params, texts};
 use super::routes::{Endpoint, endpoint, may, must};
-use super::service::{condition, given};
+use super::service::condition;
 use super::{ApiError, Cause, Context, HandlerResult};
 use crate::groups::AskError;
 use crate::groups::parallel::{self, FollowError, Follower, chains_of, read_main};
@@ -379,33 +378,39 @@ fn check_key(text: &str) -> Result<(), ApiError> {
     key.map(drop).map_err(|_| ApiError::invalid("a member must be named by its key"))
 }
 
-/// One write to a map. Without a value it deletes the key.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Entry {
-    map: String,
-    key: String,
-    value: Option<String>,
-    /// The value that the key must have; `null`: the key must not exist.
-    #[serde(default, deserialize_with = "given")]
-    expected: Option<Option<String>>,
-    absent: Option<bool>,
-}
-
-/// Reads the list of [`Entry`] with this name.
+/// Reads `entries` of a write: `{map, key, value}`. Without a value the key is deleted. `expected`
+/// is the value that the key must have (`null`, or `absent`: the key must not exist).
 fn entries(input: &JsonInput, name: &str) -> Result<Option<MapWriteBatch>, ApiError> {
     let wrong = |why: &str| ApiError::invalid(format!("{name}: {why}"));
     let Some(list) = input.value(name) else { return Ok(None) };
     let list = list.as_array().ok_or_else(|| wrong("a list of {map, key, value}"))?;
     let read = |entry: &Value| {
-        let Entry { map, key, value, expected, absent } =
-            Entry::deserialize(entry).map_err(|error| wrong(&error.to_string()))?;
-        let condition = condition(expected, absent).map_err(wrong)?;
+        let known = ["map", "key", "value", "expected", "absent"];
+        let mut fields = entry.as_object().into_iter().flatten().map(|(field, _)| field.as_str());
+        if let Some(field) = fields.find(|field| !known.contains(field)) {
+            let known = known.join(", ");
+            return Err(wrong(&format!("unknown field `{field}`, expected one of {known}")));
+        }
+        let text = |field: &str| match entry.get(field) {
+            None | Some(Value::Null) => Ok(None),
+            Some(Value::String(text)) => Ok(Some(text.clone())),
+            Some(_) => Err(wrong(&format!("{field} must be a text"))),
+        };
+        let map = text("map")?.ok_or_else(|| wrong("an entry names no map"))?;
+        let key = text("key")?.ok_or_else(|| wrong("an entry names no key"))?;
+        let (value, expected) = (text("value")?, text("expected")?);
+        let absent = match &entry["absent"] {
+            Value::Null => None,
+            Value::Bool(absent) => Some(*absent),
+            _ => return Err(wrong("absent must be true or false")),
+        };
+        let condition =
+            condition(entry.get("expected").and(Some(expected)), absent).map_err(wrong)?;
         let op = match (&value, &condition) {
             (Some(_), None) => MapWriteOp::Put,
             (Some(_), Some(_)) => MapWriteOp::CompareAndSet,
             (None, None) => MapWriteOp::Delete,
-            (None, Some(_)) => return Err(wrong("an entry with expected or absent needs a value")),
+            (None, Some(_)) => return Err(wrong("an entry with expected needs a value")),
         };
         Ok(MapWrite {
             map,

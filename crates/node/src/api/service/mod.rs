@@ -55,7 +55,7 @@ pub use kv::{is_key, serve as serve_key};
 pub use policy::{Policy, Term};
 pub use refusal::{Refusal, refusal_of};
 use target::ServiceTarget;
-pub use terms::{condition, given, idempotency_key};
+pub use terms::{condition, idempotency_key};
 
 /// Header with the transaction on which an answer is based.
 const TRANSACTION: HeaderName = HeaderName::from_static("x-ms-ccf-transaction-id");
