@@ -56,13 +56,14 @@ impl MainGroup for Busy {
 
 fn open(journal: &MemoryJournal) -> ChainDriver<MemoryJournal> {
     let rules = Rules { title: "store".parse().expect("a title"), interval: 100 };
-    let config = Config { rules, start: 0, key: None, settings: Settings::default() };
+    let settings = Settings { halt_after: 1_000, ..Settings::default() };
+    let config = Config { rules, start: 0, key: None, settings };
     ChainDriver::open(START, config, journal.recover(), journal.clone()).expect("opens")
 }
 
 #[test]
 fn the_settled_state_is_stored_after_many_bytes() {
-    let (journal, bytes) = (MemoryJournal::default(), 1 << 20);
+    let (journal, bytes) = (MemoryJournal::default(), 1 << 19);
     let mut driver = open(&journal);
     let height = SNAPSHOT_BACKLOG / bytes as u64;
     for last in 1..height + 3 {
