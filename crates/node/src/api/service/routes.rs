@@ -158,7 +158,7 @@ fn of_operators() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/node/members", ServiceStatus, members::list, "The members, for operators",
             [],
-            "nodes [{node_id, status, leader, match, behind, address, peer_id, phase?}], quorum, tolerates, change"),
+            "nodes [{node_id, status, leader, match, behind, address, peer_id, phase?}], quorum, tolerates, change, health"),
         endpoint!(POST "/node/members", Operate, members::start, "Changes the members", MEMBERS,
             "change"),
         endpoint!(POST "/node/members/plan", Operate, members::plan, "What a change would mean",

@@ -203,6 +203,7 @@ const MEMBERS: FieldType = FieldType::Object(&[
     ("quorum", FieldType::Number),
     ("tolerates", FieldType::Number),
     ("change", FieldType::Any),
+    ("health", FieldType::Any),
 ]);
 const VERSION: FieldType =
     FieldType::Object(&[("ccf_version", FieldType::Text), ("version", FieldType::Text)]);
@@ -375,7 +376,7 @@ async fn replies_of_a_node_are_as_the_reference_says() {
         assert!(service.good(&at("/node/api")).await["paths"]["/app/batch"].is_object());
 
         let members = service.good(&at("/node/members")).await;
-        same_keys(&members, &["nodes", "quorum", "tolerates", "change"]);
+        same_keys(&members, &["nodes", "quorum", "tolerates", "change", "health"]);
         assert_eq!((&members["quorum"], &members["tolerates"]), (&json!(1), &json!(0)));
         assert_eq!(members["nodes"][0]["behind"], 0);
         assert_eq!(members["change"], Value::Null);
