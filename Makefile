@@ -202,6 +202,7 @@ limits: export QUORATE_TEST_FORM := long
 limits: program $(HARNESS)/.installed ## All limits of docs/reference with 256 MB of memory, and the growth of work.
 	QUORATE_BIN=$(abspath $(PROGRAM)) $(HARNESS_PYTHON) -m unittest discover -t tests -s tests/limits -p '*_test.py' -v
 	QUORATE_BIN=$(abspath $(PROGRAM)) $(HARNESS_PYTHON) -m limits.growth
+	QUORATE_BIN=$(abspath $(PROGRAM)) $(HARNESS_PYTHON) -m limits.watchers
 
 test-limits: test-build $(HARNESS)/.installed ## The quick cases of `make limits`.
 	QUORATE_BIN=$(TESTED) QUORATE_TEST_FORM=short \
