@@ -144,7 +144,7 @@ values! {
     Epoch: |epoch| Epoch(epoch.0 + 1);
     NodeIndex: |index| NodeIndex(index.0 + 1);
     Format: |format| Format(format.0 - 1);
-    Protocol: |protocol| if *protocol == Protocol::Poa { Protocol::Bft } else { Protocol::Poa };
+    Protocol: |protocol| Protocol::ELIGIBLE.into_iter().find(|other| other != protocol).unwrap();
     TrxResult: |result| match result {
         TrxResult::Done => TrxResult::ConditionFailed { write: 0 },
         _ => TrxResult::Done,
