@@ -95,7 +95,7 @@ def run(options: argparse.Namespace, seed: int, totals: dict[str, Counter[str]])
         clients = Clients(cluster, seed, options.rate)
         clients.start()
         clients.progress()
-        faults, rounds = Faults(cluster, clients, options.old, options.program), rounds_of(options, seed)
+        faults, rounds = Faults(cluster, clients, options.program), rounds_of(options, seed)
         for number, step in enumerate(rounds):
             # Rare enough that most backups are older than several consensus changes.
             if number % 25 == 0:

@@ -15,9 +15,9 @@ from .plan import NODES, Fault, Round
 
 
 class Faults:
-    def __init__(self, cluster: Cluster, clients: Clients, old: str, new: str) -> None:
+    def __init__(self, cluster: Cluster, clients: Clients, new: str) -> None:
         self.done: Counter[str] = Counter()
-        self._cluster, self._clients, self._old, self._new = cluster, clients, old, new
+        self._cluster, self._clients, self._new = cluster, clients, new
         self._repairs: list[Callable[[], None]] = []
 
     def play(self, step: Round) -> None:
@@ -72,7 +72,7 @@ class Faults:
             case "restart":
                 self._restart(machine, machine.program)
             case "update":
-                self._restart(machine, self._new if machine.program == self._old else self._old)
+                self._restart(machine, self._new)
             case "restore":
                 self._restore(machine)
             case _:

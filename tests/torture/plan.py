@@ -48,20 +48,19 @@ def _fault(kind: str, rng: random.Random) -> Fault:
 def plan(seed: int, passes: int) -> list[Round]:
     """Each pass has every kind of fault once. From the second on, rounds are longer and have a second fault.
 
-    In the middle, `upgrade` updates all nodes and raises the block format. No node can go back after that.
+    In the middle, `upgrade` updates all nodes and raises the block format.
     """
     rng = random.Random(seed)
     kinds = [(n, kind) for n in range(passes) for kind in rng.sample(KINDS, len(KINDS))]
     middle = len(kinds) // 2
-    # A node goes to the other program and back while that is possible, also in a run of one pass.
+    # One node is updated before the others, also in a run of one pass.
     kinds[:0] = [(0, "update")]
-    kinds.insert(middle, (0, "update"))
-    kinds.insert(middle + 1, (0, "upgrade"))
+    kinds.insert(middle, (0, "upgrade"))
     rounds: list[Round] = []
     for place, (number, kind) in enumerate(kinds):
         if kind == "update" and place > middle:
             kind = "restart"
-        faults = [rounds[0].faults[0] if place == middle else _fault(kind, rng)]
+        faults = [_fault(kind, rng)]
         if number > 0:
             # A procedure needs its node and the owner to begin, so the second fault comes after it.
             faults.append(_fault(rng.choice(DISTURBANCES), rng))

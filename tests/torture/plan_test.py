@@ -10,11 +10,10 @@ class Plans(unittest.TestCase):
         self.assertEqual(plan(7, 3), plan(7, 3))
         self.assertNotEqual(plan(7, 3), plan(8, 3))
 
-    def test_one_pass_has_every_fault_and_a_node_goes_back_only_before_the_upgrade(self):
+    def test_one_pass_has_every_fault_and_updates_single_nodes_only_before_the_upgrade(self):
         for seed in range(200):
             faults = [fault for step in plan(seed, 1 + seed % 3) for fault in step.faults]
             kinds = [fault.kind for fault in faults]
             self.assertLessEqual(set(KINDS), set(kinds))
             self.assertNotIn("update", kinds[kinds.index("upgrade") :])
-            self.assertGreaterEqual(faults.count(faults[0]), 2)
             self.assertFalse([f for f in faults if f.kind in ("update", "restore") and OWNER in f.nodes])
