@@ -50,9 +50,13 @@ fn cft_packet(bytes: &[u8]) {
 
 fn frames(bytes: &[u8]) {
     let (mut stream, mut again) = (bytes, Vec::new());
-    while let Ok(head) = block_on(frame::read_head(&mut stream))
-        && let Ok(payload) = block_on(frame::read_payload(&mut stream, head.len))
-    {
+    'frames: while let Ok(head) = block_on(frame::read_head(&mut stream)) {
+        let mut payload = Vec::new();
+        while payload.len() < head.len {
+            if block_on(frame::read_part(&mut stream, &mut payload, head.len)).is_err() {
+                break 'frames;
+            }
+        }
         Frame { kind: head.kind, group: head.group, payload: payload.into() }.encode(&mut again);
     }
     assert!(bytes.starts_with(&again), "a frame has one encoding");
