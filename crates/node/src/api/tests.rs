@@ -190,7 +190,7 @@ async fn a_single_producer_walks_through_seed_001() {
 
     let announced = host.good(&path("announced/producers")).await;
     let item = &announced["producers"][0];
-    same_keys(item, &["Contract", "GroupId", "Content", "AnnouncerPubkey", "Hash", "Signature"]);
+    same_keys(item, &["GroupId", "Content", "AnnouncerPubkey", "Hash", "Signature"]);
     same_keys(&item["Content"], &["Type", "SignPubkey", "EncryptPubkey", "Memo"]);
     assert_eq!(item["Content"]["Memo"], "owner announce as the first group producer");
 
@@ -199,6 +199,7 @@ async fn a_single_producer_walks_through_seed_001() {
     same_keys(
         &proof["req"],
         &[
+            "Contract",
             "ReqId",
             "GroupId",
             "ProducerPubkeyList",

@@ -273,6 +273,7 @@ fn a_late_joiner_gets_everything() {
     assert_eq!(state(&net, 0), before);
     // A damaged block is reported, and never given to others.
     net.kill(0);
+    net.nodes[0].journal.drop_snapshot();
     net.nodes[0].journal.damage_block(3);
     let error = net.try_start(0).expect_err("a damaged block");
     assert!(matches!(&error, OpenError::Damaged(what) if what.contains("block 3")), "{error}");
