@@ -44,7 +44,8 @@ fn names(list: &[&'static str]) -> BTreeSet<&'static str> {
     list.iter().copied().collect()
 }
 
-const REQUEST_KEYS: [&str; 7] = [
+const REQUEST_KEYS: [&str; 8] = [
+    "Contract",
     "ReqId",
     "GroupId",
     "ProducerPubkeyList",
