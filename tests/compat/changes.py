@@ -23,7 +23,7 @@ def check_old(node, ids):
 
 
 def check_mixed(old, new):
-    """Each release leads a group, and each node takes a write. Only a leader of NEW records its origin."""
+    """Each release leads a group, and each node takes a write. The leader records the write's origin."""
     for leader, follower in ((old, new), (new, old)):
         made = leader.run("group", "create", "--name", "mixed", "--consensus", "cft")
         group = made["group_id"]
@@ -43,7 +43,7 @@ def check_mixed(old, new):
         changes = new.get(f"{root}/app/history/m/k?order=oldest")["changes"]
         assert [change["before"] for change in changes] == [None, "1", "2"], changes
         nodes = [node.get(f"{root}/node/state")["node_id"][:12] for node in (old, new, new)]
-        origins = list(zip(nodes, [None, f"token:{name}", "local"], strict=True))
+        origins = list(zip(nodes, ["local", f"token:{name}", "local"], strict=True))
         told = [(change["sender"], change.get("caller")) for change in changes]
-        assert told == (origins if leader is new else [(None, None)] * 3), told
+        assert told == origins, told
     print("cft: both releases lead and forward, with the same offsets")
