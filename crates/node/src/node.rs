@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwapOption;
@@ -31,7 +31,7 @@ use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::seed::{ChainUrl, Seed, SeedError};
 use quorate_ledger::view::Protocol;
-use tokio::sync::{broadcast, watch};
+use tokio::sync::{SetOnce, broadcast, watch};
 use tokio::task::JoinHandle;
 
 use crate::api;
@@ -218,8 +218,8 @@ pub struct Inner {
     verifier: Verifier,
     files: Files,
     groups: RwLock<BTreeMap<GroupId, Hosted>>,
-    /// Whether the node is still opening the groups of its last run.
-    starting: AtomicBool,
+    /// Set when the node has opened the groups of its last run.
+    opened: SetOnce<()>,
     /// Groups of which this node is a member and that could not be opened.
     unopened: RwLock<BTreeMap<GroupId, Unopened>>,
     /// Whether a task is trying to open them again.
@@ -318,7 +318,7 @@ impl Node {
             verifier,
             files,
             groups: RwLock::default(),
-            starting: AtomicBool::new(true),
+            opened: SetOnce::new(),
             unopened: RwLock::default(),
             reopens: AtomicBool::new(false),
             reserved: Mutex::default(),
@@ -346,7 +346,7 @@ impl Node {
             witness::start(&node);
         }
         *node.inner.server.lock() = Some(server);
-        node.inner.starting.store(false, Ordering::Release);
+        node.inner.opened.set(()).expect("a node starts once");
         let version = crate::release::version();
         tracing::info!(api = %api_addr, peer = %node.peer_id(), version, "node started");
         Ok(node)
@@ -374,7 +374,12 @@ impl Node {
 
     /// Whether the node is still opening the groups of its last run.
     pub(crate) fn is_starting(&self) -> bool {
-        self.inner.starting.load(Ordering::Acquire)
+        !self.inner.opened.initialized()
+    }
+
+    /// Returns when the node has opened the groups of its last run.
+    pub(crate) async fn started(&self) {
+        self.inner.opened.wait().await;
     }
 
     /// The address on which the API answers.

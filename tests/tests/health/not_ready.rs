@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::Write as _;
+use std::net::TcpStream;
 use std::process::Command;
 
 use quorate_cli::cluster::Group;
@@ -36,7 +37,7 @@ fn a_node_that_opens_its_groups_is_alive_and_asks_callers_to_wait() {
         assert!(get(&api, "/metrics").await.1.contains("\nquorate_starting 1\n"));
         let (client, of) = (reqwest::Client::new(), format!("/api/v1/group/{id}"));
         let url = |path: &str| format!("{}{path}", api.url());
-        for request in [
+        let requests = [
             client.get(url("/api/v1/groups")),
             client.get(url("/app/kv/m/k")),
             client.get(url(&format!("{of}/status"))),
@@ -44,15 +45,22 @@ fn a_node_that_opens_its_groups_is_alive_and_asks_callers_to_wait() {
             client.get(url(&format!("{of}/app/kv/m"))),
             client.post(url(&format!("{of}/content"))).body(r#"{"data": {"a": 1}}"#),
             client.post(url("/api/v1/group/clear")).body(json!({ "group_id": id }).to_string()),
-        ] {
-            let answer = request.send().await.expect("the node answers");
+        ];
+        for answer in futures::future::join_all(requests.map(reqwest::RequestBuilder::send)).await {
+            let answer = answer.expect("the node answers");
             let waits = answer.status() == 503 && answer.headers().contains_key("retry-after");
             assert!(waits, "{answer:?}");
         }
 
+        // A request that arrives shortly before the groups are open gets its answer.
+        let mut early = TcpStream::connect(api.url().trim_start_matches("http://")).expect("open");
+        write!(early, "GET {of}/app/kv/m/k HTTP/1.0\r\nHost: localhost\r\n\r\n").expect("sent");
+        assert_eq!(get(&api, "/readyz").await.0, 503);
         fs::rename(&aside, &path).expect("the file is back");
         pipe.write_all(&fs::read(&path).expect("readable")).expect("the node gets its keys");
         drop(pipe);
+        let answer = std::io::read_to_string(early).expect("an answer");
+        assert!(answer.contains(" 200 OK") && answer.ends_with("\r\nv"), "{answer}");
         // The node prints its first line when the groups are open.
         cluster.ready().await.expect("it is ready");
         assert_eq!(get(&api, &format!("{of}/app/kv/m/k")).await, (200, "v".to_owned()));

@@ -34,6 +34,7 @@ use serde_json::Map;
 
 use super::acts::Act;
 use super::input::{Declared, Params, bytes_of};
+use super::limits::START_WAIT;
 use super::routes::Endpoint;
 use super::service::Policy;
 use super::token::{Grant, Role, TokenError};
@@ -160,6 +161,7 @@ async fn check(
         let path = path.map_err(|error| ApiError::invalid(error.body_text()))?;
         let group = path.iter().find(|(name, _)| *name == "gid").map(|(_, value)| value);
         let (mut parts, body) = request.into_parts();
+        wait_for_start(context, *access).await;
         let pass = allowed(context, *access, peer.ip(), group, &parts)?;
         if let Err(refusal) = policy.apply(context, group, &pass, &parts).await {
             return if *of_service { Ok(refusal.into_response()) } else { Err(refusal.into_api()) };
@@ -219,6 +221,14 @@ pub async fn hide_from_pages(
         });
     }
     answer
+}
+
+/// Holds a request until the node has opened its groups, for at most [`START_WAIT`].
+pub async fn wait_for_start(context: &Context, access: Access) {
+    if context.node.is_starting() && !access.is_served_while_starting() {
+        // If the time runs out, `allowed` refuses the request. The box keeps the timer out of all other requests.
+        let _ = Box::pin(tokio::time::timeout(START_WAIT, context.node.started())).await;
+    }
 }
 
 /// Checks whether a caller may use a path. `group` is the group that the path names. If it names none and its class is

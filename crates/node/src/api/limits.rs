@@ -58,6 +58,10 @@ impl Default for Limits {
     }
 }
 
+/// How long a request waits for a node that is opening its groups, before it gets 503. Scripts that call as soon as
+/// the port is open get their answer after a usual start, and clients hear of a long one before their own timeout.
+pub const START_WAIT: Duration = Duration::from_secs(10);
+
 /// Longest detail of an audit record, in characters: enough for the keys of 20 producers. It keeps
 /// a few large requests from pushing older records out of the log.
 pub const MAX_AUDIT_DETAIL: usize = 1000;

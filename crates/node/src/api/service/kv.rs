@@ -24,7 +24,7 @@ use super::store::{Answer, Content, Found, Store};
 use super::target::hosted;
 use super::terms::{Terms, condition_of, parameter, write_op};
 use super::{Policy, REPLAYED, Refusal, Served, TRANSACTION, refusal_of, status_name, tx_header};
-use crate::api::access::{Access, allowed};
+use crate::api::access::{Access, allowed, wait_for_start};
 use crate::api::{Context, MAX_BODY, input};
 use crate::groups::cft::unexpected;
 
@@ -83,6 +83,7 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
     let reads = matches!(parts.method, Method::GET | Method::HEAD);
     let (access, policy) =
         if reads { (Access::ServiceRead, Policy::READ) } else { (Access::Post, Policy::WRITE) };
+    wait_for_start(context, access).await;
     let pass = allowed(context, access, peer.ip(), gid, parts).map_err(refusal_of)?;
     policy.check(parts)?;
     let store = Store { group: hosted(context, gid)?, pass };
