@@ -226,8 +226,8 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
             "warning: {unless}this change resets what the committee has voted for: {}. The producers can vote for it again with `quorate committee`",
             plain(&reset.join(", "))
         ));
-        started[if stays_bft { "may_reset" } else { "resets" }] = reset.into();
     }
+    started[if stays_bft { "may_reset" } else { "resets" }] = reset.into();
     if !args.wait {
         let human = format!(
             "the agreement runs; it succeeded when `quorate trx get {} {trx}` finds the trx",
