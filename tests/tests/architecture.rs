@@ -7,7 +7,7 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 use quorate_tests::root;
 
 /// What each crate of ours may name. Everything else is forbidden.
-const ARROWS: [(&str, &[&str]); 14] = [
+const ARROWS: [(&str, &[&str]); 15] = [
     ("commit", &[]),
     ("derive", &[]),
     ("crypto", &[]),
@@ -17,8 +17,9 @@ const ARROWS: [(&str, &[&str]); 14] = [
     ("storage", &["crypto", "ledger", "consensus"]),
     ("testbed", &["crypto", "ledger", "consensus"]),
     ("simulator", &["crypto", "ledger", "consensus", "replica", "storage", "testbed"]),
-    ("node", &["crypto", "ledger", "consensus", "replica", "storage"]),
-    ("cli", &["commit", "crypto", "ledger", "consensus", "replica", "storage", "node"]),
+    ("client", &["crypto", "ledger"]),
+    ("node", &["crypto", "ledger", "consensus", "replica", "storage", "client"]),
+    ("cli", &["commit", "crypto", "ledger", "consensus", "replica", "storage", "client", "node"]),
     (
         "lab",
         &[
@@ -29,6 +30,7 @@ const ARROWS: [(&str, &[&str]); 14] = [
             "replica",
             "storage",
             "simulator",
+            "client",
             "node",
             "cli",
         ],
@@ -43,13 +45,25 @@ const ARROWS: [(&str, &[&str]); 14] = [
             "storage",
             "testbed",
             "simulator",
+            "client",
             "node",
             "cli",
         ],
     ),
     (
         "tests",
-        &["crypto", "ledger", "consensus", "replica", "storage", "simulator", "node", "cli", "lab"],
+        &[
+            "crypto",
+            "ledger",
+            "consensus",
+            "replica",
+            "storage",
+            "simulator",
+            "client",
+            "node",
+            "cli",
+            "lab",
+        ],
     ),
 ];
 

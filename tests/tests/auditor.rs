@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_cli::api::Api;
 use quorate_cli::cluster::Group;
 use quorate_cli::output::{text, utc};
 use quorate_cli::wait::{look, until};
+use quorate_client::Api;
 use quorate_tests::{network, quorate, run};
 use serde_json::{Value, json};
 

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use quorate_cli::api::{Api, ConsensusChange};
 use quorate_cli::cluster::{Cluster, Group, note, same_blocks};
 use quorate_cli::wait::{Polled, until};
+use quorate_client::Api;
+use quorate_client::calls::quorum::ConsensusChange;
 use quorate_tests::{json_of, network, quorate_with, run};
 use serde_json::{Value, json};
 

@@ -5,9 +5,10 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_cli::api::{Api, ApiError, ConsensusChange};
 use quorate_cli::cluster::{Cluster, Group, Role, ServiceGroup, note, same_blocks};
 use quorate_cli::wait::{Polled, until};
+use quorate_client::calls::quorum::ConsensusChange;
+use quorate_client::{Api, ApiError};
 use quorate_lab::bench::signed::{PostTemplate, Signed, posts};
 use quorate_ledger::seed::Seed;
 use quorate_tests::{network, run};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quorate_cli::api::{Api, ApiError};
 use quorate_cli::cluster::{Cluster, Group, ServiceGroup};
 use quorate_cli::wait::{Polled, until};
+use quorate_client::{Api, ApiError};
 use quorate_tests::{json_of, network, quorate, run};
 use reqwest::Method;
 use serde_json::{Value, json};

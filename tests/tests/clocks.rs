@@ -4,9 +4,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use quorate_cli::api::{Api, ApiError, ConsensusChange};
 use quorate_cli::cluster::{Cluster, Group, Role, note};
 use quorate_cli::wait::{Polled, until};
+use quorate_client::calls::quorum::ConsensusChange;
+use quorate_client::{Api, ApiError};
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::Value;
 

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_cli::api::ConsensusChange;
 use quorate_cli::cluster::{Cluster, Group, note};
 use quorate_cli::wait::{Polled, until};
+use quorate_client::calls::quorum::ConsensusChange;
 use quorate_tests::{binary, json_of, network, quorate, run, vectors};
 use serde_json::{Value, json};
 

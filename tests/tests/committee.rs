@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_cli::api::ConsensusChange;
 use quorate_cli::cluster::{Cluster, Group, note};
 use quorate_cli::wait::{Polled, until};
+use quorate_client::calls::quorum::ConsensusChange;
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
 

@@ -4,8 +4,8 @@ use std::process::Output;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use quorate_cli::api::ConsensusChange;
 use quorate_cli::cluster::{Cluster, Group, note};
+use quorate_client::calls::quorum::ConsensusChange;
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
 

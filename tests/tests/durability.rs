@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use quorate_cli::api::ConsensusChange;
 use quorate_cli::cluster::{Cluster, Group, Poster, Role, same_blocks};
 use quorate_cli::wait::{Polled, until};
+use quorate_client::calls::quorum::ConsensusChange;
 use quorate_tests::{network, run};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};

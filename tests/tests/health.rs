@@ -7,10 +7,11 @@ mod not_ready;
 use std::process::Command;
 use std::time::Duration;
 
-use quorate_cli::api::{Api, ConsensusChange};
 use quorate_cli::cluster::{Cluster, Group, Role, ServiceGroup};
 use quorate_cli::output::text;
 use quorate_cli::wait::{Polled, until};
+use quorate_client::Api;
+use quorate_client::calls::quorum::ConsensusChange;
 use quorate_tests::{binary, json_of, log_with, network, quorate, run};
 use serde_json::{Value, json};
 

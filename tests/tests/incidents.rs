@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use quorate_cli::api::{ChangeOptions, ConsensusChange};
 use quorate_cli::cluster::{Cluster, Group, ServiceGroup, note};
 use quorate_cli::wait::{Polled, until};
+use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
 use quorate_tests::{json_of, network, quorate, quorate_with, run};
 use serde_json::{Value, json};
 

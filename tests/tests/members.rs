@@ -5,8 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Role, ServiceGroup};
-use quorate_cli::service::{Consistency, TxStatus, WriteOptions};
 use quorate_cli::wait::{Polled, until};
+use quorate_client::answers::kv::TxStatus;
+use quorate_client::calls::kv::{Consistency, WriteOptions};
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
 

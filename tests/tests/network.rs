@@ -10,9 +10,9 @@ mod lab;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_cli::api::ConsensusChange;
 use quorate_cli::cluster::{Group, GroupNode, PostResults, Poster, Role, ServiceGroup, note};
 use quorate_cli::wait::{look, until};
+use quorate_client::calls::quorum::ConsensusChange;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 

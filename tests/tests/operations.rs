@@ -8,9 +8,9 @@ use std::path::Path;
 use std::process::{Child, ChildStderr, Command, Output, Stdio};
 use std::time::Duration;
 
-use quorate_cli::api::Api;
 use quorate_cli::cluster::{Group, Ready, Role, note};
 use quorate_cli::wait::{Polled, until};
+use quorate_client::Api;
 use quorate_tests::{binary, json_of, network, quorate, run};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, kill_process};

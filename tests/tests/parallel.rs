@@ -4,9 +4,9 @@ mod ledger;
 
 use std::time::Duration;
 
-use quorate_cli::api::ConsensusChange;
 use quorate_cli::cluster::{Cluster, Group, NodeProcess, NodeSpec, Role, ServiceGroup};
 use quorate_cli::wait::{Polled, until};
+use quorate_client::calls::quorum::ConsensusChange;
 use quorate_tests::{binary, json_of, network, quorate, run};
 use serde_json::{Value, json};
 

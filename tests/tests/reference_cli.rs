@@ -4,8 +4,8 @@ use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use quorate_cli::api::Api;
 use quorate_cli::cluster::Ready;
+use quorate_client::Api;
 use quorate_tests::{binary, json_of, quorate, quorate_with, root, run};
 use serde_json::{Value, json};
 

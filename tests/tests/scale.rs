@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::join_all;
-use quorate_cli::api::Api;
 use quorate_cli::cluster::{Group, NodeProcess, Role, note};
+use quorate_client::Api;
 use quorate_tests::{network, run};
 use serde_json::Value;
 use tokio::task::JoinSet;

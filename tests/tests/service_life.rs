@@ -6,10 +6,11 @@ use std::path::PathBuf;
 use std::process::Output;
 use std::time::{Duration, Instant};
 
-use quorate_cli::api::ApiError;
 use quorate_cli::cluster::{Cluster, NodeProcess, NodeSpec, Role, ServiceGroup};
-use quorate_cli::service::{Consistency, TxStatus, WriteOptions};
 use quorate_cli::wait::{Polled, look, until};
+use quorate_client::ApiError;
+use quorate_client::answers::kv::TxStatus;
+use quorate_client::calls::kv::{Consistency, WriteOptions};
 use quorate_tests::{binary, json_of, network, quorate, run};
 use serde_json::Value;
 

@@ -6,12 +6,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_cli::api::ApiError;
 use quorate_cli::args::WrittenArgs;
 use quorate_cli::cluster::{Cluster, Role, ServiceGroup};
 use quorate_cli::commands::{seed, signed};
-use quorate_cli::service::{Condition, Consistency, KeyRange, Service, TxStatus, WriteOptions};
 use quorate_cli::wait::{Polled, until};
+use quorate_client::answers::kv::TxStatus;
+use quorate_client::calls::kv::{Condition, Consistency, KeyRange, WriteOptions};
+use quorate_client::{ApiError, KvApi};
 use quorate_tests::{json_of, network, quorate, run};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -39,7 +40,7 @@ pub struct Acknowledged {
 /// Writes a new key again and again, each until it is committed, through whichever node answers.
 pub struct Writer {
     done: watch::Receiver<Vec<Acknowledged>>,
-    through: watch::Sender<Arc<[Service]>>,
+    through: watch::Sender<Arc<[KvApi]>>,
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
 }
@@ -83,13 +84,13 @@ impl Writer {
     }
 }
 
-fn services(group: &ServiceGroup) -> Arc<[Service]> {
+fn services(group: &ServiceGroup) -> Arc<[KvApi]> {
     group.nodes.iter().map(|n| n.service.clone()).collect()
 }
 
 /// Writes a key that must be absent, under a name of its own: were it done twice, the second time
 /// would find the key.
-async fn write(nodes: &watch::Receiver<Arc<[Service]>>, key: &str, n: usize) -> String {
+async fn write(nodes: &watch::Receiver<Arc<[KvApi]>>, key: &str, n: usize) -> String {
     let options = WriteOptions {
         wait: Some(Duration::from_secs(2)),
         condition: Condition::Absent,
@@ -258,7 +259,7 @@ fn a_node_that_rejoins_is_another_one_and_takes_its_own_place() {
         assert_ne!(new, old, "it has another key");
         let aside = dir_of(&cluster, "p3", &group).with_extension(&old[..8]);
         assert!(aside.is_dir(), "its old log is put aside: {}", aside.display());
-        let status = |members: &quorate_cli::service::Members, id: &str| {
+        let status = |members: &quorate_client::answers::cft::Members, id: &str| {
             let node = members.nodes.iter().find(|node| node.node_id == id);
             node.map(|node| node.status.clone()).unwrap_or_default()
         };

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use quorate_cli::api::Api;
 use quorate_cli::cluster::{Cluster, Group, ServiceGroup};
 use quorate_cli::output::text;
 use quorate_cli::wait::{Polled, until};
+use quorate_client::Api;
 use quorate_tests::{json_of, log_with, network, quorate, quorate_with, run};
 use serde_json::{Value, json};
 

@@ -5,27 +5,23 @@
 //! |---|---|
 //! | [`args`] | the command line |
 //! | [`commands`] | what each command does |
-//! | [`api`] | the client of a node's HTTP API |
 //! | [`cluster`] | nodes as child processes, groups on them, and checks that they agree |
 //! | [`dev`] | `quorate dev`: an end-to-end demonstration |
-//! | [`service`] | the HTTP API of a signed-Raft group |
 //! | [`quorum`] | the command line of the reference node |
 //! | [`programs`] | how `quorate` and `quorate-lab` find each other |
 //! | [`output`] | reports, tables, progress |
 //! | [`error`] | errors that say what to do, and exit codes |
 //! | [`wait`] | waiting for conditions |
-pub mod api;
 pub mod args;
 pub mod cluster;
 pub mod commands;
 pub mod dev;
 pub mod error;
+mod hints;
 pub mod output;
 pub mod programs;
 pub mod quorum;
-pub mod service;
 mod signals;
-mod tls;
 pub mod wait;
 
 use std::process::ExitCode;

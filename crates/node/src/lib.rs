@@ -56,5 +56,5 @@ pub mod verify;
 pub mod waiting;
 mod witness;
 
-pub use api::{Cause, token};
+pub use api::token;
 pub use node::{Node, NodeError, NodeKind};

@@ -4,8 +4,8 @@ use std::net::TcpListener;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
-use quorate_cli::api::Api;
 use quorate_cli::wait::{Polled, until};
+use quorate_client::Api;
 use quorate_tests::{binary, root, run};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};

@@ -1,9 +1,9 @@
 //! A group that works although a voter cannot vote: all nodes warn of it and stay in service.
 
-use quorate_cli::api::Api;
 use quorate_cli::cluster::{Cluster, Group, ServiceGroup, note};
 use quorate_cli::output::text;
 use quorate_cli::wait::{Polled, until};
+use quorate_client::Api;
 use quorate_tests::{network, quorate, quorate_with, run};
 use serde_json::Value;
 

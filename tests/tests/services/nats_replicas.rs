@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use async_nats::jetstream::stream::{Config, Stream};
 use async_nats::jetstream::{self, Context};
-use quorate_cli::api::Api;
 use quorate_cli::wait::{look, until};
+use quorate_client::Api;
 use quorate_tests::run;
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -3,9 +3,28 @@
 
 use std::path::PathBuf;
 
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
+use quorate_client::calls::kv::Consistency;
 
-use crate::service::Consistency;
+/// Parses the level of a read.
+fn consistency() -> impl TypedValueParser<Value = Consistency> {
+    const LEVELS: [(Consistency, &str); 3] = [
+        (
+            Consistency::Linearizable,
+            "Sees every write that was committed before it. In a poa or bft group it takes a block",
+        ),
+        (Consistency::Committed, "Sees only what is committed, perhaps not the latest"),
+        (Consistency::Local, "Sees what this node has, which may yet be lost"),
+    ];
+    PossibleValuesParser::new(
+        LEVELS.map(|(level, help)| PossibleValue::new(level.name()).help(help)),
+    )
+    .map(|name| {
+        let mut levels = LEVELS.into_iter().map(|(level, _)| level);
+        levels.find(|level| level.name() == name).expect("clap has checked the name")
+    })
+}
 
 /// The flag that selects a group.
 #[derive(Args, Clone, Debug)]
@@ -131,7 +150,7 @@ pub enum KvCommand {
         #[arg(long, value_name = "FILE", requires = "prove")]
         service_cert: Option<PathBuf>,
         /// Consistency level of the read. Default: linearizable in a cft group, else committed.
-        #[arg(long, value_enum)]
+        #[arg(long, value_parser = consistency())]
         consistency: Option<Consistency>,
         /// Which group.
         #[command(flatten)]
@@ -231,7 +250,7 @@ pub enum KvCommand {
         #[arg(long, default_value_t = 100, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1000))]
         limit: usize,
         /// Consistency level of the read. Default: linearizable in a cft group, else committed.
-        #[arg(long, value_enum)]
+        #[arg(long, value_parser = consistency())]
         consistency: Option<Consistency>,
         /// Which group.
         #[command(flatten)]

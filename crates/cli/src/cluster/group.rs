@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_client::Api;
+use quorate_client::answers::quorum::ConsensusInfo;
+use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
 use quorate_replica::change::limits::MAX_ATTEMPT_TICKS;
 use serde_json::Value;
 
 use super::NodeProcess;
-use crate::api::{Api, ChangeOptions, ConsensusChange, ConsensusInfo};
 use crate::error::{CliError, Result};
 use crate::output::text;
 use crate::wait::{Polled, look, until};

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use quorate_client::Api;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::api::Api;
 use crate::error::{CliError, Result};
 
 /// The outcomes of the posts so far.

@@ -12,13 +12,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use quorate_client::Api;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::net::TcpSocket;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::api::Api;
 use crate::wait::{Polled, until};
 
 /// How long a node may take from its start to its ready line.

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use quorate_client::KvApi;
+use quorate_client::answers::cft::{MemberInfo, Members};
 use serde_json::Value;
 
 use super::NodeProcess;
 use crate::error::{CliError, Result};
 use crate::output::text;
-use crate::service::{MemberInfo, Members, Service};
 use crate::wait::{Polled, look, until};
 
 /// Timeout for steps that take a few round trips or an election.
@@ -21,7 +22,7 @@ pub struct ServiceNode {
     /// Its id in the service.
     pub node_id: String,
     /// A client of the service on this node.
-    pub service: Service,
+    pub service: KvApi,
 }
 
 /// A service with its trusted and pending nodes.
@@ -97,7 +98,7 @@ impl ServiceGroup {
     }
 
     async fn know(&mut self, node: &NodeProcess) -> Result<()> {
-        let service = Service::new(node.api(), Some(&self.id));
+        let service = KvApi::new(node.api(), Some(&self.id));
         let what = format!("{} having an id in the service", node.name());
         let state = until(&what, LIMIT, || async {
             look(service.state().await.map(|s| (!text(&s, "node_id").is_empty()).then_some(s)))

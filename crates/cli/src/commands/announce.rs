@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::api::Api;
+use quorate_client::Api;
+
 use crate::args::{AnnounceArgs, AnnounceAs};
 use crate::error::Result;
 use crate::output::{Report, show, text};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use quorate_client::Api;
 use serde_json::Value;
 
-use crate::api::Api;
 use crate::error::{CliError, Result};
 use crate::output::{Report, show, table};
 

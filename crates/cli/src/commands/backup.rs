@@ -5,6 +5,7 @@ use std::io::{self, BufReader, BufWriter, IsTerminal as _, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use quorate_client::Api;
 use quorate_node::archive::place::ArchiveStore;
 use quorate_node::archive::{self, ArchiveError};
 use quorate_node::backup::{
@@ -16,7 +17,6 @@ use quorate_node::keystore::{Keystore, password_of};
 use quorate_node::node::lock;
 use serde_json::json;
 
-use crate::api::Api;
 use crate::args::{BackupArgs, BackupLedgers, RestoreArgs};
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note};

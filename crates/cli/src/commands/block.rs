@@ -1,8 +1,9 @@
 //! `quorate block`.
 
+use quorate_client::Api;
+
 use super::trx::write_json;
 use super::verify::block_bundle;
-use crate::api::Api;
 use crate::args::BlockCommand;
 use crate::error::{CliError, Result};
 use crate::output::Report;

@@ -1,15 +1,15 @@
 //! `quorate kv watch` and `quorate kv history`, for groups of every kind.
 
+use quorate_client::calls::kv::escape;
+use quorate_client::stream::StreamEvent;
+use quorate_client::{Api, ApiError, KvApi};
 use serde_json::Value;
 
 use super::stream::follower::{Follower, note_missing};
 use super::stream::{each, print, service_group};
-use crate::api::stream::StreamEvent;
-use crate::api::{Api, ApiError};
 use crate::args::{Format, HistoryArgs, Selection, ServiceArgs, WatchArgs};
 use crate::error::Result;
 use crate::output::{print_note, text};
-use crate::service::{Service, escape};
 
 /// Changes that the command asks for at a time.
 const PAGE: u64 = 1000;
@@ -75,7 +75,7 @@ pub async fn indexed<F: Future<Output = Result<Value, ApiError>>>(
 /// If the node refuses.
 pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()> {
     let HistoryArgs { map, key, reverse, limit, from, service: ServiceArgs { group } } = args;
-    let service = Service::new(api.clone(), group.as_deref());
+    let service = KvApi::new(api.clone(), group.as_deref());
     let order = if *reverse { "newest" } else { "oldest" };
     let path = format!(
         "{}/app/history?map={}&key={}&order={order}",

@@ -6,13 +6,13 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_client::Api;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_ledger::checkpoint::{StateError, StateProof};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::seed::Seed;
 use serde_json::{Value, json};
 
-use crate::api::Api;
 use crate::error::{CliError, Result};
 use crate::output::{Report, progress, text};
 

@@ -1,8 +1,8 @@
 //! `quorate committee`: shows the committee of a `bft` group and votes on changes.
 
+use quorate_client::Api;
 use serde_json::{Value, json};
 
-use crate::api::Api;
 use crate::args::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};
 use crate::error::Result;
 use crate::output::{Report, show, table, text};

@@ -4,6 +4,8 @@ mod history;
 
 use std::time::Duration;
 
+use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
+use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::format::Format;
 use quorate_ledger::proto::Admission;
 use quorate_ledger::trx::MARKERS;
@@ -12,11 +14,9 @@ use serde_json::{Value, json};
 
 use super::standing;
 use super::trx::write_json;
-use crate::api::{Api, ApiError, ChangeOptions, ConsensusChange};
 use crate::args::{ChangeArgs, ConsensusCommand};
 use crate::error::{CliError, Result};
 use crate::output::{Report, plain, print_note, show, spinner, table, text};
-use crate::service::Service;
 use crate::wait::{Polled, TimedOut, until};
 
 /// How long the command retries a change whose producer "is not announced". The announcement's
@@ -170,8 +170,7 @@ pub async fn upgrade(api: &Api, group: &str) -> Result<Report> {
     if now != before {
         // The request for a proof orders the first block with a state root. The node of a member that
         // may not write could not do that.
-        if let Err(error) =
-            Service::new(api.clone(), Some(group)).prove(MARKERS, "root", None).await
+        if let Err(error) = KvApi::new(api.clone(), Some(group)).prove(MARKERS, "root", None).await
         {
             print_note(&format!("values have proofs after the next write or post: {error}"));
         }

@@ -1,8 +1,8 @@
 //! `quorate group`.
 
+use quorate_client::Api;
 use serde_json::{Value, json};
 
-use crate::api::Api;
 use crate::args::GroupCommand;
 use crate::commands::{checkpoint, consensus, join, leave, peer, standing, users};
 use crate::error::{CliError, Result};

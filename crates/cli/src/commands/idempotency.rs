@@ -1,8 +1,8 @@
 //! The idempotency key with which a command sends a write or a post.
 
+use quorate_client::ApiError;
 use serde_json::json;
 
-use crate::api::ApiError;
 use crate::error::{CliError, Result};
 
 /// The key of `--idempotency-key`, or a random one. With it the user can repeat a command whose outcome is open.

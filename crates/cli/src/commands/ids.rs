@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use quorate_client::Api;
 use serde_json::Value;
 
-use crate::api::Api;
 use crate::args::{
     AnnounceArgs, BlockCommand, ChangeArgs, ChangeFlags, Command, CommitteeCommand,
     CommitteeSettings, ConsensusCommand, CreateTokenArgs, GroupCommand, HistoryArgs, ImportCommand,

@@ -5,10 +5,10 @@ mod keys;
 mod listing;
 mod posts;
 
+use quorate_client::Api;
 use serde_json::{Value, json};
 
 use super::seed::url_of;
-use crate::api::Api;
 use crate::args::ImportCommand;
 use crate::error::{CliError, Result};
 use crate::output::{Report, text};

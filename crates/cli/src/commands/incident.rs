@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{BufReader, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
+use quorate_client::Api;
 use quorate_ledger::ids::GroupId;
 use quorate_node::config::Secret;
 use quorate_node::incident::{Incident, IncidentError, Recording, Subject, recorded};
@@ -15,7 +16,6 @@ use quorate_replica::incident::{
 };
 use serde_json::{Value, json};
 
-use crate::api::Api;
 use crate::args::{Format, IncidentArgs, ReplayArgs};
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_line, print_note, show};

@@ -3,9 +3,9 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use quorate_client::Api;
 use serde_json::{Value, json};
 
-use crate::api::Api;
 use crate::commands::peer;
 use crate::error::Result;
 use crate::output::{Report, show, spinner, text};

@@ -6,22 +6,23 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_client::answers::kv::{TxStatus, Written};
+use quorate_client::calls::kv::{Condition, Consistency, KeyRange, WriteOptions};
+use quorate_client::{Api, ApiError, KvApi};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::idempotency::Key;
-use crate::api::{Api, ApiError};
 use crate::args::{Format, KvCommand, WriteFlags};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, print_line, show, table, text};
-use crate::service::{Condition, Consistency, KeyRange, Service, TxStatus, WriteOptions, Written};
 
 /// Runs the command; `None` if it has already printed its output.
 ///
 /// # Errors
 /// If the service refuses, or a write is not committed.
 pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option<Report>> {
-    let service = |group: &Option<String>| Service::new(api.clone(), group.as_deref());
+    let service = |group: &Option<String>| KvApi::new(api.clone(), group.as_deref());
     let report = match command {
         KvCommand::Get {
             map,
@@ -105,7 +106,7 @@ fn options(flags: &WriteFlags, condition: Condition) -> Result<(WriteOptions, Ke
 }
 
 async fn put(
-    service: &Service,
+    service: &KvApi,
     map: &str,
     key: &str,
     value: Vec<u8>,
@@ -116,7 +117,7 @@ async fn put(
     report(service.put(map, key, value, &options).await, &once, flags)
 }
 
-async fn batch(service: &Service, ops: String, flags: &WriteFlags) -> Result<Report> {
+async fn batch(service: &KvApi, ops: String, flags: &WriteFlags) -> Result<Report> {
     // The node must see a field that an operation has twice, so the operations stay text.
     let ops: Vec<Box<RawValue>> = serde_json::from_slice(&bytes_of(ops)?).map_err(|error| {
         CliError::usage(format!("the operations are no JSON list: {error}"))
@@ -126,7 +127,7 @@ async fn batch(service: &Service, ops: String, flags: &WriteFlags) -> Result<Rep
     report(service.batch_with(&ops, &options).await, &once, flags)
 }
 
-async fn maps(service: &Service, system: bool) -> Result<Report> {
+async fn maps(service: &KvApi, system: bool) -> Result<Report> {
     let mut maps = service.maps().await?;
     maps.retain(|map| system || map["system"] != true);
     let mut rows = table(["map", "keys", "values"]);
@@ -178,7 +179,7 @@ fn report(written: Result<Written, ApiError>, key: &Key, flags: &WriteFlags) -> 
 }
 
 async fn get(
-    service: &Service,
+    service: &KvApi,
     map: &str,
     key: &str,
     consistency: Option<Consistency>,
@@ -268,7 +269,7 @@ pub(super) fn cell(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).replace(char::is_control, "\u{fffd}")
 }
 
-pub(super) fn list(map: &str, listed: &crate::service::Listed) -> Report {
+pub(super) fn list(map: &str, listed: &quorate_client::answers::kv::Listed) -> Report {
     let mut rows = table(["key", "value"]);
     let mut entries = Vec::new();
     for (key, value) in &listed.entries {

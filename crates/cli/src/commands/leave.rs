@@ -2,15 +2,14 @@
 
 use std::io::IsTerminal as _;
 
+use quorate_client::{Api, KvApi};
 use serde_json::{Value, json};
 
 use super::member::confirm;
 use super::standing::tolerated;
-use crate::api::Api;
 use crate::args::Format;
 use crate::error::Result;
 use crate::output::{Report, print_note, text};
-use crate::service::Service;
 
 pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Report> {
     if let Some(warning) = consequence(api, group, clear).await {
@@ -81,7 +80,7 @@ const fn clear_loses(n: u64) -> &'static str {
 }
 
 async fn service_loses(api: &Api, group: &str, status: &Value) -> Option<String> {
-    let members = Service::new(api.clone(), Some(group)).members().await.ok()?;
+    let members = KvApi::new(api.clone(), Some(group)).members().await.ok()?;
     let own = text(status, "node_id");
     members.of("Trusted").find(|node| node.node_id == own)?;
     let after = match (members.of("Trusted").count(), members.tolerates) {

@@ -3,14 +3,14 @@
 use std::io::{BufRead as _, IsTerminal as _};
 use std::time::Duration;
 
+use quorate_client::answers::cft::{MemberInfo, Members};
+use quorate_client::{Api, ApiError, KvApi};
 use serde_json::{Value, json};
 
 use super::{peer, standing};
-use crate::api::{Api, ApiError};
 use crate::args::{ChangeFlags, Format, MemberCommand};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, count, print_note, show, spinner, table, text};
-use crate::service::{MemberInfo, Members, Service};
 use crate::wait::{Polled, until};
 
 /// Runs the command.
@@ -18,7 +18,7 @@ use crate::wait::{Polled, until};
 /// # Errors
 /// If the service refuses, or a change does not finish in time.
 pub async fn run(api: &Api, command: MemberCommand, format: Format) -> Result<Report> {
-    let service = |group: &Option<String>| Service::new(api.clone(), group.as_deref());
+    let service = |group: &Option<String>| KvApi::new(api.clone(), group.as_deref());
     match command {
         MemberCommand::List { service: args } => list(&service(&args.group)).await,
         MemberCommand::Plan { service: args, add, remove } => {
@@ -49,7 +49,7 @@ pub async fn run(api: &Api, command: MemberCommand, format: Format) -> Result<Re
     }
 }
 
-async fn list(service: &Service) -> Result<Report> {
+async fn list(service: &KvApi) -> Result<Report> {
     let value = service.members_value().await?;
     let members: Members = serde_json::from_value(value.clone())
         .map_err(|e| CliError::failed(format!("the list of members is not understood: {e}")))?;
@@ -106,7 +106,7 @@ fn removable_text(removable: &Value) -> String {
 }
 
 /// The pending nodes that the leader has heard recently. `member add` without names adds these.
-async fn pending(service: &Service) -> Result<Vec<String>> {
+async fn pending(service: &KvApi) -> Result<Vec<String>> {
     let members = service.members().await?;
     let (silent, waiting): (Vec<_>, Vec<_>) =
         members.of("Pending").partition(|node| node.silent_seconds().is_some());
@@ -127,7 +127,7 @@ async fn pending(service: &Service) -> Result<Vec<String>> {
 }
 
 async fn change(
-    service: &Service,
+    service: &KvApi,
     add: &[String],
     remove: &[String],
     flags: &ChangeFlags,
@@ -166,7 +166,7 @@ async fn change(
 }
 
 /// The summary after a committed change.
-async fn after_text(service: &Service, added: &[String], removed: &[String]) -> String {
+async fn after_text(service: &KvApi, added: &[String], removed: &[String]) -> String {
     let Ok(members) = service.members().await else {
         return "this node does not show the members any more; ask another one".to_owned();
     };
@@ -191,7 +191,7 @@ async fn after_text(service: &Service, added: &[String], removed: &[String]) -> 
 }
 
 /// Watches a change until it is committed or aborted.
-async fn follow(service: &Service, limit: Duration) -> Result<Value> {
+async fn follow(service: &KvApi, limit: Duration) -> Result<Value> {
     let bar = spinner("starting the change");
     let ended = until("the change of members", limit, || async {
         let answer = match service.current_change().await {
@@ -219,7 +219,7 @@ async fn follow(service: &Service, limit: Duration) -> Result<Value> {
 }
 
 /// How many entries the slowest learner lags, as text for the spinner.
-async fn progress_text(service: &Service, change: &Value) -> String {
+async fn progress_text(service: &KvApi, change: &Value) -> String {
     let Ok(members) = service.members().await else { return String::new() };
     let added = change["add"].as_array().cloned().unwrap_or_default();
     let is_added = |node: &&MemberInfo| added.iter().any(|id| *id == node.node_id.as_str());
@@ -227,13 +227,13 @@ async fn progress_text(service: &Service, change: &Value) -> String {
     behind.map_or_else(String::new, |n| format!(", {n} entries behind"))
 }
 
-async fn abort(service: &Service) -> Result<Report> {
+async fn abort(service: &KvApi) -> Result<Report> {
     service.abort().await.map_err(|e| explain(e, &[]))?;
     let human = "given up; the nodes are as they were";
     Ok(Report::new(json!({ "aborted": true }), human))
 }
 
-async fn nominate(service: &Service, limit: Duration) -> Result<Report> {
+async fn nominate(service: &KvApi, limit: Duration) -> Result<Report> {
     let before = leader_id(service).await?;
     service.nominate().await.map_err(|e| explain(e, &[]))?;
     let bar = spinner("waiting for another leader");
@@ -256,7 +256,7 @@ async fn nominate(service: &Service, limit: Duration) -> Result<Report> {
     Ok(Report::new(json!({ "before": before, "leader": after }), human))
 }
 
-async fn leader_id(service: &Service) -> Result<Option<String>> {
+async fn leader_id(service: &KvApi) -> Result<Option<String>> {
     Ok(service.members().await?.leader().map(|leader| leader.node_id.clone()))
 }
 

@@ -39,9 +39,9 @@ pub mod verify;
 mod witness;
 mod writers;
 
+use quorate_client::Api;
 use quorate_node::NodeKind;
 
-use crate::api::Api;
 use crate::args::{Cli, Command, LedgerCommand};
 use crate::error::Result;
 use crate::output::Report;
@@ -53,7 +53,7 @@ use crate::{cluster, dev, programs};
 /// The command's error, whose kind sets the exit code.
 pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
     let global = &cli.global;
-    let api = Api::from_args(global);
+    let api = Api::new(&global.api, global.token.clone());
     ids::complete(&api, &mut cli.command).await?;
     let report = match cli.command {
         Command::Node(command) => return node::run(&api, command, global.output).await,

@@ -3,11 +3,11 @@
 use std::io::Read as _;
 use std::time::Duration;
 
+use quorate_client::Api;
 use quorate_node::config::{NodeConfig, Overrides};
 use quorate_node::{Node, NodeKind};
 
 use super::keys;
-use crate::api::Api;
 use crate::args::{Format, NodeCommand, QuorumArgs, RunArgs};
 use crate::cluster::Ready;
 use crate::error::{CliError, Result};

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use quorate_client::answers::kv::RawListed;
+use quorate_client::{Api, ApiError, KvApi};
 use serde_json::{Value, json};
 
 use super::trx::write_json;
-use crate::api::{Api, ApiError};
 use crate::args::{Format, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember};
 use crate::error::{CliError, Result};
 use crate::output::{Report, show, table, text};
-use crate::service::{RawListed, Service};
 use crate::wait::{Polled, until};
 
 /// Runs the command; `None` if it has printed everything already.
@@ -152,7 +152,7 @@ async fn final_result(api: &Api, path: &str, limit: Duration) -> Result<Value> {
 pub async fn proof(api: &Api, group: &str, chain: &str, height: u64) -> Result<(Value, Value)> {
     let settled: Value = api.get(&format!("{}/{chain}/final/{height}", path(group))).await?;
     if let Some(id) = settled["transaction_id"].as_str() {
-        let service = Service::new(api.clone(), Some(group));
+        let service = KvApi::new(api.clone(), Some(group));
         let receipt = service.receipt(id).await?.ok_or_else(|| {
             CliError::failed("the node is still loading the receipt").hint("try again in a moment")
         })?;

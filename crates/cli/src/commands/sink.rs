@@ -16,6 +16,8 @@ mod trouble;
 
 use std::time::{Duration, Instant};
 
+use quorate_client::Api;
+use quorate_client::stream::StreamEvent;
 use quorate_ledger::ids::GroupId;
 use quorate_node::stream::events::Offset;
 use serde_json::json;
@@ -23,8 +25,6 @@ use serde_json::json;
 use self::position::{Position, offset_of, selection_flags};
 use self::trouble::{SinkError, lasting, passing};
 use super::stream::follower::{Follower, is_behind, is_other_history, may_pass};
-use crate::api::Api;
-use crate::api::stream::StreamEvent;
 use crate::args::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note};

@@ -3,6 +3,8 @@
 pub mod checks;
 pub mod follower;
 
+use quorate_client::stream::StreamEvent;
+use quorate_client::{Api, KvApi};
 use quorate_ledger::ccf::TxId;
 use serde_json::Value;
 use time::OffsetDateTime;
@@ -10,12 +12,9 @@ use time::format_description::well_known::Rfc3339;
 
 use self::follower::Follower;
 use super::trx::{UNREADABLE, describe};
-use crate::api::Api;
-use crate::api::stream::StreamEvent;
 use crate::args::{Format, ParaStream, Selection, ShowArgs, StreamArgs};
 use crate::error::{CliError, Result};
 use crate::output::{one_line, print_line, text};
-use crate::service::Service;
 
 /// `quorate stream`.
 ///
@@ -140,10 +139,10 @@ pub(super) async fn service_group(api: &Api, named: Option<&str>) -> Result<Stri
 /// Finds the main service among `groups`. The API does not name it, but a node's id differs from
 /// group to group.
 async fn main_service(api: &Api, groups: &[&str]) -> Result<String> {
-    let main = Service::new(api.clone(), None).state().await?;
+    let main = KvApi::new(api.clone(), None).state().await?;
     for &group in groups {
         // The main service has just answered, so a group that fails here is another one.
-        let state = Service::new(api.clone(), Some(group)).state().await;
+        let state = KvApi::new(api.clone(), Some(group)).state().await;
         if state.is_ok_and(|state| state["node_id"] == main["node_id"]) {
             return Ok(group.to_owned());
         }

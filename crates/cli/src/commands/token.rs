@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use quorate_client::Api;
 use quorate_node::audit;
 use quorate_node::token::{
     NewToken, Resume, Revoke, Role, TokenError, Tokens, seconds_of, text_of,
@@ -11,7 +12,6 @@ use quorate_node::token::{
 use serde_json::{Value, json};
 
 use super::keys;
-use crate::api::Api;
 use crate::args::{
     CreateTokenArgs, KeystoreArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,
 };

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_client::answers::kv::{TxStatus, Written};
+use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::proto::TrxType;
 use quorate_ledger::result::TrxResult;
 use reqwest::Method;
@@ -15,11 +17,9 @@ use serde_json::{Map, Value, json};
 use super::block::first_block;
 use super::idempotency::Key;
 use super::verify::receipt_bundle;
-use crate::api::{Api, ApiError};
 use crate::args::{DEFAULT_API, Format, TrxCommand, TrxListArgs};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, one_line, show, spinner, table, text, utc};
-use crate::service::{Service, TxStatus, Written};
 use crate::wait::{Polled, look, until};
 
 /// How long a command asks the node why a wait has failed.
@@ -101,7 +101,7 @@ fn not_shown(error: ApiError, trx: &str) -> CliError {
 
 /// What to do about a trx that no block of the node has after a wait.
 async fn advice(api: &Api, group: &str, trx: &str) -> String {
-    match Service::new(api.clone(), Some(group)).tx(trx).await {
+    match KvApi::new(api.clone(), Some(group)).tx(trx).await {
         Ok(tx) if tx.status == TxStatus::Pending => {
             "the node keeps the trx and sends it until it is ordered; `quorate group status` shows \
              whether a producer is missing"

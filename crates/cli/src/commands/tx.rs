@@ -3,15 +3,15 @@
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_client::answers::kv::{TxStatus, Written};
+use quorate_client::{Api, ApiError, KvApi};
 use serde_json::{Value, json};
 
 use super::signed::ENTRY;
 use super::trx::write_json;
-use crate::api::{Api, ApiError};
 use crate::args::TxCommand;
 use crate::error::{CliError, Result};
 use crate::output::{Report, spinner, text};
-use crate::service::{Service, TxStatus, Written};
 use crate::wait::{Polled, TimedOut, until};
 
 /// Timeout for the node to load the ledger entries of a receipt.
@@ -24,19 +24,19 @@ const RECEIPT_LIMIT: Duration = Duration::from_secs(30);
 pub async fn run(api: &Api, command: TxCommand) -> Result<Report> {
     match command {
         TxCommand::Status { id, wait, timeout, service } => {
-            let service = Service::new(api.clone(), service.group.as_deref());
+            let service = KvApi::new(api.clone(), service.group.as_deref());
             status(&service, &id, wait.then(|| Duration::from_secs(timeout))).await
         }
         TxCommand::Receipt { id, out, cose, with_writes, service_cert, service } => {
             let entry = super::stream::entry(api, service.group.as_deref(), &id);
-            let service = Service::new(api.clone(), service.group.as_deref());
+            let service = KvApi::new(api.clone(), service.group.as_deref());
             let entry = with_writes.then_some(entry);
             receipt(&service, &id, &out, cose, service_cert.as_deref(), entry).await
         }
     }
 }
 
-async fn status(service: &Service, id: &str, wait: Option<Duration>) -> Result<Report> {
+async fn status(service: &KvApi, id: &str, wait: Option<Duration>) -> Result<Report> {
     let mut found = service.tx(id).await?;
     if let Some(limit) = wait {
         let bar = spinner("waiting for the commit");
@@ -99,7 +99,7 @@ fn unknown(tx: &Written) -> String {
 }
 
 async fn receipt(
-    service: &Service,
+    service: &KvApi,
     id: &str,
     out: &Path,
     cose: bool,
@@ -154,7 +154,7 @@ async fn receipt(
 }
 
 /// Writes the present certificate of a service to a file.
-pub(super) async fn write_certificate(service: &Service, path: &Path) -> Result<()> {
+pub(super) async fn write_certificate(service: &KvApi, path: &Path) -> Result<()> {
     let network = service.network().await?;
     let pem = text(&network, "service_certificate");
     std::fs::write(path, pem).map_err(|e| CliError::file("write", path, &e))

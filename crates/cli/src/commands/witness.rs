@@ -1,9 +1,9 @@
 //! `quorate witness`: which groups a node records in which others, and the forks that it has found.
 
+use quorate_client::Api;
 use serde_json::{Value, json};
 
 use super::standing::duration;
-use crate::api::Api;
 use crate::args::{WitnessCommand, WitnessPair};
 use crate::error::{CliError, Result};
 use crate::output::{Report, pretty, show, table};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use quorate_client::Api;
 use serde_json::{Value, json};
 
-use crate::api::Api;
 use crate::args::{RuleArgs, WritersCommand};
 use crate::error::{CliError, Result};
 use crate::output::{Report, table, text};

@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use quorate_client::KvApi;
+use quorate_client::answers::kv::TxStatus;
+use quorate_client::calls::kv::WriteOptions;
+
 use crate::cluster::Group;
 use crate::error::{CliError, Result};
-use crate::service::{Service, TxStatus, WriteOptions};
 
 /// How long the node waits until a write is final.
 const LIMIT: Duration = Duration::from_secs(25);
@@ -30,7 +33,7 @@ const SHIPPED: [Entry; 3] = [
 pub(super) async fn write(group: &Group) -> Result<((), String)> {
     let options = WriteOptions { wait: Some(LIMIT), ..WriteOptions::default() };
     for (member, entries) in [(group.member("u1"), ORDERED), (group.owner(), SHIPPED)] {
-        let maps = Service::new(member.api.clone(), Some(&group.id));
+        let maps = KvApi::new(member.api.clone(), Some(&group.id));
         let [a, b, c] = entries.map(|(map, key, value)| maps.put(map, key, value.into(), &options));
         let answers: [_; 3] = tokio::try_join!(a, b, c)?.into();
         if answers.iter().any(|written| written.status != TxStatus::Committed) {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_client::calls::quorum::ConsensusChange;
 use serde_json::json;
 
 use super::{Demo, Steps};
-use crate::api::ConsensusChange;
 use crate::args::DevArgs;
 use crate::cluster::{Cluster, Group, Poster, note, same_blocks};
 use crate::commands::{seed, verify};

@@ -7,6 +7,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_client::answers::kv::TxStatus;
+use quorate_client::calls::kv::{Consistency, WriteOptions};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -16,7 +18,6 @@ use crate::cluster::{Cluster, ServiceGroup};
 use crate::commands::{seed, signed};
 use crate::error::{CliError, Result};
 use crate::output::text;
-use crate::service::{Consistency, TxStatus, WriteOptions};
 use crate::wait::{Polled, look, until};
 
 /// Timeout for steps that take a few round trips.

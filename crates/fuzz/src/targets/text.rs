@@ -128,7 +128,7 @@ fn postgres_url(bytes: &[u8]) {
 }
 
 fn stream_event(bytes: &[u8]) {
-    let Some(event) = quorate_cli::api::stream::parse(bytes) else { return };
+    let Some(event) = quorate_client::stream::parse(bytes) else { return };
     if let Some((fields, _)) = event.fields() {
         assert_eq!(event.number("block"), fields["block"].as_u64().unwrap_or_default());
         assert!(serde_json::from_str::<serde::de::IgnoredAny>(&event.to_json()).is_ok());

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quorate_cli::api::{Api, ApiError};
 use quorate_cli::args::LedgerArgs;
 use quorate_cli::cluster::{Cluster, Poster, Role};
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, progress, spinner, table};
+use quorate_client::{Api, ApiError};
 use quorate_ledger::ids::GroupId;
 use quorate_node::config::{NodeConfig, Overrides};
 use quorate_node::groups::AskError;

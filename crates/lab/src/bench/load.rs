@@ -12,11 +12,12 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use quorate_cli::api::{Api, ChangeOptions, ConsensusChange};
 use quorate_cli::args::LoadArgs;
 use quorate_cli::cluster::{Cluster, Group, NodeProcess};
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, spinner};
+use quorate_client::Api;
+use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
 use tokio::time::{Instant, sleep};
 
 use self::generator::Run;

@@ -1,7 +1,7 @@
 //! Reads the traffic between nodes from their metrics.
 
-use quorate_cli::api::Api;
 use quorate_cli::error::{CliError, Result};
+use quorate_client::Api;
 
 /// The bytes that each node has sent so far.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use axum::Json;
 use axum::extract::{Path, State};
+use quorate_client::answers::error::Cause;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::change::{ChangeResult, Contract, MAX_NUMBER, MAX_TICK_COUNT, MAX_TICK_MS};
 use quorate_ledger::format::Format;
@@ -17,7 +18,7 @@ use serde_json::{Value, json};
 use super::announce::{announced, key_of};
 use super::content::to_json;
 use super::input::JsonInput;
-use super::{ApiError, Cause, Context, HandlerResult};
+use super::{ApiError, Context, HandlerResult};
 use crate::groups::blocks::Group;
 
 /// Shortest agreement tick, in milliseconds.

@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use quorate_client::answers::error::Cause;
 use quorate_ledger::ids::TrxId;
 use quorate_replica::api::{CommandError, QueryError};
 use quorate_replica::dropped::Dropped;
@@ -38,45 +39,6 @@ pub const fn leaves_open(error: &AskError) -> bool {
 /// Whether a `cft` group refuses the request itself with this code.
 const fn is_invalid(code: Code) -> bool {
     matches!(code, Code::InvalidInput | Code::PreconditionFailed | Code::RequestBodyTooLarge)
-}
-
-/// The field `cause` of an error. It tells apart errors that share a `code`, so that clients need
-/// not read the message.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Cause {
-    /// The key has not announced itself as a producer.
-    ProducerNotAnnounced,
-    /// The key has not announced itself as a user.
-    UserNotAnnounced,
-    /// The owner has not approved the user.
-    UserNotApproved,
-    /// A `cft` group cannot be private.
-    PrivateService,
-    /// The group's block format is too old for this.
-    OldBlockFormat,
-    /// A rule of the group keeps this member from writing the key.
-    NotAWriter,
-    /// No valid token has this name or id.
-    UnknownToken,
-    /// A restore has suspended the token.
-    SuspendedToken,
-    /// The body is over 1 MiB, or that of a batch for a `cft` group over 3 MiB.
-    BodyTooLarge,
-    /// Only the service itself writes this map.
-    ReservedMap,
-    /// The path names no group, and the node has no main service.
-    NoMainService,
-    /// The text is no transaction id of this kind of group.
-    InvalidTransactionId,
-    /// The change of the members names no node.
-    EmptyChange,
-    /// No change of the members is in progress.
-    NoChange,
-    /// The block is one of those that this node has removed, or has skipped by joining with a state.
-    Pruned,
-    /// The values and the conditions of a write do not fit into one transaction together.
-    ConditionTooLarge,
 }
 
 /// An error answer: `{"message", "code", "hint", "cause"?, "trx_id"?, "details"?}`.

@@ -77,7 +77,7 @@ use crate::stream::tail::Tails;
 use crate::telemetry;
 use connections::Connections;
 use door::Acceptor;
-pub use error::{ApiError, Cause};
+pub use error::ApiError;
 use feed::Feed;
 use front::ServiceFactory;
 use limits::Limits;

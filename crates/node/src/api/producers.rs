@@ -2,6 +2,7 @@
 
 use axum::Json;
 use axum::extract::{Path, State};
+use quorate_client::answers::error::Cause;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proto::AnnounceType;
@@ -10,7 +11,7 @@ use serde_json::{Value, json};
 use super::announce::{announced, key_of};
 use super::input::JsonInput;
 use super::routes::{Endpoint, endpoint, may, must};
-use super::{ApiError, Cause, Context, HandlerResult};
+use super::{ApiError, Context, HandlerResult};
 use crate::groups::blocks::Group;
 use crate::node::NodeError;
 

@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use prost::Message as _;
+use quorate_client::answers::error::Cause;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::proto::{ActionType, UpdGroupUserItem};
 use quorate_ledger::trx::TrxType;
@@ -13,7 +14,7 @@ use serde_json::{Value, json};
 use super::content::to_json;
 use super::input::JsonInput;
 use super::routes::{Endpoint, endpoint, may, must};
-use super::{ApiError, Cause, Context, HandlerResult};
+use super::{ApiError, Context, HandlerResult};
 use crate::groups::blocks::Group;
 
 /// The paths of this module. Quorum has both spellings of the first one.

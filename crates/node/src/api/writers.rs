@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::Json;
 use axum::extract::{Path, State};
 use prost::Message as _;
+use quorate_client::answers::error::Cause;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::format::Format;
 use quorate_ledger::proto::{TrxType, WritersItem};
@@ -16,7 +17,7 @@ use super::content::accepted;
 use super::error::UPGRADE;
 use super::input::{ExactInput, JsonInput, texts};
 use super::routes::{Endpoint, endpoint, may, must};
-use super::{ApiError, Cause, Context, HandlerResult};
+use super::{ApiError, Context, HandlerResult};
 use crate::groups::AskError;
 
 /// The paths of this module.

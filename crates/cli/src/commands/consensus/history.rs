@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use quorate_client::Api;
 use quorate_ledger::receipt::Receipt;
 use quorate_ledger::view::{Link, ViewChain};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::unanswered;
-use crate::api::Api;
 use crate::commands::verify::decode;
 use crate::error::Result;
 use crate::output::{Report, show, table, utc};

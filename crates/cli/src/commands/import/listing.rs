@@ -6,11 +6,11 @@
 use std::collections::HashSet;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_client::Api;
 use quorate_crypto::hash::sha256;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::Trx;
 
-use crate::api::Api;
 use crate::error::{CliError, Result};
 
 /// Number of posts in one answer of quorum: at most 40 MB of JSON.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_client::{Api, ApiError};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::trx::{self, Limits};
@@ -12,7 +13,6 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::listing::Listing;
-use crate::api::{Api, ApiError};
 use crate::args::ImportPostsArgs;
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note, spinner};

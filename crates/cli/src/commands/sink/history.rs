@@ -3,11 +3,11 @@
 //! A group that is restored from a backup, or recovered from an old ledger, gives the numbers of lost blocks to
 //! new ones.
 
+use quorate_client::Api;
+use quorate_client::stream::StreamEvent;
 use serde_json::json;
 
 use super::position::{Mark, Position, offset_of};
-use crate::api::Api;
-use crate::api::stream::StreamEvent;
 use crate::args::{Selection, SinkArgs};
 use crate::commands::stream::follower::{Follower, is_behind};
 use crate::error::{CliError, Result};

@@ -19,6 +19,7 @@ mod session;
 use async_nats::header::NATS_MESSAGE_ID;
 use async_nats::jetstream::message::{PublishMessage, StreamMessage};
 use async_nats::jetstream::stream;
+use quorate_client::stream::StreamEvent;
 use quorate_node::stream::events::Offset;
 
 use self::record::{Cursor, PositionRecord};
@@ -26,7 +27,6 @@ use self::session::Session;
 use super::SinkTarget;
 use super::position::Position;
 use super::trouble::{SinkError, lasting};
-use crate::api::stream::StreamEvent;
 use crate::args::NatsArgs;
 use crate::output::print_note;
 

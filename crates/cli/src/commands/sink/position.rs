@@ -1,9 +1,9 @@
 //! The position of a copy: its offset, and block hashes that identify the history it has read.
 
+use quorate_client::stream::StreamEvent;
 use quorate_node::stream::events::{EventKind, Offset};
 use serde::{Deserialize, Serialize};
 
-use crate::api::stream::StreamEvent;
 use crate::args::Selection;
 
 /// How many of the latest marks a position keeps without gaps. Older ones are thinned out.

@@ -13,6 +13,7 @@ pub mod url;
 
 use std::time::Duration;
 
+use quorate_client::stream::StreamEvent;
 use quorate_node::stream::events::Offset;
 use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
@@ -24,7 +25,6 @@ use self::text::Charset;
 use super::SinkTarget;
 use super::position::Position;
 use super::trouble::{SinkError, lasting, passing, transfer_time};
-use crate::api::stream::StreamEvent;
 use crate::args::PostgresArgs;
 use crate::output::print_note;
 

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_client::Api;
+use quorate_client::stream::StreamEvent;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::Block;
@@ -26,8 +28,6 @@ use quorate_node::stream::events::{self, Event, EventKind, Filter, Offset, Offse
 use quorate_replica::executor::{SYSTEM, infer_log, is_success};
 use serde_json::{Value, json};
 
-use crate::api::Api;
-use crate::api::stream::StreamEvent;
 use crate::args::Selection;
 use crate::error::{CliError, Result};
 use crate::output::text;

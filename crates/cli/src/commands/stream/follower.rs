@@ -3,16 +3,15 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use quorate_client::stream::{Events, StreamEvent};
+use quorate_client::{Api, tls};
 use quorate_node::stream::events::Offset;
 
 use super::checks::BlockVerifier;
-use crate::api::Api;
-use crate::api::stream::{Events, StreamEvent};
 use crate::args::Selection;
 use crate::commands::seed::anchor;
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{print_note, text};
-use crate::tls;
 
 /// Pause before a lost connection is opened again.
 const AGAIN: Duration = Duration::from_secs(1);

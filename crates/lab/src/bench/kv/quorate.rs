@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use quorate_cli::cluster::{Cluster, NodeProcess, ServiceGroup};
 use quorate_cli::error::{CliError, Result};
-use quorate_cli::service::{Consistency, escape};
+use quorate_client::calls::kv::{Consistency, escape};
 use serde_json::json;
 
 use crate::bench::wire::{Prepared, Transport};

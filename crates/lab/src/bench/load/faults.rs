@@ -3,10 +3,10 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use quorate_cli::api::Api;
 use quorate_cli::args::LoadArgs;
 use quorate_cli::cluster::{Cluster, Group, GroupNode};
 use quorate_cli::error::{CliError, Result};
+use quorate_client::Api;
 use tokio::time::{Instant, sleep};
 
 use super::generator::{SeenBlock, WARM_UP, WATCH_EVERY, load, sign};

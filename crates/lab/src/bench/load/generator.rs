@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use quorate_cli::api::{Api, ApiError};
 use quorate_cli::args::LoadArgs;
 use quorate_cli::cluster::Group;
 use quorate_cli::commands::seed;
 use quorate_cli::error::{CliError, Result};
+use quorate_client::{Api, ApiError};
 use serde::Deserialize;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;

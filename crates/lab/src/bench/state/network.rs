@@ -5,11 +5,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use quorate_cli::api::{Api, ChangeOptions};
 use quorate_cli::args::{StateArgs, WrittenArgs};
 use quorate_cli::cluster::{Cluster, Group, NodeProcess};
 use quorate_cli::commands::{seed, verify};
 use quorate_cli::error::{CliError, Result};
+use quorate_client::Api;
+use quorate_client::calls::quorum::ChangeOptions;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 

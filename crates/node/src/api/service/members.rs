@@ -7,6 +7,7 @@ use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse as _;
 use libp2p::PeerId;
+use quorate_client::answers::error::Cause;
 use quorate_consensus::raft::NodeId;
 use quorate_ledger::ccf::maps::SINGLE;
 use quorate_replica::cft::api::{Code, Command, ConsensusInfo, Error, NodeInfo, NodeStatus};
@@ -15,7 +16,6 @@ use serde_json::{Value, json};
 
 use super::kv::body_of;
 use super::{Refusal, Served, ServiceTarget, json as to_json};
-use crate::api::Cause;
 use crate::groups::cft::{RequestedChange, Service, member_change};
 
 /// The map whose only row is the change of the members in progress.

@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use quorate_client::answers::error::Cause;
 use quorate_ledger::ids::TrxId;
 use quorate_replica::api::CommandError;
 use quorate_replica::cft::api::{Code, Error};
@@ -9,8 +10,8 @@ use serde_json::{Value, json};
 
 use super::store::Position;
 use super::{TRANSACTION, tx_header};
+use crate::api::ApiError;
 use crate::api::error::{OPEN, challenge};
-use crate::api::{ApiError, Cause};
 use crate::groups::AskError;
 
 /// An error answer: `{"error": {"code", "message", "hint", "cause"?, "details"?}}`.

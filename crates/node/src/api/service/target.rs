@@ -5,11 +5,12 @@ use std::sync::Arc;
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
+use quorate_client::answers::error::Cause;
 use quorate_ledger::ids::GroupId;
 
 use super::Refusal;
+use crate::api::Context;
 use crate::api::error::RECOVER;
-use crate::api::{Cause, Context};
 use crate::groups::cft::Service;
 use crate::node::{Hosted, Node};
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::extract::RawQuery;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
+use quorate_client::answers::error::Cause;
 use quorate_replica::cft::api::{Code, Command, Error, TxId, TxStatus, View, Wait};
 use serde_json::json;
 
@@ -14,7 +15,6 @@ use super::terms::wait_of;
 use super::{
     Refusal, Served, ServiceTarget, TRANSACTION, blocks, json as to_json, status_name, tx_header,
 };
-use crate::api::Cause;
 use crate::api::input::Params;
 use crate::node::Hosted;
 use crate::stream::index::first_after;

@@ -15,16 +15,16 @@ use async_nats::{
     ConnectError, ConnectErrorKind, ConnectOptions, HeaderMap, ServerAddr, ServerError,
 };
 use percent_encoding::percent_decode_str;
+use quorate_client::http::innermost;
+use quorate_client::tls;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::api::innermost;
 use crate::args::NatsArgs;
 use crate::commands::sink::MOST_BYTES;
 use crate::commands::sink::trouble::{
     SinkError, first_of, lasting, passing, transfer_time, within,
 };
-use crate::tls;
 
 const SERVER: &str = "NATS";
 const ENABLE_JETSTREAM: &str =
@@ -103,7 +103,8 @@ async fn options(
         key: args.key.clone(),
     };
     let encrypts = tls != tls::Settings::default() || all.iter().any(ServerAddr::tls_required);
-    let options = options.tls_client_config(tls.config().map_err(SinkError::Lasting)?);
+    let options =
+        options.tls_client_config(tls.config().map_err(|error| SinkError::Lasting(error.into()))?);
     Ok(if encrypts { options.require_tls(true) } else { options.tls_optional() })
 }
 

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_client::stream::StreamEvent;
 use serde_json::Value;
 use tokio_postgres::types::Type;
 
 use super::session::Session;
 use super::text::Charset;
-use crate::api::stream::StreamEvent;
 use crate::commands::sink::position::offset_of;
 use crate::commands::sink::trouble::{SinkError, lasting};
 use crate::output::text;

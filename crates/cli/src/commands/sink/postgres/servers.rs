@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate_client::tls;
 use rand::seq::SliceRandom as _;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, SupportedProtocolVersion};
@@ -14,7 +15,6 @@ use tokio_postgres::config::{
 
 use super::parameters::{Parameters, invalid};
 use crate::commands::sink::trouble::{SinkError, lasting};
-use crate::tls;
 
 /// The directory of the server's socket if the URL names no host, as in the packages of Debian and Fedora.
 pub(super) const DEFAULT_SOCKETS: &str = "/var/run/postgresql";
@@ -95,7 +95,10 @@ impl Servers {
 
     /// Reads the files of TLS.
     pub(super) fn tls_config(&self) -> Result<ClientConfig, SinkError> {
-        let mut config = self.tls.config_with(&self.versions).map_err(SinkError::Lasting)?;
+        let mut config = self
+            .tls
+            .config_with(&self.versions)
+            .map_err(|error| SinkError::Lasting(error.into()))?;
         config.enable_sni = self.sends_name;
         if self.is_direct {
             // A server demands this name from a client that begins with the handshake.

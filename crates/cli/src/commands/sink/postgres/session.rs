@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use quorate_client::http::innermost;
+use quorate_client::tls;
 use tokio::task::JoinHandle;
 use tokio_postgres::error::{DbError, SqlState};
 use tokio_postgres::types::{ToSql, Type};
@@ -12,10 +14,8 @@ use tokio_postgres::{Client, Config, Error, Row};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::{ANOTHER_COPY, defaults};
-use crate::api::innermost;
 use crate::args::PostgresArgs;
 use crate::commands::sink::trouble::{SinkError, first_of, lasting, passing, within};
-use crate::tls;
 
 const SERVER: &str = "PostgreSQL";
 const PASSWORD: &str = "give the role and its password as postgres://USER:PASSWORD@HOST/DATABASE, in PGPASSWORD, or in ~/.pgpass";

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quorate_client::answers::error::Cause;
 use quorate_ledger::block::Block;
 use quorate_ledger::changes::{Before, BlockWrites};
 use quorate_ledger::ids::{BlockId, TrxId};
@@ -21,7 +22,7 @@ use serde_json::json;
 use super::{deadline, read, values};
 use crate::api::service::store::{Content, Found};
 use crate::api::service::{Refusal, status_name};
-use crate::api::{ApiError, Cause, missing};
+use crate::api::{ApiError, missing};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
 

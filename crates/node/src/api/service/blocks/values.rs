@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use prost::Message as _;
+use quorate_client::answers::error::Cause;
 use quorate_crypto::cipher::OVERHEAD;
 use quorate_crypto::recipient::EncryptPublicKey;
 use quorate_ledger::group::Encryption;
@@ -15,7 +16,6 @@ use quorate_ledger::trx::{Limits, MAX_MAP_WRITES, decrypt_payload, read_map_writ
 use quorate_replica::cft::api::{Code, Error, Op, OpResult};
 
 use super::is_system;
-use crate::api::Cause;
 use crate::api::service::Refusal;
 use crate::api::service::store::{Content, Found};
 use crate::groups::AskError;

@@ -6,12 +6,12 @@ use std::time::Duration;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use super::{Api, ApiError, innermost, refusal};
+use crate::http::innermost;
+use crate::limits::MAX_EVENT;
+use crate::{Api, ApiError};
 
 /// Idle timeout of a stream: three times the 10 s between the node's keep-alive messages.
 const SILENCE: Duration = Duration::from_secs(30);
-/// Maximum size of an event, in bytes: enough for a block's content and writes in base64.
-const MAX_EVENT: usize = 256 * 1024 * 1024;
 
 /// An event of a stream.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -74,20 +74,11 @@ impl Api {
     /// # Errors
     /// [`ApiError`].
     pub async fn events(&self, path: &str) -> Result<Events, ApiError> {
-        tokio::time::timeout(SILENCE, self.open_events(path)).await.unwrap_or_else(|_| {
-            Err(ApiError::Unreachable { url: self.base.clone(), reason: "it is silent".to_owned() })
-        })
-    }
-
-    async fn open_events(&self, path: &str) -> Result<Events, ApiError> {
-        let request = self.http.get(format!("{}{path}", self.base)).timeout(Duration::MAX);
-        let response = self.open(request).await?;
-        let status = response.status();
-        if !status.is_success() {
-            let body = response.bytes().await.map_err(|error| self.unreachable(&error))?;
-            return Err(refusal(path, status, &body));
+        let base = self.url().to_owned();
+        match tokio::time::timeout(SILENCE, self.download(path, Duration::MAX)).await {
+            Ok(response) => Ok(Events { response: response?, read: Vec::new(), base }),
+            Err(_) => Err(ApiError::Unreachable { url: base, reason: "it is silent".to_owned() }),
         }
-        Ok(Events { response, read: Vec::new(), base: self.base.clone() })
     }
 }
 

@@ -1,4 +1,4 @@
-//! Backup and restore.
+//! Calls for operators: the node, backups and the archive.
 
 use std::time::Duration;
 
@@ -6,19 +6,27 @@ use serde_json::{Value, json};
 
 use quorate_ledger::parallel::Title;
 
-use super::{Api, ApiError, refusal};
+use crate::{Api, ApiError};
 
 /// Idle timeout of a backup download. The node opens all ledgers before it sends the first part,
 /// which takes long on a slow disk.
 const BACKUP_SILENCE: Duration = Duration::from_secs(60 * 60);
 
 impl Api {
+    /// The node's status.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn node(&self) -> Result<Value, ApiError> {
+        self.get("/api/v1/node").await
+    }
+
     /// A backup of the node, to be read part by part.
     ///
     /// # Errors
     /// [`ApiError`].
     pub async fn backup(&self, ledgers: &str) -> Result<reqwest::Response, ApiError> {
-        self.download(format!("/api/v1/backup?ledgers={ledgers}")).await
+        self.download(&format!("/api/v1/backup?ledgers={ledgers}"), BACKUP_SILENCE).await
     }
 
     /// The recording of a group, to be read as a backup is.
@@ -31,17 +39,7 @@ impl Api {
         chain: Option<&Title>,
     ) -> Result<reqwest::Response, ApiError> {
         let query = chain.map(|title| format!("?chain={title}")).unwrap_or_default();
-        self.download(format!("/api/v1/group/{group}/incident{query}")).await
-    }
-
-    async fn download(&self, path: String) -> Result<reqwest::Response, ApiError> {
-        let request = self.http.get(format!("{}{path}", self.base)).timeout(Duration::MAX);
-        let response = self.within(BACKUP_SILENCE, self.open(request)).await??;
-        let status = response.status();
-        if status.is_success() {
-            return Ok(response);
-        }
-        Err(refusal(&path, status, &self.body(response).await?))
+        self.download(&format!("/api/v1/group/{group}/incident{query}"), BACKUP_SILENCE).await
     }
 
     /// The next part of a backup; `None` at its end.

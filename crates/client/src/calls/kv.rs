@@ -1,4 +1,4 @@
-//! The client of the key-value API, and of the other paths of a signed-Raft group (a service).
+//! Key-value calls, for groups of every kind.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,58 +7,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::Method;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::api::{Api, ApiError, RawResponse};
-
-/// Status of a transaction.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
-pub enum TxStatus {
-    /// This node knows nothing of it.
-    Unknown,
-    /// It is in the log, and may still be lost.
-    Pending,
-    /// It is committed. This status is final.
-    Committed,
-    /// It will never be committed. This status is final.
-    Invalid,
-}
-
-impl TxStatus {
-    /// Its name.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Unknown => "Unknown",
-            Self::Pending => "Pending",
-            Self::Committed => "Committed",
-            Self::Invalid => "Invalid",
-        }
-    }
-}
-
-/// The result of a write.
-#[derive(Clone, Debug, Deserialize)]
-pub struct Written {
-    /// Its transaction.
-    pub transaction_id: String,
-    /// Its status when the node answered.
-    pub status: TxStatus,
-    /// Whether the answer is that of an earlier request with the same idempotency key.
-    #[serde(default)]
-    pub replayed: bool,
-    /// The block that has the transaction, in a `poa` or `bft` group.
-    pub block: Option<u64>,
-    /// Why the transaction of such a group is invalid.
-    pub reason: Option<String>,
-    /// The blocks that the node could not look at, if it does not know the transaction: `first`, `last`.
-    pub missing: Option<Value>,
-    /// The result of each operation of a batch.
-    #[serde(default)]
-    pub results: Vec<Value>,
-}
+use crate::answers::kv::{Listed, RawListed, Written};
+use crate::http::RawResponse;
+use crate::{Api, ApiError};
 
 /// The precondition of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,7 +51,7 @@ pub const COMMIT_LIMIT: Duration = Duration::from_secs(10);
 const EXPECTED_IN_URL: usize = 2048;
 
 /// The consistency level of a read.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Consistency {
     /// Sees every write that was committed before it. In a poa or bft group it takes a block.
     Linearizable,
@@ -118,83 +73,15 @@ impl Consistency {
     }
 }
 
-/// A node of a service.
-#[derive(Clone, Debug, Deserialize)]
-pub struct MemberInfo {
-    /// Hex SHA-256 of its public key.
-    pub node_id: String,
-    /// `Pending`, `Learner`, `Trusted` or `Retired`.
-    pub status: String,
-    /// Whether it leads.
-    #[serde(default)]
-    pub leader: bool,
-    /// Last entry it is known to have.
-    #[serde(default, rename = "match")]
-    pub matched: Option<u64>,
-    /// Number of entries that it lacks.
-    #[serde(default)]
-    pub behind: Option<u64>,
-    /// Where it can be reached.
-    #[serde(default)]
-    pub address: Option<String>,
-    /// Network identity.
-    #[serde(default)]
-    pub peer_id: Option<String>,
-    /// The phase of its retirement.
-    #[serde(default)]
-    pub phase: Option<String>,
-    /// Milliseconds since the leader last heard this node, if it asks to join.
-    #[serde(default)]
-    pub silent_ms: Option<u64>,
-}
-
-impl MemberInfo {
-    /// Seconds since the leader last heard this pending node; `None` below 10 s, in which a live
-    /// node repeats its request.
-    #[must_use]
-    pub fn silent_seconds(&self) -> Option<u64> {
-        self.silent_ms.filter(|ms| *ms >= 10_000).map(|ms| ms / 1_000)
-    }
-}
-
-/// The nodes of a service.
-#[derive(Clone, Debug, Deserialize)]
-pub struct Members {
-    /// The nodes of every status.
-    pub nodes: Vec<MemberInfo>,
-    /// How many trusted nodes make a quorum.
-    #[serde(default)]
-    pub quorum: u64,
-    /// How many may crash.
-    #[serde(default)]
-    pub tolerates: u64,
-    /// The change under way, or the last one.
-    #[serde(default)]
-    pub change: Option<Value>,
-}
-
-impl Members {
-    /// Nodes of a status.
-    pub fn of<'a>(&'a self, status: &'a str) -> impl Iterator<Item = &'a MemberInfo> {
-        self.nodes.iter().filter(move |n| n.status == status)
-    }
-
-    /// The leader, if it is known.
-    #[must_use]
-    pub fn leader(&self) -> Option<&MemberInfo> {
-        self.nodes.iter().find(|n| n.leader)
-    }
-}
-
-/// A client of a service on one node.
+/// The key-value API of one group on one node. For a `cft` group it also has the paths under `/node`.
 #[derive(Clone, Debug)]
-pub struct Service {
+pub struct KvApi {
     api: Api,
     root: String,
 }
 
-impl Service {
-    /// The service of a group; without one the main service of the node.
+impl KvApi {
+    /// The API of a group; without one, that of the node's main `cft` group.
     #[must_use]
     pub fn new(api: Api, group: Option<&str>) -> Self {
         let root = group.map(|g| format!("/api/v1/group/{g}")).unwrap_or_default();
@@ -207,21 +94,28 @@ impl Service {
         &self.api
     }
 
-    /// The prefix of the service's paths; empty for the main service.
+    /// The prefix of the group's paths; empty for the main `cft` group.
     #[must_use]
     pub fn root(&self) -> &str {
         &self.root
     }
 
-    async fn get<T: DeserializeOwned>(&self, path: impl fmt::Display) -> Result<T, ApiError> {
+    pub(super) async fn get<T: DeserializeOwned>(
+        &self,
+        path: impl fmt::Display,
+    ) -> Result<T, ApiError> {
         self.api.get(&format!("{}{path}", self.root)).await
     }
 
-    async fn post<T: DeserializeOwned>(&self, path: &str, body: &Value) -> Result<T, ApiError> {
+    pub(super) async fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &Value,
+    ) -> Result<T, ApiError> {
         self.api.post(&format!("{}{path}", self.root), body).await
     }
 
-    async fn call(
+    pub(super) async fn call(
         &self,
         method: Method,
         path: &str,
@@ -229,62 +123,6 @@ impl Service {
         headers: &[(&str, &str)],
     ) -> Result<RawResponse, ApiError> {
         self.api.call(method, &format!("{}{path}", self.root), body, headers).await
-    }
-
-    /// The nodes.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn members(&self) -> Result<Members, ApiError> {
-        self.get("/node/members").await
-    }
-
-    /// The nodes, as JSON.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn members_value(&self) -> Result<Value, ApiError> {
-        self.get("/node/members").await
-    }
-
-    /// Asks for the consequences of a membership change without making it.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn plan(&self, add: &[String], remove: &[String]) -> Result<Value, ApiError> {
-        self.post("/node/members/plan", &json!({ "add": add, "remove": remove })).await
-    }
-
-    /// Starts a change of the nodes.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn change(&self, add: &[String], remove: &[String]) -> Result<Value, ApiError> {
-        self.post("/node/members", &json!({ "add": add, "remove": remove })).await
-    }
-
-    /// The change under way, or the last one.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn current_change(&self) -> Result<Value, ApiError> {
-        self.get("/node/members/change").await
-    }
-
-    /// Aborts a change that is not in the log yet.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn abort(&self) -> Result<(), ApiError> {
-        self.call(Method::DELETE, "/node/members/change", Vec::new(), &[]).await.map(drop)
-    }
-
-    /// Makes the leader transfer leadership.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn nominate(&self) -> Result<(), ApiError> {
-        self.call(Method::POST, "/node/members/nominate", Vec::new(), &[]).await.map(drop)
     }
 
     /// Writes a value.
@@ -484,79 +322,6 @@ impl Service {
     pub async fn tx(&self, id: &str) -> Result<Written, ApiError> {
         self.get(format!("/node/tx?transaction_id={}", escape(id))).await
     }
-
-    /// The receipt of a transaction as JSON; `None` while the node is still loading it.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn receipt(&self, id: &str) -> Result<Option<Value>, ApiError> {
-        let path = format!("/node/receipt?transaction_id={}", escape(id));
-        let answer = self.call(Method::GET, &path, Vec::new(), &[]).await?;
-        if answer.status == 202 {
-            return Ok(None);
-        }
-        let parsed = serde_json::from_slice(&answer.body);
-        parsed.map(Some).map_err(|e| ApiError::Unexpected { path, reason: e.to_string() })
-    }
-
-    /// The receipt of a transaction as COSE; `None` while the node is still loading it.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn receipt_cose(&self, id: &str) -> Result<Option<Vec<u8>>, ApiError> {
-        let path = format!("/node/receipt/cose?transaction_id={}", escape(id));
-        let answer = self.call(Method::GET, &path, Vec::new(), &[]).await?;
-        Ok((answer.status != 202).then_some(answer.body))
-    }
-
-    /// The service's certificate, status, leader and view.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn network(&self) -> Result<Value, ApiError> {
-        self.get("/node/network").await
-    }
-
-    /// This node of the service: its id and status.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn own_node(&self) -> Result<Value, ApiError> {
-        self.get("/node/network/nodes/self").await
-    }
-
-    /// Retired nodes that may be shut down, and why others may not yet.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn removable(&self) -> Result<Value, ApiError> {
-        self.get("/node/network/removable_nodes").await
-    }
-
-    /// This node's Raft state.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn consensus(&self) -> Result<Value, ApiError> {
-        self.get("/node/consensus").await
-    }
-
-    /// The last committed transaction that this node knows.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn commit(&self) -> Result<String, ApiError> {
-        let value: Value = self.get("/node/commit").await?;
-        Ok(value["transaction_id"].as_str().unwrap_or_default().to_owned())
-    }
-
-    /// This node's state in the service.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn state(&self) -> Result<Value, ApiError> {
-        self.get("/node/state").await
-    }
 }
 
 /// The parameter for a consistency level; empty for the group's default.
@@ -573,48 +338,6 @@ pub struct KeyRange<'a> {
     pub from: Option<&'a str>,
     /// The key before which the listing ends.
     pub to: Option<&'a str>,
-}
-
-/// One page of a key listing.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Listed {
-    /// Keys and values; `None` for a value that the node cannot decrypt.
-    pub entries: Vec<(Vec<u8>, Option<Vec<u8>>)>,
-    /// The key at which the next page begins; `None` on the last page.
-    pub next: Option<Vec<u8>>,
-    /// `next` in base64, which is printable even if the key is binary.
-    pub token: Option<String>,
-}
-
-/// A page of keys as a node sends it, in base64.
-#[derive(Deserialize)]
-pub(crate) struct RawListed {
-    entries: Vec<RawEntry>,
-    next: Option<String>,
-}
-
-impl RawListed {
-    /// Decodes the answer to `path`.
-    pub(crate) fn decode(self, path: &str) -> Result<Listed, ApiError> {
-        let bytes = |text: &str| {
-            STANDARD
-                .decode(text)
-                .map_err(|e| ApiError::Unexpected { path: path.to_owned(), reason: e.to_string() })
-        };
-        let entries = self
-            .entries
-            .iter()
-            .map(|e| Ok((bytes(&e.key)?, e.value.as_deref().map(bytes).transpose()?)));
-        let entries = entries.collect::<Result<_, ApiError>>()?;
-        let next = self.next.as_deref().map(bytes).transpose()?;
-        Ok(Listed { entries, next, token: self.next })
-    }
-}
-
-#[derive(Deserialize)]
-struct RawEntry {
-    key: String,
-    value: Option<String>,
 }
 
 /// A node's message for a missing key.

@@ -1,4 +1,4 @@
-//! TLS client settings: which server certificates the commands trust, and advice when a handshake
+//! TLS client settings: which server certificates a client trusts, and advice when a handshake
 //! fails.
 
 use std::fmt::Display;
@@ -15,7 +15,15 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
 };
 
-use crate::error::{CliError, Result};
+/// A file of [`Settings`] cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct FileError {
+    /// The file, and what is wrong with it.
+    pub message: String,
+    /// What to give instead.
+    pub hint: &'static str,
+}
 
 /// How a client checks a server and proves its own identity. All files are in PEM form.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -36,15 +44,15 @@ impl Settings {
     ///
     /// # Errors
     /// If a file cannot be read or has no usable certificate or key.
-    pub fn config(&self) -> Result<ClientConfig> {
+    pub fn config(&self) -> Result<ClientConfig, FileError> {
         self.config_with(rustls::DEFAULT_VERSIONS)
     }
 
     /// As [`Self::config`], for at least one of the versions of TLS.
-    pub(crate) fn config_with(
+    pub fn config_with(
         &self,
         versions: &[&'static rustls::SupportedProtocolVersion],
-    ) -> Result<ClientConfig> {
+    ) -> Result<ClientConfig, FileError> {
         let trusted = match &self.ca {
             Some(file) => certificates(file)?,
             None => rustls_native_certs::load_native_certs().certs,
@@ -68,17 +76,17 @@ impl Settings {
         let file = self.key.as_ref().unwrap_or(cert);
         let key = PrivateKeyDer::from_pem_file(file).map_err(|error| unusable(file, error))?;
         builder.with_client_auth_cert(certificates(cert)?, key).map_err(|error| {
-            unusable(cert, error)
-                .hint("give a certificate of X.509 version 3, and the key that belongs to it")
+            let hint = "give a certificate of X.509 version 3, and the key that belongs to it";
+            FileError { hint, ..unusable(cert, error) }
         })
     }
 }
 
-fn unusable(file: &Path, why: impl Display) -> CliError {
-    CliError::failed(format!("{}: {why}", file.display())).hint("give a file in PEM form")
+fn unusable(file: &Path, why: impl Display) -> FileError {
+    FileError { message: format!("{}: {why}", file.display()), hint: "give a file in PEM form" }
 }
 
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>> {
+fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, FileError> {
     let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
     let all: Vec<_> = read.map_err(|error| unusable(file, error))?;
     if all.is_empty() { Err(unusable(file, "the file has no certificate")) } else { Ok(all) }

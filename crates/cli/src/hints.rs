@@ -1,0 +1,125 @@
+//! Turns the errors of the libraries into those of commands, with hints that name commands and flags.
+
+use quorate_client::answers::error::Cause;
+use quorate_client::{ApiError, tls};
+use serde_json::json;
+
+use crate::error::{CliError, ErrorKind};
+
+impl From<tls::FileError> for CliError {
+    fn from(error: tls::FileError) -> Self {
+        Self::failed(error.message).hint(error.hint)
+    }
+}
+
+impl From<ApiError> for CliError {
+    fn from(error: ApiError) -> Self {
+        let message = error.to_string();
+        let dropped = error.is_dropped();
+        match error {
+            ApiError::Refused { code, hint, .. } if dropped => {
+                Self::failed(message).with(json!({ "reason": code })).hint(hint)
+            }
+            ApiError::Unreachable { reason, .. } => {
+                let usual = "start a node with `quorate node run`, or name a running one with --api URL or \
+                             QUORATE_API";
+                let advice = tls::advice(&reason, "SSL_CERT_FILE=FILE");
+                Self::new(ErrorKind::Unreachable, message).hint(advice.as_deref().unwrap_or(usual))
+            }
+            ApiError::Refused { status, code, cause, hint, .. } => {
+                let error = Self::new(ErrorKind::Refused, message)
+                    .with(json!({ "status": status, "reason": code }));
+                match cause.map_or_else(|| hint_for_code(status, &code), hint_for_cause) {
+                    Some(hint) => error.hint(hint),
+                    // The node's usual hints name documents of the API, which do not help users of commands.
+                    None if hint.is_empty()
+                        || hint.contains("/openapi.json")
+                        || hint.contains("api.md") =>
+                    {
+                        error
+                    }
+                    None => error.hint(hint),
+                }
+            }
+            ApiError::Unexpected { .. } => {
+                Self::failed(message).hint("is this the API of a quorate node?")
+            }
+        }
+    }
+}
+
+/// A hint that names commands and flags. The node's own hints refer to its HTTP API.
+fn hint_for_code(status: u16, code: &str) -> Option<&'static str> {
+    Some(match code {
+        "group_not_found" => "`quorate group list` shows the groups of the node",
+        "not_owner" => "name the owner's node with --api URL",
+        "already_joined" => "the node is in the group already; `quorate group list` shows it",
+        _ if status == 401 => {
+            "give a token of that node with --token or QUORATE_TOKEN; `quorate token create \
+             --data-dir DIR` makes one on its machine"
+        }
+        _ => return None,
+    })
+}
+
+/// Like [`hint_for_code`], for an error that names its cause.
+fn hint_for_cause(cause: Cause) -> Option<&'static str> {
+    Some(match cause {
+        Cause::ProducerNotAnnounced => {
+            "run `quorate announce GROUP --as producer` on the node of that key first"
+        }
+        Cause::UserNotAnnounced => {
+            "run `quorate announce GROUP --as user` on the node of that key first"
+        }
+        Cause::UserNotApproved => "`quorate group user list GROUP` shows the approved users",
+        Cause::PrivateService => {
+            "leave --private out, or choose --consensus poa or --consensus bft"
+        }
+        Cause::OldBlockFormat => {
+            "the owner can raise the block format with `quorate group upgrade GROUP`"
+        }
+        Cause::NotAWriter => {
+            "`quorate kv writers list` shows the rules, and `quorate kv writers set` changes them"
+        }
+        Cause::UnknownToken => "`quorate token list` shows the tokens",
+        // The node's own hints serve users of commands, too.
+        Cause::SuspendedToken | Cause::Pruned | Cause::ConditionTooLarge => return None,
+        Cause::BodyTooLarge => {
+            "a value may have 1 MiB (300 KiB in poa and bft groups): split it over several keys"
+        }
+        Cause::ReservedMap => {
+            "choose a map whose name does not begin with public:ccf., public:quorate. or quorate."
+        }
+        Cause::NoMainService => {
+            "`quorate group create --name NAME --consensus cft` makes a group, `quorate group join SEED` \
+             joins one; name a poa or bft group, or one of several, with --group"
+        }
+        Cause::InvalidTransactionId => {
+            "an id is VIEW.SEQNO in a cft group and a UUID in others, as `quorate kv put` prints it"
+        }
+        Cause::EmptyChange => "name nodes by their ids; `quorate member list` shows them",
+        Cause::NoChange => "`quorate member list` shows the members",
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_client::http::refusal;
+
+    use super::*;
+
+    #[test]
+    fn hints_follow_code_and_cause_and_not_the_message() {
+        let hint = |status, code: &str, cause: &str| {
+            let message = "the key `group not found` does not exist";
+            let body = json!({ "message": message, "code": code, "cause": cause, "hint": "own" });
+            let status = reqwest::StatusCode::from_u16(status).expect("a status");
+            CliError::from(refusal("/", status, body.to_string().as_bytes())).hint.expect("a hint")
+        };
+        assert_eq!(hint(400, "invalid_request", ""), "own");
+        assert_eq!(hint(401, "unauthorized", "suspended_token"), "own");
+        assert!(hint(401, "unauthorized", "").contains("--token"));
+        assert!(hint(400, "not_owner", "of_a_later_release").contains("--api"));
+        assert!(hint(400, "invalid_request", "user_not_announced").contains("--as user"));
+    }
+}

@@ -1,0 +1,1 @@
+//! Answers for operators: node, network, peers, tokens, audit, backup, archive and health.

@@ -1,0 +1,139 @@
+//! Calls of the paths under `/node` of a `cft` group: members, receipts and the state of Raft.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::kv::escape;
+use crate::answers::cft::Members;
+use crate::{ApiError, KvApi};
+
+impl KvApi {
+    /// The nodes.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn members(&self) -> Result<Members, ApiError> {
+        self.get("/node/members").await
+    }
+
+    /// The nodes, as JSON.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn members_value(&self) -> Result<Value, ApiError> {
+        self.get("/node/members").await
+    }
+
+    /// Asks for the consequences of a membership change without making it.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn plan(&self, add: &[String], remove: &[String]) -> Result<Value, ApiError> {
+        self.post("/node/members/plan", &json!({ "add": add, "remove": remove })).await
+    }
+
+    /// Starts a change of the nodes.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn change(&self, add: &[String], remove: &[String]) -> Result<Value, ApiError> {
+        self.post("/node/members", &json!({ "add": add, "remove": remove })).await
+    }
+
+    /// The change under way, or the last one.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn current_change(&self) -> Result<Value, ApiError> {
+        self.get("/node/members/change").await
+    }
+
+    /// Aborts a change that is not in the log yet.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn abort(&self) -> Result<(), ApiError> {
+        self.call(Method::DELETE, "/node/members/change", Vec::new(), &[]).await.map(drop)
+    }
+
+    /// Makes the leader transfer leadership.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn nominate(&self) -> Result<(), ApiError> {
+        self.call(Method::POST, "/node/members/nominate", Vec::new(), &[]).await.map(drop)
+    }
+
+    /// The receipt of a transaction as JSON; `None` while the node is still loading it.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn receipt(&self, id: &str) -> Result<Option<Value>, ApiError> {
+        let path = format!("/node/receipt?transaction_id={}", escape(id));
+        let answer = self.call(Method::GET, &path, Vec::new(), &[]).await?;
+        if answer.status == 202 {
+            return Ok(None);
+        }
+        let parsed = serde_json::from_slice(&answer.body);
+        parsed.map(Some).map_err(|e| ApiError::Unexpected { path, reason: e.to_string() })
+    }
+
+    /// The receipt of a transaction as COSE; `None` while the node is still loading it.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn receipt_cose(&self, id: &str) -> Result<Option<Vec<u8>>, ApiError> {
+        let path = format!("/node/receipt/cose?transaction_id={}", escape(id));
+        let answer = self.call(Method::GET, &path, Vec::new(), &[]).await?;
+        Ok((answer.status != 202).then_some(answer.body))
+    }
+
+    /// The service's certificate, status, leader and view.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn network(&self) -> Result<Value, ApiError> {
+        self.get("/node/network").await
+    }
+
+    /// This node of the service: its id and status.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn own_node(&self) -> Result<Value, ApiError> {
+        self.get("/node/network/nodes/self").await
+    }
+
+    /// Retired nodes that may be shut down, and why others may not yet.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn removable(&self) -> Result<Value, ApiError> {
+        self.get("/node/network/removable_nodes").await
+    }
+
+    /// This node's Raft state.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn consensus(&self) -> Result<Value, ApiError> {
+        self.get("/node/consensus").await
+    }
+
+    /// The last committed transaction that this node knows.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn commit(&self) -> Result<String, ApiError> {
+        let value: Value = self.get("/node/commit").await?;
+        Ok(value["transaction_id"].as_str().unwrap_or_default().to_owned())
+    }
+
+    /// This node's state in the service.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn state(&self) -> Result<Value, ApiError> {
+        self.get("/node/state").await
+    }
+}

@@ -1,0 +1,8 @@
+//! One method for each call of the HTTP API, on [`Api`](crate::Api) or [`KvApi`](crate::KvApi), and the
+//! types of their parameters.
+
+mod cft;
+pub mod kv;
+mod operations;
+mod own;
+pub mod quorum;

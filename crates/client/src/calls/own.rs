@@ -1,0 +1,34 @@
+//! Calls of the paths that quorate adds to quorum's API.
+
+use serde_json::{Value, json};
+
+use crate::{Api, ApiError};
+
+impl Api {
+    /// Whether a group can be used on this node: its genesis is known and checked.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn is_ready(&self, group: &str) -> Result<bool, ApiError> {
+        let status = self.own(group, "status").await?;
+        Ok(status["ready"] == true)
+    }
+
+    /// Removes the old blocks that the node no longer needs. Returns `{first}`, the first remaining
+    /// block.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn prune_group(&self, group: &str) -> Result<Value, ApiError> {
+        self.post(&format!("/api/v1/group/{group}/prune"), &json!({})).await
+    }
+
+    /// Reads a group endpoint that quorate adds to quorum's API: `status`, `views`, `genesis`,
+    /// `receipt/<trx id>`, `certified/<block id>`.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn own(&self, group: &str, what: &str) -> Result<Value, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/{what}")).await
+    }
+}

@@ -1,0 +1,312 @@
+//! Requests to a node's HTTP API, and how they fail.
+
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::answers::error::Cause;
+use crate::tls;
+
+/// Timeout for the start of a response, and between two parts of it. It exceeds the node's own
+/// timeout of 30 s, so that the node's error arrives first.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
+
+/// Why a request has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ApiError {
+    /// The connection failed or timed out.
+    #[error("no node answers at {url}: {reason}")]
+    Unreachable {
+        /// The node's URL.
+        url: String,
+        /// The underlying error.
+        reason: String,
+    },
+    /// The node refused.
+    #[error("{message}")]
+    Refused {
+        /// HTTP status.
+        status: u16,
+        /// The node's error message.
+        message: String,
+        /// The node's error code; empty if it sent none.
+        code: String,
+        /// Which of the errors with this code it is, if the node says so.
+        cause: Option<Cause>,
+        /// The node's advice on what to do; empty if it sent none.
+        hint: String,
+    },
+    /// The response does not have the documented form.
+    #[error("{path} answered something else than expected: {reason}")]
+    Unexpected {
+        /// Path of the request.
+        path: String,
+        /// What is wrong with it.
+        reason: String,
+    },
+}
+
+impl ApiError {
+    /// Whether the node has dropped the trx that was asked for, so that waiting does not help.
+    #[must_use]
+    pub fn is_dropped(&self) -> bool {
+        matches!(self, Self::Refused { code, .. } if code == "trx_dropped" || code == "trx_expired")
+    }
+
+    /// Whether the node lacks the block that the answer needs, so that waiting does not help.
+    #[must_use]
+    pub const fn is_pruned(&self) -> bool {
+        matches!(self, Self::Refused { cause: Some(Cause::Pruned), .. })
+    }
+
+    /// The HTTP status of a refusal.
+    #[must_use]
+    pub const fn status(&self) -> Option<u16> {
+        match self {
+            Self::Refused { status, .. } => Some(*status),
+            _ => None,
+        }
+    }
+}
+
+/// The error in a node's answer.
+pub fn refusal(path: &str, status: reqwest::StatusCode, body: &[u8]) -> ApiError {
+    let value: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
+    // The endpoints of a `cft` service nest the error in the field `error`.
+    let value = value.get("error").filter(|e| e.is_object()).cloned().unwrap_or(value);
+    let message = match value.get("message").and_then(Value::as_str) {
+        Some(text) => text.to_owned(),
+        None => format!("{path} answered {status}"),
+    };
+    let part = |key| value.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
+    let (code, hint) = (part("code"), part("hint"));
+    // A newer node may name a cause that this release does not know.
+    let cause = Cause::deserialize(&value["cause"]).ok();
+    ApiError::Refused { status: status.as_u16(), message, code, cause, hint }
+}
+
+/// Header with a transaction id, in every response that has read or written the store of a service.
+const TRANSACTION_ID: &str = "x-ms-ccf-transaction-id";
+/// Header that marks the response to a write whose idempotency key was already used.
+const REPLAYED: &str = "x-quorate-replayed";
+
+/// A successful HTTP response with its unparsed body.
+#[derive(Clone, Debug)]
+pub struct RawResponse {
+    /// HTTP status, a success.
+    pub status: u16,
+    /// The transaction id, if the request has read or written the store of a service.
+    pub transaction_id: Option<String>,
+    /// Whether it repeats the answer of an earlier request with the same idempotency key.
+    pub replayed: bool,
+    /// Its body.
+    pub body: Vec<u8>,
+}
+
+/// A node's HTTP API.
+#[derive(Clone, Debug)]
+pub struct Api {
+    base: String,
+    token: Option<String>,
+    http: reqwest::Client,
+}
+
+impl Api {
+    /// The API at a URL. It may lack `http://`, as the addresses in a node's settings do.
+    ///
+    /// # Panics
+    /// If the HTTP client cannot be built, which does not depend on the environment.
+    #[must_use]
+    pub fn new(base: &str, token: Option<String>) -> Self {
+        let base = base.trim().trim_end_matches('/');
+        // The pool drops an idle connection before the node closes it, which it does after 30 s.
+        let client = || {
+            reqwest::Client::builder()
+                .timeout(REQUEST_TIMEOUT)
+                .pool_idle_timeout(Duration::from_secs(20))
+                .no_proxy()
+        };
+        // Only `https:` needs the certificates of the system, which some machines lack.
+        let secure = || match std::env::var_os("SSL_CERT_FILE") {
+            // The file may hold the server's own certificate, which the library's verifier refuses.
+            Some(_) => client()
+                .tls_backend_preconfigured(tls::Settings::default().config().ok()?)
+                .build()
+                .ok(),
+            None => client().build().ok(),
+        };
+        let with_system = base.starts_with("https:").then(secure).flatten();
+        let http = with_system.unwrap_or_else(|| {
+            let client = client().tls_certs_only([]).build();
+            client.expect("an HTTP client without certificates needs nothing")
+        });
+        let scheme = if base.contains("://") { "" } else { "http://" };
+        Self { base: format!("{scheme}{base}"), token, http }
+    }
+
+    /// Its URL.
+    #[must_use]
+    pub fn url(&self) -> &str {
+        &self.base
+    }
+
+    /// Sends a GET request and parses the JSON response.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ApiError> {
+        self.run(path, self.http.get(format!("{}{path}", self.base))).await
+    }
+
+    /// Sends a POST request with a JSON body and parses the JSON response.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, ApiError> {
+        self.run(path, self.http.post(format!("{}{path}", self.base)).json(body)).await
+    }
+
+    async fn run<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        request: reqwest::RequestBuilder,
+    ) -> Result<T, ApiError> {
+        let answer = self.send(path, request).await?;
+        serde_json::from_slice(&answer.body).map_err(|error| ApiError::Unexpected {
+            path: path.to_owned(),
+            reason: error.to_string(),
+        })
+    }
+
+    /// Sends any request to a path, with a body that need not be JSON.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn call(
+        &self,
+        method: reqwest::Method,
+        path: &str,
+        body: Vec<u8>,
+        headers: &[(&str, &str)],
+    ) -> Result<RawResponse, ApiError> {
+        let mut request = self.http.request(method, format!("{}{path}", self.base)).body(body);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        self.send(path, request).await
+    }
+
+    pub(crate) fn unreachable(&self, error: &reqwest::Error) -> ApiError {
+        ApiError::Unreachable { url: self.base.clone(), reason: innermost(error) }
+    }
+
+    /// Sends a request with the token, and returns when the response headers have arrived.
+    async fn open(&self, request: reqwest::RequestBuilder) -> Result<reqwest::Response, ApiError> {
+        let request = match &self.token {
+            Some(token) => request.bearer_auth(token),
+            None => request,
+        };
+        request.send().await.map_err(|error| self.unreachable(&error))
+    }
+
+    pub(crate) async fn within<T>(
+        &self,
+        limit: Duration,
+        step: impl Future<Output = T>,
+    ) -> Result<T, ApiError> {
+        tokio::time::timeout(limit, step).await.map_err(|_| ApiError::Unreachable {
+            url: self.base.clone(),
+            reason: "operation timed out".to_owned(),
+        })
+    }
+
+    /// Begins a GET request whose body the caller reads part by part. `limit` is for the headers.
+    pub(crate) async fn download(
+        &self,
+        path: &str,
+        limit: Duration,
+    ) -> Result<reqwest::Response, ApiError> {
+        let request = self.http.get(format!("{}{path}", self.base)).timeout(Duration::MAX);
+        let response = self.within(limit, self.open(request)).await??;
+        let status = response.status();
+        if status.is_success() {
+            return Ok(response);
+        }
+        Err(refusal(path, status, &self.body(response).await?))
+    }
+
+    /// Reads a response body. The timeout applies to each part, because a block may take minutes
+    /// over a slow link.
+    async fn body(&self, mut response: reqwest::Response) -> Result<Vec<u8>, ApiError> {
+        let mut body = Vec::new();
+        loop {
+            match self.within(REQUEST_TIMEOUT, response.chunk()).await? {
+                Ok(Some(part)) => body.extend_from_slice(&part),
+                Ok(None) => return Ok(body),
+                Err(error) => return Err(self.unreachable(&error)),
+            }
+        }
+    }
+
+    async fn send(
+        &self,
+        path: &str,
+        request: reqwest::RequestBuilder,
+    ) -> Result<RawResponse, ApiError> {
+        let response =
+            self.within(answer_timeout(path), self.open(request.timeout(Duration::MAX))).await??;
+        let status = response.status();
+        let header = |name| response.headers().get(name).and_then(|v| v.to_str().ok());
+        let transaction_id = header(TRANSACTION_ID).map(str::to_owned);
+        let replayed = header(REPLAYED).is_some();
+        let body = self.body(response).await?;
+        if status.is_success() {
+            return Ok(RawResponse { status: status.as_u16(), transaction_id, replayed, body });
+        }
+        Err(refusal(path, status, &body))
+    }
+}
+
+/// The root cause of an error: "connection refused" says more than "error sending request".
+pub fn innermost(error: &dyn std::error::Error) -> String {
+    let mut cause = error;
+    while let Some(next) = cause.source() {
+        cause = next;
+    }
+    cause.to_string()
+}
+
+/// How long the node may take to begin its answer, including the wait that the path asks for.
+fn answer_timeout(path: &str) -> Duration {
+    let asked =
+        path.split(['?', '&']).find_map(|part| part.strip_prefix("timeout_ms=")?.parse().ok());
+    REQUEST_TIMEOUT + Duration::from_millis(asked.unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_client_waits_longer_than_it_asks_the_node_to() {
+        assert!(answer_timeout("/app/tx?timeout_ms=60000&wait=committed").as_secs() > 60);
+        assert_eq!(answer_timeout("/app/tx"), REQUEST_TIMEOUT);
+    }
+
+    #[test]
+    fn a_node_is_named_by_its_url_or_address() {
+        for (given, url) in [
+            ("127.0.0.1:8002", "http://127.0.0.1:8002"),
+            (" http://localhost:8002/ ", "http://localhost:8002"),
+            ("https://ledger.example", "https://ledger.example"),
+        ] {
+            assert_eq!(Api::new(given, None).url(), url);
+        }
+    }
+}

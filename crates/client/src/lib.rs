@@ -1,0 +1,19 @@
+//! A client of the HTTP API of a quorate node. It contains neither a node nor its network.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | [`answers`] | the types of all answers |
+//! | [`calls`] | one method for each call, on [`Api`] or [`KvApi`] |
+//! | [`http`] | requests, timeouts and errors |
+//! | [`stream`] | follows the events of a group |
+//! | [`tls`] | which servers a client trusts |
+
+pub mod answers;
+pub mod calls;
+pub mod http;
+mod limits;
+pub mod stream;
+pub mod tls;
+
+pub use calls::kv::KvApi;
+pub use http::{Api, ApiError};
