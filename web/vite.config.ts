@@ -23,7 +23,7 @@ export default defineConfig({
   server: { host: "127.0.0.1", proxy },
   preview: { host: "127.0.0.1", proxy },
   build: {
-    outDir: process.env["PAGE_DIR"] ?? "../crates/node/src/page",
+    outDir: process.env["PAGE_DIR"] ?? "../crates/server/src/page",
     emptyOutDir: true,
     target: "es2022",
     // Inlined files would need an exception in the Content-Security-Policy.
@@ -32,7 +32,7 @@ export default defineConfig({
     reportCompressedSize: false,
     rollupOptions: {
       output: {
-        // The same names after each build, because `crates/node/src/page.rs` lists them.
+        // The same names after each build, because `crates/server/src/page.rs` lists them.
         entryFileNames: "dashboard.js",
         assetFileNames: "dashboard[extname]",
         inlineDynamicImports: true,

@@ -15,7 +15,7 @@ CELL = re.compile(r"(?<=\| )\d+")
 """Under a heading `Limits`, each cell of a table that begins with a number is one."""
 
 NO_INPUT = "it bounds no input"
-OUTGOING = "it bounds what a node sends; crates/node/src/p2p/links.rs tests the queues"
+OUTGOING = "it bounds what a node sends; crates/p2p/src/links.rs tests the queues"
 CACHE = "it bounds what a program remembers, and refuses nothing"
 NOT_TRIED = [
     ("api-kv.md", "The latest 16 votes", CACHE),

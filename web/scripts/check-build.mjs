@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const committed = fileURLToPath(new URL("../../crates/node/src/page", import.meta.url));
+const committed = fileURLToPath(new URL("../../crates/server/src/page", import.meta.url));
 const web = fileURLToPath(new URL("..", import.meta.url));
 const fresh = mkdtempSync(join(tmpdir(), "quorate-page-"));
 try {
@@ -19,7 +19,7 @@ try {
     readdirSync(folder).includes(name) ? readFileSync(join(folder, name)) : undefined;
   const other = names.filter((name) => !read(fresh, name)?.equals(read(committed, name) ?? Buffer.alloc(0)));
   if (other.length > 0) {
-    console.error(`crates/node/src/page is not what the sources in web/ give: ${other.join(", ")} differ.`);
+    console.error(`crates/server/src/page is not what the sources in web/ give: ${other.join(", ")} differ.`);
     console.error("Run `npm run build` in web/ and commit the result.");
     process.exitCode = 1;
   }

@@ -8,12 +8,12 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
+use quorate_storage::private_file;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::limits::MAX_AUDIT_FILE;
-use crate::private_file;
-use crate::token::{now, text_of};
+use crate::tokens::{now, text_of};
 
 const CURRENT: &str = "audit.jsonl";
 const PREVIOUS: &str = "audit.1.jsonl";
@@ -61,7 +61,7 @@ impl AuditRecord {
 
     /// As [`Self::store`], for a running node. A full disk must not keep an operator from clearing a group, so a
     /// failure is only logged.
-    pub(crate) async fn store_or_warn(self, dir: &Path) {
+    pub async fn store_or_warn(self, dir: &Path) {
         let dir = dir.to_owned();
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || self.store(&dir)).await {
             tracing::warn!(%error, "{CURRENT} cannot be written, and lacks this act");

@@ -17,7 +17,7 @@ pub mod file;
 pub(crate) mod keeper;
 pub mod restore;
 pub mod save;
-pub(crate) mod service;
+pub mod service;
 
 use std::path::PathBuf;
 
@@ -70,7 +70,7 @@ pub enum BackupError {
     Keystore(#[from] KeystoreError),
     /// The list of tokens cannot be read or written.
     #[error(transparent)]
-    Tokens(#[from] crate::token::TokenError),
+    Tokens(#[from] crate::tokens::TokenError),
     /// A group cannot be read or written.
     #[error("group {group}: {why}")]
     Group {
@@ -189,7 +189,7 @@ impl Ledgers {
     }
 }
 
-pub(crate) fn io(path: impl Into<PathBuf>) -> impl FnOnce(std::io::Error) -> BackupError {
+pub fn io(path: impl Into<PathBuf>) -> impl FnOnce(std::io::Error) -> BackupError {
     let path = path.into();
     move |source| BackupError::Io { path, source }
 }

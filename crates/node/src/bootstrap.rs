@@ -3,7 +3,7 @@
 //! It hosts no groups and subscribes to none. It stores provider records and tells nodes the
 //! addresses of others. It is started like any other node, with [`crate::NodeKind::Bootstrap`].
 
-use crate::p2p::Settings;
+use quorate_p2p::Settings;
 
 /// A bootstrap node accepts at least so many peers, because new nodes of all groups ask it first.
 const MIN_PEERS: u32 = 1000;

@@ -18,7 +18,7 @@ use libp2p::Multiaddr;
 use reqwest::Url;
 use toml::Value;
 
-use crate::p2p::relay_of;
+use quorate_p2p::relay_of;
 
 pub use self::archive::ArchiveConfig;
 pub use self::incident::IncidentConfig;
@@ -134,7 +134,7 @@ impl Secret {
 
     /// The password in a text: the first line that is not empty, without a byte-order mark.
     /// `former` is the text that earlier releases used as the password.
-    pub(crate) fn password(text: &str, former: Option<String>) -> Self {
+    pub fn password(text: &str, former: Option<String>) -> Self {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let text =
             text.split(['\r', '\n']).find(|line| !line.is_empty()).unwrap_or_default().to_owned();

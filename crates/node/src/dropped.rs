@@ -18,7 +18,7 @@ impl Default for Drops {
 }
 
 impl Drops {
-    pub(crate) fn report(&self, dropped: Arc<Dropped>) {
+    pub fn report(&self, dropped: Arc<Dropped>) {
         let Dropped { trx, reason, .. } = &*dropped;
         let (group, code) = (trx.group_id.clone(), code(&dropped));
         tracing::warn!(%group, trx = %trx.trx_id, reason, "an accepted trx is dropped");
@@ -28,12 +28,12 @@ impl Drops {
         let _ = self.0.send(dropped);
     }
 
-    pub(crate) fn subscribe(&self) -> broadcast::Receiver<Arc<Dropped>> {
+    pub fn subscribe(&self) -> broadcast::Receiver<Arc<Dropped>> {
         self.0.subscribe()
     }
 }
 
 /// The kind of a drop, as the API and the metrics name it.
-pub(crate) const fn code(dropped: &Dropped) -> &'static str {
+pub const fn code(dropped: &Dropped) -> &'static str {
     if dropped.expired { "trx_expired" } else { "trx_dropped" }
 }

@@ -22,9 +22,9 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 pub use facts::{Absence, Behind, Facts, Kind, Voter, Wait};
-pub(crate) use gauges::gauges;
+pub use gauges::gauges;
 pub use judge::judge;
-pub(crate) use observe::{of, report, report_regularly};
+pub use observe::{of, report, report_regularly};
 
 /// How much a finding matters.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]

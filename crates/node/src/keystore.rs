@@ -25,10 +25,10 @@ use quorate_crypto::recipient::{
     EncryptKey, RecipientError, open_with_password, seal_with_password,
 };
 use quorate_ledger::ids::GroupId;
+use quorate_storage::private_file;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{NodeConfig, Secret, text};
-use crate::private_file;
 
 mod backup;
 mod import;

@@ -1,26 +1,6 @@
-//! The limits of the node's queues, tables and files. Those of the HTTP API are in `api/limits.rs`,
-//! and those of the network in `p2p/limits.rs`.
+//! The limits of the node's queues, tables and files. The crates `server` and `p2p` have their own.
 
 use std::time::Duration;
-
-/// The node's budget for bytes in transit to and from clients and peers. The most that one purpose can take
-/// fits into 256 MB beside the program.
-pub const MAX_BUFFERED_BYTES: usize = 160 * 1024 * 1024;
-
-/// The bytes of the budget that only requests can use, and as many that only answers can use: sixteen of the
-/// largest bodies.
-pub const RESERVE_OF_CLIENTS: usize = 16 * 1024 * 1024;
-
-/// The bytes of the budget that only frames from peers can use, and as many for frames to peers: two of the
-/// largest frames.
-pub const RESERVE_OF_PEERS: usize = 32 * 1024 * 1024;
-
-/// With less room, in bytes, the budget counts as used up. One read of a ledger usually takes less, decoded.
-pub const MIN_ROOM: usize = 3 * 1024 * 1024;
-
-/// With less room, in bytes, the budget counts as tight: the node drops what it keeps for slow readers, and
-/// streams that are behind wait. One more read of a ledger then still leaves [`MIN_ROOM`].
-pub const AMPLE_ROOM: usize = 8 * 1024 * 1024;
 
 /// Largest size of the decoded entries that the node keeps for the streams of one ledger, in bytes: some full
 /// blocks. A stream that is further behind reads the ledger itself.
@@ -54,10 +34,6 @@ pub const MAX_ITEM: u64 = 1 << 30;
 /// A backup leaves out files of the data directory itself that are longer than this, in bytes. A
 /// node has none as long.
 pub const MAX_SMALL_FILE: u64 = 64 << 20;
-
-/// Largest number of peers whose clocks are remembered. A new one replaces the one heard longest
-/// ago.
-pub const MAX_PEER_CLOCKS: usize = 64;
 
 /// How many dropped trxs wait for a slow watcher. The node closes the websocket of a slower one.
 pub const MAX_DROPPED_EVENTS: usize = 1_024;
@@ -170,3 +146,19 @@ pub const MAX_RECORDS_AT_ONCE: usize = 64;
 
 /// Most members whose latest records of one group the node reads in a `cft` witness.
 pub const MAX_RECORD_POSTERS: usize = 64;
+
+/// Largest number of groups in a token, so that it fits into a header.
+pub const MAX_TOKEN_GROUPS: usize = 20;
+
+/// Longest name of a token, in characters.
+pub const MAX_TOKEN_NAME: usize = 100;
+
+/// Largest number of listed tokens that are not revoked. When it is reached, no further token can be made.
+pub const MAX_LIVE_TOKENS: usize = 5000;
+
+/// Largest number of tokens in the list, with the revoked ones. When it is reached, no token
+/// outside the list can be revoked on its own.
+pub const MAX_LISTED_TOKENS: usize = 10_000;
+
+/// Longest accepted token, in bytes.
+pub const MAX_TOKEN: usize = 4096;

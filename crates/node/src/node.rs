@@ -13,6 +13,7 @@ mod groups;
 mod left;
 mod main_service;
 mod opening;
+mod parts;
 mod record;
 mod unopened;
 
@@ -24,6 +25,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use arc_swap::ArcSwapOption;
+use futures::future::LocalBoxFuture;
 use parking_lot::{Mutex, RwLock};
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::format::Format;
@@ -31,11 +33,9 @@ use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::seed::{ChainUrl, Seed, SeedError};
 use quorate_ledger::view::Protocol;
+use quorate_p2p::{Network, NetworkError, Settings};
 use tokio::sync::{SetOnce, broadcast, watch};
-use tokio::task::JoinHandle;
 
-use crate::api;
-use crate::api::token::{Grant, TokenError, Tokens};
 use crate::archive::{self, Archive};
 use crate::audit;
 use crate::bootstrap;
@@ -47,9 +47,9 @@ use crate::groups::cft::{Service, ServiceError};
 use crate::groups::parallel::Followers;
 use crate::incident::Ring;
 use crate::keystore::{Keystore, KeystoreError, password_of};
-use crate::p2p::{Network, NetworkError, Settings};
 use crate::resources::DiskMonitor;
 use crate::telemetry;
+use crate::tokens::{Grant, TokenError, Tokens};
 use crate::verify::Verifier;
 use crate::witness::{self, Forks, Witnesses};
 pub use address::address_of;
@@ -61,9 +61,6 @@ pub use record::StoredGroup;
 use crate::limits::MAX_GROUPS;
 pub(crate) use opening::ends_node;
 pub use unopened::Unopened;
-
-/// How long open HTTP requests may take to end when the node stops. Then they are cut off.
-const HTTP_STOP: Duration = Duration::from_secs(3);
 
 /// The purpose of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -125,14 +122,6 @@ pub enum NodeError {
     /// The list of tokens cannot be read.
     #[error(transparent)]
     Tokens(#[from] TokenError),
-    /// The API cannot listen on its address.
-    #[error("cannot listen on {address}: {source}; change api.listen or stop who uses it")]
-    Listen {
-        /// The address.
-        address: SocketAddr,
-        /// The error of the operating system.
-        source: std::io::Error,
-    },
     /// The group has been joined already.
     #[error("group with group_id <{0}> already exist")]
     AlreadyExists(GroupId),
@@ -196,6 +185,23 @@ pub struct NewGroup {
 /// Why a node ends: who has asked for it, or which mistake in the program was the reason.
 pub type ExitReason = Result<String, String>;
 
+/// A data directory that no other process uses, with the settings that name it.
+#[derive(Debug)]
+pub struct Claim {
+    config: NodeConfig,
+    lock: std::fs::File,
+}
+
+impl Claim {
+    /// Creates the directory if there is none, and locks it.
+    ///
+    /// # Errors
+    /// [`NodeError::Locked`], or the directory cannot be used.
+    pub fn new(config: NodeConfig) -> Result<Self, NodeError> {
+        Ok(Self { lock: files::claim(&config.data_dir)?, config })
+    }
+}
+
 /// The state that all parts of a node share.
 pub struct Inner {
     pub(crate) kind: NodeKind,
@@ -231,7 +237,6 @@ pub struct Inner {
     /// Held while a group is created, joined, left or cleared, so that these happen one after the
     /// other.
     changes: tokio::sync::Mutex<()>,
-    server: Mutex<Option<JoinHandle<()>>>,
 }
 
 /// Handle of a running node. Clones refer to the same node.
@@ -248,34 +253,43 @@ impl std::fmt::Debug for Node {
 
 impl Node {
     /// Starts a node in the present tokio runtime, which needs at least one worker thread, and
-    /// opens all groups of which the node is a member. Returns when they are open. Meanwhile the API
-    /// answers health checks, and asks other callers to wait.
+    /// opens all groups of which the node is a member. It serves no HTTP, and listens for peers only
+    /// on the addresses in `network.listen`.
     ///
     /// # Errors
     /// [`NodeError`].
-    // The compiler builds an `async fn` in the crate that awaits it. With the box it builds the HTTP
-    // server and the network once, here, with this crate's optimisation.
-    #[inline(never)]
-    #[must_use]
-    pub fn start(
-        config: NodeConfig,
-        kind: NodeKind,
-    ) -> futures::future::LocalBoxFuture<'static, Result<Self, NodeError>> {
-        Box::pin(Self::start_unboxed(config, kind))
+    pub async fn start(config: NodeConfig, kind: NodeKind) -> Result<Self, NodeError> {
+        let api_addr = config.api.listen;
+        let node = Self::prepare(Claim::new(config)?, kind, api_addr).await?;
+        node.open_groups().await?;
+        Ok(node)
     }
 
-    async fn start_unboxed(config: NodeConfig, kind: NodeKind) -> Result<Self, NodeError> {
+    /// The first half of [`Node::start`]: opens the keys and starts the network. A server that
+    /// listens at `api_addr` can then answer health checks during [`Node::open_groups`].
+    ///
+    /// # Errors
+    /// [`NodeError`].
+    // The compiler builds an `async fn` in the crate that awaits it. With the box it builds it once, here.
+    #[inline(never)]
+    #[must_use]
+    pub fn prepare(
+        claim: Claim,
+        kind: NodeKind,
+        api_addr: SocketAddr,
+    ) -> LocalBoxFuture<'static, Result<Self, NodeError>> {
+        Box::pin(Self::prepare_unboxed(claim, kind, api_addr))
+    }
+
+    async fn prepare_unboxed(
+        Claim { config, lock }: Claim,
+        kind: NodeKind,
+        api_addr: SocketAddr,
+    ) -> Result<Self, NodeError> {
         telemetry::metrics();
-        let lock = files::claim(&config.data_dir)?;
         let (witnesses, forks) =
             (Witnesses::open(&config.data_dir)?, Forks::open(&config.data_dir));
-        // The API's port comes first. If it is taken, the node ends before it has made a keystore
-        // or called other nodes.
-        let address = config.api.listen;
-        let listen = |source| NodeError::Listen { address, source };
-        let listener = tokio::net::TcpListener::bind(address).await.map_err(listen)?;
-        let api_addr = listener.local_addr().map_err(listen)?;
-        crate::clocks::keep_in(&config.data_dir);
+        quorate_p2p::clocks::keep_in(&config.data_dir);
         let keystore = Arc::new(open_keystore(&config).await?);
         let files = Files::new(&config.data_dir, &keystore, Some(lock));
         files.seal_earlier_seeds(&keystore);
@@ -324,32 +338,39 @@ impl Node {
             reserved: Mutex::default(),
             main: ArcSwapOption::empty(),
             changes: tokio::sync::Mutex::new(()),
-            server: Mutex::default(),
         });
         let node = Self { inner };
         node.end_with_network();
-        // Opening a group can take minutes, and a supervisor restarts a node that does not answer `/livez`.
-        let server = tokio::spawn(api::serve(node.clone(), listener));
-        if kind == NodeKind::Full
-            && let Err(error) = node.restore().await
-        {
-            server.abort();
-            node.close().await;
-            return Err(error);
-        }
-        node.inner.network.open();
-        tracing::debug!(groups = node.groups().len(), "the groups are open");
-        node.reopen_later();
-        if kind == NodeKind::Full {
-            tokio::spawn(archive::keep(node.clone()));
-            tokio::spawn(crate::health::report_regularly(node.clone()));
-            witness::start(&node);
-        }
-        *node.inner.server.lock() = Some(server);
-        node.inner.opened.set(()).expect("a node starts once");
-        let version = crate::release::version();
-        tracing::info!(api = %api_addr, peer = %node.peer_id(), version, "node started");
         Ok(node)
+    }
+
+    /// The second half of [`Node::start`], which can take minutes.
+    ///
+    /// # Errors
+    /// [`NodeError`]. The node has then stopped.
+    ///
+    /// # Panics
+    /// If it is called twice.
+    #[inline(never)]
+    #[must_use]
+    pub fn open_groups(&self) -> LocalBoxFuture<'_, Result<(), NodeError>> {
+        Box::pin(async {
+            let full = self.inner.kind == NodeKind::Full;
+            if full && let Err(error) = self.restore().await {
+                self.close().await;
+                return Err(error);
+            }
+            self.inner.network.open();
+            tracing::debug!(groups = self.groups().len(), "the groups are open");
+            self.reopen_later();
+            if full {
+                tokio::spawn(archive::keep(self.clone()));
+                tokio::spawn(crate::health::report_regularly(self.clone()));
+                witness::start(self);
+            }
+            self.inner.opened.set(()).expect("a node starts once");
+            Ok(())
+        })
     }
 
     /// Ends the node when its network's thread has ended. Otherwise it would run on without any peer.
@@ -373,19 +394,13 @@ impl Node {
     }
 
     /// Whether the node is still opening the groups of its last run.
-    pub(crate) fn is_starting(&self) -> bool {
+    pub fn is_starting(&self) -> bool {
         !self.inner.opened.initialized()
     }
 
     /// Returns when the node has opened the groups of its last run.
-    pub(crate) async fn started(&self) {
+    pub async fn started(&self) {
         self.inner.opened.wait().await;
-    }
-
-    /// The address on which the API answers.
-    #[must_use]
-    pub fn api_addr(&self) -> SocketAddr {
-        self.inner.api_addr
     }
 
     /// The node's identity in the network.
@@ -449,11 +464,9 @@ impl Node {
         end.unwrap_or_else(|| Ok("the node has stopped".to_owned()))
     }
 
-    /// Stops the node: refuses new requests, closes the groups, and tells peers that it leaves.
-    ///
-    /// # Errors
-    /// None at present. The type permits later ones.
-    pub async fn shutdown(&self) -> Result<(), NodeError> {
+    /// Tells all parts, and all who wait for [`Node::ended`], that the node stops. The groups still
+    /// answer until [`Node::shutdown`].
+    pub async fn announce_stop(&self) {
         let unasked = self.inner.stop.send_if_modified(|why| {
             let first = why.is_none();
             if first {
@@ -466,15 +479,13 @@ impl Node {
             let record = audit::AuditRecord::new("stop node", "signal", serde_json::json!({}));
             record.store_or_warn(&self.inner.config.data_dir).await;
         }
-        let server = self.inner.server.lock().take();
-        if let Some(mut server) = server
-            && tokio::time::timeout(HTTP_STOP, &mut server).await.is_err()
-        {
-            server.abort();
-        }
+    }
+
+    /// Stops the node: closes the groups, and tells peers that it leaves.
+    pub async fn shutdown(&self) {
+        self.announce_stop().await;
         self.close().await;
         tracing::info!("node stopped");
-        Ok(())
     }
 
     async fn close(&self) {
@@ -492,7 +503,7 @@ impl Node {
         let _ = tokio::task::spawn_blocking(move || {
             inner.verifier.stop();
             inner.incidents.stop();
-            crate::clocks::flush();
+            quorate_p2p::clocks::flush();
         })
         .await;
         self.inner.files.unlock();
@@ -503,6 +514,7 @@ fn settings(config: &NodeConfig) -> Settings {
     let network = &config.network;
     Settings {
         name: network.name.clone(),
+        version: crate::release::version(),
         listen: network.listen.clone(),
         external: network.external.clone(),
         bootstrap: network.bootstrap.clone(),
@@ -525,7 +537,7 @@ async fn open_keystore(config: &NodeConfig) -> Result<Keystore, NodeError> {
 }
 
 /// The wall clock, nanoseconds since the Unix epoch.
-pub(crate) fn now_ns() -> i64 {
+pub fn now_ns() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_nanos()).unwrap_or(i64::MAX)
 }

@@ -9,9 +9,9 @@ pub mod changes;
 pub mod events;
 pub mod history;
 pub mod index;
-pub(crate) mod shared;
-pub(crate) mod subscription;
-pub(crate) mod tail;
+pub mod shared;
+pub mod subscription;
+pub mod tail;
 mod topics;
 
 use std::collections::VecDeque;

@@ -3,7 +3,7 @@
 //! Logs go to standard error, because commands use standard output for their results. The process
 //! has one recorder for metrics, which `GET /metrics` shows.
 
-pub(crate) mod catalog;
+pub mod catalog;
 mod level;
 mod writer;
 

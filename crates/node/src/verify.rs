@@ -15,11 +15,11 @@ use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex};
 use quorate_ledger::ids::BlockId;
+use quorate_p2p::{Incoming, Network, PacketSource, Verdict};
 use quorate_replica::api::{Input, PeerRef};
 use quorate_replica::wire::{self, Inbound, InboundBlock, PacketError};
 
 use crate::groups::blocks::{Message, Port};
-use crate::p2p::{Incoming, Network, PacketSource, Verdict};
 use queue::{NextWork, Queue};
 
 use crate::limits::MAX_VERIFY_THREADS;

@@ -6,13 +6,13 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use quorate_consensus::raft::NodeId;
 use quorate_ledger::ids::GroupId;
+use quorate_p2p::{Network, Reachability};
 use quorate_replica::api::{Awaited, MissingMember, WaitingFor};
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use crate::node::Hosted;
-use crate::p2p::{Network, Reachability};
 
 /// A member whose part is missing.
 #[derive(Clone, PartialEq, Eq, Debug)]

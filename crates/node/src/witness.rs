@@ -23,26 +23,26 @@ use parking_lot::Mutex;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::GroupId;
+use quorate_storage::private_file;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::task::AbortHandle;
 
-pub(crate) use self::forks::Forks;
+pub use self::forks::Forks;
 use self::poster::{Failure, Reason};
 pub(crate) use self::sightings::Sightings;
 use crate::limits::{MAX_WITNESS_INTERVAL_MS, MAX_WITNESSES, MIN_WITNESS_INTERVAL_MS};
 use crate::node::{Hosted, Node, NodeError};
-use crate::private_file;
 use crate::waiting::{now_ms, utc};
 
 const FILE: &str = "witnesses.json";
 const VERSION: u32 = 1;
 /// Time between two records if the operator names none, in milliseconds.
-pub(crate) const DEFAULT_INTERVAL_MS: u64 = 60_000;
+pub const DEFAULT_INTERVAL_MS: u64 = 60_000;
 
 /// Why the list of witnesses is not changed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum WitnessError {
+pub enum WitnessError {
     #[error("a group cannot witness itself")]
     Itself,
     #[error("a private group cannot be a witness, because an auditor could not read its records")]
@@ -59,7 +59,7 @@ pub(crate) enum WitnessError {
 
 /// A witnessed group, and the group that has its records.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub(crate) struct Pair {
+pub struct Pair {
     pub group_id: GroupId,
     pub witness_id: GroupId,
 }
@@ -133,7 +133,7 @@ fn publish(pair: Pair, age_seconds: Option<u64>, failing: Option<Reason>) {
 }
 
 /// Which groups this node records in which others.
-pub(crate) struct Witnesses {
+pub struct Witnesses {
     dir: PathBuf,
     entries: Mutex<BTreeMap<Pair, Entry>>,
     /// Held from reading the entries until the file has them. Readers of the entries never wait for the disk.
@@ -228,7 +228,7 @@ fn spawn(node: &Node, task: impl Future<Output = ()> + Send + 'static) -> AbortH
 }
 
 /// Starts the lookout, and the posters of the stored witnesses.
-pub(crate) fn start(node: &Node) {
+pub fn start(node: &Node) {
     spawn(node, lookout::run(node.clone()));
     for entry in node.inner().witnesses.entries.lock().values_mut() {
         entry.task = Some(spawn(node, poster::run(node.clone(), entry.stored.clone())));
@@ -236,7 +236,7 @@ pub(crate) fn start(node: &Node) {
 }
 
 /// Records the heads of `group` in `witness` from now on, or changes the interval. Blocks until that is durable.
-pub(crate) fn add(
+pub fn add(
     node: &Node,
     group: &Hosted,
     witness: &Hosted,
@@ -272,7 +272,7 @@ pub(crate) fn add(
 }
 
 /// Stops recording. The records stay in the witness. Blocks until that is durable.
-pub(crate) fn remove(node: &Node, pair: Pair) -> Result<Value, WitnessError> {
+pub fn remove(node: &Node, pair: Pair) -> Result<Value, WitnessError> {
     let witnesses = &node.inner().witnesses;
     let _writing = witnesses.writing.lock();
     let mut all = witnesses.stored();

@@ -30,6 +30,7 @@ mod journal;
 pub mod keys;
 mod limits;
 pub mod posts;
+pub mod private_file;
 mod slots;
 mod snapshot;
 pub mod store;

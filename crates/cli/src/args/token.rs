@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
-use quorate_node::token::Role;
+use quorate_node::tokens::Role;
 
 /// `quorate token`.
 #[derive(Debug, Subcommand)]

@@ -6,10 +6,10 @@ use std::time::{Duration, SystemTime};
 use quorate_crypto::bls::BlsGeneration;
 use quorate_ledger::checkpoint::StateError;
 use quorate_ledger::ids::BlockId;
-use quorate_node::clocks::{self, Comparison};
 use quorate_node::config::{NodeConfig, Overrides};
 use quorate_node::keystore::{KeystoreError, password_of};
 use quorate_node::node::{StoredGroup, lock, stored_groups};
+use quorate_p2p::clocks::{self, Comparison};
 use quorate_replica::{AuditError, audit_state};
 use quorate_storage::check::{
     Problem, StoredStates, check_entries, check_with, put_state_aside, repair,

@@ -8,7 +8,7 @@ use console::Term;
 use quorate_node::audit::AuditRecord;
 use quorate_node::config::{NodeConfig, Overrides, Secret};
 use quorate_node::keystore::{Keystore, KeystoreError, password_in, password_of};
-use quorate_node::token::Tokens;
+use quorate_node::tokens::Tokens;
 use serde_json::{Value, json};
 
 use crate::args::{KeysCommand, KeystoreArgs};

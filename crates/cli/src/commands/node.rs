@@ -4,8 +4,9 @@ use std::io::Read as _;
 use std::time::Duration;
 
 use quorate_client::Api;
+use quorate_node::NodeKind;
 use quorate_node::config::{NodeConfig, Overrides};
-use quorate_node::{Node, NodeKind};
+use quorate_server::Server;
 
 use super::keys;
 use crate::args::{Format, NodeCommand, QuorumArgs, RunArgs};
@@ -82,9 +83,10 @@ async fn serve_with(
     quorate_node::open_files::raise_limit();
     config.keystore.password = Some(keys::password(&config)?);
     quorate_node::telemetry::init(&config.log).map_err(|e| CliError::usage(e.to_string()))?;
-    let node = Node::start(config, kind).await.map_err(|e| CliError::failed(e.to_string()))?;
+    let server = Server::start(config, kind).await.map_err(|e| CliError::failed(e.to_string()))?;
+    let node = server.node();
     let ready = Ready {
-        api: format!("http://{}", node.api_addr()),
+        api: format!("http://{}", server.address()),
         peer_id: node.peer_id(),
         listen: node.listen_addrs(),
     };
@@ -108,14 +110,13 @@ async fn serve_with(
     if let Ok(why) = &end {
         print_note(why);
     }
-    let stopped = tokio::time::timeout(STOP_LIMIT, node.shutdown()).await;
+    let stopped = tokio::time::timeout(STOP_LIMIT, server.shutdown()).await;
     match stopped {
         // An exit code that is not 0 makes systemd (`Restart=on-failure`) start the node again.
-        Ok(Ok(())) => end.map(|_| None).map_err(|why| {
+        Ok(()) => end.map(|_| None).map_err(|why| {
             CliError::failed(format!("the node ends by a mistake of the program: {why}"))
                 .hint("start it again; its log says more")
         }),
-        Ok(Err(error)) => Err(CliError::failed(error.to_string())),
         Err(_) => Err(CliError::failed("the node did not stop in time")),
     }
 }

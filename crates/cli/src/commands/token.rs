@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use quorate_client::Api;
 use quorate_node::audit;
-use quorate_node::token::{
+use quorate_node::tokens::{
     NewToken, Resume, Revoke, Role, TokenError, Tokens, seconds_of, text_of,
 };
 use serde_json::{Value, json};

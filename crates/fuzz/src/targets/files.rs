@@ -11,8 +11,8 @@ use quorate_ledger::ccf::files::{self, ChunkName};
 use quorate_ledger::seed::Seed;
 use quorate_node::config::{NodeConfig, Overrides, Secret};
 use quorate_node::keystore::Keystore;
-use quorate_node::p2p::book::Book;
-use quorate_node::token::{Claims, NewToken, Revoke, Role, Tokens};
+use quorate_node::tokens::{Claims, NewToken, Revoke, Role, Tokens};
+use quorate_p2p::book::Book;
 use serde_json::{Value, json};
 
 use crate::fixtures::group::{self, GROUP};

@@ -3,8 +3,8 @@
 use futures::executor::block_on;
 use quorate_consensus::ordering::OrderingMessage;
 use quorate_ledger::ids::BlockId;
-use quorate_node::p2p::frame::{self, Frame, FrameKind};
-use quorate_node::p2p::presence::{self, Presence};
+use quorate_p2p::frame::{self, Frame, FrameKind};
+use quorate_p2p::presence::{self, Presence};
 use quorate_replica::cft::wire::Packet as CftPacket;
 use quorate_replica::wire::{self, Inbound, VerifyContext};
 

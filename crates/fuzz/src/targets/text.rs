@@ -19,7 +19,7 @@ use quorate_ledger::proto::Trx;
 use quorate_ledger::seed::Seed;
 use quorate_node::config::text;
 use quorate_node::stream::events::Offset;
-use quorate_node::{post, token};
+use quorate_node::{post, tokens};
 use quorate_simulator::scenario::{self, Options};
 use quorate_simulator::shrink::Reduction;
 use quorate_simulator::whatif::conditions::Conditions;
@@ -66,7 +66,7 @@ fn names(bytes: &[u8]) {
     printed::<Offset>(text);
     printed::<Reduction>(text);
     let _ = (text.parse::<Address>(), EncryptKey::from_secret_text(text));
-    let _ = token::seconds_of(text).map(token::text_of);
+    let _ = tokens::seconds_of(text).map(tokens::text_of);
 }
 
 fn seed(bytes: &[u8]) {

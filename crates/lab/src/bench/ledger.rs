@@ -184,7 +184,7 @@ async fn long(binary: &Path, args: &LedgerArgs) -> Result<LongLedger> {
     bar.finish_and_clear();
     let blocks = open.live().status.head.0;
     drop(open);
-    node.shutdown().await.map_err(|error| failed(&error))?;
+    node.shutdown().await;
     drop(node);
 
     let started = Instant::now();

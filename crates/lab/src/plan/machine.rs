@@ -12,7 +12,7 @@ use quorate_cli::output::spinner;
 use quorate_crypto::hash::sha256;
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::ids::GroupId;
-use quorate_node::p2p::{Delivery, Network, Settings, Verdict};
+use quorate_p2p::{Delivery, Network, Settings, Verdict};
 use quorate_simulator::whatif::costs::Costs;
 use quorate_simulator::whatif::operations;
 use quorate_storage::disk::{Disk as _, RealDisk};
@@ -324,6 +324,7 @@ impl Peer {
         let key = MemberKey::generate(&mut rand::rng());
         let settings = Settings {
             name: "costs".to_owned(),
+            version: env!("CARGO_PKG_VERSION"),
             listen: vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")],
             external: Vec::new(),
             bootstrap: first.map(|peer| peer.network.listen_addresses()).unwrap_or_default(),
@@ -372,7 +373,7 @@ impl Peer {
         let (judge, sender) = (self.network.clone(), self.sender.clone());
         let sink = move |delivery| match delivery {
             Delivery::Packet(incoming) => {
-                let (_, source) = quorate_node::p2p::Incoming::into_parts(incoming);
+                let (_, source) = quorate_p2p::Incoming::into_parts(incoming);
                 judge.judge(source, Verdict::Good);
                 let _ = sender.send(PeerEvent::Packet);
             }

@@ -89,7 +89,7 @@ fn client_options(variables: &Variables) -> Result<ClientOptions, String> {
     let mut plain = false;
     if let Some((name, url)) = endpoint {
         // The library panics when it sends a request to anything else.
-        match (reqwest::Url::parse(url), url.parse::<axum::http::Uri>()) {
+        match (reqwest::Url::parse(url), url.parse::<http::Uri>()) {
             (Ok(url), Ok(_)) if ["http", "https"].contains(&url.scheme()) => {
                 plain = url.scheme() == "http"
             }

@@ -30,7 +30,7 @@ use crate::groups::blocks::{Ordering, trx_ids};
 use crate::groups::rng;
 use crate::keystore::{Keystore, open_backup_key};
 use crate::node::{Files, GroupRecord, make_private};
-use crate::{audit, token};
+use crate::{audit, tokens};
 
 /// The temporary directory.
 const HALF: &str = "restoring";
@@ -120,9 +120,9 @@ pub fn restore_with(
 
 /// Tells the list of tokens and the audit log that they lack what happened after the backup.
 fn note_restore(half: &Path, contents: &Contents) -> Result<(), BackupError> {
-    token::note_restore(half, contents.suspends_tokens)?;
+    tokens::note_restore(half, contents.suspends_tokens)?;
     let details =
-        serde_json::json!({ "made_at": token::text_of(contents.made_at / 1_000_000_000) });
+        serde_json::json!({ "made_at": tokens::text_of(contents.made_at / 1_000_000_000) });
     audit::AuditRecord::of_command("restore backup", details).store(half).map_err(io(half))
 }
 

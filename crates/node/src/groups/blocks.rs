@@ -34,6 +34,7 @@ use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType, Trx};
 use quorate_ledger::stored;
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
+use quorate_p2p::Network;
 use quorate_replica::OpenError as ReplicaError;
 use quorate_replica::api::{
     Command, CommandError, Decided, GroupConfig, GroupStatus, Input, Output, PeerRef, QueryError,
@@ -62,14 +63,13 @@ use crate::dropped::Drops;
 use crate::groups::parallel::Followers;
 use crate::keystore::{GroupKeys, Keystore, KeystoreError};
 use crate::limits::{MAX_EPOCHS, MAX_EVENTS, MAX_LEADERS};
-use crate::p2p::Network;
 use crate::stream::index::SharedIndex;
 use crate::verify::{Lag, Recent};
 use crate::waiting::{self, now_ms};
 pub use permissions::Permissions;
 use signing::BatchSigner;
 
-pub(crate) type Ordering = ordering::Ordering<BlsGeneration>;
+pub type Ordering = ordering::Ordering<BlsGeneration>;
 /// The messages of the ordering protocols.
 pub type Message = <Ordering as Core>::Message;
 type GroupDriver = BlockDriver<Ordering, GroupStore<RealDisk>>;
@@ -366,7 +366,7 @@ pub fn events() -> broadcast::Sender<Committed> {
 }
 
 /// Ids of the trxs in an encoded block, for the index of the store.
-pub(crate) fn trx_ids(block: &[u8]) -> Vec<[u8; 16]> {
+pub fn trx_ids(block: &[u8]) -> Vec<[u8; 16]> {
     let ids = stored::trx_ids(block).unwrap_or_default();
     ids.iter().map(|id| *id.0.as_bytes()).collect()
 }
@@ -425,7 +425,7 @@ impl Group {
         // The first turn tells who leads.
         let status = GroupStatus { leadership: None, ..driver.status() };
         let live = Live { status, stalled: None };
-        crate::clocks::check_block(group, live.status.last_update);
+        quorate_p2p::clocks::check_block(group, live.status.last_update);
         let live = Arc::new(ArcSwap::from_pointee(live));
         let author = Arc::clone(driver.replica().author());
         let mut worker = BlockWorker {
@@ -520,7 +520,11 @@ impl Group {
     fn clock_fault(&self) -> Option<String> {
         let status = &self.live().status;
         let alone = self.port.context().views.last().is_some_and(|view| view.producers.len() == 1);
-        if status.producing && alone { None } else { crate::clocks::fault(status.last_update) }
+        if status.producing && alone {
+            None
+        } else {
+            quorate_p2p::clocks::fault(status.last_update)
+        }
     }
 
     /// Gives the group a command, and takes its result out of the reply with `pick`. The reply
@@ -550,12 +554,12 @@ impl Group {
     }
 
     /// Gives the group a command that leads to a trx, and returns the id of that trx.
-    pub(crate) async fn order(&self, command: Command) -> Result<TrxId, AskError> {
+    pub async fn order(&self, command: Command) -> Result<TrxId, AskError> {
         self.command(command, |reply| reply.trx_id()).await
     }
 
     /// Announces this node's member. Returns the signed item and its trx.
-    pub(crate) async fn announce(
+    pub async fn announce(
         &self,
         action: ActionType,
         kind: AnnounceType,
@@ -569,7 +573,7 @@ impl Group {
     }
 
     /// See [`Command::Resume`].
-    pub(crate) async fn resume(&self) -> Result<(), AskError> {
+    pub async fn resume(&self) -> Result<(), AskError> {
         self.command(Command::Resume, |_| Some(())).await
     }
 
@@ -583,7 +587,7 @@ impl Group {
     }
 
     /// As [`Self::post`], with this id.
-    pub(crate) async fn post_as(&self, id: TrxId, payload: Vec<u8>) -> Result<TrxId, AskError> {
+    pub async fn post_as(&self, id: TrxId, payload: Vec<u8>) -> Result<TrxId, AskError> {
         self.port.check_room()?;
         let now = i64::try_from(now_ms().saturating_mul(1_000_000)).unwrap_or(i64::MAX);
         let kind = TrxType::Post;
@@ -610,7 +614,7 @@ impl Group {
     }
 
     /// Checks and orders a trx that a light client has signed.
-    pub(crate) async fn order_signed(&self, trx: Trx) -> Result<TrxId, AskError> {
+    pub async fn order_signed(&self, trx: Trx) -> Result<TrxId, AskError> {
         if self.port.check_room().is_err() {
             // The replica refuses new content before it checks the signature.
             return self.order(Command::SubmitSigned(trx.into())).await;

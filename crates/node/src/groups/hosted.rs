@@ -86,7 +86,7 @@ impl Hosted {
     }
 
     /// Ends the group's thread. Blocks until it has ended.
-    pub(crate) fn stop(&self) {
+    pub fn stop(&self) {
         match self {
             Self::Group(group) => group.stop(),
             Self::Service(service) => service.stop(),

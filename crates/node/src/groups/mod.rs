@@ -29,7 +29,7 @@ use self::clock::{Clock, Timer};
 use self::host::{Host, Worker};
 pub use self::hosted::Hosted;
 use self::inbox::{AtOnce, Busy, Class, NextTurn, QueueLimits};
-use crate::p2p::Network;
+use quorate_p2p::Network;
 
 /// Called with the reason if a group's thread ends because of a mistake in the program.
 pub type Died = Box<dyn FnOnce(String) + Send>;
@@ -67,7 +67,7 @@ impl From<Busy> for AskError {
 }
 
 /// A random generator for one group.
-pub(crate) fn rng() -> ChaCha20Rng {
+pub fn rng() -> ChaCha20Rng {
     ChaCha20Rng::from_rng(&mut rand::rng())
 }
 

@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
+use quorate_p2p::clocks;
+use quorate_p2p::{Network, Reachability, Report, Said, Unreachable};
 use quorate_replica::api::Silence;
 use quorate_replica::cft::api::NodeStatus;
 use quorate_replica::parallel::member::Reason;
 
 use super::lag::{self, Claim, Own};
 use super::{Absence, Behind, Facts, Health, Kind, Voter, Wait, judge};
-use crate::clocks;
 use crate::groups::blocks::Group;
 use crate::groups::cft::Service;
 use crate::groups::parallel::Followed;
 use crate::limits::MAX_LAG_BLOCKS;
 use crate::node::{Hosted, Node};
-use crate::p2p::{Network, Reachability, Report, Said, Unreachable};
 use crate::waiting::{Standstill, utc};
 
 /// How often the node updates its reports. Its peers learn of trouble that much later.

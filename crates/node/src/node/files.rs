@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::ids::GroupId;
 use quorate_storage::disk::RealDisk;
+use quorate_storage::private_file;
 use quorate_storage::vault::has_other_key;
 use rustix::fs::{FlockOperation, flock};
 
@@ -16,7 +17,6 @@ use super::NodeError;
 pub use super::record::{GroupRecord, NEVER_OPEN};
 use super::record::{RecordFile, StoredGroup};
 use crate::keystore::Keystore;
-use crate::private_file;
 
 /// The directory of the records.
 const DESCRIPTORS: &str = "descriptors";

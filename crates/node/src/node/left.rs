@@ -22,7 +22,7 @@ impl Node {
     ///
     /// # Errors
     /// [`NodeError::Reserved`] if another backup reads them.
-    pub(crate) async fn reserve_left(&self, id: GroupId) -> Result<Option<Reserved>, NodeError> {
+    pub async fn reserve_left(&self, id: GroupId) -> Result<Option<Reserved>, NodeError> {
         // If a change of the groups is in progress, the group may still have its files open.
         let _one = self.inner.changes.lock().await;
         if self.group(id).is_some() || self.unopened(id).is_some() {

@@ -7,6 +7,7 @@ use quorate_crypto::member::MemberKey;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
+use quorate_p2p::{Delivery, Sink};
 use tokio::sync::watch;
 
 use super::files::{GroupRecord, NEVER_OPEN};
@@ -15,7 +16,6 @@ use super::{ExitReason, Hosted, Node, NodeError};
 use crate::groups::Died;
 use crate::groups::blocks::{Group, Opening};
 use crate::groups::cft::{self, Service};
-use crate::p2p::{Delivery, Sink};
 
 /// Ends the node when a thread has panicked.
 pub(crate) fn ends_node(stop: &watch::Sender<Option<ExitReason>>) -> Died {

@@ -147,7 +147,7 @@ pub(super) const fn needs_recovery(error: &NodeError) -> bool {
 impl NodeError {
     /// Whether the error comes from the disk itself (no space, too many open files, a directory that is not
     /// mounted), not from the data on it.
-    pub(crate) fn is_of_disk(&self) -> bool {
+    pub fn is_of_disk(&self) -> bool {
         let mut next: Option<&(dyn Error + 'static)> = Some(self);
         while let Some(cause) = next {
             if cause.is::<std::io::Error>()

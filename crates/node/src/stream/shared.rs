@@ -4,11 +4,11 @@ use std::sync::{Arc, OnceLock};
 
 use quorate_crypto::hash::Digest;
 use quorate_ledger::state::{Key, MapName, Value, WriteSet};
+use quorate_p2p::budget::{ByteBudget, Purpose, Share};
 
 use super::FinalEntry;
 use super::changes::{self, Change};
 use super::events::{EventKind, Filter, Offset};
-use crate::budget::{ByteBudget, Purpose, Share};
 
 /// About how many bytes of memory an entry takes beside its contents.
 const PER_ENTRY: usize = 1024;

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_crypto::hash::Digest;
+use quorate_p2p::budget::Purpose;
+use quorate_p2p::limits::MIN_ROOM;
 use quorate_replica::cft::api::{Code, Error};
 use tokio::time::{Instant, sleep};
 
@@ -16,9 +18,8 @@ use super::events::Filter;
 use super::shared::SharedEntry;
 use super::tail::{Entries, Offer, Seat, Tails, read_shared};
 use super::{StreamedLedger, first_after};
-use crate::budget::Purpose;
 use crate::groups::AskError;
-use crate::limits::{MAX_SMALL_ENTRIES, MAX_WAIT_FOR_ROOM, MIN_ROOM};
+use crate::limits::{MAX_SMALL_ENTRIES, MAX_WAIT_FOR_ROOM};
 
 /// Shortest and longest pause before a stream looks for room in the budget again.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));

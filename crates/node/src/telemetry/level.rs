@@ -43,12 +43,35 @@ fn level(word: &str) -> Option<&'static str> {
     })
 }
 
+/// Modules that filters may name under `quorate_node`, and their targets.
+const ALIASES: [(&str, &str); 7] = [
+    ("cft", "quorate_node::groups::cft"),
+    ("parallel", "quorate_node::groups::parallel"),
+    ("p2p", "quorate_p2p"),
+    ("clocks", "quorate_p2p::clocks"),
+    ("budget", "quorate_p2p::budget"),
+    ("api::token", "quorate_node::tokens"),
+    ("api", "quorate_server"),
+];
+
+/// One part of a filter with the targets that it means. `quorate_node` stands for the whole node, with
+/// its network and its API.
+fn with_targets(part: &str) -> Vec<String> {
+    let (name, rest) = part.split_at(part.find(['=', '[', ' ']).unwrap_or(part.len()));
+    if name == "quorate_node" {
+        return ["node", "p2p", "server"].map(|name| format!("quorate_{name}{rest}")).into();
+    }
+    let module = name.strip_prefix("quorate_node::").unwrap_or_default();
+    let alias = ALIASES.iter().find_map(|(alias, target)| {
+        let inner = module.strip_prefix(alias).filter(|s| s.is_empty() || s.starts_with("::"))?;
+        // A module of the API stands for all of it, because `server` has other folders.
+        Some(format!("{target}{}{rest}", if *alias == "api" { "" } else { inner }))
+    });
+    vec![alias.unwrap_or_else(|| part.to_owned())]
+}
+
 /// Converts one part of a filter to the form that [`EnvFilter`] accepts.
 fn directive(part: &str) -> Result<String, String> {
-    // Filters may name the modules of groups without their parent.
-    let part = &part
-        .replace("quorate_node::cft", "quorate_node::groups::cft")
-        .replace("quorate_node::parallel", "quorate_node::groups::parallel");
     // What follows the last bracket, if a filter names spans and their fields.
     let target_end = part.rfind(']').map_or(0, |at| at + 1);
     if let Some(at) = part[target_end..].find('=') {
@@ -69,7 +92,8 @@ fn directive(part: &str) -> Result<String, String> {
 /// nothing.
 fn normal(text: &str) -> Result<String, String> {
     let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
-    let parts: Vec<String> = parts.map(directive).collect::<Result<_, _>>()?;
+    let parts: Vec<String> =
+        parts.flat_map(with_targets).map(|part| directive(&part)).collect::<Result<_, _>>()?;
     Ok(match parts.as_slice() {
         [] => format!("info,{QUIET}"),
         [one] if matches!(one.as_str(), "warn" | "info" | "debug" | "trace") => {
@@ -110,7 +134,9 @@ mod tests {
     #[test]
     fn filters_stay_filters() {
         for (text, expected) in [
-            ("quorate_node=debug", "quorate_node=debug"),
+            ("quorate_node=debug", "quorate_node=debug,quorate_p2p=debug,quorate_server=debug"),
+            ("quorate_node::p2p::swarm=trace", "quorate_p2p::swarm=trace"),
+            ("quorate_node::api::access = debug", "quorate_server=debug"),
             ("warning, libp2p = Information", "warn,libp2p=info"),
             ("quorate_node::group", "quorate_node::group"),
             ("quorate_node::cft=debug", "quorate_node::groups::cft=debug"),

@@ -11,11 +11,11 @@ use std::{fs, io};
 use parking_lot::Mutex;
 use quorate_ledger::fork::{Finding, Fork};
 use quorate_ledger::ids::GroupId;
+use quorate_storage::private_file;
 use serde_json::{Value, json};
 
 use crate::limits::MAX_FORKS;
 use crate::node::make_private;
-use crate::private_file;
 use crate::waiting::{now_ms, utc};
 
 const DIR: &str = "forks";
@@ -32,7 +32,7 @@ struct Proof {
 type Proofs = BTreeMap<GroupId, BTreeMap<usize, Proof>>;
 
 /// The proofs of all groups.
-pub(crate) struct Forks {
+pub struct Forks {
     dir: PathBuf,
     proofs: Mutex<Proofs>,
 }

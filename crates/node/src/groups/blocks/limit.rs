@@ -129,7 +129,7 @@ impl BlockWorker {
 
 impl Group {
     /// Removes old blocks, at most those up to `up_to`. Returns the first block that stays.
-    pub(crate) async fn prune(&self, up_to: BlockId) -> Result<BlockId, AskError> {
+    pub async fn prune(&self, up_to: BlockId) -> Result<BlockId, AskError> {
         let pick = |reply| if let Reply::Pruned { first } = reply { Some(first) } else { None };
         let first = self.command(Command::Prune { up_to }, pick).await?;
         // The files of this index mix removed blocks with the others. Its next reader builds it from those that stay.

@@ -25,12 +25,12 @@ fn now_ns() -> i64 {
 
 impl Group {
     /// A random id for a trx of this node's member.
-    pub(crate) fn fresh_id(&self) -> TrxId {
+    pub fn fresh_id(&self) -> TrxId {
         self.author.fresh_id(&mut rand::rng(), now_ns())
     }
 
     /// Signs a MAP_WRITE trx of this node's member. Returns when it is durable on this node.
-    pub(crate) async fn write_maps(&self, id: TrxId, payload: &[u8]) -> Result<(), AskError> {
+    pub async fn write_maps(&self, id: TrxId, payload: &[u8]) -> Result<(), AskError> {
         self.port.check_room()?;
         let draft =
             self.author.draft(&mut rand::rng(), now_ns(), TrxType::MapWrite, payload, &[])?;
@@ -45,10 +45,7 @@ impl Group {
     }
 
     /// What each trx of a block has written; `None` if this node has not stored that.
-    pub(crate) async fn writes_of(
-        &self,
-        id: BlockId,
-    ) -> Result<Option<Arc<BlockWrites>>, AskError> {
+    pub async fn writes_of(&self, id: BlockId) -> Result<Option<Arc<BlockWrites>>, AskError> {
         let mut decoded = self.port.decoded.lock().await;
         if let Some((_, writes)) = decoded.iter().find(|(block, _)| *block == id) {
             return Ok(Some(Arc::clone(writes)));

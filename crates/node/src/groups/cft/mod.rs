@@ -32,6 +32,7 @@ use parking_lot::Mutex;
 use quorate_consensus::raft::{NodeId, Role};
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
+use quorate_p2p::{Incoming, Network, Verdict};
 use quorate_replica::cft::api::{
     Code, Command, Error, Input, MemberChange, NodeInfo, PeerRef, Reply, Status, TxId, TxStatus,
     Wait,
@@ -45,7 +46,6 @@ use self::worker::{CftWorker, CommandAnswer};
 pub use self::worker::{CommandResult, Ledger, ReplyChannel};
 use crate::groups::{Busy, Class, Host};
 use crate::keystore::GroupKeys;
-use crate::p2p::{Incoming, Network, Verdict};
 use crate::stream::index::SharedIndex;
 use crate::witness::Sightings;
 pub use open::{Opening, ServiceError};
@@ -117,7 +117,7 @@ pub struct RequestedChange {
 }
 
 /// A transaction and its status.
-pub(crate) struct Written {
+pub struct Written {
     pub tx: TxId,
     pub status: TxStatus,
 }
@@ -283,7 +283,7 @@ impl Service {
     }
 
     /// Gives the member a command that writes or awaits a transaction.
-    pub(crate) async fn write(&self, command: Command) -> Result<Written, Error> {
+    pub async fn write(&self, command: Command) -> Result<Written, Error> {
         match self.command(command).await? {
             Reply::Written { tx, status, .. } | Reply::Status { tx, status } => {
                 Ok(Written { tx, status })

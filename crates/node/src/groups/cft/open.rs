@@ -19,6 +19,7 @@ use quorate_ledger::ccf::maps::{GENESIS_BLOCK, OWNER_SIGNATURE};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
+use quorate_p2p::Network;
 use quorate_replica::cft::api::{Begin, Config, PeerRef};
 use quorate_replica::cft::{CftDriver, OpenError as MemberError};
 use quorate_replica::incident::Sink;
@@ -35,7 +36,6 @@ use super::{Live, files, known};
 use crate::config::{Restart, ServiceConfig};
 use crate::groups::{Callers, Died, Host, Timer, rng};
 use crate::keystore::{GroupKeys, Keystore, KeystoreError, Membership, ServiceKeys};
-use crate::p2p::Network;
 
 /// Why a member cannot be opened.
 #[derive(Debug, thiserror::Error)]

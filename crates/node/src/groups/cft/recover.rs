@@ -91,7 +91,7 @@ pub fn recover(recovery: Recovery) -> Result<Recovered, ServiceError> {
         }
     };
     let peer =
-        crate::p2p::peer_of(&keystore.node_key()?).map_err(|error| wrong(keys::wrong(error)))?;
+        quorate_p2p::peer_of(&keystore.node_key()?).map_err(|error| wrong(keys::wrong(error)))?;
     let opened = Reopened {
         group,
         read_only: open::read_only(group, &config)?,

@@ -13,6 +13,7 @@ use metrics::{Counter, Gauge, Histogram};
 use quorate_consensus::core::Time;
 use quorate_consensus::raft::Role;
 use quorate_ledger::ids::GroupId;
+use quorate_p2p::Network;
 use quorate_replica::cft::api::{Admission, Command, Error, Input, Notice, Output, Reply};
 use quorate_replica::cft::{CftDriver, CftLedger, CftTurnOutput, DeferredWork};
 use quorate_storage::background;
@@ -27,7 +28,6 @@ use super::keys::NodeKeys;
 use super::known;
 use super::log::DiskLog;
 use crate::groups::{AtOnce, Callers, NextTurn, QueueLimits, Timer, Worker, log_stall, send};
-use crate::p2p::Network;
 
 /// The limits of the waiting work. One turn takes all waiting commands.
 pub const LIMITS: QueueLimits = QueueLimits {

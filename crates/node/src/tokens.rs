@@ -1,0 +1,523 @@
+//! Makes, checks and revokes access tokens.
+//!
+//! A token is valid if this node's key signed it, it has not expired, and it is neither revoked nor suspended. Revoked
+//! tokens, and those made on request, are listed in a file of the data directory (`register`). Tokens in seeds are not
+//! listed, because every seed has a new one. No token outlives the token with which its caller made it.
+
+mod claims;
+mod register;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use quorate_crypto::mac::MacKey;
+use quorate_ledger::ids::GroupId;
+use serde_json::{Value, json};
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+
+pub use claims::{Claims, Role};
+use register::{Content, Register, Restore};
+pub use register::{Holder, Membership, TokenEntry};
+
+use crate::config::NodeConfig;
+use crate::keystore::{Keystore, KeystoreError};
+use crate::limits::{MAX_LISTED_TOKENS, MAX_LIVE_TOKENS, MAX_TOKEN_GROUPS, MAX_TOKEN_NAME};
+
+/// Shortest `api.jwt_key`, in bytes: the size of the hash (RFC 7518, section 3.2). Every seed contains a signature,
+/// against which its holder can try keys offline.
+const MIN_KEY: usize = 32;
+/// How long a token in a seed is valid: five years, in seconds.
+const SEED_SECONDS: i64 = 5 * 365 * 24 * 3600;
+/// How long a refreshed token is valid at most: 30 days, in seconds, as in quorum.
+const REFRESH_SECONDS: i64 = 30 * 24 * 3600;
+
+/// The rights of a token that this node has signed.
+#[derive(Clone, Debug)]
+pub struct Grant {
+    /// The id under which it is revoked.
+    pub id: String,
+    /// Its content.
+    pub claims: Claims,
+    /// The time that neither a refresh nor a token made with it may pass, in seconds since the Unix epoch.
+    pub end: i64,
+    /// The member to which it belongs.
+    pub holder: Option<Holder>,
+    /// Whether it comes from a seed.
+    pub of_seed: bool,
+}
+
+impl Grant {
+    /// For a seed's token: entries of the deny list up to this time are older than the seed. In nanoseconds since the
+    /// Unix epoch.
+    #[must_use]
+    pub fn denials_before_seed(&self) -> Option<i64> {
+        let made_at = self.end.saturating_sub(SEED_SECONDS).saturating_mul(1_000_000_000);
+        self.of_seed.then(|| self.claims.dny.unwrap_or(made_at))
+    }
+}
+
+/// Why a token is refused, or cannot be made or revoked.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum TokenError {
+    /// It is not a JWT of this node.
+    #[error("missing or malformed jwt")]
+    Malformed,
+    /// Another key than this node's has signed it.
+    #[error("invalid jwt: the signature is not by this node")]
+    Signature,
+    /// It has expired.
+    #[error("expired jwt")]
+    Expired,
+    /// It was revoked.
+    #[error("revoked jwt: this token was revoked on this node")]
+    Revoked,
+    /// The node was restored from a backup, which cannot tell whether the token was revoked later.
+    #[error(
+        "suspended jwt: this node was restored from a backup, and its operator has not resumed this token"
+    )]
+    Suspended(Box<Grant>),
+    /// The group has removed the member to which it belongs.
+    #[error("revoked jwt: the group has removed the member to which this token belongs")]
+    Removed,
+    /// The node has left the group of the token's member, or has not caught up with it.
+    #[error(
+        "this token belongs to a member of a group whose present members this node does not know"
+    )]
+    MemberUnknown,
+    /// The key that signs tokens cannot be read or stored.
+    #[error(transparent)]
+    Key(Arc<KeystoreError>),
+    /// The request for a new token has an invalid field.
+    #[error("{0}")]
+    Invalid(String),
+    /// No token is listed under this name or id.
+    #[error("no valid token has the name or id `{0}`")]
+    Unknown(String),
+    /// Several tokens have the name.
+    #[error("several tokens have the name `{name}`; name one by its id: {}", ids.join(", "))]
+    Ambiguous {
+        /// The name.
+        name: String,
+        /// Their ids.
+        ids: Vec<String>,
+    },
+    /// The list is full.
+    #[error("{0} tokens are listed already; remove some, or wait until some have ended")]
+    Full(usize),
+    /// The list cannot be read or stored.
+    #[error("{path}: {source}")]
+    File {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong.
+        source: Arc<io::Error>,
+    },
+}
+
+impl From<KeystoreError> for TokenError {
+    fn from(error: KeystoreError) -> Self {
+        Self::Key(Arc::new(error))
+    }
+}
+
+/// The fields of a new token.
+#[derive(Clone, Debug)]
+pub struct NewToken {
+    /// A name by which operators recognise the token, also to revoke it. 1 to 100 characters.
+    pub name: String,
+    /// What it allows.
+    pub role: Role,
+    /// Its groups, if the role is for groups.
+    pub groups: Vec<String>,
+    /// When the token expires, seconds since the Unix epoch.
+    pub expires_at: i64,
+    /// The member to which it belongs.
+    pub holder: Option<Holder>,
+}
+
+/// A listed token.
+#[derive(Clone, Debug)]
+pub struct Listed {
+    /// The id for [`Tokens::revoke`].
+    pub id: String,
+    /// What the list has about it.
+    pub entry: TokenEntry,
+}
+
+impl Listed {
+    /// What the API and the command line show of it.
+    #[must_use]
+    pub fn to_json(&self) -> Value {
+        let entry = &self.entry;
+        json!({
+            "id": self.id,
+            "name": entry.name,
+            "role": entry.role,
+            "groups": entry.groups,
+            // A token that was not listed before it was revoked has 0.
+            "created_at": Some(entry.created_at).filter(|at| *at != 0).and_then(text_of),
+            "expires_at": text_of(entry.expires_at),
+            "revoked_at": entry.revoked_at.and_then(text_of),
+            "suspended": entry.suspended,
+            "made_by": entry.made_by,
+            "member": entry.holder.as_ref().map(|holder| &holder.member),
+            "member_of": entry.holder.as_ref().map(|holder| holder.group),
+        })
+    }
+}
+
+/// The tokens to refuse from now on, with all that were made with them.
+#[derive(Clone, Debug)]
+pub enum Revoke {
+    /// One token, and all that were refreshed from it.
+    Token(String),
+    /// A listed token, by its name or id.
+    Named(String),
+    /// The tokens in all seeds of a group that this node has made until now.
+    Seeds(GroupId),
+}
+
+/// The suspended tokens to accept again.
+#[derive(Clone, Debug)]
+pub enum Resume {
+    /// A listed token, by its name or id.
+    Named(String),
+    /// The tokens in seeds, and others that the node has never listed.
+    Seeds,
+    /// All.
+    All,
+}
+
+/// Makes and checks tokens.
+pub struct Tokens {
+    /// The signing key, with the number of rotations that the list showed when it was read.
+    key: ArcSwap<(u64, MacKey)>,
+    /// `None` if `api.jwt_key` is the key.
+    keystore: Option<Arc<Keystore>>,
+    register: Register,
+}
+
+impl Tokens {
+    /// The tokens of a node, with the key from its configuration or keystore.
+    ///
+    /// # Errors
+    /// If the key or the list cannot be read.
+    pub fn of(config: &NodeConfig, keystore: Arc<Keystore>) -> Result<Self, TokenError> {
+        let register = Register::open(&config.data_dir)?;
+        let rotations = register.content().rotations;
+        let mut configured = config.api.jwt_key.as_ref().map(|key| key.expose().as_bytes());
+        // A refusal to start would take a producer out of its groups during an update.
+        if configured.take_if(|key| key.len() < MIN_KEY).is_some() {
+            tracing::error!(
+                "api.jwt_key has fewer than {MIN_KEY} bytes and can be guessed, so the node refuses its tokens and \
+                 signs with the key in the keystore; remove the setting, or use `openssl rand -hex 32`"
+            );
+        }
+        let (key, keystore) = match configured {
+            Some(key) => (MacKey::new(key), None),
+            None => (MacKey::new(&keystore.token_key()?), Some(keystore)),
+        };
+        Ok(Self { key: ArcSwap::from_pointee((rotations, key)), keystore, register })
+    }
+
+    /// The signing key. Reads it again if the list shows that another process has replaced it.
+    fn key(&self, content: &Content) -> Result<Arc<(u64, MacKey)>, TokenError> {
+        let mut key = self.key.load_full();
+        if let Some(keystore) = self.keystore.as_ref().filter(|_| key.0 != content.rotations) {
+            key = Arc::new((content.rotations, MacKey::new(&keystore.token_key()?)));
+            self.key.store(Arc::clone(&key));
+        }
+        Ok(key)
+    }
+
+    /// Replaces the signing key, which ends all tokens, also those in seeds. Returns the ids of the listed ones. Waits
+    /// for the disk.
+    ///
+    /// # Errors
+    /// [`TokenError::Invalid`] if `api.jwt_key` is the key; [`TokenError::Key`], [`TokenError::File`].
+    pub fn rotate_key(&self) -> Result<Vec<String>, TokenError> {
+        let Some(keystore) = &self.keystore else {
+            let advice = "api.jwt_key signs the tokens of this node: change that setting, and start the node again";
+            return Err(TokenError::Invalid(advice.to_owned()));
+        };
+        self.register.change(now(), |content| {
+            keystore.replace_token_key()?;
+            content.rotations += 1;
+            let valid = content.tokens.iter_mut().filter(|(_, entry)| entry.revoked_at.is_none());
+            let revoke = |(id, entry): (&String, &mut TokenEntry)| {
+                entry.revoked_at = Some(now());
+                id.clone()
+            };
+            Ok(valid.map(revoke).collect())
+        })
+    }
+
+    /// Makes the token for a seed, for a caller with the token `by`. `denial` is the time of the newest entry of the
+    /// group's deny list.
+    ///
+    /// # Errors
+    /// [`TokenError::Key`].
+    pub fn for_seed(
+        &self,
+        group: GroupId,
+        denial: Option<i64>,
+        by: Option<&Grant>,
+    ) -> Result<String, TokenError> {
+        let (group, content) = (group.to_string(), self.register.content());
+        let exp = content.end_of_new_seed(&group, now());
+        let claims = Claims {
+            by: by.map(|by| (by.id.clone(), by.end)),
+            dny: Some(denial.unwrap_or_default()),
+            ..Claims::new(format!("allow-{group}"), Role::Node, vec![group], exp)
+        };
+        Ok(claims.sign(&self.key(&content)?.1))
+    }
+
+    /// Makes a token for a caller with the token `by`, and returns it with its entry. It ends with `by` at the latest.
+    /// The list is durable when this returns. Waits for the disk.
+    ///
+    /// # Errors
+    /// [`TokenError`].
+    pub fn create(
+        &self,
+        new: NewToken,
+        by: Option<&Grant>,
+    ) -> Result<(String, Listed), TokenError> {
+        check_new(&new, now())?;
+        let NewToken { name, role, groups, expires_at, holder } = new;
+        let exp = by.map_or(expires_at, |by| by.end.min(expires_at));
+        let id = hex::encode(rand::random::<[u8; 8]>());
+        let claims = Claims { jti: id.clone(), ..Claims::new(name, role, groups, exp) };
+        let entry = TokenEntry {
+            created_at: now(),
+            made_by: by.map(|by| by.id.clone()),
+            holder: holder.or_else(|| by?.holder.clone()),
+            ..TokenEntry::of(&claims)
+        };
+        self.register.change(now(), |content| {
+            // Another thread may have revoked the caller's token since the check.
+            if by.is_some_and(|by| content.is_revoked(&by.id)) {
+                return Err(TokenError::Revoked);
+            }
+            let valid = content.tokens.values().filter(|entry| entry.revoked_at.is_none()).count();
+            if valid >= MAX_LIVE_TOKENS || content.tokens.len() >= MAX_LISTED_TOKENS {
+                return Err(TokenError::Full(content.tokens.len()));
+            }
+            content.tokens.insert(id.clone(), entry.clone());
+            Ok((claims.sign(&self.key(content)?.1), Listed { id, entry }))
+        })
+    }
+
+    /// Makes a token with the same rights that is valid for 30 days from now, or until the end of the first one if
+    /// that is earlier. Revoking one of the two revokes both.
+    ///
+    /// # Errors
+    /// [`TokenError::Key`].
+    pub fn refresh(&self, grant: Grant) -> Result<String, TokenError> {
+        let content = self.register.content();
+        let claims = Claims {
+            exp: grant.end.min(now().saturating_add(REFRESH_SECONDS)),
+            end: (!content.tokens.contains_key(&grant.id)).then_some(grant.end),
+            jti: grant.id,
+            ..grant.claims
+        };
+        Ok(claims.sign(&self.key(&content)?.1))
+    }
+
+    /// The tokens that were made on request or revoked and have not expired, the oldest first.
+    #[must_use]
+    pub fn list(&self) -> Vec<Listed> {
+        let content = self.register.content();
+        let shown =
+            content.tokens.iter().filter(|(_, entry)| !entry.removed && entry.expires_at > now());
+        let mut listed: Vec<Listed> =
+            shown.map(|(id, entry)| Listed { id: id.clone(), entry: entry.clone() }).collect();
+        listed.sort_by_cached_key(|one| (one.entry.created_at, one.entry.name.clone()));
+        listed
+    }
+
+    /// The ids of the tokens that belong to members and have not ended, with these members.
+    pub fn holders(&self) -> Vec<(String, Holder)> {
+        // `content` would log an error for a damaged file with each of these frequent calls.
+        let (content, now) = (self.register.last_content(), now());
+        let all = content.tokens.iter();
+        let valid = all.filter(|(_, entry)| entry.revoked_at.is_none() && entry.expires_at > now);
+        valid.filter_map(|(id, entry)| Some((id.clone(), entry.holder.clone()?))).collect()
+    }
+
+    /// Revokes tokens, and returns their ids. This is durable when it returns. With `remove`,
+    /// [`Self::list`] leaves the named one out. Waits for the disk.
+    ///
+    /// # Errors
+    /// [`TokenError`].
+    pub fn revoke(&self, what: &Revoke, remove: bool) -> Result<Vec<String>, TokenError> {
+        let now = now();
+        self.register.change(now, |content| {
+            let id = match what {
+                Revoke::Seeds(group) => {
+                    let until = content.end_of_new_seed(&group.to_string(), now);
+                    content.seeds.insert(group.to_string(), until);
+                    return Ok(Vec::new());
+                }
+                Revoke::Named(name) => named(content, name)?,
+                // Clients of quorum send back what the list shows in place of the token.
+                Revoke::Token(id) if content.tokens.contains_key(id) => id.clone(),
+                Revoke::Token(token) => {
+                    let Grant { id, claims, end, .. } = self.verified(content, token)?;
+                    if !content.tokens.contains_key(&id)
+                        && content.tokens.len() >= MAX_LISTED_TOKENS
+                    {
+                        return Err(TokenError::Full(content.tokens.len()));
+                    }
+                    // Tokens that an earlier release has refreshed can be valid beyond `end`.
+                    let expires_at = end.max(now.saturating_add(REFRESH_SECONDS));
+                    content
+                        .tokens
+                        .entry(id.clone())
+                        .or_insert(TokenEntry { expires_at, ..TokenEntry::of(&claims) });
+                    id
+                }
+            };
+            content.tokens.entry(id.clone()).and_modify(|entry| entry.removed |= remove);
+            Ok(content.revoke(id, now))
+        })
+    }
+
+    /// Accepts suspended tokens again, and returns the ids of the listed ones. Revoked ones stay revoked. Waits for the
+    /// disk.
+    ///
+    /// # Errors
+    /// [`TokenError`].
+    pub fn resume(&self, what: &Resume) -> Result<Vec<String>, TokenError> {
+        self.register.change(now(), |content| {
+            let mut ids = match what {
+                Resume::Named(name) => vec![named(content, name)?],
+                Resume::Seeds => Vec::new(),
+                Resume::All => content.tokens.keys().cloned().collect(),
+            };
+            ids.retain(|id| {
+                let valid = content.tokens.get_mut(id).filter(|entry| entry.revoked_at.is_none());
+                valid.is_some_and(|entry| std::mem::take(&mut entry.suspended))
+            });
+            if let (Resume::Seeds | Resume::All, Some(restore)) = (what, &mut content.restore) {
+                restore.suspends_unlisted = false;
+            }
+            Ok(ids)
+        })
+    }
+
+    /// Checks a token, but not whether its holder is still a member.
+    ///
+    /// # Errors
+    /// [`TokenError`].
+    pub fn check(&self, token: &str) -> Result<Grant, TokenError> {
+        self.check_at(token, now())
+    }
+
+    fn check_at(&self, token: &str, now: i64) -> Result<Grant, TokenError> {
+        let content = self.register.content();
+        let grant = self.verified(&content, token)?;
+        let claims = &grant.claims;
+        if claims.exp <= now || claims.by.as_ref().is_some_and(|(_, end)| *end <= now) {
+            Err(TokenError::Expired)
+        } else if content.revokes(&grant) {
+            Err(TokenError::Revoked)
+        } else if content.suspends(&grant) {
+            Err(TokenError::Suspended(Box::new(grant)))
+        } else {
+            Ok(grant)
+        }
+    }
+
+    /// The rights of a token that this node has signed, whether it is still valid or not.
+    fn verified(&self, content: &Content, token: &str) -> Result<Grant, TokenError> {
+        let (claims, id) = Claims::verify(token, &self.key(content)?.1)?;
+        let entry = content.tokens.get(&id);
+        let named_as_seed =
+            claims.name.strip_prefix("allow-").is_some_and(|group| claims.covers(group));
+        Ok(Grant {
+            end: entry.map(|entry| entry.expires_at).or(claims.end).unwrap_or(claims.exp),
+            holder: entry.and_then(|entry| entry.holder.clone()),
+            of_seed: entry.is_none() && claims.role == Role::Node && named_as_seed,
+            id,
+            claims,
+        })
+    }
+}
+
+/// Marks the list in a data directory as restored from a backup. From then on the node refuses the tokens that it made
+/// after the backup. With `suspend` it also refuses all others until [`Tokens::resume`] names them.
+pub(crate) fn note_restore(dir: &Path, suspend: bool) -> Result<(), TokenError> {
+    Register::open(dir)?.change(now(), |content| {
+        for entry in content.tokens.values_mut().filter(|entry| entry.revoked_at.is_none()) {
+            entry.suspended |= suspend;
+        }
+        // Each revocation of seeds can move the end of the next one by a second. A minute covers that, and a small
+        // difference between the clocks of the lost machine and this one.
+        let seeds_until = now().saturating_add(SEED_SECONDS + 60);
+        let earlier = content.restore.as_ref().map_or(0, |earlier| earlier.seeds_until + 60);
+        content.restore =
+            Some(Restore { seeds_until: seeds_until.max(earlier), suspends_unlisted: suspend });
+        Ok(())
+    })
+}
+
+fn check_new(new: &NewToken, now: i64) -> Result<(), TokenError> {
+    let wrong = |why: String| Err(TokenError::Invalid(why));
+    let characters = new.name.chars().count();
+    if characters == 0 || characters > MAX_TOKEN_NAME || new.name.chars().any(char::is_control) {
+        return wrong(format!("name must have 1 to {MAX_TOKEN_NAME} visible characters"));
+    }
+    if new.role.is_for_groups() == new.groups.is_empty() {
+        let must = if new.groups.is_empty() { "must not" } else { "must" };
+        return wrong(format!("allow_groups field {must} be empty for {} jwt", new.role.name()));
+    }
+    if new.groups.len() > MAX_TOKEN_GROUPS {
+        return wrong(format!("a token is for at most {MAX_TOKEN_GROUPS} groups"));
+    }
+    if let Some(group) = new.groups.iter().find(|group| group.parse::<GroupId>().is_err()) {
+        return wrong(format!("`{}` is no group id", group.escape_debug()));
+    }
+    if new.expires_at <= now || text_of(new.expires_at).is_none() {
+        return wrong("expires_at must be a time in the future".to_owned());
+    }
+    Ok(())
+}
+
+/// The id of the one valid token with this name or id.
+fn named(content: &Content, name: &str) -> Result<String, TokenError> {
+    if content.tokens.contains_key(name) {
+        return Ok(name.to_owned());
+    }
+    let found = content.tokens.iter();
+    let found = found.filter(|(_, entry)| entry.name == name && entry.revoked_at.is_none());
+    let ids: Vec<String> = found.map(|(id, _)| id.clone()).collect();
+    match ids.as_slice() {
+        [] => Err(TokenError::Unknown(name.to_owned())),
+        [id] => Ok(id.clone()),
+        _ => Err(TokenError::Ambiguous { name: name.to_owned(), ids }),
+    }
+}
+
+/// Seconds since the Unix epoch as text (RFC 3339); `None` beyond the calendar.
+#[must_use]
+pub fn text_of(seconds: i64) -> Option<String> {
+    OffsetDateTime::from_unix_timestamp(seconds).ok()?.format(&Rfc3339).ok()
+}
+
+/// Reads what [`text_of`] writes, in any time zone.
+#[must_use]
+pub fn seconds_of(text: &str) -> Option<i64> {
+    OffsetDateTime::parse(text, &Rfc3339).ok().map(OffsetDateTime::unix_timestamp)
+}
+
+/// The wall clock, in seconds since the Unix epoch.
+pub fn now() -> i64 {
+    crate::node::now_ns() / 1_000_000_000
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,158 @@
+//! The content of a token, and its encoding as a JWT with HMAC-SHA-256, which quorum also uses in seeds.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use quorate_crypto::hash::sha256;
+use quorate_crypto::mac::MacKey;
+use serde::{Deserialize, Serialize};
+
+use super::TokenError;
+use crate::limits::MAX_TOKEN;
+
+/// What a token allows. `api/access/rules.rs` has the paths of each role.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// The API for light clients of some groups; reading, in `cft` groups.
+    Node,
+    /// Everything.
+    Chain,
+    /// Reading some groups.
+    Read,
+    /// Reading some groups, and posting or writing to them.
+    Post,
+    /// Metrics and health checks.
+    Monitor,
+    /// Backups and the archive.
+    Backup,
+    /// Peers, groups and their producers, but neither their contents nor tokens.
+    Operate,
+}
+
+impl Role {
+    /// The names of all roles, in the order of the variants.
+    pub const NAMES: [&str; 7] = ["node", "chain", "read", "post", "monitor", "backup", "operate"];
+
+    /// The name in the API.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        Self::NAMES[self as usize]
+    }
+
+    /// The role with this name.
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Self> {
+        serde_json::from_value(name.into()).ok()
+    }
+
+    /// Whether a token of this role names the groups for which it is valid.
+    #[must_use]
+    pub const fn is_for_groups(self) -> bool {
+        matches!(self, Self::Node | Self::Read | Self::Post)
+    }
+}
+
+/// The content of a token. Both spellings of the groups are read and written.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claims {
+    /// The groups, if the role is for groups.
+    #[serde(rename = "allowGroups", default, skip_serializing_if = "Vec::is_empty")]
+    pub allow_groups: Vec<String>,
+    /// The first group, as later versions of quorum write it.
+    #[serde(rename = "allowGroup", default, skip_serializing_if = "String::is_empty")]
+    pub allow_group: String,
+    /// When the token expires, in seconds since the Unix epoch.
+    pub exp: i64,
+    /// A name for people.
+    #[serde(default)]
+    pub name: String,
+    /// What the token allows.
+    pub role: Role,
+    /// The id under which the token is listed and revoked. Tokens in seeds have none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub jti: String,
+    /// Of a token that was refreshed from an unlisted one: the `exp` of that one, which no refresh may pass.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end: Option<i64>,
+    /// Of a seed's token: id and end of the token with which the caller asked for the seed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<(String, i64)>,
+    /// Of a seed's token: the time of the newest entry that the group's deny list had, in nanoseconds since the Unix
+    /// epoch, or 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dny: Option<i64>,
+}
+
+impl Claims {
+    /// The claims that every token has. `exp` is in seconds since the Unix epoch.
+    #[must_use]
+    pub fn new(name: String, role: Role, groups: Vec<String>, exp: i64) -> Self {
+        Self {
+            allow_group: groups.first().cloned().unwrap_or_default(),
+            allow_groups: groups,
+            exp,
+            name,
+            role,
+            jti: String::new(),
+            end: None,
+            by: None,
+            dny: None,
+        }
+    }
+
+    /// Whether the token is valid for this group: it names the group, or its role is for the whole node.
+    #[must_use]
+    pub fn covers(&self, group: &str) -> bool {
+        !self.role.is_for_groups()
+            || self.allow_groups.iter().any(|named| named == group)
+            || (!group.is_empty() && self.allow_group == group)
+    }
+
+    /// The groups, each once.
+    pub(super) fn groups(&self) -> Vec<String> {
+        let mut groups = self.allow_groups.clone();
+        if !self.allow_group.is_empty() && !groups.contains(&self.allow_group) {
+            groups.push(self.allow_group.clone());
+        }
+        groups
+    }
+
+    /// The token with these claims.
+    #[must_use]
+    pub fn sign(&self, key: &MacKey) -> String {
+        let header = URL_SAFE_NO_PAD.encode(br#"{"alg":"HS256","typ":"JWT"}"#);
+        let body = serde_json::to_vec(self).expect("claims are JSON");
+        let signed = format!("{header}.{}", URL_SAFE_NO_PAD.encode(body));
+        let tag = key.tag(signed.as_bytes());
+        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(tag))
+    }
+
+    /// The claims and the id of a token, if `key` has signed it.
+    pub(super) fn verify(token: &str, key: &MacKey) -> Result<(Self, String), TokenError> {
+        #[derive(Deserialize)]
+        struct Header {
+            alg: String,
+        }
+        if token.len() > MAX_TOKEN {
+            return Err(TokenError::Malformed);
+        }
+        let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
+        let (header, body) = signed.split_once('.').ok_or(TokenError::Malformed)?;
+        let decode = |text: &str| URL_SAFE_NO_PAD.decode(text).map_err(|_| TokenError::Malformed);
+        let parsed: Header =
+            serde_json::from_slice(&decode(header)?).map_err(|_| TokenError::Malformed)?;
+        if parsed.alg != "HS256" {
+            return Err(TokenError::Malformed);
+        }
+        if !key.verify(signed.as_bytes(), &decode(signature)?) {
+            return Err(TokenError::Signature);
+        }
+        let claims: Self =
+            serde_json::from_slice(&decode(body)?).map_err(|_| TokenError::Malformed)?;
+        let id = match claims.jti.as_str() {
+            "" => hex::encode(&sha256(signed.as_bytes()).0[..8]),
+            id => id.to_owned(),
+        };
+        Ok((claims, id))
+    }
+}

@@ -1,0 +1,42 @@
+//! Sends blocks to the members that are no producers, without a copy for each producer.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use libp2p::PeerId;
+use quorate_ledger::ids::GroupId;
+
+use crate::Network;
+use crate::expected::Expected;
+
+impl Network {
+    /// Sends a packet to the group's followers: by stream if this node is connected to all that it knows,
+    /// else by gossip, which other nodes pass on.
+    pub fn send_to_followers(&self, group: GroupId, packet: Arc<[u8]>) {
+        let Some(followers) = self.connected_followers(group) else {
+            return self.gossip(group, packet);
+        };
+        for peer in followers {
+            self.send(group, peer, Arc::clone(&packet));
+        }
+    }
+
+    /// The connected peers that are no producers; `None` if a known follower is not among them.
+    fn connected_followers(&self, group: GroupId) -> Option<BTreeSet<PeerId>> {
+        let view = match self.shared.expected.lock().get(&group)? {
+            Expected::AllBut(_, view) => Arc::clone(view),
+            Expected::At(_) => return None,
+        };
+        let groups = self.shared.groups.read();
+        let local = groups.get(&group)?;
+        let mut followers = local.peers.clone();
+        for presence in local.table.iter().filter(|presence| presence.peer != self.local) {
+            if view.index_of(&presence.member).is_some() {
+                followers.remove(&presence.peer);
+            } else if !local.peers.contains(&presence.peer) {
+                return None;
+            }
+        }
+        Some(followers)
+    }
+}

@@ -1,0 +1,650 @@
+//! The peer-to-peer network: libp2p over TCP and QUIC.
+//!
+//! * **Streams** carry messages from one member to another: committee frames, fetches and answers.
+//!   [`links`] sends, [`inbound`] receives.
+//! * **Gossip** carries messages for a whole group: trxs, heads, blocks. Each group has one topic,
+//!   `user_channel_<gid>`.
+//! * **Discovery**: in Kademlia a node provides the key of each of its groups, and of its member in
+//!   it. It looks the same keys up until it has found peers, at first in short intervals. Peers
+//!   that have subscribed to a group's topic exchange signed [`presence`] items, which tell at
+//!   which peer a member is.
+//! * **Reconnecting**: the address book in the data directory ([`book`]) and the nodes that a seed
+//!   names ([`seed`]) lead to members without a bootstrap node. The node notices lost connections
+//!   and opens new ones ([`swarm`]).
+//!
+//! The swarm runs in one task ([`swarm`]) on a thread of its own. Everything else only sends it
+//! commands, and no function here blocks its caller.
+
+mod arrivals;
+mod behaviour;
+#[doc(hidden)]
+pub mod book;
+pub mod budget;
+mod circuits;
+pub mod clocks;
+mod expected;
+mod followers;
+#[doc(hidden)]
+pub mod frame;
+mod inbound;
+mod known;
+pub mod limits;
+mod links;
+mod peers;
+#[doc(hidden)]
+pub mod presence;
+mod reach;
+mod refused;
+mod relays;
+mod reports;
+mod score;
+mod seed;
+mod swarm;
+mod traffic;
+mod transport;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use libp2p::gossipsub::MessageId;
+use libp2p::identity::Keypair;
+use libp2p::multiaddr::Protocol;
+use libp2p::{Multiaddr, PeerId};
+use parking_lot::{Mutex, RwLock};
+use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_ledger::ids::GroupId;
+use quorate_replica::api::PeerRef;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use book::Book;
+pub use book::{PeerEntry, PeerKind};
+use frame::{Frame, FrameKind};
+use inbound::{Budget, Budgets};
+use links::Links;
+pub use peers::Added;
+use presence::PresenceTable;
+use reach::Contacts;
+pub use reach::{Reachability, Unreachable};
+use refused::Refused;
+pub use relays::relay_of;
+pub use reports::{Report, Said};
+pub use seed::{Introduction, SeedLookup};
+use swarm::SwarmCommand;
+
+use crate::budget::ByteBudget;
+use crate::limits::{MAX_COMMANDS, MAX_LOOKUPS};
+
+/// The network does not start if a listener is not bound after this time.
+const LISTEN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Shortest time between two lookups of the same member.
+const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
+
+/// The settings of a network.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The network's name, which is part of the name of every protocol.
+    pub name: String,
+    /// The version of the program, which peers learn.
+    pub version: &'static str,
+    /// The addresses on which the node listens.
+    pub listen: Vec<Multiaddr>,
+    /// Further addresses to announce.
+    pub external: Vec<Multiaddr>,
+    /// Nodes to which this one connects first.
+    pub bootstrap: Vec<Multiaddr>,
+    /// Largest number of connected peers.
+    pub max_peers: u32,
+    /// Whether to look for nodes in the local network.
+    pub mdns: bool,
+    /// Whether this node passes on connections to others, within limits.
+    pub relay: bool,
+    /// Relays at which this node reserves a place ([`relay_of`]).
+    pub relays: Vec<Multiaddr>,
+    /// Whether incoming streams wait for [`Network::open`].
+    pub closed: bool,
+}
+
+/// Why the network could not be started, or an address could not be reached.
+#[derive(Debug, thiserror::Error)]
+pub enum NetworkError {
+    /// libp2p could not be set up.
+    #[error("network setup: {0}")]
+    Setup(String),
+    /// The node cannot listen on an address.
+    #[error("cannot listen on {address}: {why}; change network.listen or stop who uses it")]
+    Listen {
+        /// The address.
+        address: Multiaddr,
+        /// The error of the operating system.
+        why: String,
+    },
+    /// A peer cannot be dialed.
+    #[error("cannot dial {address}: {why}")]
+    Dial {
+        /// The address.
+        address: Multiaddr,
+        /// The reason.
+        why: String,
+    },
+    /// A relay gives this node no place.
+    #[error("no place at the relay {address}: {why}")]
+    Relay {
+        /// The address that would lead through it.
+        address: Multiaddr,
+        /// The reason.
+        why: String,
+    },
+    /// The list of refused peers cannot be read or stored.
+    #[error("the list of refused peers {path}: {why}")]
+    RefusedPeers {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong.
+        why: String,
+    },
+    /// The network has been stopped.
+    #[error("the network has stopped")]
+    Stopped,
+}
+
+/// The origin of a packet, for [`Network::judge`].
+#[derive(Clone, Debug)]
+pub struct PacketSource {
+    /// The peer that has sent it.
+    pub peer: PeerId,
+    /// Its id, if it has come by gossip.
+    pub gossip: Option<MessageId>,
+    /// Whether all peers to which this node could pass the packet on already have it.
+    pub spread: bool,
+}
+
+impl PacketSource {
+    /// The peer that has sent the packet. For gossip, the peer that has passed it on.
+    #[must_use]
+    pub fn peer(&self) -> PeerRef {
+        peer_ref(self.peer)
+    }
+}
+
+/// A packet that has not been checked.
+#[derive(Debug)]
+pub struct Incoming {
+    /// The packet.
+    pub bytes: Vec<u8>,
+    /// Its origin.
+    pub source: PacketSource,
+    /// The part of the budget that the packet uses until it is dropped.
+    pub budget: Budget,
+}
+
+impl Incoming {
+    /// Returns the packet and its origin, and frees its part of the budget.
+    #[must_use]
+    pub fn into_parts(self) -> (Vec<u8>, PacketSource) {
+        drop(self.budget);
+        (self.bytes, self.source)
+    }
+}
+
+/// Something that the network delivers to a group.
+#[derive(Debug)]
+pub enum Delivery {
+    /// A packet that must be checked. The group reports the result to [`Network::judge`].
+    Packet(Incoming),
+    /// A peer of the group connected.
+    Connected(PeerRef),
+}
+
+/// Takes what the network delivers to a group. Tasks of the network call it and wait meanwhile, so
+/// it may only do work that takes no longer than waking another thread.
+pub type Sink = Arc<dyn Fn(Delivery) + Send + Sync>;
+
+/// The result of checking a packet.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Verdict {
+    /// The packet is valid. Gossip is passed on.
+    Good,
+    /// The packet is not for this node, or this node cannot judge it. Nobody is blamed.
+    Ignore,
+    /// The sender has broken the protocol.
+    Malformed,
+}
+
+/// A connected peer.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PeerInfo {
+    /// The protocols that it supports. Empty until it has identified itself.
+    pub protocols: BTreeSet<String>,
+    /// The program that it runs, with its release.
+    pub agent: String,
+    /// Its remote address.
+    pub address: Option<Multiaddr>,
+    /// The address that this node dialed, if it did.
+    pub dialed: Option<Multiaddr>,
+}
+
+struct LocalMember {
+    /// This node's own member.
+    key: MemberPublicKey,
+    sink: Sink,
+    table: PresenceTable,
+    peers: BTreeSet<PeerId>,
+    reports: reports::Reports,
+    /// This node's signed presence item.
+    item: Option<Arc<[u8]>>,
+    /// The results of the last requests to the nodes in the seed.
+    asked: Vec<SeedLookup>,
+    /// Identifies one stay in the group. A new one each time the group is joined, so that tasks of an earlier
+    /// stay stop.
+    stay: Arc<()>,
+}
+
+/// The state that all parts of the network share.
+pub(crate) struct Shared {
+    /// Apart from `groups`, because a group reads its ledger before it joins the network.
+    expected: Mutex<BTreeMap<GroupId, expected::Expected>>,
+    groups: RwLock<BTreeMap<GroupId, LocalMember>>,
+    peers: RwLock<BTreeMap<PeerId, PeerInfo>>,
+    contacts: Mutex<Contacts>,
+    book: Mutex<Book>,
+    /// Locked while the address book is written. True if the last write failed.
+    saving: Mutex<bool>,
+    listen: RwLock<Vec<Multiaddr>>,
+    refused: Refused,
+    budgets: Budgets,
+    /// Whether streams are read.
+    open: watch::Sender<bool>,
+    stopped: watch::Sender<bool>,
+}
+
+impl Shared {
+    fn sink(&self, group: GroupId) -> Option<Sink> {
+        self.groups.read().get(&group).map(|member| Arc::clone(&member.sink))
+    }
+}
+
+/// Handle of the running network. Clones refer to the same network.
+#[derive(Clone)]
+pub struct Network {
+    local: PeerId,
+    name: Arc<str>,
+    /// Addresses that the node announces besides those it listens on.
+    external: Arc<[Multiaddr]>,
+    public_key: Vec<u8>,
+    shared: Arc<Shared>,
+    links: Arc<Links>,
+    commands: mpsc::Sender<SwarmCommand>,
+    lookups: Arc<Mutex<BTreeMap<(GroupId, MemberPublicKey), Instant>>>,
+    turn: Arc<AtomicUsize>,
+    ended: watch::Receiver<bool>,
+}
+
+impl std::fmt::Debug for Network {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Network({})", self.local)
+    }
+}
+
+impl Network {
+    /// Starts the network in the present tokio runtime. Returns when the node listens on all
+    /// addresses.
+    ///
+    /// # Errors
+    /// [`NetworkError`].
+    pub async fn start(settings: Settings, key: &MemberKey) -> Result<Self, NetworkError> {
+        let keypair = keypair(key)?;
+        let (started, result) = oneshot::channel();
+        let setup = |error: std::io::Error| NetworkError::Setup(error.to_string());
+        // The network has its own thread, so that messages between members do not wait behind
+        // callers.
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(setup)?;
+        let thread = std::thread::Builder::new().name("network".to_owned());
+        let run = move || {
+            runtime.block_on(async move {
+                match Self::begin(settings, &keypair).await {
+                    // The caller may not wait any more.
+                    Err(error) => drop(started.send(Err(error))),
+                    Ok((network, task, end)) => {
+                        if started.send(Ok(network)).is_ok() {
+                            task.run().await;
+                        }
+                        end.send_replace(true);
+                    }
+                }
+            });
+        };
+        thread.spawn(run).map_err(setup)?;
+        result.await.map_err(|_| NetworkError::Stopped)?
+    }
+
+    /// Begins to listen. The network lives as long as its task runs in this runtime.
+    async fn begin(
+        settings: Settings,
+        keypair: &Keypair,
+    ) -> Result<(Self, swarm::Task, watch::Sender<bool>), NetworkError> {
+        let local = keypair.public().to_peer_id();
+        let arrivals = Arc::<arrivals::Arrivals>::default();
+        let mut swarm = swarm::build(keypair, &settings, Arc::clone(&arrivals))?;
+        swarm::listen(&mut swarm, &settings, LISTEN_TIMEOUT).await?;
+
+        let stream_protocol = behaviour::protocol(&settings.name, "packets/1");
+        let (commands, receiver) = mpsc::channel(MAX_COMMANDS);
+        let budget = ByteBudget::default();
+        let shared = Arc::new(Shared {
+            expected: Mutex::default(),
+            groups: RwLock::default(),
+            peers: RwLock::default(),
+            contacts: Mutex::default(),
+            book: Mutex::default(),
+            saving: Mutex::default(),
+            listen: RwLock::new(swarm.listeners().cloned().collect()),
+            refused: Refused::default(),
+            budgets: Budgets::new(budget.clone()),
+            open: watch::Sender::new(!settings.closed),
+            stopped: watch::Sender::new(false),
+        });
+        let mut control = swarm.behaviour().streams.new_control();
+        let incoming = control
+            .accept(stream_protocol.clone())
+            .map_err(|_| NetworkError::Setup("the stream protocol is taken".to_owned()))?;
+        let links = Arc::new(Links::new(control, stream_protocol, commands.clone(), budget));
+        tokio::spawn(inbound::accept(incoming, Arc::clone(&shared), commands.clone()));
+
+        let (end, ended) = watch::channel(false);
+        let (name, external) = (settings.name.as_str().into(), settings.external.as_slice().into());
+        let task = swarm::Task::new(
+            swarm,
+            settings,
+            receiver,
+            Arc::clone(&shared),
+            links.clone(),
+            arrivals,
+        );
+        let network = Self {
+            local,
+            name,
+            external,
+            public_key: keypair.public().encode_protobuf(),
+            shared,
+            links,
+            commands,
+            lookups: Arc::default(),
+            turn: Arc::default(),
+            ended,
+        };
+        Ok((network, task, end))
+    }
+
+    /// Begins to read incoming streams, because all groups of the last run are open again. Peers
+    /// dial a returning node while it is still reading its ledgers. If it read their packets at
+    /// that time, it would take them for packets of unknown groups, and blame the peers.
+    pub fn open(&self) {
+        self.shared.open.send_replace(true);
+    }
+
+    /// This node's peer id.
+    #[must_use]
+    pub fn peer_id(&self) -> PeerId {
+        self.local
+    }
+
+    /// This node's public key, as libp2p writes it.
+    #[must_use]
+    pub fn public_key(&self) -> &[u8] {
+        &self.public_key
+    }
+
+    /// The addresses on which this node listens, each with its peer id. Other nodes take them as
+    /// `--peer`.
+    #[must_use]
+    pub fn listen_addresses(&self) -> Vec<Multiaddr> {
+        let listen = self.shared.listen.read();
+        // An address that leads through a relay ends with the id already.
+        let bare = listen.iter().map(|address| swarm::split_peer(address).0);
+        bare.map(|address| address.with(Protocol::P2p(self.local))).collect()
+    }
+
+    /// The addresses at which others can reach this node, with its peer id.
+    fn announced_addresses(&self) -> Vec<Multiaddr> {
+        let external = self.external.iter().map(|a| a.clone().with(Protocol::P2p(self.local)));
+        external.chain(self.listen_addresses()).collect()
+    }
+
+    /// The node's budget of bytes, which the network shares with the API.
+    pub fn budget(&self) -> ByteBudget {
+        self.shared.budgets.total.clone()
+    }
+
+    /// Connected peers.
+    #[must_use]
+    pub fn peers(&self) -> BTreeMap<PeerId, PeerInfo> {
+        self.shared.peers.read().clone()
+    }
+
+    /// Connected peers of a group.
+    #[must_use]
+    pub fn group_peers(&self, group: GroupId) -> Vec<PeerId> {
+        let groups = self.shared.groups.read();
+        groups.get(&group).map(|m| m.peers.iter().copied().collect()).unwrap_or_default()
+    }
+
+    /// Begins to take part in a group as the member with `key`. Returns when the swarm has joined
+    /// the group.
+    ///
+    /// # Errors
+    /// [`NetworkError::Stopped`].
+    pub async fn join(
+        &self,
+        group: GroupId,
+        key: MemberKey,
+        sink: Sink,
+    ) -> Result<(), NetworkError> {
+        let member = LocalMember {
+            key: key.public(),
+            sink,
+            table: PresenceTable::default(),
+            peers: BTreeSet::new(),
+            reports: reports::Reports::default(),
+            item: None,
+            asked: Vec::new(),
+            stay: Arc::default(),
+        };
+        self.shared.groups.write().insert(group, member);
+        let (done, wait) = oneshot::channel();
+        self.command(SwarmCommand::Join { group, key: Box::new(key), done }).await?;
+        wait.await.map_err(|_| NetworkError::Stopped)
+    }
+
+    /// Ends taking part in a group.
+    ///
+    /// # Errors
+    /// [`NetworkError::Stopped`].
+    pub async fn leave(&self, group: GroupId) -> Result<(), NetworkError> {
+        self.shared.groups.write().remove(&group);
+        self.shared.expected.lock().remove(&group);
+        self.command(SwarmCommand::Leave(group)).await
+    }
+
+    /// Sends a packet to the node that has a member's key. If that node is not known, the packet is
+    /// dropped and counted, and this node looks for the member.
+    pub fn send_to_member(&self, group: GroupId, member: &MemberPublicKey, packet: Arc<[u8]>) {
+        let peer = {
+            let mut groups = self.shared.groups.write();
+            let Some(entry) = groups.get_mut(&group) else { return };
+            entry.table.find(member).map(|presence| presence.peer)
+        };
+        match peer {
+            Some(peer) if peer != self.local => self.send(group, peer, packet),
+            Some(_) => {}
+            None => {
+                metrics::counter!("quorate_frames_dropped_total", "reason" => "unknown_member")
+                    .increment(1);
+                self.look_up(group, *member);
+            }
+        }
+    }
+
+    /// Sends a packet to a peer.
+    pub fn send_to_peer(&self, group: GroupId, peer: &PeerRef, packet: Arc<[u8]>) {
+        if let Ok(peer) = PeerId::from_bytes(&peer.0) {
+            self.send(group, peer, packet);
+        }
+    }
+
+    /// Dials a peer at its known addresses, unless it is connected. Tries only once. If something
+    /// was sent to an absent peer, its link tries again.
+    pub fn connect(&self, peer: &PeerRef) {
+        if let Ok(peer) = PeerId::from_bytes(&peer.0)
+            && peer != self.local
+            && !self.shared.peers.read().contains_key(&peer)
+        {
+            let _ = self.commands.try_send(SwarmCommand::Connect(peer));
+        }
+    }
+
+    /// Sends a packet to one connected peer of the group, each time to another one.
+    pub fn send_to_somebody(&self, group: GroupId, packet: Arc<[u8]>) {
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        let peer = {
+            let groups = self.shared.groups.read();
+            let Some(member) = groups.get(&group) else { return };
+            let count = member.peers.len().max(1);
+            member.peers.iter().nth(turn % count).copied()
+        };
+        match peer {
+            Some(peer) => self.send(group, peer, packet),
+            None => metrics::counter!("quorate_frames_dropped_total", "reason" => "no_peers")
+                .increment(1),
+        }
+    }
+
+    /// Gossips a packet to the group. If it is too large for gossip, every connected peer of the
+    /// group gets it by stream.
+    pub fn gossip(&self, group: GroupId, packet: Arc<[u8]>) {
+        if packet.len() > behaviour::MAX_GOSSIP - swarm::GOSSIP_OVERHEAD {
+            for peer in self.group_peers(group) {
+                self.send(group, peer, Arc::clone(&packet));
+            }
+            return;
+        }
+        if self.commands.try_send(SwarmCommand::Gossip(group, packet)).is_err() {
+            metrics::counter!("quorate_frames_dropped_total", "reason" => "gossip_queue")
+                .increment(1);
+        }
+    }
+
+    /// Reports the result of checking a packet.
+    pub fn judge(&self, source: PacketSource, verdict: Verdict) {
+        // Usually a valid packet came by stream. Then there is nothing to pass on, and nobody to
+        // blame.
+        if source.gossip.is_none() && verdict != Verdict::Malformed {
+            return;
+        }
+        if self.commands.try_send(SwarmCommand::Judge(source, verdict)).is_err() {
+            metrics::counter!("quorate_frames_dropped_total", "reason" => "judge_queue")
+                .increment(1);
+        }
+    }
+
+    /// Connects to an address, for `POST /api/v1/network/peers`.
+    ///
+    /// # Errors
+    /// [`NetworkError::Dial`], [`NetworkError::Stopped`].
+    pub async fn dial(&self, address: Multiaddr) -> Result<(), NetworkError> {
+        self.dial_peer(address).await.map(drop)
+    }
+
+    /// Connects to an address; returns the peer that answers there.
+    async fn dial_peer(&self, address: Multiaddr) -> Result<PeerId, NetworkError> {
+        let (done, wait) = oneshot::channel();
+        self.command(SwarmCommand::Dial { address, done }).await?;
+        wait.await.map_err(|_| NetworkError::Stopped)?
+    }
+
+    /// Closes all connections, and waits until the network's thread has ended.
+    pub async fn stop(&self) {
+        self.shared.stopped.send_replace(true);
+        self.links.close();
+        self.ended().await;
+    }
+
+    /// Waits until the network's thread has ended.
+    pub async fn ended(&self) {
+        let mut ended = self.ended.clone();
+        // An error means that the task has already ended.
+        let _ = ended.wait_for(|end| *end).await;
+    }
+
+    async fn command(&self, command: SwarmCommand) -> Result<(), NetworkError> {
+        self.commands.send(command).await.map_err(|_| NetworkError::Stopped)
+    }
+
+    /// Sends the swarm a command that may be dropped if its queue is full.
+    fn try_command(&self, command: SwarmCommand) {
+        if self.commands.try_send(command).is_err() {
+            tracing::debug!("the network has too much to do");
+        }
+    }
+
+    fn send(&self, group: GroupId, peer: PeerId, payload: Arc<[u8]>) {
+        assert!(payload.len() <= frame::MAX_PAYLOAD, "a packet is over the wire's limit");
+        self.links.send(peer, Frame { kind: FrameKind::Packet, group, payload });
+    }
+
+    fn look_up(&self, group: GroupId, member: MemberPublicKey) {
+        let now = Instant::now();
+        let mut lookups = self.lookups.lock();
+        if lookups.len() >= MAX_LOOKUPS {
+            lookups.retain(|_, at| now.saturating_duration_since(*at) < LOOKUP_PAUSE);
+        }
+        let due = lookups
+            .get(&(group, member))
+            .is_none_or(|at| now.saturating_duration_since(*at) >= LOOKUP_PAUSE);
+        if due && lookups.len() < MAX_LOOKUPS {
+            lookups.insert((group, member), now);
+            let _ = self.commands.try_send(SwarmCommand::LookUp(group, member));
+        }
+    }
+}
+
+/// A peer id in the form that the replica uses.
+fn peer_ref(peer: PeerId) -> PeerRef {
+    PeerRef(peer.to_bytes().into())
+}
+
+/// The network identity of a node with this key.
+///
+/// # Errors
+/// [`NetworkError::Setup`] if the key is none.
+pub fn peer_of(key: &MemberKey) -> Result<PeerId, NetworkError> {
+    Ok(keypair(key)?.public().to_peer_id())
+}
+
+/// The node's member key as its libp2p identity.
+fn keypair(key: &MemberKey) -> Result<libp2p::identity::Keypair, NetworkError> {
+    let mut bytes = key.to_bytes();
+    let secret = libp2p::identity::secp256k1::SecretKey::try_from_bytes(bytes.as_mut_slice())
+        .map_err(|error| NetworkError::Setup(error.to_string()))?;
+    Ok(libp2p::identity::secp256k1::Keypair::from(secret).into())
+}
+
+fn is_loopback(address: &Multiaddr) -> bool {
+    match address.iter().next() {
+        Some(Protocol::Ip4(ip)) => ip.is_loopback(),
+        Some(Protocol::Ip6(ip)) => ip.is_loopback(),
+        _ => false,
+    }
+}
+
+/// The wall clock, milliseconds since the Unix epoch.
+pub fn now_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,176 @@
+//! The limits of the queues, tables and connections of the peer-to-peer network.
+
+use std::time::Duration;
+
+/// Most connections in their handshake. Each costs a file descriptor, of which a process may have about a
+/// thousand by default.
+pub const MAX_TCP_HANDSHAKES: usize = 128;
+
+/// Largest number of topics (groups) to which one peer may subscribe. It names all of them in one
+/// RPC when it connects.
+pub const MAX_TOPICS: usize = 1000;
+
+/// Largest number of gossip messages that wait for a peer. Further ones are not sent to it. The
+/// protocols above repeat what is important.
+pub const MAX_WAITING_GOSSIP: usize = 512;
+
+/// Most incoming connections in their handshake. [`crate::arrivals`] allows fewer over TCP. The rest is for
+/// QUIC, and for connections that are being closed.
+pub const MAX_HANDSHAKES: u32 = 512;
+
+/// Largest number of peers with addresses. A new one replaces the member or bootstrap node that was
+/// not seen for longest.
+pub const MAX_BOOK_PEERS: usize = 1024;
+
+/// Largest number of addresses of a peer. Those that worked last stay.
+pub const MAX_BOOK_ADDRESSES: usize = 8;
+
+/// Largest number of presence items that are kept for a group, the newest ones.
+pub const MAX_ITEMS: usize = 256;
+
+/// Longest address book that the node reads, in bytes. This is about ten times what 16 full groups
+/// need within the limits above.
+pub const MAX_BOOK_FILE: u64 = 64 * 1024 * 1024;
+
+/// With so many routes through relays, this node forgets those that it is not dialing.
+pub const MAX_ROUTES: usize = 4096;
+
+/// Largest payload of a frame, in bytes. If a peer announces more, the stream is closed.
+pub const MAX_PAYLOAD: usize = 16 * 1024 * 1024;
+
+/// How many KiB of packets of one peer may be between reading and the end of their check.
+pub const MAX_PEER_INBOUND_KIB: usize = 4 * 1024;
+
+/// Largest number of open incoming streams of one peer.
+pub const MAX_STREAMS: usize = 8;
+
+/// Largest sum of the bytes of queued frames, for each lane.
+pub const MAX_QUEUED_BYTES: [usize; 2] = [8 * 1024 * 1024, 32 * 1024 * 1024];
+
+/// The same for a peer that is not connected. When it returns, it learns from statuses where the
+/// others are, and old messages would only delay that.
+pub const MAX_QUEUED_AWAY: usize = 512 * 1024;
+
+/// How long a frame may wait in a lane. Its receiver has asked again long before.
+pub const MAX_QUEUED_TIME: Duration = Duration::from_secs(120);
+
+/// Largest number of queued frames in a lane.
+pub const MAX_QUEUED_FRAMES: usize = 8192;
+
+/// Largest number of peers with queues. Frames for further ones are dropped.
+pub const MAX_LINKS: usize = 512;
+
+/// Largest number of commands that wait for the swarm task. When it is reached, gossip is dropped.
+pub const MAX_COMMANDS: usize = 4096;
+
+/// Largest number of members that are being looked up at the same time.
+pub const MAX_LOOKUPS: usize = 1024;
+
+/// Longest encoding of a presence item, in bytes.
+pub const MAX_ITEM: usize = 8 * 1024;
+
+/// Largest number of addresses in an item.
+pub const MAX_ITEM_ADDRESSES: usize = 16;
+
+/// Longest address, in bytes.
+pub const MAX_ADDRESS: usize = 256;
+
+/// Largest number of members in a group's table. A new one replaces the one heard of longest ago.
+pub const MAX_PRESENT_MEMBERS: usize = 1024;
+
+/// Largest number of members of a group that are never replaced, because this node has sent
+/// something to them.
+pub const MAX_WANTED: usize = 256;
+
+/// Largest number of peers whose last contact is remembered. A new one replaces the one that has
+/// been out of contact for longest.
+pub const MAX_CONTACTS: usize = 4096;
+
+/// Longest text of an error kept from a library, in characters.
+pub const MAX_ERROR_TEXT: usize = 200;
+
+/// Most peers in the list of refused ones. Its file stays below 1 MB.
+pub const MAX_REFUSED_PEERS: usize = 10_000;
+
+/// Most nodes that have a place at this relay.
+pub const MAX_RESERVATIONS: u32 = 256;
+
+/// Most connections that this relay passes on at the same time.
+pub const MAX_CIRCUITS: usize = 256;
+
+/// Most of them that one node has. A node has one to each member that it cannot reach directly, and two
+/// if both have dialed at once.
+pub const MAX_CIRCUITS_OF_ONE: usize = 64;
+
+/// Most places of one node: one for each connection that it may have.
+pub const MAX_RESERVATIONS_OF_ONE: usize = 4;
+
+/// A circuit ends after this time.
+pub const MAX_CIRCUIT_DURATION: Duration = Duration::from_secs(3600);
+
+/// A circuit ends after so many bytes in one direction.
+pub const MAX_CIRCUIT_BYTES: u64 = 1024 * 1024 * 1024;
+
+/// Largest number of peers with points. A new one replaces the one with the fewest points.
+pub const MAX_SCORED_PEERS: usize = 4096;
+
+/// Largest answer of a node that a seed names, in bytes. [`MAX_SEED_MEMBERS`] items of the usual
+/// size take a quarter of it.
+pub const MAX_SEED_ANSWER: usize = 256 * 1024;
+
+/// Largest number of members that an answer names.
+pub const MAX_SEED_MEMBERS: usize = 128;
+
+/// Largest number of addresses that are taken from an answer.
+pub const MAX_SEED_ADDRESSES: usize = 16;
+
+/// How often a peer that has not subscribed is asked where its member is, and how often it is disconnected. After
+/// that, this node assumes that it has left the group.
+pub const MAX_TRIES: u32 = 3;
+
+/// Largest number of peers that are dialed at the same time.
+pub const MAX_DIALS: usize = 32;
+
+/// Largest number of peers that wait to be dialed.
+pub const MAX_REDIALS: usize = 1024;
+
+/// Largest number of addresses that this node avoids.
+pub const MAX_AVOIDED_ADDRESSES: usize = 1024;
+
+/// Largest number of bootstrap nodes taken from the address book, in addition to those of the
+/// configuration.
+pub const MAX_BOOTSTRAP: usize = 8;
+
+/// Most relays at which this node has places. Each adds some addresses to those that it announces, of
+/// which others take a limited number.
+pub const MAX_RELAYS: usize = 8;
+
+/// Largest number of addresses of one host name that are tried.
+pub const MAX_RESOLVED: usize = 8;
+
+/// Most titles of failing parallel chains in one report. With the longest titles and addresses, report and
+/// presence item still fit into [`MAX_ITEM`].
+pub const MAX_REPORTED_CHAINS: usize = 64;
+
+/// The node's budget for bytes in transit to and from clients and peers. The most that one purpose can take
+/// fits into 256 MB beside the program.
+pub const MAX_BUFFERED_BYTES: usize = 160 * 1024 * 1024;
+
+/// The bytes of the budget that only requests can use, and as many that only answers can use: sixteen of the
+/// largest bodies.
+pub const RESERVE_OF_CLIENTS: usize = 16 * 1024 * 1024;
+
+/// The bytes of the budget that only frames from peers can use, and as many for frames to peers: two of the
+/// largest frames.
+pub const RESERVE_OF_PEERS: usize = 32 * 1024 * 1024;
+
+/// With less room, in bytes, the budget counts as used up. One read of a ledger usually takes less, decoded.
+pub const MIN_ROOM: usize = 3 * 1024 * 1024;
+
+/// With less room, in bytes, the budget counts as tight: the node drops what it keeps for slow readers, and
+/// streams that are behind wait. One more read of a ledger then still leaves [`MIN_ROOM`].
+pub const AMPLE_ROOM: usize = 8 * 1024 * 1024;
+
+/// Largest number of peers whose clocks are remembered. A new one replaces the one heard longest
+/// ago.
+pub const MAX_PEER_CLOCKS: usize = 64;

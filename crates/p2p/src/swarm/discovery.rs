@@ -1,0 +1,308 @@
+//! Finds peers by bootstrap nodes and provider records, and handles new connections.
+
+use std::time::{Duration, Instant};
+
+use libp2p::kad::RecordKey;
+use libp2p::kad::store::RecordStore as _;
+use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
+use libp2p::swarm::{ConnectionId, DialError};
+use libp2p::{Multiaddr, PeerId, StreamProtocol, identify};
+use quorate_crypto::hash::Hasher;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::ids::GroupId;
+
+use super::{REDIAL, Task, split_peer};
+use crate::book::PeerKind;
+use crate::{Unreachable, behaviour, is_loopback, now_ms};
+
+/// Pause between the first lookups of a group that has no peers yet.
+const LOOKUP_FAST: Duration = Duration::from_millis(500);
+/// After so many fast lookups, each pause is longer than the one before.
+const LOOKUPS_FAST: u32 = 20;
+/// Longest pause between lookups of a group without peers.
+const LOOKUP_SLOW: Duration = Duration::from_secs(30);
+/// Pause between lookups of a group that has peers.
+const LOOKUP_KNOWN: Duration = Duration::from_secs(120);
+/// A node dials peers of a group until it has so many.
+pub(super) const ENOUGH_PEERS: usize = 16;
+
+pub(super) fn group_key(group: GroupId) -> RecordKey {
+    RecordKey::new(&Hasher::new("quorate.provide.v1").field(group.0.as_bytes()).finish().0)
+}
+
+pub(super) fn member_key(group: GroupId, member: &MemberPublicKey) -> RecordKey {
+    let hasher = Hasher::new("quorate.provide-member.v1").field(group.0.as_bytes());
+    RecordKey::new(&hasher.field(member.as_bytes()).finish().0)
+}
+
+/// The name of the network whose protocols a peer speaks, if the protocols show it.
+fn network_of(protocols: &[StreamProtocol]) -> String {
+    let name = |protocol: &StreamProtocol| {
+        let (name, rest) = protocol.as_ref().strip_prefix("/quorate/")?.split_once('/')?;
+        (rest == "kad/1").then(|| name.chars().filter(|c| !c.is_control()).take(64).collect())
+    };
+    protocols.iter().find_map(name).unwrap_or_default()
+}
+
+impl Task {
+    pub(super) fn dial_bootstrap(&mut self, now: Instant) {
+        let mut dials = Vec::new();
+        for node in &mut self.bootstrap {
+            let connected = node.peer.is_some_and(|peer| self.swarm.is_connected(&peer));
+            if connected || node.next > now {
+                continue;
+            }
+            node.next = now + node.pause;
+            node.pause = (node.pause * 2).min(REDIAL.1);
+            let opts = DialOpts::from(node.address.clone());
+            node.dial = Some(opts.connection_id());
+            dials.push((node.address.clone(), opts));
+        }
+        for (address, opts) in dials {
+            let (bare, peer) = split_peer(&address);
+            if let Some(peer) = peer {
+                self.swarm.behaviour_mut().kad.add_address(&peer, bare);
+            }
+            if let Err(error) = self.swarm.dial(opts)
+                && !matches!(error, DialError::DialPeerConditionFalse(_))
+            {
+                tracing::debug!(%address, %error, "bootstrap node not dialed");
+            }
+        }
+    }
+
+    /// Logs once that a bootstrap node cannot be reached, and why. In most cases its configured address is
+    /// wrong.
+    pub(super) fn report_bootstrap(&mut self, dial: ConnectionId, error: &DialError) {
+        let node = self.bootstrap.iter_mut().find(|node| node.dial == Some(dial) && !node.reported);
+        if let Some(node) = node {
+            node.reported = true;
+            let why = Unreachable::of_dial(error);
+            tracing::warn!(address = %node.address, %why, "a bootstrap node cannot be reached yet");
+        }
+    }
+
+    /// Publishes that this node is in the group, and looks for other members.
+    pub(super) fn look_for_peers(&mut self, id: GroupId, now: Instant) {
+        let lonely = self.shared.groups.read().get(&id).is_none_or(|m| m.peers.is_empty());
+        let Some(group) = self.groups.get_mut(&id) else { return };
+        if group.next_lookup > now {
+            return;
+        }
+        let first = group.lookups == 0;
+        let again = first || group.lookups % 4 == 0;
+        let wait = if !lonely {
+            LOOKUP_KNOWN
+        } else if group.lookups < LOOKUPS_FAST {
+            LOOKUP_FAST
+        } else {
+            let doublings = (group.lookups - LOOKUPS_FAST).min(8);
+            (LOOKUP_FAST * 2_u32.pow(doublings)).min(LOOKUP_SLOW)
+        };
+        group.lookups = group.lookups.saturating_add(1);
+        group.next_lookup = now + wait;
+        let member = group.key.public();
+        if again || !lonely {
+            self.provide(group_key(id));
+            self.provide(member_key(id, &member));
+        }
+        self.ask_for(group_key(id));
+    }
+
+    pub(super) fn provide(&mut self, key: RecordKey) {
+        if let Err(error) = self.swarm.behaviour_mut().kad.start_providing(key) {
+            tracing::warn!(%error, "a group cannot be announced");
+        }
+    }
+
+    pub(super) fn ask_for(&mut self, key: RecordKey) {
+        self.swarm.behaviour_mut().kad.get_providers(key);
+    }
+
+    pub(super) fn found(&mut self, key: &RecordKey, providers: Vec<PeerId>) {
+        let local = *self.swarm.local_peer_id();
+        let of_group = self.groups.keys().copied().find(|id| group_key(*id) == *key);
+        if let Some(id) = of_group {
+            let enough = self
+                .shared
+                .groups
+                .read()
+                .get(&id)
+                .is_none_or(|member| member.peers.len() >= ENOUGH_PEERS);
+            if enough {
+                return;
+            }
+        }
+        for peer in providers.into_iter().take(2 * ENOUGH_PEERS) {
+            if peer == local || self.scores.is_banned(&peer) {
+                continue;
+            }
+            if self.swarm.is_connected(&peer) {
+                // The node looks up a member whose peer is already connected, so the member's
+                // presence item was lost.
+                if of_group.is_none() {
+                    for group in self.groups_of(&peer) {
+                        self.ask(group, peer);
+                    }
+                }
+                continue;
+            }
+            let records = self.swarm.behaviour_mut().kad.store_mut().providers(key);
+            let addresses = records
+                .into_iter()
+                .filter(|record| record.provider == peer)
+                .flat_map(|record| record.addresses)
+                .collect();
+            self.dial_peer(peer, addresses);
+        }
+    }
+
+    /// The groups of this node in which a connected peer also has a member.
+    pub(super) fn groups_of(&self, peer: &PeerId) -> Vec<GroupId> {
+        let groups = self.shared.groups.read();
+        groups.iter().filter(|(_, m)| m.peers.contains(peer)).map(|(id, _)| *id).collect()
+    }
+
+    pub(super) fn identified(&mut self, peer: PeerId, info: identify::Info) {
+        let kad_protocol = behaviour::protocol(&self.settings.name, "kad/1");
+        let ours = info.protocols.contains(&kad_protocol);
+        tracing::debug!(%peer, agent = info.agent_version, "identified");
+        let first;
+        let near;
+        let dialed;
+        {
+            let mut peers = self.shared.peers.write();
+            let Some(known) = peers.get_mut(&peer) else { return };
+            first = known.protocols.is_empty();
+            known.protocols = info.protocols.iter().map(ToString::to_string).collect();
+            known.agent = info.agent_version;
+            near = known.address.as_ref().is_some_and(is_loopback);
+            dialed = known.dialed.clone();
+        }
+        if !ours {
+            let network = network_of(&info.protocols);
+            tracing::debug!(%peer, network, "a peer of another network");
+            let why = Unreachable::OtherNetwork(network);
+            let node = self.bootstrap.iter_mut().find(|n| n.peer == Some(peer) && !n.reported);
+            if let Some(node) = node {
+                node.reported = true;
+                let (address, own) = (&node.address, &self.settings.name);
+                tracing::warn!(%address, %why, own, "a bootstrap node is of no use: see network.name");
+            }
+            self.shared.contacts.lock().failed(peer, why);
+            let _ = self.swarm.disconnect_peer_id(peer);
+            return;
+        }
+        self.shared.contacts.lock().admitted(&peer);
+        // Only now is it certain that the connection lasts. A bootstrap node that is full, has
+        // banned this node or belongs to another network ends each connection at once.
+        for node in self.bootstrap.iter_mut().filter(|node| node.peer == Some(peer)) {
+            node.pause = REDIAL.0;
+            node.next = Instant::now();
+            node.reported = false;
+            if dialed.is_some() {
+                self.shared.book.lock().met(peer, dialed.as_ref(), PeerKind::Bootstrap, now_ms());
+            }
+        }
+        // Loopback addresses of other machines lead to this machine.
+        for address in info.listen_addrs.into_iter().filter(|a| near || !is_loopback(a)).take(16) {
+            self.swarm.behaviour_mut().kad.add_address(&peer, address);
+        }
+        if first {
+            // The new peer can store and find records, so groups without peers look for others at
+            // once.
+            let now = Instant::now();
+            let groups = self.shared.groups.read();
+            for (id, group) in &mut self.groups {
+                if groups.get(id).is_none_or(|member| member.peers.is_empty()) {
+                    group.lookups = group.lookups.min(LOOKUPS_FAST / 2) / 4 * 4;
+                    group.next_lookup = now;
+                }
+            }
+        }
+    }
+
+    pub(super) fn connect(&mut self, peer: PeerId) {
+        if self.swarm.is_connected(&peer) {
+            self.links.set_connected(peer, true);
+            return;
+        }
+        if self.scores.is_banned(&peer) {
+            self.shared.contacts.lock().failed(peer, Unreachable::Banned);
+            return;
+        }
+        if self.refused.contains(&peer) {
+            self.shared.contacts.lock().failed(peer, Unreachable::Forbidden);
+            return;
+        }
+        let addresses = self.addresses_of(&peer);
+        self.dial_peer(peer, addresses);
+    }
+
+    pub(super) fn dial_peer(&mut self, peer: PeerId, addresses: Vec<Multiaddr>) {
+        let right = addresses.into_iter().filter(|address| !self.is_wrong(peer, address));
+        let addresses: Vec<Multiaddr> = right.take(16).collect();
+        tracing::debug!(%peer, ?addresses, "dialing");
+        let opts = DialOpts::peer_id(peer)
+            .condition(PeerCondition::DisconnectedAndNotDialing)
+            .addresses(addresses)
+            .extend_addresses_through_behaviour()
+            .build();
+        if let Err(error) = self.swarm.dial(opts)
+            && !matches!(error, DialError::DialPeerConditionFalse(_))
+        {
+            tracing::debug!(%peer, %error, "not dialed");
+            self.dial_failed(peer, &error);
+        }
+    }
+
+    pub(super) fn connected(&mut self, peer: PeerId, address: &Multiaddr, dialed: bool) {
+        {
+            let mut peers = self.shared.peers.write();
+            let info = peers.entry(peer).or_default();
+            info.address.get_or_insert_with(|| address.clone());
+            if dialed {
+                info.dialed.get_or_insert_with(|| split_peer(address).0);
+            }
+        }
+        self.shared.contacts.lock().connected(&peer);
+        self.links.set_connected(peer, true);
+        let (bare, _) = split_peer(address);
+        for node in &mut self.bootstrap {
+            // An address without a peer id stands for the node that answers there. A reinstalled node has
+            // another peer id than before.
+            if dialed && node.address == bare {
+                node.peer = Some(peer);
+            }
+            if node.peer == Some(peer) && dialed {
+                self.swarm.behaviour_mut().kad.add_address(&peer, bare.clone());
+            }
+        }
+    }
+
+    pub(super) fn disconnected(&mut self, peer: PeerId) {
+        self.shared.peers.write().remove(&peer);
+        self.shared.contacts.lock().lost(peer, now_ms());
+        self.shared.book.lock().left(&peer, now_ms());
+        self.plan_dial(peer, Instant::now());
+        self.links.set_connected(peer, false);
+        self.subscribed.remove(&peer);
+        for group in self.groups.values_mut() {
+            group.waiting.remove(&peer);
+        }
+        let mut alone = Vec::new();
+        for (id, member) in self.shared.groups.write().iter_mut() {
+            if member.peers.remove(&peer) && member.peers.is_empty() {
+                alone.push(*id);
+            }
+        }
+        // The group has lost its last peer. It looks for others as at the beginning.
+        for id in alone {
+            self.dial_members(id);
+            if let Some(group) = self.groups.get_mut(&id) {
+                group.lookups = 0;
+                group.next_lookup = Instant::now();
+            }
+        }
+    }
+}

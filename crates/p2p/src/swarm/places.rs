@@ -1,0 +1,134 @@
+//! Exchanges with other nodes where members are.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use libp2p::{Multiaddr, PeerId};
+use quorate_crypto::member::MemberKey;
+use quorate_ledger::ids::GroupId;
+
+use super::{PRESENCE_WAIT, Task};
+use crate::frame::{Frame, FrameKind};
+use crate::presence::{Presence, PresenceUpdate, with_clock, with_report};
+use crate::{Delivery, now_ms, peer_ref};
+
+impl Task {
+    pub(super) fn sign(&self, id: GroupId, key: &MemberKey) -> Arc<[u8]> {
+        let addresses: Vec<Multiaddr> = self.swarm.external_addresses().cloned().collect();
+        let peer = *self.swarm.local_peer_id();
+        Presence::sign(id, key, peer, &addresses, now_ms()).into()
+    }
+
+    /// Signs this node's items again and sends them to everybody, because its addresses have
+    /// changed.
+    pub(super) fn announce_again(&mut self) {
+        let ids: Vec<GroupId> = self.groups.keys().copied().collect();
+        for id in ids {
+            let Some(group) = self.groups.get(&id) else { continue };
+            let item = self.sign(id, &group.key);
+            if let Some(group) = self.groups.get_mut(&id) {
+                group.item = Arc::clone(&item);
+            }
+            if let Some(member) = self.shared.groups.write().get_mut(&id) {
+                member.item = Some(Arc::clone(&item));
+            }
+            self.publish(id, FrameKind::Presence, &item);
+        }
+    }
+
+    pub(super) fn learn(&mut self, item: Presence) -> PresenceUpdate {
+        let mut groups = self.shared.groups.write();
+        let Some(member) = groups.get_mut(&item.group) else { return PresenceUpdate::Stale };
+        let (peer, group) = (item.peer, item.group);
+        if peer == *self.swarm.local_peer_id() {
+            return PresenceUpdate::Stale;
+        }
+        let addresses = item.addresses.clone();
+        let learnt = member.table.learn(item);
+        let wanted = member.table.wants(&peer);
+        drop(groups);
+        if learnt == PresenceUpdate::New {
+            tracing::debug!(%group, %peer, "a member's place is known");
+            for address in addresses {
+                self.swarm.behaviour_mut().kad.add_address(&peer, address);
+            }
+            self.shared.book.lock().changed = true;
+            if !self.swarm.is_connected(&peer) {
+                self.plan_dial(peer, Instant::now());
+            }
+        }
+        if wanted {
+            // The limit on connections never applies to members to which this node sends something.
+            self.swarm.behaviour_mut().limits.bypass_peer_id(&peer);
+        }
+        learnt
+    }
+
+    pub(super) fn report_waiting(&mut self, id: GroupId, now: Instant) {
+        let Some(group) = self.groups.get_mut(&id) else { return };
+        let over: Vec<PeerId> = group
+            .waiting
+            .iter()
+            .filter(|(_, since)| now.saturating_duration_since(**since) >= PRESENCE_WAIT)
+            .map(|(peer, _)| *peer)
+            .collect();
+        for peer in over {
+            self.ask(id, peer);
+            self.report_connected(id, peer);
+        }
+    }
+
+    /// Asks a connected peer where its member of the group is.
+    pub(super) fn ask(&self, group: GroupId, peer: PeerId) {
+        self.links.send(peer, Frame { kind: FrameKind::Ask, group, payload: Arc::from([]) });
+    }
+
+    /// Asks peers for the time of their clocks now and then. The answer to [`Task::ask`] contains it.
+    pub(super) fn compare_clocks(&self) {
+        if crate::clocks::ask_now() {
+            for group in self.groups.keys() {
+                let peers = self.shared.groups.read().get(group).map(|member| member.peers.clone());
+                peers.iter().flatten().for_each(|peer| self.ask(*group, *peer));
+            }
+        }
+    }
+
+    /// Tells a peer where this node's member of the group is, with this node's clock and report.
+    pub(super) fn tell(&self, id: GroupId, peer: PeerId) {
+        if let Some(group) = self.groups.get(&id) {
+            let report = self.shared.groups.read().get(&id).and_then(|m| m.reports.own().cloned());
+            let payload = with_report(&with_clock(&group.item, now_ms()), report).into();
+            self.links.send(peer, Frame { kind: FrameKind::Presence, group: id, payload });
+        }
+    }
+
+    /// [`Task::tell`] for all peers of the group.
+    pub(super) fn tell_all(&self, id: GroupId) {
+        let peers = self.shared.groups.read().get(&id).map(|member| member.peers.clone());
+        peers.iter().flatten().for_each(|peer| self.tell(id, *peer));
+    }
+
+    pub(super) fn report_connected(&mut self, id: GroupId, peer: PeerId) {
+        let waited = self.groups.get_mut(&id).and_then(|group| group.waiting.remove(&peer));
+        if waited.is_some()
+            && let Some(sink) = self.shared.sink(id)
+        {
+            tracing::debug!(group = %id, %peer, "a peer of the group is connected");
+            sink(Delivery::Connected(peer_ref(peer)));
+        }
+    }
+
+    /// Notes that a connected peer is in a group of this node, and tells it where this node's
+    /// member is.
+    pub(super) fn peer_joined(&mut self, id: GroupId, peer: PeerId) {
+        tracing::debug!(group = %id, %peer, "a peer is in the group");
+        if let Some(member) = self.shared.groups.write().get_mut(&id) {
+            member.peers.insert(peer);
+        }
+        self.met_member(peer);
+        if let Some(group) = self.groups.get_mut(&id) {
+            group.waiting.insert(peer, Instant::now());
+        }
+        self.tell(id, peer);
+    }
+}

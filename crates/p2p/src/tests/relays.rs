@@ -1,0 +1,112 @@
+//! Nodes that can only be reached through a relay.
+
+use super::{Settings, connected, group, key, packet, sink};
+use crate::swarm::SETTLED;
+use crate::{Network, NetworkError, relay_of};
+
+/// A node that other nodes cannot dial directly, because it does not listen.
+async fn behind_nat(n: u8, relay: &Network) -> Network {
+    let settings = Settings {
+        name: "test".to_owned(),
+        version: env!("CARGO_PKG_VERSION"),
+        listen: Vec::new(),
+        external: Vec::new(),
+        bootstrap: relay.listen_addresses(),
+        max_peers: 50,
+        mdns: false,
+        relay: false,
+        relays: Vec::new(),
+        closed: false,
+    };
+    Network::start(settings, &key(n)).await.expect("the network starts")
+}
+
+async fn relay(n: u8, serves: bool) -> Network {
+    let settings = Settings {
+        name: "test".to_owned(),
+        version: env!("CARGO_PKG_VERSION"),
+        listen: vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")],
+        external: Vec::new(),
+        bootstrap: Vec::new(),
+        // The places of a relay come on top of this.
+        max_peers: 1,
+        mdns: false,
+        relay: serves,
+        relays: Vec::new(),
+        closed: false,
+    };
+    Network::start(settings, &key(n)).await.expect("the network starts")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_nodes_without_listeners_talk_through_a_relay() {
+    let relay = relay(1, true).await;
+    let (a, b) = (behind_nat(2, &relay).await, behind_nat(3, &relay).await);
+    let through = relay_of(relay.listen_addresses()[0].clone()).expect("a whole address");
+    a.reserve(through.clone()).await.expect("the relay has room");
+    a.reserve(through).await.expect("it has the place already");
+    let address = a.listen_addresses()[0].to_string();
+    assert!(address.ends_with(&format!("/p2p-circuit/p2p/{}", a.peer_id())), "{address}");
+
+    let (sink_a, mut at_a) = sink();
+    let (sink_b, mut at_b) = sink();
+    a.join(group(), key(12), sink_a).await.expect("joined");
+    b.join(group(), key(13), sink_b).await.expect("joined");
+    connected(&mut at_a).await;
+    connected(&mut at_b).await;
+    b.send_to_member(group(), &key(12).public(), b"through the relay"[..].into());
+    assert_eq!(packet(&mut at_a).await.0, b"through the relay");
+    a.send_to_member(group(), &key(13).public(), b"and back"[..].into());
+    assert_eq!(packet(&mut at_b).await.0, b"and back");
+    for network in [&a, &b, &relay] {
+        network.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_is_no_relay_gives_no_place() {
+    let other = relay(1, false).await;
+    let node = behind_nat(2, &other).await;
+    let through = relay_of(other.listen_addresses()[0].clone()).expect("a whole address");
+    let error = node.reserve(through).await.expect_err("it is no relay");
+    assert!(matches!(error, NetworkError::Relay { .. }), "{error}");
+    assert!(node.listen_addresses().is_empty());
+    node.stop().await;
+    other.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_relay_with_groups_keeps_more_nodes_than_max_peers() {
+    let relay = relay(1, true).await;
+    relay.join(group(), key(11), sink().0).await.expect("joined");
+    let through = relay_of(relay.listen_addresses()[0].clone()).expect("a whole address");
+    let mut nodes = Vec::new();
+    for n in 2..6 {
+        let node = behind_nat(n, &relay).await;
+        let placed = tokio::time::timeout(30 * SETTLED, node.reserve(through.clone())).await;
+        placed.expect("the relay takes the connection").expect("it has room");
+        nodes.push(node);
+    }
+    // By then the relay has closed the connections of peers that it has no use for.
+    tokio::time::sleep(3 * SETTLED).await;
+    for node in &nodes {
+        let lost = relay.shared.contacts.lock().get(&node.peer_id()).last_seen;
+        assert_eq!(lost, None, "the relay has never lost the node");
+    }
+    for network in nodes.iter().chain([&relay]) {
+        network.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_understands_that_its_relay_lacks_a_peer() {
+    let relay = relay(1, true).await;
+    let node = behind_nat(2, &relay).await;
+    let through = relay_of(relay.listen_addresses()[0].clone()).expect("a whole address");
+    node.reserve(through.clone()).await.expect("the relay has room");
+    let absent = through.with_p2p(libp2p::PeerId::random()).expect("it names no peer yet");
+    let error = node.dial_peer(absent).await.expect_err("the peer has no place");
+    assert!(error.to_string().contains("not connected to its relay"), "{error}");
+    node.stop().await;
+    relay.stop().await;
+}

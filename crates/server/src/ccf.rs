@@ -1,0 +1,6 @@
+//! CCF's paths for `cft` groups. They share their form, and the group that they address, with [`crate::kv`].
+
+pub mod files;
+pub mod members;
+pub mod state;
+pub mod tx;

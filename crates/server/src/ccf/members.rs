@@ -1,0 +1,433 @@
+//! How operators change the members of a service.
+
+use std::collections::BTreeSet;
+
+use axum::Json;
+use axum::extract::Request;
+use axum::http::{StatusCode, header};
+use axum::response::IntoResponse as _;
+use libp2p::PeerId;
+use quorate_client::answers::error::Cause;
+use quorate_consensus::raft::NodeId;
+use quorate_ledger::ccf::maps::SINGLE;
+use quorate_node::groups::cft::{RequestedChange, Service, member_change};
+use quorate_replica::cft::api::{Code, Command, ConsensusInfo, Error, NodeInfo, NodeStatus};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::kv::key::body_of;
+use crate::kv::{Refusal, Served, ServiceTarget, json as to_json};
+
+/// The map whose only row is the change of the members in progress.
+const MEMBER_CHANGE: &str = "public:quorate.member_change";
+/// Shortest prefix of an id that is accepted for a node.
+const MIN_PREFIX: usize = 6;
+
+/// A node's identity in the network, as text.
+pub fn peer_text(node: &NodeInfo) -> Option<String> {
+    PeerId::from_bytes(&node.peer.0).ok().map(|peer| peer.to_string())
+}
+
+/// Finds the node with this id, or with an id that begins so.
+///
+/// # Errors
+/// If no node or several nodes match.
+pub fn find_node(nodes: &[NodeInfo], text: &str) -> Result<NodeId, Refusal> {
+    let text = text.to_ascii_lowercase();
+    if text.len() < MIN_PREFIX {
+        let message = format!("a node's id needs at least {MIN_PREFIX} digits, `{text}` has less");
+        return Err(Refusal::input(message));
+    }
+    let mut found = nodes.iter().filter(|node| node.node_id.to_string().starts_with(&text));
+    match (found.next(), found.next()) {
+        (Some(node), None) => Ok(node.node_id),
+        (Some(_), Some(_)) => Err(Refusal::input(format!("`{text}` begins several nodes' ids"))),
+        (None, _) => Err(Refusal::not_found(format!("the service knows no node {text}"))
+            .hint("GET /node/network/nodes lists them")),
+    }
+}
+
+/// A node's status as the API writes it.
+pub const fn status_text(status: NodeStatus) -> &'static str {
+    match status {
+        NodeStatus::Pending => "Pending",
+        NodeStatus::Trusted => "Trusted",
+        NodeStatus::Retired => "Retired",
+    }
+}
+
+/// `GET /node/members`
+pub async fn list(target: ServiceTarget) -> Served {
+    let service = &target.service;
+    let (nodes, info, blocked) = service
+        .read(|ledger| Ok((ledger.nodes()?, ledger.consensus()?, ledger.removable()?.blocked)))
+        .await?;
+    let live = service.live();
+    let (last, own) = (live.status.last.seqno, live.status.node_id);
+    let shown: Vec<Value> = nodes
+        .iter()
+        .map(|node| {
+            let id = node.node_id;
+            let matched = match info.acks.get(&id) {
+                Some((seqno, _)) => Some(*seqno),
+                None => (id == own).then_some(last),
+            };
+            let learner = node.learner || info.learners.contains(&id);
+            let status = match node.status {
+                NodeStatus::Pending if learner => "Learner",
+                status => status_text(status),
+            };
+            let mut shown = json!({
+                "node_id": id.to_string(),
+                "status": status,
+                "leader": info.primary_id == Some(id),
+                "match": matched,
+                "behind": matched.map(|matched| last.saturating_sub(matched)),
+                "address": node.rpc_address,
+                "peer_id": peer_text(node),
+            });
+            if let Some(ms) = info.silence.get(&id) {
+                shown["silent_ms"] = json!(ms);
+            }
+            let phase = blocked.iter().find(|blocked| blocked.node_id == id);
+            if let Some(blocked) = phase {
+                shown["phase"] = json!(blocked.phase);
+            } else if node.retired_committed {
+                shown["phase"] = json!("RetiredCommitted");
+            }
+            shown
+        })
+        .collect();
+    let trusted = nodes.iter().filter(|node| node.status == NodeStatus::Trusted).count();
+    Ok(to_json(&json!({
+        "nodes": shown,
+        "quorum": trusted / 2 + 1,
+        "tolerates": trusted.saturating_sub(1) / 2,
+        "change": current(service).await?.1,
+        "health": target.health(),
+    })))
+}
+
+/// The row of the ledger with the learners and the purpose of a change.
+#[derive(Deserialize)]
+struct Learning {
+    joins: Vec<String>,
+    leaves: Vec<String>,
+}
+
+/// The progress of a change.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum ChangeProgress {
+    CatchingUp,
+    Appended,
+    Committed,
+    Aborted,
+}
+
+impl ChangeProgress {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::CatchingUp => "CatchingUp",
+            Self::Appended => "Appended",
+            Self::Committed => "Committed",
+            Self::Aborted => "Aborted",
+        }
+    }
+
+    /// The progress of a change that no longer waits for learners, according to the committed state
+    /// and the configurations.
+    fn of(change: &RequestedChange, nodes: &[NodeInfo], info: &ConsensusInfo) -> Self {
+        let status = |id: &NodeId| nodes.iter().find(|node| node.node_id == *id).map(|n| n.status);
+        // The leader leaves out joiners that have died, so one that has joined is enough.
+        let some =
+            |is_in: &dyn Fn(&NodeId) -> bool| change.add.is_empty() || change.add.iter().any(is_in);
+        let joined = some(&|id| status(id) == Some(NodeStatus::Trusted));
+        let left =
+            change.remove.iter().all(|id| matches!(status(id), None | Some(NodeStatus::Retired)));
+        let configured = info.configs.last().is_some_and(|config| {
+            some(&|id| config.nodes.contains_key(id))
+                && !change.remove.iter().any(|id| config.nodes.contains_key(id))
+        });
+        match (change.aborted, joined && left, configured) {
+            (false, true, _) if info.settled => Self::Committed,
+            (false, true, _) | (false, false, true) => Self::Appended,
+            _ => Self::Aborted,
+        }
+    }
+}
+
+fn texts(ids: &[NodeId]) -> Vec<String> {
+    ids.iter().map(NodeId::to_string).collect()
+}
+
+fn shown(change: &RequestedChange, progress: ChangeProgress) -> Value {
+    json!({
+        "id": change.tx.to_string(),
+        "add": texts(&change.add),
+        "remove": texts(&change.remove),
+        "state": progress.name(),
+        "transaction_id": change.tx.to_string(),
+    })
+}
+
+/// The change in progress, whoever has requested it. If there is none, the last one that was
+/// requested on this node.
+async fn current(service: &Service) -> Result<(Option<ChangeProgress>, Value), Refusal> {
+    let last = service.change();
+    let read = service.read(|ledger| {
+        let row = ledger.local_value(MEMBER_CHANGE, &SINGLE)?;
+        let members = || Ok((ledger.nodes()?, ledger.consensus()?));
+        Ok(describe(last, ledger.last().seqno, row.as_deref(), members))
+    });
+    read.await?
+}
+
+/// Describes a change from one moment of the member. `last` is the change that was last requested
+/// on this node, `head` the last entry of the log, and `row` that of [`MEMBER_CHANGE`].
+fn describe(
+    last: Option<RequestedChange>,
+    head: u64,
+    row: Option<&[u8]>,
+    members: impl FnOnce() -> Result<(Vec<NodeInfo>, ConsensusInfo), Error>,
+) -> Result<(Option<ChangeProgress>, Value), Refusal> {
+    if let Some(row) = row {
+        let row: Learning = serde_json::from_slice(row).map_err(|error| {
+            Error::new(Code::InternalError, format!("{MEMBER_CHANGE}: {error}"))
+        })?;
+        let same = |last: &RequestedChange| {
+            let joins: BTreeSet<String> = texts(&last.add).into_iter().collect();
+            joins.iter().eq(&row.joins)
+        };
+        let tx = last.filter(same).map(|last| last.tx.to_string());
+        let mut shown = json!({
+            "id": tx,
+            "add": row.joins,
+            "remove": row.leaves,
+            "state": ChangeProgress::CatchingUp.name(),
+        });
+        if let Some(tx) = tx {
+            shown["transaction_id"] = json!(tx);
+        }
+        return Ok((Some(ChangeProgress::CatchingUp), shown));
+    }
+    let Some(mut last) = last else { return Ok((None, Value::Null)) };
+    if head < last.tx.seqno {
+        // The change was requested on this node, but its row is not in the log here yet.
+        let progress =
+            if last.add.is_empty() { ChangeProgress::Appended } else { ChangeProgress::CatchingUp };
+        return Ok((Some(progress), shown(&last, progress)));
+    }
+    let (nodes, info) = members()?;
+    let progress = ChangeProgress::of(&last, &nodes, &info);
+    if matches!(progress, ChangeProgress::Appended | ChangeProgress::Committed) {
+        // The leader has left out those that did not answer: they still wait to be let in.
+        last.add.retain(|id| {
+            info.configs.last().is_some_and(|config| config.nodes.contains_key(id))
+                || nodes.iter().any(|n| n.node_id == *id && n.status != NodeStatus::Pending)
+        });
+    }
+    Ok((Some(progress), shown(&last, progress)))
+}
+
+/// The nodes that a request adds and removes.
+async fn wanted(
+    service: &Service,
+    request: Request,
+) -> Result<(Vec<NodeId>, Vec<NodeId>), Refusal> {
+    let body = body_of(request.into_body()).await?;
+    let body = quorate_node::config::text::json(&body)
+        .map_err(|error| Refusal::input(error.to_string()))?;
+    let body: Value =
+        serde_json::from_slice(&body).map_err(|error| Refusal::input(format!("JSON: {error}")))?;
+    let mut names = body.as_object().into_iter().flatten().map(|(name, _)| name.as_str());
+    if let Some(name) = names.find(|name| !["add", "remove"].contains(name)) {
+        return Err(Refusal::input(format!("unknown field `{name}`, expected `add` or `remove`")));
+    }
+    let known = service.read(|ledger| ledger.nodes()).await?;
+    let ids = |name: &str| -> Result<Vec<NodeId>, Refusal> {
+        let list = match &body[name] {
+            Value::Null => return Ok(Vec::new()),
+            Value::Array(list) => list,
+            _ => return Err(Refusal::input(format!("`{name}` must be a list of ids"))),
+        };
+        let mut ids = Vec::new();
+        for item in list {
+            let text = item.as_str().ok_or_else(|| Refusal::input("an id is a text"))?;
+            let id = find_node(&known, text).map_err(unknown_node)?;
+            if ids.contains(&id) {
+                return Err(Refusal::input(format!("`{name}` names {text} twice")));
+            }
+            ids.push(id);
+        }
+        Ok(ids)
+    };
+    let (add, remove) = (ids("add")?, ids("remove")?);
+    member_change(&add, &remove).map_err(|error| Refusal::from(error).cause(Cause::EmptyChange))?;
+    Ok((add, remove))
+}
+
+fn unknown_node(refusal: Refusal) -> Refusal {
+    if refusal.code() != Code::ResourceNotFound.name() {
+        return refusal;
+    }
+    refusal.renamed(StatusCode::BAD_REQUEST, "UnknownNode")
+}
+
+/// `POST /node/members/plan`
+pub async fn plan(target: ServiceTarget, request: Request) -> Served {
+    let service = &target.service;
+    let (add, remove) = wanted(service, request).await?;
+    let change = member_change(&add, &remove)?;
+    let plan = service.read(move |ledger| ledger.plan(&change)).await?;
+    let before = plan.before.len();
+    let mut shown = json!({
+        "quorum_before": before / 2 + 1,
+        "quorum_after": plan.quorum,
+        "tolerates_before": before.saturating_sub(1) / 2,
+        "tolerates_after": plan.tolerates,
+        "nodes_before": texts(&plan.before),
+        "nodes_after": texts(&plan.after),
+        "learners": texts(&plan.learners),
+        "silent": texts(&plan.silent),
+        "warnings": plan.warnings,
+        "possible": plan.refused.is_none(),
+    });
+    if let Some(error) = &plan.refused {
+        shown["reason"] = json!(error.message);
+    }
+    Ok(to_json(&shown))
+}
+
+/// `POST /node/members`
+pub async fn start(target: ServiceTarget, request: Request) -> Served {
+    let (add, remove) = wanted(&target.service, request).await?;
+    let progress =
+        if add.is_empty() { ChangeProgress::Appended } else { ChangeProgress::CatchingUp };
+    let change = target.service.start_change(add, remove).await?;
+    let body = Json(json!({ "change": shown(&change, progress) }));
+    Ok((StatusCode::ACCEPTED, body).into_response())
+}
+
+/// `GET /node/members/change`
+pub async fn change(target: ServiceTarget) -> Served {
+    let (_, change) = current(&target.service).await?;
+    Ok(to_json(&json!({ "change": change })))
+}
+
+/// `DELETE /node/members/change`
+pub async fn abort(target: ServiceTarget) -> Served {
+    let (progress, mut change) = current(&target.service).await?;
+    match progress {
+        Some(ChangeProgress::CatchingUp) => {
+            target.service.abort_change().await?;
+            change["state"] = json!(ChangeProgress::Aborted.name());
+            Ok(to_json(&json!({ "change": change })))
+        }
+        Some(ChangeProgress::Appended | ChangeProgress::Committed) => Err(Refusal::new(
+            StatusCode::CONFLICT,
+            "TooLate",
+            "the change is in the ledger already",
+            "wait until it is committed, then change it back",
+        )),
+        Some(ChangeProgress::Aborted) | None => {
+            Err(Refusal::not_found("no change of the members is going on")
+                .cause(Cause::NoChange)
+                .hint("GET /node/members shows them"))
+        }
+    }
+}
+
+/// `POST /node/members/nominate`
+pub async fn nominate(target: ServiceTarget) -> Served {
+    target.service.command(Command::Nominate).await?;
+    let kind = [(header::CONTENT_TYPE, "application/json")];
+    Ok((StatusCode::ACCEPTED, kind, r#"{"nominated":true}"#).into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use quorate_replica::cft::api::{
+        ConfigurationInfo, ConsensusInfo, NodeId, NodeInfo, NodeStatus, PeerRef, TxId,
+    };
+
+    use super::{ChangeProgress, RequestedChange, describe, find_node};
+
+    fn node(first: u8, last: u8) -> NodeInfo {
+        let mut id = [first; 32];
+        id[31] = last;
+        NodeInfo {
+            node_id: NodeId(id),
+            status: NodeStatus::Trusted,
+            retired_committed: false,
+            learner: false,
+            primary: false,
+            peer: PeerRef(Arc::from([].as_slice())),
+            rpc_address: String::new(),
+            last_written: 0,
+        }
+    }
+
+    #[test]
+    fn a_node_is_named_by_the_unique_beginning_of_its_id() {
+        let nodes = [node(0xaa, 1), node(0xab, 1), node(0xab, 2)];
+        assert_eq!(find_node(&nodes, "AAaaaa").expect("one"), nodes[0].node_id);
+        let whole = nodes[2].node_id.to_string();
+        assert_eq!(find_node(&nodes, &whole).expect("one"), nodes[2].node_id);
+        for (text, code) in
+            [("aaaaa", "InvalidInput"), ("ababab", "InvalidInput"), ("cccccc", "ResourceNotFound")]
+        {
+            assert_eq!(find_node(&nodes, text).expect_err(text).code(), code);
+        }
+    }
+
+    fn consensus(members: &[&NodeInfo]) -> ConsensusInfo {
+        let nodes = members.iter().map(|node| (node.node_id, String::new())).collect();
+        ConsensusInfo {
+            configs: vec![ConfigurationInfo { idx: 1, nodes }],
+            acks: Default::default(),
+            retired: false,
+            leadership_state: None,
+            retirement_phase: None,
+            primary_id: None,
+            current_view: 2,
+            ticking: true,
+            learners: Vec::new(),
+            settled: true,
+            silence: Default::default(),
+        }
+    }
+
+    /// What a member shows of a change that adds `add`, with this row, these nodes and this configuration.
+    fn seen(
+        add: &[&NodeInfo],
+        row: Option<&str>,
+        config: &[&NodeInfo],
+    ) -> (Option<ChangeProgress>, serde_json::Value) {
+        let nodes = add.iter().map(|node| (*node).clone()).collect();
+        let add = add.iter().map(|node| node.node_id).collect();
+        let last = RequestedChange { tx: TxId::new(2, 7), add, remove: Vec::new(), aborted: false };
+        let members = || Ok((nodes, consensus(config)));
+        describe(Some(last), 9, row.map(str::as_bytes), members).expect("it is answered")
+    }
+
+    #[test]
+    fn a_node_that_did_not_answer_is_not_shown_as_added() {
+        let (joined, dead) = (node(2, 2), NodeInfo { status: NodeStatus::Pending, ..node(3, 3) });
+        let (progress, shown) = seen(&[&dead, &joined], None, &[&joined]);
+        assert_eq!(progress, Some(ChangeProgress::Committed));
+        assert_eq!(shown["add"], serde_json::json!([joined.node_id.to_string()]));
+    }
+
+    #[test]
+    fn each_stage_of_a_change_has_its_state() {
+        let (first, joined) = (node(1, 1), node(2, 2));
+        let pending = NodeInfo { status: NodeStatus::Pending, ..joined.clone() };
+        let row = format!(r#"{{"joins":["{}"],"leaves":[]}}"#, hex::encode(joined.node_id.0));
+        assert_eq!(seen(&[&pending], Some(&row), &[&first]).0, Some(ChangeProgress::CatchingUp));
+        assert_eq!(seen(&[&pending], None, &[&first, &pending]).0, Some(ChangeProgress::Appended));
+        assert_eq!(seen(&[&joined], None, &[&first, &joined]).0, Some(ChangeProgress::Committed));
+        assert_eq!(seen(&[&pending], None, &[&first]).0, Some(ChangeProgress::Aborted));
+    }
+}

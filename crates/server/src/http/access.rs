@@ -1,0 +1,364 @@
+//! Decides which callers may use which paths.
+//!
+//! Programs on this machine may do everything. All other callers need a token of this node, also foreign web pages in
+//! a browser on this machine. With `api.require_token` every caller needs one. The node checks the caller before it
+//! looks for the group, so a refusal tells nothing about which groups exist.
+//!
+//! | module | what it decides |
+//! |---|---|
+//! | [`source`] | where a request comes from |
+//! | [`rules`] | which role may use which class of paths |
+//! | [`members`] | whether the member that holds a token still belongs to its group, and what it may send |
+//! | [`seeds`] | what the group's lists leave of the rights of a seed |
+
+pub mod members;
+mod rules;
+pub mod seeds;
+mod source;
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Once};
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use axum::extract::rejection::RawPathParamsRejection;
+use axum::extract::{ConnectInfo, RawPathParams, Request, State};
+use axum::http::request::Parts;
+use axum::http::{Method, header};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::MethodRouter;
+use quorate_ledger::ccf::stamp::Caller;
+use quorate_ledger::ids::GroupId;
+use quorate_node::tokens::{Grant, Role, TokenError};
+use serde_json::Map;
+
+use super::acts::Act;
+use super::input::{Declared, Params, bytes_of};
+use crate::kv::Policy;
+use crate::limits::START_WAIT;
+use crate::routes::Endpoint;
+use crate::{ApiError, Context, kv};
+pub use rules::Access;
+use source::RequestOrigin;
+
+/// How often the node checks the token of an idle stream. It also checks before the stream carries any data, so this
+/// only bounds how long the connection stays open.
+const RECHECK: Duration = Duration::from_secs(1);
+
+/// Why the node has admitted a caller.
+#[derive(Clone)]
+pub struct Authorization {
+    /// The caller's token and its rights; `None` if it needed none.
+    token: Option<Arc<(String, Grant)>>,
+    source: RequestOrigin,
+    /// Whether the node would have admitted the caller without a token.
+    is_trusted: bool,
+}
+
+impl Authorization {
+    /// The rights of the caller's token; `None` if it needed none.
+    pub fn grant(&self) -> Option<&Grant> {
+        self.token.as_deref().map(|(_, grant)| grant)
+    }
+
+    /// The caller, as a `cft` group records it with a write.
+    pub fn caller(&self) -> Caller {
+        self.grant().map_or(Caller::Local, |grant| Caller::Token(grant.claims.name.as_str().into()))
+    }
+
+    /// Whether the caller runs on the node's machine.
+    pub const fn is_here(&self) -> bool {
+        self.source.is_here()
+    }
+
+    /// Whether the caller may know that this node has a group.
+    pub fn sees(&self, group: GroupId) -> bool {
+        self.grant().is_none_or(|grant| grant.claims.covers(&group.to_string()))
+    }
+
+    /// Whether the caller may know the key of a group.
+    pub fn sees_key(&self, group: GroupId) -> bool {
+        self.grant().is_none_or(|grant| permits(grant, Access::GroupKey, &group.to_string()))
+    }
+
+    /// Whether the caller may post or write to a group as this node's member.
+    pub fn posts_to(&self, group: GroupId) -> bool {
+        self.is_trusted
+            || self.grant().is_none_or(|grant| permits(grant, Access::Post, &group.to_string()))
+    }
+
+    /// Whether the caller's token is still valid.
+    pub fn still_holds(&self, context: &Context) -> bool {
+        self.token.as_deref().is_none_or(|(token, _)| valid(context, token).is_ok())
+    }
+
+    /// Reads the body of an admitted request. The caller can hold it back until its token has ended, so the node checks
+    /// the token again.
+    ///
+    /// # Errors
+    /// 400, 401, 413 or 503.
+    pub async fn receive(
+        &self,
+        context: &Context,
+        body: Body,
+        limit: usize,
+    ) -> Result<Bytes, ApiError> {
+        let bytes = bytes_of(body, limit).await?;
+        if let Some((token, _)) = self.token.as_deref() {
+            valid(context, token)?;
+        }
+        Ok(bytes)
+    }
+
+    /// Returns when the caller's token is not valid any more.
+    pub async fn ended(&self, context: &Context) {
+        if self.token.is_none() {
+            return std::future::pending().await;
+        }
+        loop {
+            tokio::time::sleep(RECHECK).await;
+            if !self.still_holds(context) {
+                return;
+            }
+        }
+    }
+}
+
+struct Guard {
+    context: Context,
+    access: Access,
+    act: Option<Act>,
+    declared: Declared,
+    policy: Policy,
+    /// Whether the path belongs to the API of `cft` groups, which has errors of another form.
+    of_service: bool,
+}
+
+/// The handler of an endpoint behind the check of its callers. It may extract the [`Authorization`]. Its
+/// [`Input`](super::input::JsonInput) and [`Params`] refuse declared fields of a wrong type.
+pub fn guard(endpoint: Endpoint, context: &Context) -> MethodRouter<Context> {
+    let guard = Guard {
+        context: context.clone(),
+        access: endpoint.access,
+        act: Act::of(&endpoint),
+        declared: Declared::of(&endpoint),
+        policy: Policy::of(&endpoint),
+        of_service: kv::is_path(&endpoint.path),
+    };
+    endpoint.handler.route_layer(from_fn_with_state(Arc::new(guard), check))
+}
+
+async fn check(
+    State(guard): State<Arc<Guard>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    path: Result<RawPathParams, RawPathParamsRejection>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let Guard { context, access, act, declared, policy, of_service } = &*guard;
+    let answer = async {
+        let path = path.map_err(|error| ApiError::invalid(error.body_text()))?;
+        let group = path.iter().find(|(name, _)| *name == "gid").map(|(_, value)| value);
+        let (mut parts, body) = request.into_parts();
+        wait_for_start(context, *access).await;
+        let pass = allowed(context, *access, peer.ip(), group, &parts)?;
+        if let Err(refusal) = policy.apply(context, group, &pass, &parts).await {
+            return if *of_service { Ok(refusal.into_response()) } else { Err(refusal.into_api()) };
+        }
+        parts.extensions.insert(pass.clone());
+        // The handlers of services check their parameters themselves.
+        if !of_service {
+            parts.extensions.insert(*declared);
+        }
+        if parts.method.is_safe() && act.is_none() {
+            return Ok(next.run(Request::from_parts(parts, body)).await);
+        }
+        let request = Request::from_parts(
+            parts,
+            pass.receive(context, body, policy.body_limit(context, group)).await?,
+        );
+        let Some(act) = act.clone() else { return Ok(next.run(request.map(Body::from)).await) };
+        let details: Map<_, _> = path
+            .iter()
+            .map(|(name, value)| (name.replace("gid", "group_id"), value.into()))
+            .collect();
+        act.run(context.clone(), peer.ip(), details, request, next).await
+    };
+    match answer.await {
+        Ok(response) => response,
+        Err(error) if *of_service => kv::refusal_of(error).into_response(),
+        Err(error) => error.into_response(),
+    }
+}
+
+/// Takes the permission of CORS from answers to a foreign page on this machine that has sent no token. The browser then
+/// lets the page read none of them.
+pub async fn hide_from_pages(
+    State(context): State<Context>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    request: Request,
+    next: Next,
+) -> Response {
+    static WARNED: Once = Once::new();
+    let (parts, body) = request.into_parts();
+    let allowed_origins = &context.node.config().api.allowed_origins;
+    let stranger = parts.headers.get(header::ORIGIN).cloned().filter(|_| {
+        // A preflight never has the token.
+        parts.method != Method::OPTIONS
+            && RequestOrigin::of(peer.ip(), &parts, allowed_origins) == RequestOrigin::ForeignPage
+            && token(&parts).is_none()
+    });
+    let mut answer = next.run(Request::from_parts(parts, body)).await;
+    if let Some(origin) = stranger {
+        answer.headers_mut().remove(header::ACCESS_CONTROL_ALLOW_ORIGIN);
+        // The browser hides the hint in the answer from the page's developer, too.
+        WARNED.call_once(|| {
+            tracing::warn!(
+                ?origin,
+                "refused a web page without a token; if it is yours, see api.allowed_origins"
+            );
+        });
+    }
+    answer
+}
+
+/// Holds a request until the node has opened its groups, for at most [`START_WAIT`].
+pub async fn wait_for_start(context: &Context, access: Access) {
+    if context.node.is_starting() && !access.is_served_while_starting() {
+        // If the time runs out, `allowed` refuses the request. The box keeps the timer out of all other requests.
+        let _ = Box::pin(tokio::time::timeout(START_WAIT, context.node.started())).await;
+    }
+}
+
+/// Checks whether a caller may use a path. `group` is the group that the path names. If it names none and its class is
+/// about one group, that is the main service.
+///
+/// # Errors
+/// 401 or 403; 503 while the node starts.
+pub fn allowed(
+    context: &Context,
+    access: Access,
+    peer: IpAddr,
+    group: Option<&str>,
+    parts: &Parts,
+) -> Result<Authorization, ApiError> {
+    // Rights and answers depend on the node's groups, so any other answer could be wrong and look final.
+    if context.node.is_starting() && !access.is_served_while_starting() {
+        return Err(ApiError::starting());
+    }
+    let config = &context.node.config().api;
+    let source = RequestOrigin::of(peer, parts, &config.allowed_origins);
+    let trusted =
+        source == RequestOrigin::Local || (source == RequestOrigin::Browser && !access.is_local());
+    let is_trusted = trusted && !config.require_token;
+    let needs_none = access == Access::Everybody || is_trusted;
+    // The node also looks at a token that the caller does not need, so that the audit log names it, and so that
+    // streams and new tokens end with it.
+    let checked = token(parts).map(|token| {
+        let grant = authorize(context, access, group, &token)?;
+        Ok(Arc::new((token, grant)))
+    });
+    let may_be_remote = !access.is_local()
+        || matches!(&checked, Some(Ok(token)) if token.1.claims.role == Role::Backup);
+    match checked {
+        _ if !source.is_here() && !may_be_remote => {
+            Err(ApiError::forbidden("this is for callers on the node's own machine").hint(
+                "call 127.0.0.1 there, not through a proxy; a token of the role backup takes backups from elsewhere",
+            ))
+        }
+        Some(Ok(token)) => Ok(Authorization { token: Some(token), source, is_trusted }),
+        _ if needs_none => Ok(Authorization { token: None, source, is_trusted }),
+        Some(Err(error)) => Err(error),
+        None => Err(no_token(access, source)),
+    }
+}
+
+/// The rights of a token that is valid now.
+pub fn valid(context: &Context, token: &str) -> Result<Grant, TokenError> {
+    let grant = context.node.tokens().check(token)?;
+    if let Some(holder) = &grant.holder {
+        members::check(&context.node, holder)?;
+    }
+    Ok(grant)
+}
+
+fn authorize(
+    context: &Context,
+    access: Access,
+    group: Option<&str>,
+    token: &str,
+) -> Result<Grant, ApiError> {
+    let grant = match valid(context, token) {
+        // Members find a restored node by their seeds, also before its operator has resumed them.
+        Err(TokenError::Suspended(grant)) if access == Access::Join && grant.of_seed => *grant,
+        other => other?,
+    };
+    let main = || context.node.main_service().map(|service| service.id().to_string());
+    let group = group.map(str::to_owned).or_else(main).unwrap_or_default();
+    // The role `node` reads no decrypted posts, and so no values of a group that has posts.
+    let has_posts = access == Access::ServiceRead
+        && grant.claims.role == Role::Node
+        && context.group(&group).is_ok();
+    let access = if has_posts { Access::Read } else { access };
+    if permits(&grant, access, &group) { Ok(grant) } else { Err(ApiError::not_allowed(&grant)) }
+}
+
+fn permits(grant: &Grant, access: Access, group: &str) -> bool {
+    let Grant { claims, holder, of_seed, .. } = grant;
+    let is_member = || holder.as_ref().is_some_and(|holder| holder.group.to_string() == group);
+    claims.role == Role::Chain
+        || (access.roles().contains(&claims.role)
+            && (access == Access::Overview || claims.covers(group))
+            && (access != Access::GroupKey || is_member())
+            && (!of_seed || access.admits_seeds()))
+}
+
+/// The refusal of a caller that needs a token and has sent none.
+fn no_token(access: Access, source: RequestOrigin) -> ApiError {
+    let error = ApiError::from(TokenError::Malformed);
+    match source {
+        RequestOrigin::Browser | RequestOrigin::ForeignPage if access.is_local() => {
+            ApiError::forbidden("web pages need a token for this, also on this machine")
+                .hint("send one of role chain: Authorization: Bearer TOKEN")
+        }
+        RequestOrigin::ForeignPage => error.hint(
+            "a page of another origin needs a token, also on the node's machine: Authorization: Bearer TOKEN. The \
+             node's operator can name pages that need none in api.allowed_origins",
+        ),
+        RequestOrigin::Local | RequestOrigin::Browser => error.hint(
+            "api.require_token is set: `quorate token create --data-dir DIR` makes a token on \
+             the node's machine",
+        ),
+        RequestOrigin::Proxy(hint) => error.hint(hint),
+        RequestOrigin::Remote => error,
+    }
+}
+
+/// The token of a request: `Authorization: Bearer TOKEN`, or `?jwt=TOKEN`.
+pub fn token(parts: &Parts) -> Option<String> {
+    let value = parts.headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+    let bearer = value
+        .and_then(|value| value.split_once(' '))
+        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
+        .map(|(_, token)| token.trim().to_owned());
+    bearer.or_else(|| {
+        let params = Params::parse(parts.uri.query().unwrap_or_default());
+        params.get("jwt").map(|token| token.trim().to_owned())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_scheme_of_a_token_has_no_case() {
+        let cases =
+            [("Bearer a.b.c", Some("a.b.c")), ("bearer  a.b.c", Some("a.b.c")), ("Basic x", None)];
+        for (value, expected) in cases {
+            let request = Request::builder().header("authorization", value).body(());
+            assert_eq!(token(&request.expect("a request").into_parts().0).as_deref(), expected);
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Tokens that belong to a member of a group, and end when the group removes that member.
+
+use std::collections::BTreeSet;
+
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::group::Encryption;
+use quorate_ledger::proto::MapWrite;
+use quorate_ledger::trx::TrxType;
+use quorate_node::audit::AuditRecord;
+use quorate_node::groups::blocks::Group;
+use quorate_node::node::{Hosted, Node};
+use quorate_node::tokens::{Holder, Membership, Revoke, TokenError};
+use quorate_replica::api::CommandError;
+use quorate_replica::cft::api::NodeStatus;
+use serde_json::json;
+
+use super::{Authorization, RECHECK};
+use crate::ApiError;
+
+/// The last block or entry of a group on this node, and how `member` belongs to the group there. `None` while the node
+/// does not know the group's members.
+fn memberships(group: &Hosted, member: &str) -> Option<(u64, BTreeSet<Membership>)> {
+    match group {
+        Hosted::Group(group) => {
+            let permissions = group.permissions()?;
+            let of_key = |key: MemberPublicKey| {
+                let (user, producer) = (permissions.is_user(&key), permissions.is_producer(&key));
+                let descriptor = group.descriptor();
+                let public = descriptor.encryption == Encryption::Public;
+                let inside = public || user || producer || key == descriptor.owner;
+                [
+                    user.then_some(Membership::User),
+                    producer.then_some(Membership::Producer),
+                    (inside && permissions.permit(key, TrxType::Post)).then_some(Membership::Posts),
+                    (inside && permissions.permit(key, TrxType::ReqBlock))
+                        .then_some(Membership::Reads),
+                ]
+            };
+            let held = member.parse().map(of_key).unwrap_or_default();
+            Some((permissions.head.0, held.into_iter().flatten().collect()))
+        }
+        Hosted::Service(service) => {
+            let live = service.live();
+            let trusted = live.nodes.iter().filter(|node| node.status == NodeStatus::Trusted);
+            let held = trusted.filter(|node| node.node_id.to_string() == member);
+            let held = held.map(|_| Membership::Node).collect();
+            (!live.nodes.is_empty()).then(|| (live.committed().seqno, held))
+        }
+    }
+}
+
+/// The holder of a new token.
+///
+/// # Errors
+/// 400 if `member` does not belong to the group now.
+pub fn holder(group: &Hosted, member: String) -> Result<Holder, ApiError> {
+    match memberships(group, &member) {
+        Some((since, memberships)) if !memberships.is_empty() => {
+            Ok(Holder { group: group.id(), member, since, memberships })
+        }
+        _ => Err(ApiError::invalid(format!("member names no member of group {}", group.id())).hint(
+            "give the key of a member that the group has admitted, or in a cft group the whole id of a trusted node",
+        )),
+    }
+}
+
+/// Checks that the holder of a token still belongs to its group in every way in which it did at first.
+pub fn check(node: &Node, holder: &Holder) -> Result<(), TokenError> {
+    match node.group(holder.group).and_then(|group| memberships(&group, &holder.member)) {
+        // A restored node passes through blocks from before the member's admission.
+        Some((head, held)) if head >= holder.since => {
+            if held.is_superset(&holder.memberships) {
+                Ok(())
+            } else {
+                Err(TokenError::Removed)
+            }
+        }
+        _ => Err(TokenError::MemberUnknown),
+    }
+}
+
+/// Checks that the member of the caller's token could itself send a trx of this type, with these writes to
+/// the group's maps. The group sees only this node's member, who signs the trx.
+///
+/// # Errors
+/// If the group's lists or its rules about writers forbid that.
+pub fn check_sender(
+    pass: &Authorization,
+    group: &Group,
+    kind: TrxType,
+    writes: &[MapWrite],
+) -> Result<(), CommandError> {
+    let holder = pass.grant().and_then(|grant| grant.holder.as_ref());
+    let Some(holder) = holder.filter(|holder| holder.group == group.id()) else { return Ok(()) };
+    let (Ok(member), Some(permissions)) = (holder.member.parse(), group.permissions()) else {
+        return Err(CommandError::NotReady);
+    };
+    if !permissions.permit(member, kind) {
+        let kind = kind.as_str_name();
+        let why = format!("{kind} trxs are not allowed for the member of this token");
+        return Err(CommandError::Forbidden(why));
+    }
+    permissions.permit_writes(&group.descriptor().owner, member, writes)
+}
+
+/// Revokes the tokens of removed members, so that they stay invalid if the group admits the member again. Never
+/// returns.
+pub async fn revoke_removed(node: &Node) {
+    loop {
+        tokio::time::sleep(RECHECK).await;
+        for (id, holder) in node.tokens().holders() {
+            if !matches!(check(node, &holder), Err(TokenError::Removed)) {
+                continue;
+            }
+            let revoking = node.clone();
+            let revoke = move || revoking.tokens().revoke(&Revoke::Named(id), false);
+            // While the disk refuses this, `check` keeps the token out.
+            if let Ok(Ok(ids)) = tokio::task::spawn_blocking(revoke).await {
+                let details =
+                    json!({ "ids": ids, "group_id": holder.group, "member": holder.member });
+                let record = AuditRecord::new("revoke token of removed member", "node", details);
+                record.store_or_warn(&node.config().data_dir).await;
+            }
+        }
+    }
+}

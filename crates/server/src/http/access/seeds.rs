@@ -1,0 +1,84 @@
+//! Applies a group's lists to the tokens in its seeds.
+//!
+//! Such a token does not tell the node which member holds it. So when the owner denies one member something, every
+//! seed from before that time may be in this member's hands, and loses the same right. Newer seeds have it.
+
+use std::sync::Arc;
+
+use quorate_ledger::proto::Trx;
+use quorate_ledger::trx::{Sender, TrxType};
+use quorate_node::groups::blocks::Group;
+use serde_json::Map;
+
+use super::Authorization;
+use crate::http::input::Params;
+use crate::{ApiError, Context};
+
+/// Why a seed reads no posts.
+pub const WITHHELD: &str = "the group's lists keep some members from reading (REQ_BLOCK), and one of them may hold this seed";
+
+/// Whether the caller has a seed that a member without this permission may hold.
+fn is_suspect(pass: &Authorization, group: &Group, kind: TrxType) -> bool {
+    let Some(known) = pass.grant().and_then(|grant| grant.denials_before_seed()) else {
+        return false;
+    };
+    group.permissions().is_some_and(|permissions| {
+        permissions.follow_allow_list(kind) || permissions.latest_denial(Some(kind)) > Some(known)
+    })
+}
+
+/// Checks that a caller may read the trxs of a group.
+///
+/// # Errors
+/// 403.
+pub fn check_reader(pass: &Authorization, group: &Group) -> Result<(), ApiError> {
+    if is_suspect(pass, group, TrxType::ReqBlock) {
+        return Err(ApiError::forbidden(WITHHELD)
+            .hint("ask the node's operator for a new seed, or for a token of your own"));
+    }
+    Ok(())
+}
+
+/// Checks that a caller may pass on this trx. A member's token passes on the trxs of that member. A seed from before a
+/// denial passes on those of senders that the group knows, so that the denied member gains nothing by a new key.
+///
+/// # Errors
+/// 403.
+pub async fn check_sender(
+    ctx: &Context,
+    pass: &Authorization,
+    group: &Arc<Group>,
+    trx: &Trx,
+) -> Result<(), ApiError> {
+    // The group refuses a trx without these, and says why.
+    let (Some(sender), Some(kind), Some(permissions)) =
+        (Sender::parse(&trx.sender_pubkey), trx.trx_type(), group.permissions())
+    else {
+        return Ok(());
+    };
+    if let Some(holder) = pass.grant().and_then(|grant| grant.holder.as_ref())
+        && holder.group == group.id()
+        && !holder.member.parse().is_ok_and(|key| sender.is(&key))
+    {
+        return Err(ApiError::forbidden(
+            "this token belongs to another member than the trx's sender",
+        )
+        .hint("sign with the key for which the token was made"));
+    }
+    // With an allow list the group itself refuses every new key.
+    if !is_suspect(pass, group, kind)
+        || permissions.follow_allow_list(kind)
+        || permissions.name(&sender, kind)
+    {
+        return Ok(());
+    }
+    let query = [("num", "1"), ("reverse", "true"), ("senders", &trx.sender_pubkey)];
+    let query = Map::from_iter(query.map(|(name, value)| (name.to_owned(), value.into())));
+    if ctx.searches.pages(group, &Params::of(&query))?.next().await?.is_empty() {
+        return Err(ApiError::forbidden(
+            "this seed admits no new senders, because the owner has denied a member since it was given out",
+        )
+        .hint("ask for a new seed, or ask the owner to put your key on the allow list"));
+    }
+    Ok(())
+}

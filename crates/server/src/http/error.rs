@@ -1,0 +1,518 @@
+//! Errors of the API.
+
+use axum::Json;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use quorate_client::answers::error::Cause;
+use quorate_ledger::ids::TrxId;
+use quorate_replica::api::{CommandError, QueryError};
+use quorate_replica::dropped::Dropped;
+use serde_json::json;
+
+use quorate_node::groups::AskError;
+use quorate_node::tokens::{Grant, TokenError};
+use quorate_replica::cft::api::Code;
+
+use quorate_node::node::NodeError;
+use quorate_p2p::NetworkError;
+
+/// What to do with a service that is closed until its recovery.
+pub const RECOVER: &str = "stop the node, run `quorate recover --data-dir DIR --group GROUP`, and start it again; do not \
+                           clear the group, because this node may have the only copy of its ledger";
+
+/// What to do about [`Cause::OldBlockFormat`].
+pub const UPGRADE: &str = "the owner can raise the block format with `quorate group upgrade GROUP`";
+
+/// What to do after an error that leaves open whether a write takes effect.
+pub const OPEN: &str = "the transaction may still take effect: look it up by its id, or repeat the request if it has an \
+                        idempotency key";
+
+/// Whether a trx may take effect although its submission has ended with this error.
+pub const fn leaves_open(error: &AskError) -> bool {
+    match error {
+        AskError::Stopped | AskError::Command(CommandError::Unstored { .. }) => true,
+        AskError::Service(error) => !is_invalid(error.code),
+        AskError::Command(_) | AskError::Query(_) | AskError::Clock(_) | AskError::Busy => false,
+    }
+}
+
+/// Whether a `cft` group refuses the request itself with this code.
+const fn is_invalid(code: Code) -> bool {
+    matches!(code, Code::InvalidInput | Code::PreconditionFailed | Code::RequestBodyTooLarge)
+}
+
+/// An error answer: `{"message", "code", "hint", "cause"?, "trx_id"?, "details"?}`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ApiError {
+    status: StatusCode,
+    pub(crate) code: &'static str,
+    message: String,
+    hint: &'static str,
+    pub(crate) cause: Option<Cause>,
+    retry_seconds: Option<u64>,
+    /// The trx that the request has made, or may have made.
+    trx_id: Option<String>,
+    /// The first block of this node, if the answer depends on earlier ones.
+    first: Option<u64>,
+}
+
+/// What to do about an error of this code, if the place that reports it does not know more.
+fn usual_hint(code: &str) -> &'static str {
+    match code {
+        "invalid_request" => {
+            "GET /openapi.json describes the fields of this path, and docs/reference/api.md their values"
+        }
+        "not_found" => "check the id; what is new can be read when it is in a block",
+        "forbidden" => "ask the owner of the group, or whoever runs this node",
+        "already_joined" => {
+            "the group can be used at once; to join it anew, leave and clear it first"
+        }
+        "not_supported" => "docs/reference/api.md says what there is instead",
+        "too_many_groups" => "leave and clear a group that is not needed",
+        "busy" => "nothing was accepted; send again later",
+        "timeout" => "the request may have been accepted; look whether it was before you repeat it",
+        "stopping" => "send again when the node has been started again",
+        _ => "docs/reference/api.md explains this code",
+    }
+}
+
+impl ApiError {
+    fn new(status: StatusCode, code: &'static str, message: impl Into<String>) -> Self {
+        Self {
+            status,
+            code,
+            message: message.into(),
+            hint: usual_hint(code),
+            cause: None,
+            retry_seconds: None,
+            trx_id: None,
+            first: None,
+        }
+    }
+
+    /// The same error with a cause.
+    pub fn cause(self, cause: impl Into<Option<Cause>>) -> Self {
+        Self { cause: cause.into(), ..self }
+    }
+
+    /// The same error with another hint.
+    pub fn hint(self, hint: &'static str) -> Self {
+        Self { hint, ..self }
+    }
+
+    /// The same error with the id of the request's trx.
+    pub fn about(self, id: TrxId) -> Self {
+        Self { trx_id: Some(id.to_string()), ..self }
+    }
+
+    /// The same error with the first block of this node.
+    pub fn since(self, first: u64) -> Self {
+        Self { first: Some(first), ..self }
+    }
+
+    /// The error of the submission of a trx. It has the id if the trx may still take effect.
+    pub fn of_submission(error: AskError, id: TrxId) -> Self {
+        if leaves_open(&error) { Self::from(error).about(id).hint(OPEN) } else { error.into() }
+    }
+
+    /// This node lacks `what`, because its ledger begins with block `first`.
+    pub fn pruned(what: &str, first: u64) -> Self {
+        Self::missing(format!("this node lacks {what}: its ledger begins with block {first}"))
+            .hint("another node or the archive has the earlier blocks")
+            .cause(Cause::Pruned)
+            .since(first)
+    }
+
+    /// The same error, because an earlier request has used the idempotency key of the trx `id`.
+    pub fn key_reused(self, id: TrxId) -> Self {
+        Self { status: StatusCode::CONFLICT, code: "idempotency_key_reused", ..self }.about(id)
+    }
+
+    /// The request is invalid. Where quorum has the same error, `message` is its text.
+    pub fn invalid(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "invalid_request", message)
+    }
+
+    /// The body is invalid.
+    pub fn body(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "invalid_body", message)
+            .hint("send one JSON object; docs/reference/api.md names its fields")
+    }
+
+    /// The body has more than `limit` bytes, which are whole MiB.
+    pub fn too_large(limit: usize) -> Self {
+        let message = format!("the body is over {} MiB", limit >> 20);
+        Self::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", message)
+            .hint("split the content")
+            .cause(Cause::BodyTooLarge)
+    }
+
+    /// This node is not a member of such a group.
+    pub fn no_group() -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "group_not_found", "Group not found")
+            .hint("GET /api/v1/groups lists the groups of this node")
+    }
+
+    /// The requested thing does not exist. Quorum answers 400, so this does, too.
+    pub fn missing(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "not_found", message)
+    }
+
+    /// The caller has read another block with this number than the one that this node has.
+    pub fn other_history(block: u64) -> Self {
+        let message = format!(
+            "this node has another history: its block {block} is not the one that was read before"
+        );
+        Self::new(StatusCode::BAD_REQUEST, "other_history", message).hint(
+            "a restore or recovery has replaced blocks; read again from an offset before them",
+        )
+    }
+
+    /// This node has no block with such a trx.
+    pub fn no_trx() -> Self {
+        Self::missing("Trx id not found").hint(
+            "a transaction is found when it is in a block, usually after some seconds; \
+             GET /api/v1/group/{group_id}/pubqueue lists those of this node that wait",
+        )
+    }
+
+    /// This node has dropped the trx. `is_final` tells that no block can take it any more.
+    pub fn dropped(dropped: &Dropped, is_final: bool) -> Self {
+        let Dropped { trx, block, reason, .. } = dropped;
+        let message = format!("trx {} was dropped after block {block}: {reason}", trx.trx_id);
+        let hint = if is_final {
+            "no block can take it any more; send a new transaction"
+        } else if dropped.expired {
+            "this node sends it no more; that is final when the node has a block that is later than \
+             the expiry"
+        } else {
+            "this node sends it no more. If the reason ends before it expires, a producer with a \
+             copy could still order it: look it up again before you send it anew"
+        };
+        Self::new(StatusCode::BAD_REQUEST, quorate_node::dropped::code(dropped), message).hint(hint)
+    }
+
+    /// There is no such path.
+    pub fn not_found(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, "no_such_path", message)
+            .hint("GET /openapi.json lists all paths")
+    }
+
+    /// The path does not support this method.
+    pub fn method() -> Self {
+        Self::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", "Method Not Allowed")
+            .hint("GET /openapi.json lists all paths and methods")
+    }
+
+    /// The member is not the owner.
+    pub fn not_owner() -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "not_owner", "Only group owner can do this")
+            .hint("ask the owner's node")
+    }
+
+    /// The lists of the group do not allow this.
+    pub fn forbidden(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::FORBIDDEN, "forbidden", message)
+    }
+
+    /// The token is missing or invalid.
+    pub fn unauthorized(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, "unauthorized", message)
+            .hint("send a token of this node: Authorization: Bearer TOKEN, or ?jwt=TOKEN")
+    }
+
+    /// The token does not allow this.
+    pub fn not_allowed(grant: &Grant) -> Self {
+        Self::forbidden("this token does not allow this").hint(if grant.of_seed {
+            "the token of a seed lets a node join its group, and serves light clients of poa and bft groups; ask the \
+             node's operator for a token of your own"
+        } else {
+            "the token has another role or is for other groups; `quorate token create --help` explains the roles"
+        })
+    }
+
+    /// The limit of open websockets is reached.
+    pub fn too_many_websockets() -> Self {
+        Self::unavailable("too_many_websockets", "too many websockets are open")
+            .hint("close some that are not needed; several users can share one")
+    }
+
+    /// The node is still opening its groups.
+    pub fn starting() -> Self {
+        Self::unavailable("starting", "the node is opening its groups").hint(
+            "nothing was accepted; send again later. GET /readyz tells when the node is ready",
+        )
+    }
+
+    /// There was no answer in time.
+    pub fn timeout() -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "timeout", "no answer in time").retry(1)
+    }
+
+    /// The body of a request has stopped arriving.
+    pub fn late_body() -> Self {
+        Self::unavailable("timeout", "the body has not arrived in time")
+            .hint("nothing was accepted; send the whole body again, without a long pause")
+    }
+
+    /// The node's budget of bytes has no room for a request or its answer.
+    pub fn overloaded() -> Self {
+        Self::unavailable(
+            "overloaded",
+            "the node's buffers for large requests and answers are full",
+        )
+        .hint("nothing was accepted; send again later, with fewer large requests at a time")
+    }
+
+    /// The disk has refused a change of the node's own files.
+    pub fn stalled(message: String) -> Self {
+        Self::unavailable("stalled", message)
+            .hint("nothing was changed; look at the node's disk and its log")
+    }
+
+    /// An internal error.
+    pub fn internal(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message)
+            .hint("the node's log says more")
+    }
+
+    /// Groups of this kind do not support this.
+    pub fn wrong_protocol() -> Self {
+        Self::new(StatusCode::BAD_REQUEST, "wrong_protocol", "this is not for groups of kind cft")
+            .hint(
+                "a cft group is used through /api/v1/group/{group_id}/app/kv/{map}/{key}, \
+                 /app/batch, /node/receipt and /node/members",
+            )
+    }
+
+    /// Status, message and hint, for answers in another form.
+    pub fn parts(self) -> (StatusCode, String, &'static str) {
+        (self.status, self.message, self.hint)
+    }
+
+    fn retry(self, seconds: u64) -> Self {
+        Self { retry_seconds: Some(seconds), ..self }
+    }
+
+    pub(crate) fn unavailable(code: &'static str, message: impl Into<String>) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, code, message).retry(1)
+    }
+}
+
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        let mut body = json!({ "message": self.message, "code": self.code, "hint": self.hint });
+        if let Some(cause) = self.cause {
+            body["cause"] = json!(cause);
+        }
+        if let Some(id) = self.trx_id {
+            body["trx_id"] = json!(id);
+        }
+        if let Some(first) = self.first {
+            body["details"] = json!({ "first": first });
+        }
+        let mut response = (self.status, Json(body)).into_response();
+        if let Some(seconds) = self.retry_seconds {
+            response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
+        }
+        challenge(response)
+    }
+}
+
+/// Adds to an answer with the status 401 how the caller can authenticate (RFC 9110, section 11.6.1).
+pub fn challenge(mut response: Response) -> Response {
+    if response.status() == StatusCode::UNAUTHORIZED {
+        let scheme = HeaderValue::from_static("Bearer realm=\"quorate\"");
+        response.headers_mut().insert(header::WWW_AUTHENTICATE, scheme);
+    }
+    response
+}
+
+impl From<CommandError> for ApiError {
+    fn from(error: CommandError) -> Self {
+        let message = error.to_string();
+        match error {
+            CommandError::Invalid(_)
+            | CommandError::StillNeeded { .. }
+            | CommandError::Protocol(_)
+            | CommandError::Format { .. } => Self::invalid(message),
+            CommandError::User(error) => crate::own::users::refused(&error),
+            CommandError::NotOwner => Self::not_owner(),
+            CommandError::Forbidden(_) => Self::forbidden(message)
+                .hint("the group's owner sets who may send what: chainconfig"),
+            CommandError::NotAWriter(_) => Self::forbidden(message).cause(Cause::NotAWriter).hint(
+                "GET /api/v1/group/{group_id}/writers lists the rules, and POST changes them",
+            ),
+            CommandError::PoolFull { retry_ms } => {
+                Self::new(StatusCode::TOO_MANY_REQUESTS, "pool_full", message)
+                    .retry(retry_ms.div_ceil(1000).max(1))
+                    .hint("nothing was accepted; send again later")
+            }
+            CommandError::ChangesWait(_) => {
+                Self::new(StatusCode::TOO_MANY_REQUESTS, "busy", message)
+                    .retry(1)
+                    .hint("nothing was accepted; wait until the earlier changes have a result")
+            }
+            CommandError::Stalled(_) => Self::unavailable("stalled", message)
+                .hint("nothing was accepted; look at the free space of the node's disk"),
+            // Clients know this code as the one after which the outcome is open.
+            CommandError::Unstored { trx_id, .. } => Self {
+                trx_id: trx_id.map(|id| id.to_string()),
+                ..Self::unavailable("timeout", message)
+            },
+            CommandError::NotReady => Self::unavailable("not_ready", message)
+                .hint("the node is looking for members of the group; check its peers"),
+        }
+    }
+}
+
+impl From<QueryError> for ApiError {
+    fn from(error: QueryError) -> Self {
+        let message = error.to_string();
+        match error {
+            QueryError::NotFound(_) => Self::missing(message),
+            QueryError::NotReady => Self::unavailable("not_ready", message)
+                .hint("the node is looking for members of the group; check its peers"),
+            QueryError::Storage(_) => Self::internal(message),
+            QueryError::NoStateRoot { format } => {
+                let hint = if format.has_state_root() {
+                    "this node could not get that block ordered: ask a node whose member may write, or see `quorate group status GROUP`"
+                } else {
+                    "the owner can raise the block format with `quorate group upgrade GROUP`"
+                };
+                Self::new(StatusCode::CONFLICT, "no_state_root", message).hint(hint)
+            }
+        }
+    }
+}
+
+impl From<AskError> for ApiError {
+    fn from(error: AskError) -> Self {
+        let message = error.to_string();
+        match error {
+            AskError::Command(error) => error.into(),
+            AskError::Query(error) => error.into(),
+            AskError::Service(error) if is_invalid(error.code) => {
+                Self::invalid(error.message).hint(error.code.hint())
+            }
+            AskError::Service(error) => Self {
+                trx_id: error.pending.map(|tx| tx.to_string()),
+                ..Self::unavailable(error.code.name(), error.message).hint(error.code.hint())
+            },
+            AskError::Clock(_) => Self::unavailable("wrong_clock", message)
+                .hint("nothing was accepted; set the clock of the node's machine, best by NTP"),
+            AskError::Busy => Self::new(StatusCode::TOO_MANY_REQUESTS, "busy", message)
+                .retry(1)
+                .hint("nothing was accepted; send again later"),
+            AskError::Stopped => Self::unavailable("stopping", message),
+        }
+    }
+}
+
+impl From<TokenError> for ApiError {
+    fn from(error: TokenError) -> Self {
+        let message = error.to_string();
+        match error {
+            TokenError::Malformed
+            | TokenError::Signature
+            | TokenError::Expired
+            | TokenError::Revoked
+            | TokenError::Removed => Self::unauthorized(message),
+            TokenError::MemberUnknown => Self::unavailable("not_ready", message)
+                .hint("ask again when the node has joined that group and caught up with it"),
+            TokenError::Suspended(_) => Self::unauthorized(message)
+                .hint("the node's operator accepts it again with `quorate token resume`")
+                .cause(Cause::SuspendedToken),
+            TokenError::Invalid(_) | TokenError::Ambiguous { .. } => Self::invalid(message),
+            TokenError::Unknown(_) => Self::missing(message)
+                .hint("GET /app/api/v1/token/list lists the tokens")
+                .cause(Cause::UnknownToken),
+            TokenError::Full(_) => {
+                Self::new(StatusCode::TOO_MANY_REQUESTS, "too_many_tokens", message)
+                    .hint("revoke tokens that are not needed, and give new ones an earlier end")
+            }
+            TokenError::File { .. } | TokenError::Key(_) => Self::stalled(message),
+        }
+    }
+}
+
+impl From<NodeError> for ApiError {
+    fn from(error: NodeError) -> Self {
+        use quorate_ledger::seed::SeedError;
+        let message = error.to_string();
+        match error {
+            NodeError::Seed(SeedError::GenesisSignature) => Self::new(
+                StatusCode::BAD_REQUEST,
+                "invalid_seed",
+                "Join Group failed, verify genesis block failed",
+            )
+            .hint("one of the fields s, k, t, g of the seed was changed; if quorum has made the seed, \
+                   its owner runs `quorate import group` and hands out a new one"),
+            NodeError::Seed(_) => Self::new(StatusCode::BAD_REQUEST, "invalid_seed", message)
+                .hint("ask the group's owner for the seed again"),
+            NodeError::AlreadyExists(_) => {
+                Self::new(StatusCode::BAD_REQUEST, "already_joined", message)
+            }
+            NodeError::NotFound(_) => {
+                Self::new(StatusCode::BAD_REQUEST, "group_not_found", message)
+                    .hint("GET /api/v1/groups lists the groups of this node")
+            }
+            NodeError::Joined => {
+                Self::new(StatusCode::BAD_REQUEST, "still_joined", message).hint("leave it first")
+            }
+            NodeError::TakeOver(_) => Self::invalid(message),
+            NodeError::Unsupported(_) => {
+                Self::new(StatusCode::BAD_REQUEST, "not_supported", message)
+            }
+            NodeError::PrivateService => {
+                Self::from(NodeError::Unsupported(message)).cause(Cause::PrivateService)
+            }
+            NodeError::TooManyGroups => {
+                Self::new(StatusCode::TOO_MANY_REQUESTS, "too_many_groups", message)
+            }
+            NodeError::Reserved(_) => {
+                Self::new(StatusCode::TOO_MANY_REQUESTS, "busy", message).retry(5)
+            }
+            NodeError::NotOpen { recover: true, .. } => {
+                Self::unavailable("not_open", message).hint(RECOVER)
+            }
+            NodeError::NotOpen { .. } => Self::unavailable("not_open", message)
+                .hint("mend the cause and join it again by its seed, or leave and clear it"),
+            NodeError::Stopping | NodeError::Network(NetworkError::Stopped) => {
+                Self::unavailable("stopping", message)
+            }
+            _ if error.is_of_disk() => Self::stalled(message),
+            _ => Self::internal(message),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_error_is_without_a_hint() {
+        for error in [
+            ApiError::invalid("a"),
+            ApiError::missing("a"),
+            ApiError::forbidden("a"),
+            ApiError::timeout(),
+            ApiError::from(AskError::Stopped),
+            ApiError::from(NodeError::TooManyGroups),
+            ApiError::from(NodeError::Unsupported("a".to_owned())),
+        ] {
+            assert!(!error.hint.is_empty(), "{error:?}");
+        }
+    }
+
+    #[test]
+    fn changes_that_wait_for_the_ledger_are_no_fault_of_the_disk() {
+        let error = ApiError::from(CommandError::ChangesWait(4));
+        assert!(error.retry_seconds.is_some());
+        let (status, message, hint) = error.parts();
+        assert_eq!(status, StatusCode::TOO_MANY_REQUESTS);
+        assert_eq!(message, "4 consensus changes wait for their result on the ledger");
+        assert!(hint.contains("earlier changes"), "{hint}");
+    }
+}

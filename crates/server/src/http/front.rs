@@ -1,0 +1,156 @@
+//! Decides how a request is handled: by the fast path of keys or of posts, or by the router. It also
+//! reports the requests of each connection to its [`Activity`], and gives every body and answer its deadline
+//! and its share of the node's budget.
+
+use std::convert::Infallible;
+use std::future::{Future, Ready, ready};
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context as TaskContext, Poll};
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::ConnectInfo;
+use axum::http::{Method, Request, StatusCode, Version, header};
+use axum::response::{IntoResponse as _, Response};
+use axum::serve::IncomingStream;
+use quorate_node::node::{Node, NodeKind};
+use tower::Service;
+
+use super::connections::Activity;
+use super::door::Acceptor;
+use super::upload;
+use crate::limits::Limits;
+use crate::{ApiError, Context, TIMEOUT, context, is_post_path, kv, posts_router, router};
+
+/// Makes a [`ConnectionService`] for each connection.
+#[derive(Clone)]
+pub struct ServiceFactory {
+    context: Context,
+    router: Router,
+    posts: Router,
+    services: bool,
+}
+
+impl ServiceFactory {
+    /// The API of a node.
+    pub fn new(node: Node, limits: Limits) -> Self {
+        let services = node.kind() == NodeKind::Full;
+        let context = context(node, limits);
+        Self {
+            posts: posts_router(context.clone()),
+            router: router(context.clone()),
+            context,
+            services,
+        }
+    }
+
+    /// What all handlers have access to.
+    pub const fn context(&self) -> &Context {
+        &self.context
+    }
+
+    /// The API for a caller at this address, on a connection outside
+    /// [`Connections`](super::connections::Connections).
+    #[cfg(test)]
+    pub fn lane(&self, peer: SocketAddr) -> ConnectionService {
+        let budget = self.context.connections.budget();
+        let activity = Arc::new(Activity::new(std::time::Instant::now(), budget));
+        ConnectionService { front: self.clone(), peer, activity }
+    }
+}
+
+impl Service<IncomingStream<'_, Acceptor>> for ServiceFactory {
+    type Response = ConnectionService;
+    type Error = Infallible;
+    type Future = Ready<Result<ConnectionService, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut TaskContext<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, stream: IncomingStream<'_, Acceptor>) -> Self::Future {
+        let activity = Arc::clone(stream.io().activity());
+        ready(Ok(ConnectionService { front: self.clone(), peer: *stream.remote_addr(), activity }))
+    }
+}
+
+/// One connection.
+#[derive(Clone)]
+pub struct ConnectionService {
+    front: ServiceFactory,
+    peer: SocketAddr,
+    activity: Arc<Activity>,
+}
+
+type Answer = Pin<Box<dyn Future<Output = Result<Response, Infallible>> + Send>>;
+
+impl Service<Request<Body>> for ConnectionService {
+    type Response = Response;
+    type Error = Infallible;
+    type Future = Answer;
+
+    fn poll_ready(&mut self, _: &mut TaskContext<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Answer {
+        let connections = Arc::clone(&self.front.context.connections);
+        let activity = Arc::clone(&self.activity);
+        let read = request.method().is_safe().then(|| request.uri().clone());
+        let received = upload::guard(&mut request, &connections);
+        let answer = self.route(request);
+        Box::pin(async move {
+            let answer = answer.await;
+            drop(received);
+            answer.map(|answer| connections.downloads.guard(answer, read.as_ref(), &activity))
+        })
+    }
+}
+
+impl ConnectionService {
+    fn route(&mut self, mut request: Request<Body>) -> Answer {
+        let (peer, activity) = (self.peer, Arc::clone(&self.activity));
+        let under_way = activity.request(request.version() == Version::HTTP_2);
+        if self.front.services && kv::is_key(request.uri().path()) {
+            let context = self.front.context.clone();
+            return Box::pin(async move {
+                let response = kv::serve_key(&context, peer, request).await;
+                drop(under_way);
+                Ok(response)
+            });
+        }
+        let websocket = asks_for_websocket(&request);
+        if websocket && !self.front.context.connections.has_room_for_websocket() {
+            return Box::pin(ready(Ok(ApiError::too_many_websockets().into_response())));
+        }
+        request.extensions_mut().insert(ConnectInfo(peer));
+        let from_page = request.headers().contains_key(header::ORIGIN);
+        if request.method() == Method::POST && !from_page && is_post_path(request.uri().path()) {
+            let answer = tokio::time::timeout(TIMEOUT, self.front.posts.call(request));
+            return Box::pin(async move {
+                let answer = answer.await;
+                drop(under_way);
+                answer.unwrap_or_else(|_| Ok(ApiError::timeout().into_response()))
+            });
+        }
+        request.extensions_mut().insert(Arc::clone(&activity));
+        let answer = self.front.router.call(request);
+        Box::pin(async move {
+            let answer = answer.await;
+            let opened = |response: &Response| response.status() == StatusCode::SWITCHING_PROTOCOLS;
+            if answer.as_ref().is_ok_and(opened) {
+                activity.becomes_websocket();
+            }
+            drop(under_way);
+            answer
+        })
+    }
+}
+
+/// Whether a request opens a websocket. No path takes CONNECT, so HTTP/2 has none.
+fn asks_for_websocket(request: &Request<Body>) -> bool {
+    let upgrade = request.headers().get(header::UPGRADE);
+    upgrade.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"websocket"))
+}

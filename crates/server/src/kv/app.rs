@@ -1,0 +1,207 @@
+//! The list of maps, ranges of keys, and several operations as one transaction.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::extract::{ConnectInfo, RawPathParams, Request, State};
+use axum::http::request::Parts;
+use axum::response::Response;
+use quorate_ledger::ccf::maps::is_reserved;
+use quorate_ledger::sealed::is_encrypted;
+use quorate_node::config::text;
+use quorate_node::groups::cft::unexpected;
+use quorate_node::node::Hosted;
+use quorate_replica::cft::api::{Consistency, Op};
+use quorate_replica::cft::read_state;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::key::{redirection, written};
+use super::names::{bound, bytes_of, end_of, map_of, next};
+use super::ops::{Encoding, Operation, Shown, json_of, operations};
+use super::store::{Content, Found, Position, Store, only_gets};
+use super::terms::Terms;
+use super::{Refusal, Served, TRANSACTION, blocks, refusal_of, tx_header};
+use crate::http::download;
+use crate::http::input::{self, Params};
+use crate::limits::{MAX_BATCH_BODY, MAX_RANGE_ENTRIES};
+use crate::{ApiError, Context};
+
+/// An answer in JSON that is based on this position.
+pub fn answer(value: &Value, tx: Position) -> Response {
+    let mut response = super::json(value);
+    response.headers_mut().insert(TRANSACTION, tx_header(tx));
+    response
+}
+
+/// `GET /app/maps`
+pub async fn maps(store: Store, params: Params) -> Served {
+    let (from, limit) = (params.get("from").unwrap_or_default(), limit_of(&params)?);
+    let (state, at) = match &store.group {
+        Hosted::Service(service) => {
+            service
+                .read(|ledger| Ok((ledger.contents()?.0, Position::Entry(ledger.commit()?))))
+                .await?
+        }
+        Hosted::Group(group) => {
+            group
+                .read(|ledger| Ok((ledger.state()?.clone(), Position::Block(ledger.head()?))))
+                .await?
+        }
+    };
+    let mut names = state.maps().skip_while(|name| *name < from);
+    let maps = names.by_ref().take(limit as usize).map(|name| {
+        let (encrypted, system) = if store.has_blocks() {
+            (is_encrypted(name), blocks::is_system(name))
+        } else {
+            (!name.starts_with("public:"), is_reserved(name))
+        };
+        json!({ "name": name, "keys": state.len(name), "encrypted": encrypted, "system": system })
+    });
+    let maps: Value = maps.collect();
+    Ok(answer(&json!({ "maps": maps, "next": names.next() }), at))
+}
+
+/// `GET /app/kv?map=`, and with `&key=` that of a key.
+pub async fn named(
+    State(ctx): State<Context>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    store: Store,
+    params: Params,
+    request: Request,
+) -> Served {
+    if bytes_of(request.uri().query().unwrap_or_default(), "key").is_some() {
+        return Ok(super::serve_key(&ctx, peer, request).await);
+    }
+    let (parts, _) = request.into_parts();
+    let map = map_of(parts.uri.query().unwrap_or_default())?;
+    list(&store, &map, &params, &parts).await
+}
+
+/// `GET /app/kv/{map}`
+pub async fn range(store: Store, path: RawPathParams, params: Params, parts: Parts) -> Served {
+    let map = path.iter().find(|(name, _)| *name == "map").map_or("", |(_, map)| map);
+    list(&store, map, &params, &parts).await
+}
+
+async fn list(store: &Store, map: &str, params: &Params, parts: &Parts) -> Served {
+    let query = parts.uri.query().unwrap_or_default();
+    if params.get("prove").is_some_and(|prove| prove != "false") {
+        return Err(Refusal::parameter("a list has no proof: prove=true needs one key"));
+    }
+    let (op, form) = range_of(map, params, query)?;
+    let found = store.call(Terms::of(store, parts)?.read(vec![op])).await?;
+    Ok(answer(&page(&found.results, form)?, found.at))
+}
+
+/// Lists a map of any state, with the parameters and the answer of `GET /app/kv?map=`.
+///
+/// # Errors
+/// If a parameter is invalid, or an entry does not fit the encoding.
+pub fn list_state(
+    state: &quorate_ledger::state::State,
+    map: &str,
+    params: &Params,
+    query: &str,
+) -> Result<Value, ApiError> {
+    let listed = range_of(map, params, query).and_then(|(op, form)| {
+        let results: Vec<Found> = read_state(state, &[op])?.into_iter().map(Found::from).collect();
+        page(&results, form)
+    });
+    listed.map_err(Refusal::into_api)
+}
+
+/// How a page shows its entries.
+#[derive(Clone, Copy)]
+struct Form {
+    encoding: Encoding,
+    /// The length at which values are cut, in bytes.
+    value_bytes: Option<usize>,
+}
+
+impl Form {
+    fn entry(self, key: &[u8], content: &Content) -> Result<Value, Refusal> {
+        let key = self.encoding.write(key)?;
+        let Content::Plain(value) = content else {
+            return Ok(json!({ "key": key, "value": null, "unreadable": true }));
+        };
+        let Some(most) = self.value_bytes else {
+            return Ok(json!({ "key": key, "value": self.encoding.write(value)? }));
+        };
+        let mut end = most.min(value.len());
+        if let (Encoding::Utf8, Ok(text)) = (self.encoding, str::from_utf8(value)) {
+            end = (0..=end).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0);
+        }
+        Ok(json!({ "key": key, "value": self.encoding.write(&value[..end])?, "size": value.len() }))
+    }
+}
+
+fn limit_of(params: &Params) -> Result<u32, Refusal> {
+    let Some(text) = params.get("limit") else { return Ok(MAX_RANGE_ENTRIES) };
+    text.parse().ok().filter(|n| (1..=MAX_RANGE_ENTRIES).contains(n)).ok_or_else(|| {
+        Refusal::parameter(format!("limit must be a number from 1 to {MAX_RANGE_ENTRIES}"))
+    })
+}
+
+/// The range that a query asks for, and the form of the answer.
+fn range_of(map: &str, params: &Params, query: &str) -> Result<(Op, Form), Refusal> {
+    let encoding = match params.get("encoding") {
+        None => Encoding::Base64,
+        Some(name) => Encoding::named(name)
+            .ok_or_else(|| Refusal::input("encoding must be `utf8` or `base64`"))?,
+    };
+    let value_bytes = params.get("value_bytes").map(str::parse).transpose();
+    let value_bytes =
+        value_bytes.map_err(|_| Refusal::parameter("value_bytes must be a number"))?;
+    let prefix = bytes_of(query, "prefix").unwrap_or_default();
+    let to = bound(query, "to").into_iter().chain(end_of(&prefix)).min();
+    let from = bound(query, "from").unwrap_or_default().max(prefix);
+    let op = Op::Range { map: Arc::from(map), from, to, limit: limit_of(params)? };
+    Ok((op, Form { encoding, value_bytes }))
+}
+
+/// The result of a range as `entries` and `next`.
+fn page(results: &[Found], form: Form) -> Result<Value, Refusal> {
+    let [Found::Range(entries, more)] = results else { return Err(unexpected(&results).into()) };
+    let next = entries.last().filter(|_| *more).and_then(|(key, _)| next(key));
+    let shown: Result<Vec<Value>, Refusal> =
+        entries.iter().map(|(key, content)| form.entry(key, content)).collect();
+    Ok(json!({ "entries": shown?, "next": next }))
+}
+
+/// The body of `POST /app/batch`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Batch<'a> {
+    #[serde(borrow)]
+    ops: Vec<Operation<'a>>,
+    #[serde(default)]
+    encoding: Encoding,
+}
+
+/// `POST /app/batch`
+pub async fn batch(State(ctx): State<Context>, store: Store, request: Request) -> Served {
+    let (parts, body) = request.into_parts();
+    let body = input::bytes_of(body, MAX_BATCH_BODY).await.map_err(refusal_of)?;
+    let json = text::json(&body).map_err(|error| Refusal::input(format!("JSON: {error}")))?;
+    let Batch { ops, encoding } = json_of(&json)?;
+    let ops = operations(ops, encoding)?;
+    let (terms, writes) = (Terms::of(&store, &parts)?, !only_gets(&ops));
+    let is_local = !writes && terms.read_level() == Some(Consistency::Local);
+    // The leader of a `cft` group runs gets without a `consistency` as a transaction, so they see the
+    // writes that wait for their commit. A MAP_WRITE trx needs a write.
+    let is_read = !writes && (store.has_blocks() || terms.consistency.is_some());
+    let call = if is_read { terms.read(ops) } else { terms.transaction(&store, ops)? };
+    if writes && let Some(elsewhere) = redirection(&ctx, &store, &parts) {
+        return Ok(elsewhere);
+    }
+    let mut answer = store.call(call).await?;
+    if is_local && let (Some(service), Position::Entry(tx)) = (store.group.service(), answer.at) {
+        answer.status = Some(service.read(move |ledger| ledger.tx_status(tx)).await?);
+    }
+    let shown = json!(Shown::all(&answer, encoding, writes)?).to_string();
+    if !writes && download::lacks_room(ctx.connections.budget(), shown.len()) {
+        return Err(refusal_of(ApiError::overloaded()));
+    }
+    Ok(written(&answer, Some(&shown)))
+}

@@ -1,0 +1,261 @@
+//! Turns operations into the entries of a MAP_WRITE trx, and encrypts and decrypts their values.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use prost::Message as _;
+use quorate_client::answers::error::Cause;
+use quorate_crypto::cipher::OVERHEAD;
+use quorate_crypto::recipient::EncryptPublicKey;
+use quorate_ledger::group::Encryption;
+use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
+use quorate_ledger::sealed::{self, is_encrypted};
+use quorate_ledger::state::{State, Value};
+use quorate_ledger::trx::{Limits, MAX_MAP_WRITES, decrypt_payload, read_map_writes};
+use quorate_node::groups::AskError;
+use quorate_node::groups::blocks::Group;
+use quorate_replica::cft::api::{Code, Error, Op, OpResult};
+
+use super::is_system;
+use crate::kv::Refusal;
+use crate::kv::store::{Content, Found};
+
+fn is_private(group: &Group) -> bool {
+    group.descriptor().encryption == Encryption::Private
+}
+
+/// Runs work on values. In a private group each value takes a key exchange for each reader, which
+/// is too long for a thread of the API.
+async fn compute<T: Send + 'static>(
+    group: &Arc<Group>,
+    work: impl FnOnce(&Group) -> T + Send + 'static,
+) -> Result<T, AskError> {
+    if !is_private(group) {
+        return Ok(work(group));
+    }
+    let group = Arc::clone(group);
+    tokio::task::spawn_blocking(move || work(&group)).await.map_err(|_| AskError::Stopped)
+}
+
+fn plaintext<'a>(group: &Group, map: &str, key: &[u8], stored: &'a [u8]) -> Option<Cow<'a, [u8]>> {
+    let own = is_private(group).then_some(&group.keys().encrypt);
+    sealed::open(&group.descriptor().cipher_key, own, map, key, stored)
+}
+
+/// Decrypts a stored value with the keys of this node.
+pub fn open(group: &Group, map: &str, key: &[u8], stored: Option<&Value>) -> Content {
+    let Some(stored) = stored else { return Content::Absent };
+    match plaintext(group, map, key, stored) {
+        Some(Cow::Borrowed(_)) => Content::Plain(Arc::clone(stored)),
+        Some(Cow::Owned(plain)) => Content::Plain(plain.into()),
+        None => Content::Unreadable,
+    }
+}
+
+/// Decrypts the results of reading operations.
+pub async fn open_all(
+    group: &Arc<Group>,
+    ops: Vec<Op>,
+    results: Vec<OpResult>,
+) -> Result<Vec<Found>, AskError> {
+    compute(group, move |group| {
+        let opened = ops.into_iter().zip(results).map(|pair| match pair {
+            (Op::Get { map, key }, OpResult::Value(stored)) => {
+                Found::Value(open(group, &map, &key, stored.as_ref()))
+            }
+            (Op::Range { map, .. }, OpResult::Range(entries, more)) => {
+                let entries = entries.into_iter().map(|(key, stored)| {
+                    let content = open(group, &map, &key, Some(&stored));
+                    (key, content)
+                });
+                Found::Range(entries.collect(), more)
+            }
+            (_, other) => other.into(),
+        });
+        opened.collect()
+    })
+    .await
+}
+
+/// The entries for one operation, with plain values.
+pub fn entries_of(op: &Op) -> Vec<MapWrite> {
+    let entry = |op: MapWriteOp, map: &str, key: &[u8], value: &[u8]| {
+        let (map, key, value) = (map.to_owned(), key.to_vec(), value.to_vec());
+        MapWrite { map, key, op: op as i32, value, expected: None }
+    };
+    match op {
+        Op::Put { map, key, value } => vec![entry(MapWriteOp::Put, map, key, value)],
+        Op::Delete { map, key } => vec![entry(MapWriteOp::Delete, map, key, &[])],
+        Op::CompareAndSet { map, key, expected, value } => {
+            let set = entry(MapWriteOp::CompareAndSet, map, key, value.as_deref().unwrap_or(&[]));
+            let set = MapWrite { expected: expected.as_deref().map(<[u8]>::to_vec), ..set };
+            // A trx has no conditional delete. Its entries take effect together, so two make one.
+            let delete = value.is_none().then(|| entry(MapWriteOp::Delete, map, key, &[]));
+            [set].into_iter().chain(delete).collect()
+        }
+        Op::Get { .. } | Op::Range { .. } | Op::Parallel(_) => Vec::new(),
+    }
+}
+
+/// The entries for all operations, with plain values.
+///
+/// # Errors
+/// If they are too many, or write to a map of the system.
+pub fn entries(ops: &[Op]) -> Result<Vec<MapWrite>, Refusal> {
+    let entries: Vec<MapWrite> = ops.iter().flat_map(entries_of).collect();
+    if let Some(entry) = entries.iter().find(|entry| is_system(&entry.map)) {
+        return Err(
+            Refusal::reserved(&entry.map).hint("use a map whose name does not begin with quorate.")
+        );
+    }
+    if entries.len() > MAX_MAP_WRITES {
+        let message = format!("a transaction of this group has at most {MAX_MAP_WRITES} writes");
+        return Err(Error::new(Code::RequestBodyTooLarge, message).into());
+    }
+    Ok(entries)
+}
+
+/// The payload of a MAP_WRITE trx, with encrypted values.
+pub struct Sealed {
+    pub payload: Vec<u8>,
+    /// Whether a condition can match no state. In a private group a condition repeats the stored
+    /// ciphertext, and this node has none of the expected value.
+    pub must_fail: bool,
+}
+
+/// Encrypts the values and conditions of entries.
+///
+/// # Errors
+/// 413 if they do not fit into a trx.
+pub async fn seal(group: &Arc<Group>, plain: &Arc<Vec<MapWrite>>) -> Result<Sealed, Refusal> {
+    let private = is_private(group);
+    let needs_state =
+        |entry: &MapWrite| is_encrypted(&entry.map) && (private || entry.expected.is_some());
+    let (state, readers) = if plain.iter().any(needs_state) {
+        let read = group.read(move |ledger| {
+            Ok((ledger.state()?.clone(), if private { ledger.readers()? } else { Vec::new() }))
+        });
+        read.await?
+    } else {
+        (State::new(), Vec::new())
+    };
+    let plain = Arc::clone(plain);
+    compute(group, move |group| seal_in(group, &state, &readers, &plain)).await?
+}
+
+fn seal_in(
+    group: &Group,
+    state: &State,
+    readers: &[String],
+    plain: &[MapWrite],
+) -> Result<Sealed, Refusal> {
+    let readers = readers.iter().filter_map(|reader| reader.parse().ok());
+    let readers: BTreeSet<EncryptPublicKey> =
+        readers.chain([group.keys().encrypt.public()]).collect();
+    let readers = Vec::from_iter(readers);
+    let encrypt = |MapWrite { map, key, .. }: &MapWrite, value: &[u8]| {
+        if is_private(group) {
+            sealed::seal_to(&readers, map, key, value)
+                .map_err(|error| Error::new(Code::InternalError, error.to_string()))
+        } else {
+            Ok(sealed::seal(&group.descriptor().cipher_key, map, key, value))
+        }
+    };
+    let mut out = Sealed { payload: Vec::new(), must_fail: false };
+    let mut written: BTreeMap<(&str, &[u8]), Vec<u8>> = BTreeMap::new();
+    for write in plain {
+        let (mut entry, at) = (write.clone(), (write.map.as_str(), write.key.as_slice()));
+        if is_encrypted(&write.map) && write.op() != MapWriteOp::Delete {
+            if let Some(expected) = &write.expected {
+                let stored = written.get(&at).map(Vec::as_slice);
+                let stored = stored.or_else(|| state.get(at.0, at.1).map(|value| &**value));
+                if !expect_stored(group, &mut entry, stored) {
+                    entry.expected = Some(encrypt(write, expected)?);
+                    out.must_fail = is_private(group);
+                }
+            }
+            entry.value = encrypt(write, &write.value)?;
+            written.insert(at, entry.value.clone());
+        }
+        // Protobuf encodes a list as its elements in a row, so the work can stop at the limit.
+        out.payload.extend(MapWriteBatch { entries: vec![entry] }.encode_to_vec());
+        if out.payload.len() + OVERHEAD > Limits::REFERENCE.data {
+            let message = format!(
+                "the keys, values and conditions of a transaction of this group have at most {} KiB, \
+                 encrypted",
+                Limits::REFERENCE.data / 1024
+            );
+            let refusal = Refusal::from(Error::new(Code::RequestBodyTooLarge, message));
+            if plain.iter().all(|write| write.expected.is_none()) {
+                return Err(refusal);
+            }
+            return Err(refusal.cause(Cause::ConditionTooLarge).hint(
+                "the transaction holds each expected value, too: keep a version of a large value under \
+                 a second key, and compare that in a batch",
+            ));
+        }
+    }
+    Ok(out)
+}
+
+/// Makes a condition expect the stored bytes, and returns `true`, if they open to its value.
+fn expect_stored(group: &Group, entry: &mut MapWrite, stored: Option<&[u8]>) -> bool {
+    let (Some(expected), Some(stored)) = (&mut entry.expected, stored) else { return false };
+    let opened = plaintext(group, &entry.map, &entry.key, stored);
+    let equal = opened.as_deref() == Some(expected.as_slice());
+    if equal {
+        stored.clone_into(expected);
+    }
+    equal
+}
+
+/// Lets the conditions of a batch with plain values match encrypted values of this node's state.
+pub async fn match_conditions(
+    group: &Arc<Group>,
+    mut batch: MapWriteBatch,
+) -> Result<MapWriteBatch, AskError> {
+    // The group refuses a longer batch.
+    let too_long = batch.entries.len() > MAX_MAP_WRITES;
+    if too_long || batch.entries.iter().all(|entry| entry.expected.is_none()) {
+        return Ok(batch);
+    }
+    let state = group.read(|ledger| ledger.state().cloned()).await?;
+    compute(group, move |group| {
+        let mut written = BTreeSet::new();
+        for entry in &mut batch.entries {
+            if written.insert((entry.map.clone(), entry.key.clone())) {
+                let stored = state.get(&entry.map, &entry.key);
+                expect_stored(group, entry, stored.map(|value| &**value));
+            }
+        }
+        batch
+    })
+    .await
+}
+
+/// The payload of a MAP_WRITE trx; `None` for other trxs.
+pub fn payload_of(group: &Group, trx: &Trx) -> Option<Vec<u8>> {
+    trx.trx_type().filter(|kind| *kind == TrxType::MapWrite)?;
+    decrypt_payload(&group.descriptor().cipher_key, &trx.data).ok()
+}
+
+/// Whether a payload has these entries when its values are decrypted.
+pub async fn opens_to(
+    group: &Arc<Group>,
+    payload: Vec<u8>,
+    plain: &Arc<Vec<MapWrite>>,
+) -> Result<bool, AskError> {
+    let plain = Arc::clone(plain);
+    compute(group, move |group| {
+        let opened = |mut entry: MapWrite| {
+            for value in entry.expected.iter_mut().chain([&mut entry.value]) {
+                *value = plaintext(group, &entry.map, &entry.key, value)?.into_owned();
+            }
+            Some(entry)
+        };
+        let entries = read_map_writes(&payload).unwrap_or_default().entries;
+        entries.into_iter().map(opened).eq(plain.iter().cloned().map(Some))
+    })
+    .await
+}

@@ -1,0 +1,239 @@
+//! One key of a map: `PUT`, `GET` and `DELETE /app/kv/{map}/{key}`, or `/app/kv?map=&key=`.
+//!
+//! Clients use this path tens of thousands of times a second. So it parses only what is necessary,
+//! copies the body only once (into the value that the ledger keeps), and writes the answer without
+//! a serializer.
+
+use std::borrow::Cow;
+use std::fmt::Write as _;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::body::{Body, Bytes};
+use axum::extract::Request;
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use percent_encoding::percent_decode_str;
+use quorate_ledger::ccf::maps::is_reserved;
+use quorate_ledger::state;
+use quorate_node::groups::cft::unexpected;
+use quorate_replica::cft::api::{Op, TxStatus};
+
+use super::names::{bytes_of, map_of};
+use super::store::{Answer, Content, Found, Store};
+use super::target::hosted;
+use super::terms::{Terms, condition_of, parameter, write_op};
+use super::{Policy, REPLAYED, Refusal, Served, TRANSACTION, refusal_of, status_name, tx_header};
+use crate::http::access::{Access, allowed, wait_for_start};
+use crate::http::input;
+use crate::{Context, MAX_BODY};
+
+const AT_ROOT: &str = "/app/kv/";
+const OF_GROUP: &str = "/api/v1/group/";
+
+/// The parts of a path: the group (`None`: the main service), the map and the key, as the path has
+/// them.
+fn place(path: &str) -> Option<(Option<&str>, &str, &str)> {
+    let (gid, rest) = match path.strip_prefix(AT_ROOT) {
+        Some(rest) => (None, rest),
+        None => {
+            let (gid, rest) = path.strip_prefix(OF_GROUP)?.split_once('/')?;
+            (Some(gid), rest.strip_prefix(&AT_ROOT[1..])?)
+        }
+    };
+    let (map, key) = rest.split_once('/')?;
+    (!map.is_empty() && !key.is_empty() && !key.contains('/')).then_some((gid, map, key))
+}
+
+/// The group in a path whose query names map and key.
+fn place_in_query(path: &str) -> Option<Option<&str>> {
+    let path = path.strip_suffix('/').unwrap_or(path);
+    if path == AT_ROOT.trim_end_matches('/') {
+        return Some(None);
+    }
+    let (gid, rest) = path.strip_prefix(OF_GROUP)?.split_once('/')?;
+    (rest == AT_ROOT.trim_matches('/')).then_some(Some(gid))
+}
+
+/// Whether a path names a key.
+pub fn is_key(path: &str) -> bool {
+    place(path).is_some()
+}
+
+/// Answers a request for a key.
+pub async fn serve(context: &Context, peer: SocketAddr, request: Request) -> Response {
+    let (parts, body) = request.into_parts();
+    let answer = answer(context, peer, &parts, body).await;
+    let mut response = answer.unwrap_or_else(Refusal::into_response);
+    if response.status() == StatusCode::METHOD_NOT_ALLOWED {
+        let methods = HeaderValue::from_static("GET,HEAD,PUT,DELETE");
+        response.headers_mut().insert(header::ALLOW, methods);
+    }
+    response
+}
+
+async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) -> Served {
+    let (path, query) = (parts.uri.path(), parts.uri.query().unwrap_or_default());
+    let (gid, name) = match (place(path), place_in_query(path)) {
+        (Some((gid, map, key)), _) => (gid, Some((map, key))),
+        (None, Some(gid)) => (gid, None),
+        (None, None) => return Err(Refusal::not_found("the path names no key")),
+    };
+    // The fast path does not go through the router and its guard.
+    let reads = matches!(parts.method, Method::GET | Method::HEAD);
+    let (access, policy) =
+        if reads { (Access::ServiceRead, Policy::READ) } else { (Access::Post, Policy::WRITE) };
+    wait_for_start(context, access).await;
+    let pass = allowed(context, access, peer.ip(), gid, parts).map_err(refusal_of)?;
+    policy.check(parts)?;
+    let store = Store { group: hosted(context, gid)?, pass };
+    let (map, key) = match name {
+        Some((map, key)) => (map_name(map)?, percent_decode_str(key).collect()),
+        None => {
+            let key = bytes_of(query, "key").ok_or_else(|| {
+                Refusal::parameter("the parameter `key` is missing")
+                    .hint("/app/kv?map=MAP&key=KEY, or /app/kv/MAP/KEY")
+            })?;
+            (Cow::Owned(map_of(query)?), key)
+        }
+    };
+    match parts.method {
+        Method::GET | Method::HEAD => read(&store, parts, &map, key).await,
+        Method::PUT | Method::DELETE => {
+            if let Some(elsewhere) = redirection(context, &store, parts) {
+                return Ok(elsewhere);
+            }
+            if is_reserved(&map) {
+                return Err(Refusal::reserved(&map));
+            }
+            let bytes = store.pass.receive(context, body, MAX_BODY).await.map_err(refusal_of)?;
+            let value = (parts.method == Method::PUT).then(|| state::Value::from(&*bytes));
+            // Some clients send an empty object with every request.
+            if value.is_none() && !matches!(bytes.trim_ascii(), b"" | b"{}") {
+                let hint = "the parameter `expected` makes it conditional";
+                return Err(Refusal::input("a DELETE takes no body").hint(hint));
+            }
+            let op = write_op(Arc::from(&*map), key, condition_of(parts)?, value);
+            let call = Terms::of(&store, parts)?.transaction(&store, vec![op])?;
+            Ok(written(&store.call(call).await?, None))
+        }
+        _ => Err(Refusal::method(
+            "a key takes PUT, GET and DELETE",
+            "POST /app/batch does several things at once",
+        )),
+    }
+}
+
+/// The name of a map in a path.
+pub fn map_name(text: &str) -> Result<Cow<'_, str>, Refusal> {
+    percent_decode_str(text).decode_utf8().map_err(|_| Refusal::input("a map's name is UTF-8"))
+}
+
+/// A request's body.
+///
+/// # Errors
+/// If it is too large, or does not come.
+pub async fn body_of(body: Body) -> Result<Bytes, Refusal> {
+    input::bytes_of(body, MAX_BODY).await.map_err(refusal_of)
+}
+
+/// The answer that redirects a write to the leader, if this node is configured to redirect.
+pub fn redirection(context: &Context, store: &Store, parts: &Parts) -> Option<Response> {
+    if !context.node.config().service.redirect {
+        return None;
+    }
+    let live = store.group.service()?.live();
+    let address = if live.leads() { None } else { live.leader_address() }?;
+    let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
+    let location = HeaderValue::try_from(context.node.url_at(address) + path).ok()?;
+    Some((StatusCode::TEMPORARY_REDIRECT, [(header::LOCATION, location)]).into_response())
+}
+
+/// The response to a write. `results` is the JSON of a batch's results.
+pub fn written(answer: &Answer, results: Option<&str>) -> Response {
+    let Answer { at, code, status, block, replayed, .. } = *answer;
+    let mut body = String::with_capacity(112);
+    let name = status_name(status.unwrap_or(TxStatus::Committed));
+    write!(body, r#"{{"transaction_id":"{at}","status":"{name}""#).expect("a text takes all");
+    if let Some(block) = block {
+        write!(body, r#","block":{block}"#).expect("a text takes all");
+    }
+    if let Some(results) = results {
+        body.extend([r#","results":"#, results]);
+    }
+    body.push('}');
+    let mut response = Response::new(Body::from(body));
+    *response.status_mut() = code;
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    headers.insert(TRANSACTION, tx_header(at));
+    if replayed {
+        headers.insert(REPLAYED, HeaderValue::from_static("true"));
+    }
+    response
+}
+
+async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
+    let terms = Terms::of(store, parts)?;
+    match parameter(parts.uri.query().unwrap_or_default(), "prove")? {
+        None | Some("false") => {}
+        Some("true") => return Box::pin(super::proof::serve(store, (map, key), terms)).await,
+        Some(_) => return Err(Refusal::parameter("prove must be `true` or `false`")),
+    }
+    let call = terms.read(vec![Op::Get { map: Arc::from(map), key }]);
+    let Answer { at, results, .. } = store.call(call).await?;
+    match results.into_iter().next() {
+        Some(Found::Value(Content::Plain(value))) => {
+            let mut response = Response::new(Body::from(Bytes::from_owner(value)));
+            let headers = response.headers_mut();
+            let kind = HeaderValue::from_static("application/octet-stream");
+            headers.insert(header::CONTENT_TYPE, kind);
+            headers.insert(TRANSACTION, tx_header(at));
+            Ok(response)
+        }
+        Some(Found::Value(Content::Unreadable)) => Err(Refusal::new(
+            StatusCode::FORBIDDEN,
+            "Unreadable",
+            "the value is not encrypted to this node's member",
+            "a member reads the values written after the owner has approved it: `quorate group user add`",
+        ).seen(at)),
+        Some(Found::Value(Content::Absent)) => {
+            let refusal = Refusal::not_found("the map has no such key").seen(at);
+            Err(refusal.hint("GET /app/kv/{map} lists the keys of a map"))
+        }
+        other => Err(unexpected(&other).into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{place, place_in_query};
+
+    #[test]
+    fn paths_of_keys_are_told_from_others() {
+        for (path, expected) in [
+            ("/app/kv/m/k", Some((None, "m", "k"))),
+            ("/app/kv/public:a%2Fb/%00", Some((None, "public:a%2Fb", "%00"))),
+            ("/api/v1/group/G/app/kv/m/k", Some((Some("G"), "m", "k"))),
+            ("/app/kv/m", None),
+            ("/app/kv/m/", None),
+            ("/app/kv//k", None),
+            ("/app/kv/m/k/l", None),
+            ("/api/v1/group/G/content", None),
+            ("/api/v1/group/", None),
+            ("/app/api/v1/group/G/content", None),
+        ] {
+            assert_eq!(place(path), expected, "{path}");
+        }
+        for (path, expected) in [
+            ("/app/kv", Some(None)),
+            ("/app/kv/", Some(None)),
+            ("/api/v1/group/G/app/kv", Some(Some("G"))),
+            ("/app/kv/m", None),
+            ("/api/v1/group/G/app", None),
+        ] {
+            assert_eq!(place_in_query(path), expected, "{path}");
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! Operations and their results in JSON, for `POST /app/batch` and `GET /app/stream`.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_ledger::ccf::maps::is_reserved;
+use quorate_node::groups::cft::unexpected;
+use quorate_replica::cft::api::Op;
+use serde::{Deserialize, Serialize};
+
+use super::Refusal;
+use super::store::{Answer, Content, Found};
+use super::terms::{Condition, condition, given, write_op};
+
+/// How JSON has keys and values.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Encoding {
+    /// As text.
+    #[default]
+    Utf8,
+    /// In base64, with padding.
+    Base64,
+}
+
+impl Encoding {
+    /// The encoding of that name.
+    pub fn named(name: &str) -> Option<Self> {
+        match name {
+            "utf8" => Some(Self::Utf8),
+            "base64" => Some(Self::Base64),
+            _ => None,
+        }
+    }
+
+    /// Bytes in the form for JSON.
+    ///
+    /// # Errors
+    /// If the encoding is text and the bytes are not.
+    pub fn write(self, bytes: &[u8]) -> Result<String, Refusal> {
+        match self {
+            Self::Base64 => Ok(STANDARD.encode(bytes)),
+            Self::Utf8 => String::from_utf8(bytes.to_vec()).map_err(|_| {
+                Refusal::input("a key or value is not UTF-8").hint("ask with encoding=base64")
+            }),
+        }
+    }
+
+    /// The bytes of a text. `room` is used for decoding them.
+    fn read<'a>(self, text: &'a Text<'_>, room: &'a mut Vec<u8>) -> Result<&'a [u8], Refusal> {
+        match self {
+            Self::Utf8 => Ok(text.0.as_bytes()),
+            Self::Base64 => {
+                room.clear();
+                let decoded = STANDARD.decode_vec(&*text.0, room);
+                decoded.map_err(|_| Refusal::input("a key or value is not base64"))?;
+                Ok(room)
+            }
+        }
+    }
+}
+
+/// A text from JSON. It is copied only if it contains escapes.
+#[derive(Deserialize)]
+#[serde(transparent)]
+pub struct Text<'a>(#[serde(borrow)] pub Cow<'a, str>);
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Name {
+    Put,
+    Delete,
+    Cas,
+    Get,
+}
+
+/// One operation in its JSON form.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Operation<'a> {
+    op: Name,
+    #[serde(borrow)]
+    map: Text<'a>,
+    #[serde(borrow)]
+    key: Text<'a>,
+    #[serde(borrow, default)]
+    value: Option<Text<'a>>,
+    #[serde(borrow, default, deserialize_with = "given")]
+    expected: Condition<Text<'a>>,
+    absent: Option<bool>,
+}
+
+impl Operation<'_> {
+    fn read(self, encoding: Encoding, room: &mut Vec<u8>) -> Result<Op, Refusal> {
+        if self.op != Name::Get && is_reserved(&self.map.0) {
+            return Err(Refusal::reserved(&self.map.0));
+        }
+        let (map, key) = (Arc::from(&*self.map.0), encoding.read(&self.key, room)?.to_vec());
+        let mut value = |text: Option<Text<'_>>| match text {
+            Some(text) => encoding.read(&text, room).map(|bytes| Some(Arc::from(bytes))),
+            None => Ok(None),
+        };
+        let expected = self.expected.map(&mut value).transpose()?;
+        let value = value(self.value)?;
+        // A `cas` without `expected` asks for an absent key, and one without `value` deletes.
+        let expected = if self.op == Name::Cas { expected.or(Some(None)) } else { expected };
+        let has_condition = matches!(expected, Some(Some(_))) || self.absent.is_some();
+        let condition = condition(expected, self.absent).map_err(Refusal::input)?;
+        match (self.op, value) {
+            (Name::Get | Name::Delete, Some(_)) => {
+                Err(Refusal::input("get and delete take no `value`"))
+            }
+            (Name::Get, None) if has_condition => {
+                Err(Refusal::input("get takes no `expected` and no `absent`")
+                    .hint("a `cas` that writes the expected value again guards a batch"))
+            }
+            (Name::Get, None) => Ok(Op::Get { map, key }),
+            (Name::Put, None) => Err(Refusal::input("put needs a text `value`")),
+            (_, value) => Ok(write_op(map, key, condition, value)),
+        }
+    }
+}
+
+/// Reads JSON.
+///
+/// # Errors
+/// If the bytes are not valid JSON of this type.
+pub fn json_of<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Refusal> {
+    serde_json::from_slice(bytes).map_err(|error| Refusal::input(format!("JSON: {error}")))
+}
+
+/// The operations of a request.
+///
+/// # Errors
+/// If one of them is invalid, or writes to a map of the service.
+pub fn operations(ops: Vec<Operation<'_>>, encoding: Encoding) -> Result<Vec<Op>, Refusal> {
+    let mut room = Vec::new();
+    ops.into_iter().map(|op| op.read(encoding, &mut room)).collect()
+}
+
+/// The result of an operation: `{}`, or `{"value": ...}` for a read. `null` means that the key does
+/// not exist, unless the result is `unreadable`.
+#[derive(Default, Serialize)]
+pub struct Shown {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<Option<String>>,
+    /// Stands for `value` if that is no text, and the answer must tell the outcome of a write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_base64: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    unreadable: bool,
+}
+
+impl Shown {
+    /// Converts the results of a call. `writes` tells whether its operations write.
+    ///
+    /// # Errors
+    /// If the call only reads, and a value cannot be shown in this encoding.
+    pub fn all(answer: &Answer, encoding: Encoding, writes: bool) -> Result<Vec<Self>, Refusal> {
+        let shown = answer.results.iter().map(|result| Self::of(result, encoding, writes));
+        shown.collect::<Result<_, _>>().map_err(|refusal| refusal.seen(answer.at))
+    }
+
+    fn of(result: &Found, encoding: Encoding, writes: bool) -> Result<Self, Refusal> {
+        let null = Self { value: Some(None), ..Self::default() };
+        Ok(match result {
+            Found::Value(Content::Plain(value)) => match encoding.write(value) {
+                Err(_) if writes => {
+                    Self { value_base64: Some(STANDARD.encode(value)), ..Self::default() }
+                }
+                text => Self { value: Some(Some(text?)), ..null },
+            },
+            Found::Value(Content::Absent) => null,
+            Found::Value(Content::Unreadable) => Self { unreadable: true, ..null },
+            Found::Done => Self::default(),
+            Found::Range(..) => return Err(unexpected(result).into()),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_replica::cft::api::Op;
+
+    use super::{Encoding, Operation, json_of, operations};
+    use crate::kv::Refusal;
+
+    fn read(json: &str, encoding: Encoding) -> Result<Vec<Op>, Refusal> {
+        let ops: Vec<Operation<'_>> = json_of(json.as_bytes())?;
+        operations(ops, encoding)
+    }
+
+    #[test]
+    fn operations_are_read_in_either_encoding() {
+        let ops = read(
+            r#"[{"op":"put","map":"m","key":"k\u0041","value":"v"},
+                {"op":"cas","map":"m","key":"k","expected":null,"value":"w"},
+                {"op":"delete","map":"m","key":"k"},{"op":"get","map":"public:ccf.gov.x","key":"k"}]"#,
+            Encoding::Utf8,
+        )
+        .expect("good");
+        assert!(matches!(&ops[0], Op::Put { value, key, .. } if **value == *b"v" && key == b"kA"));
+        assert!(matches!(&ops[1], Op::CompareAndSet { expected: None, value: Some(_), .. }));
+        assert_eq!(ops.len(), 4);
+        let ops = read(r#"[{"op":"get","map":"m","key":"AAE="}]"#, Encoding::Base64).expect("good");
+        assert!(matches!(&ops[0], Op::Get { key, .. } if *key == [0, 1]));
+        for (bad, encoding, code) in [
+            (r#"{}"#, Encoding::Utf8, "InvalidInput"),
+            (r#"[5]"#, Encoding::Utf8, "InvalidInput"),
+            (r#"[{"op":"put","map":"m","key":"k"}]"#, Encoding::Utf8, "InvalidInput"),
+            (r#"[{"op":"put","map":"m","value":"k"}]"#, Encoding::Utf8, "InvalidInput"),
+            (r#"[{"op":"put","map":"m","key":"k","value":5}]"#, Encoding::Utf8, "InvalidInput"),
+            (r#"[{"op":"jump","map":"m","key":"k"}]"#, Encoding::Utf8, "InvalidInput"),
+            (r#"[{"op":"delete","map":"public:ccf.x","key":"k"}]"#, Encoding::Utf8, "Forbidden"),
+            (r#"[{"op":"get","map":"m","key":"?"}]"#, Encoding::Base64, "InvalidInput"),
+            ("[", Encoding::Utf8, "InvalidInput"),
+        ] {
+            let Err(refusal) = read(bad, encoding) else { panic!("taken: {bad}") };
+            assert_eq!(refusal.code(), code, "{bad}");
+        }
+        assert_eq!(Encoding::named("hex"), None);
+    }
+}

@@ -1,0 +1,276 @@
+//! Which path obeys which term of a request. A term is a parameter or header that changes what a
+//! request does, such as a condition. A path that cannot obey a term refuses the request, because the
+//! caller relies on it. docs/reference/api-kv.md has the same table.
+
+use axum::http::request::Parts;
+use percent_encoding::percent_decode_str;
+use quorate_replica::cft::api::{Code, Error};
+
+use super::store::Store;
+use super::target::hosted;
+use super::terms::{Terms, pairs, parameter};
+use super::{IDEMPOTENCY, Refusal, SESSION, is_path, routes};
+use crate::Context;
+use crate::http::access::{Access, Authorization};
+use crate::limits::{MAX_BATCH_BODY, MAX_BODY};
+use crate::routes::{Endpoint, Field, Method};
+
+/// A kind of term.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Term {
+    /// The value that a key must have, or that it must have none.
+    Condition,
+    /// The entity tag or the time that a resource must have.
+    Version,
+    Session,
+    Consistency,
+    Idempotency,
+    /// When the caller wants its answer.
+    Wait,
+    Proof,
+    Encoding,
+}
+
+use Term::{Condition, Consistency, Encoding, Idempotency, Proof, Session, Version, Wait};
+
+const PARAMETERS: [(&str, Term); 7] = [
+    ("expected", Condition),
+    ("absent", Condition),
+    ("consistency", Consistency),
+    ("wait", Wait),
+    ("timeout_ms", Wait),
+    ("prove", Proof),
+    ("encoding", Encoding),
+];
+const HEADERS: [(&str, Term); 5] = [
+    ("if-none-match", Condition),
+    ("if-match", Version),
+    ("if-unmodified-since", Version),
+    (SESSION, Session),
+    (IDEMPOTENCY, Idempotency),
+];
+/// The beginnings of the paths under a group that quorum lacks, besides `/app` and `/node`.
+const OWN_PATHS: [&str; 7] =
+    ["/parallel", "/assets", "/writers", "/stream", "/receipt", "/certified", "/written"];
+
+impl Term {
+    const fn hint(self) -> &'static str {
+        match self {
+            Condition | Version => {
+                "conditions are `expected`, `absent` and `If-None-Match: *` on PUT and DELETE /app/kv, and \
+                 the fields `expected` and `absent` of an operation or entry in a body"
+            }
+            Session | Consistency => {
+                "sessions and `consistency` are for the maps and the ledger of a group, and not for its \
+                 parallel chains; in /app/stream each request has these fields"
+            }
+            Idempotency => {
+                "posts and writes to maps take the header; in /app/stream each request has the field \
+                 `idempotency_key`"
+            }
+            Wait => {
+                "writes to maps can wait, and so can GET /app/tx?transaction_id=ID&wait=committed"
+            }
+            Proof => "GET /app/kv/{map}/{key}?prove=true proves one value",
+            Encoding => {
+                "the body of a PUT is the raw value, and a batch names `encoding` in its body"
+            }
+        }
+    }
+}
+
+/// What one path does with terms.
+#[derive(Clone, Copy, Debug)]
+pub struct Policy {
+    obeyed: &'static [Term],
+    /// Whether the path changes nothing, whatever the request says.
+    reads: bool,
+    /// Whether the handler itself obeys the session and the consistency.
+    by_handler: bool,
+    is_batch: bool,
+    /// The fields of the path, if it refuses their near misses. Quorum's paths do not.
+    fields: Option<&'static [Field]>,
+}
+
+impl Policy {
+    /// Of `GET /app/kv`, for a key or a list.
+    pub const READ: Self = Self {
+        obeyed: &[Session, Consistency, Wait, Proof],
+        reads: true,
+        by_handler: true,
+        is_batch: false,
+        fields: Some(routes::READ),
+    };
+    /// Of `PUT` and `DELETE /app/kv`.
+    pub const WRITE: Self = Self {
+        obeyed: &[Condition, Session, Consistency, Idempotency, Wait],
+        reads: false,
+        by_handler: true,
+        is_batch: false,
+        fields: Some(routes::WRITE),
+    };
+
+    /// The policy of an endpoint. A new endpoint refuses all terms but those that [`Self::apply`] obeys.
+    pub fn of(endpoint: &Endpoint) -> Self {
+        let in_group = endpoint.path.strip_prefix("/api/v1/group/{gid}");
+        let path = in_group.unwrap_or(&endpoint.path);
+        let is_own = is_path(&endpoint.path)
+            || (in_group.is_some() && OWN_PATHS.iter().any(|own| path.starts_with(own)));
+        let has_group = is_own || endpoint.path.contains("{gid}");
+        let reads = path != "/app/stream"
+            && (matches!(endpoint.method, Method::Get | Method::Head)
+                || endpoint.access == Access::Light);
+        let is_key = path.starts_with("/app/kv");
+        let obeyed: &[Term] = match path {
+            _ if is_key && reads => Self::READ.obeyed,
+            _ if is_key => Self::WRITE.obeyed,
+            "/app/batch" => &[Session, Consistency, Idempotency, Wait],
+            "/content" => &[Session, Idempotency],
+            "/app/tx" | "/app/receipt" | "/app/receipt/cose" | "/node/tx" | "/node/receipt"
+            | "/node/receipt/cose" => &[Session, Consistency, Wait],
+            _ if path.starts_with("/node/ledger_chunk") || path.starts_with("/node/snapshot") => {
+                &[Session, Consistency, Version]
+            }
+            // A node executes a chain some time after its group.
+            _ if reads && (path.starts_with("/parallel/") || path.starts_with("/assets/")) => &[],
+            _ if has_group && reads => &[Session, Consistency],
+            _ if has_group => &[Session],
+            _ => &[],
+        };
+        let is_batch = path == "/app/batch";
+        let by_handler = is_key || is_batch;
+        Self { obeyed, reads, by_handler, is_batch, fields: is_own.then_some(endpoint.fields) }
+    }
+
+    /// The largest body, in bytes. `gid` is the group that the path names.
+    pub fn body_limit(&self, context: &Context, gid: Option<&str>) -> usize {
+        let is_cft = || hosted(context, gid).is_ok_and(|group| group.service().is_some());
+        if self.is_batch && is_cft() { MAX_BATCH_BODY } else { MAX_BODY }
+    }
+
+    /// Whether the path obeys a term.
+    pub fn obeys(&self, term: Term) -> bool {
+        self.obeyed.contains(&term)
+    }
+
+    /// Whether the path takes a term: it obeys it, or the term cannot change what the path does.
+    fn takes(&self, term: Term, value: &[u8]) -> bool {
+        // A cache names the tags of its copies. None matches, so the whole answer is the right one.
+        let is_of_cache = term == Condition && value.ends_with(b"\"");
+        let is_void = matches!(term, Idempotency | Encoding) || is_of_cache;
+        self.obeys(term) || (self.reads && (is_void || self.fields.is_none()))
+    }
+
+    /// Refuses the terms that the path does not obey, and near misses of its parameters.
+    ///
+    /// # Errors
+    /// 400, with the name of the parameter or header.
+    pub fn check(&self, parts: &Parts) -> Result<(), Refusal> {
+        for (name, value) in &parts.headers {
+            if let Some(term) = term_of(&HEADERS, name.as_str())
+                && !self.takes(term, value.as_bytes())
+            {
+                let message = format!("this path does not obey the header `{name}`");
+                let refusal = Refusal::from(Error::new(Code::InvalidHeaderValue, message));
+                return Err(refusal.hint(term.hint()));
+            }
+        }
+        for (name, _) in pairs(parts.uri.query().unwrap_or_default()) {
+            match term_of(&PARAMETERS, name) {
+                Some(term) if self.takes(term, b"") => {}
+                Some(term) => {
+                    let message = format!("this path does not obey the parameter `{name}`");
+                    return Err(Refusal::parameter(message).hint(term.hint()));
+                }
+                None => self.fields.map_or(Ok(()), |fields| check_spelling(fields, name))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a request, and waits until its group is as recent on this node as the caller asks for.
+    /// `gid` is the group that the path names.
+    ///
+    /// # Errors
+    /// As [`Self::check`] and [`Store::catch_up`].
+    pub async fn apply(
+        &self,
+        context: &Context,
+        gid: Option<&str>,
+        pass: &Authorization,
+        parts: &Parts,
+    ) -> Result<(), Refusal> {
+        self.check(parts)?;
+        if self.by_handler || !self.obeys(Session) {
+            return Ok(());
+        }
+        let query = parts.uri.query().unwrap_or_default();
+        if !parts.headers.contains_key(SESSION) && parameter(query, "consistency")?.is_none() {
+            return Ok(());
+        }
+        // The handler reports an unknown group in the form of its path.
+        let Ok(group) = hosted(context, gid) else { return Ok(()) };
+        let store = Store { group, pass: pass.clone() };
+        let mut terms = Terms::of(&store, parts)?;
+        // A question about the session's own transaction must learn that it is pending or lost.
+        let asked = parameter(query, "transaction_id")?.and_then(|id| store.position(id));
+        terms.session.take_if(|session| self.obeys(Wait) && Some(*session) == asked);
+        // The box keeps this large future out of all other requests.
+        Box::pin(store.catch_up(&terms)).await
+    }
+}
+
+fn term_of(table: &[(&str, Term)], name: &str) -> Option<Term> {
+    table.iter().find(|(known, _)| *known == name).map(|(_, term)| *term)
+}
+
+/// Refuses a parameter that resembles a field of the path or a term.
+fn check_spelling(fields: &[Field], given: &str) -> Result<(), Refusal> {
+    if fields.iter().any(|field| field.name == given) {
+        return Ok(());
+    }
+    let decoded = percent_decode_str(given).decode_utf8_lossy();
+    // `proof` is a parameter of streams. Paths that prove values have `prove` among their fields.
+    let terms = PARAMETERS.iter().filter(|(_, term)| *term != Proof).map(|(name, _)| *name);
+    let mut parameters = fields.iter().map(|field| field.name).chain(terms);
+    let field = parameters.find(|name| resembles(&decoded, name));
+    let header = HEADERS.iter().map(|(name, _)| *name).find(|name| {
+        resembles(&decoded, name) || resembles(&decoded, name.trim_start_matches("x-quorate-"))
+    });
+    let meant = match (field, header) {
+        (Some(name), _) => format!("`{name}`"),
+        (None, Some(name)) => format!("the header `{name}`"),
+        (None, None) => return Ok(()),
+    };
+    Err(Refusal::parameter(format!("there is no parameter `{given}`; did you mean {meant}?")))
+}
+
+/// Whether a caller that has written `given` has probably meant `name`. The longer the common
+/// beginning, the more may differ after it.
+fn resembles(given: &str, name: &str) -> bool {
+    let letters = |text: &str| -> Vec<u8> {
+        text.bytes().filter(u8::is_ascii_alphanumeric).map(|b| b.to_ascii_lowercase()).collect()
+    };
+    let (given, name) = (letters(given), letters(name));
+    let common = given.iter().zip(&name).take_while(|(a, b)| a == b).count();
+    match (name.len(), common) {
+        (_, 6..) => true,
+        (5.., 3..) => within_edits(&given, &name, 2),
+        (4.., _) => within_edits(&given, &name, 1),
+        _ => given == name,
+    }
+}
+
+/// Whether so many insertions, deletions, replacements or swaps of neighbours make one text of the other.
+fn within_edits(a: &[u8], b: &[u8], edits: usize) -> bool {
+    let common = a.iter().zip(b).take_while(|(a, b)| a == b).count();
+    match (&a[common..], &b[common..]) {
+        ([], rest) | (rest, []) => rest.len() <= edits,
+        _ if edits == 0 => false,
+        (a, b) => {
+            let swapped = a.len() > 1 && b.len() > 1 && (a[0], a[1]) == (b[1], b[0]);
+            let mut steps = [(1, 0), (0, 1), (1, 1)].into_iter().chain(swapped.then_some((2, 2)));
+            steps.any(|(of_a, of_b)| within_edits(&a[of_a..], &b[of_b..], edits - 1))
+        }
+    }
+}

@@ -1,0 +1,432 @@
+//! `GET /app/stream`: a websocket that can have many requests in progress.
+//!
+//! Each message has any number of requests, one per line of JSON. So have the messages with the
+//! answers, in the order in which requests are completed. With plain HTTP, parsing a request,
+//! waking a task for it and sending its answer costs several times as much as the request itself.
+//! Here the node reads all requests that arrive together at once, and answers all that are decided
+//! together at once.
+//!
+//! The requests of a stream are independent, and the node may carry them out in any order.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::extract::ws::rejection::WebSocketUpgradeRejection;
+use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
+use axum::http::request::Parts;
+use quorate_ledger::ids::BlockId;
+use quorate_node::groups::cft::{CommandResult, ReplyChannel, patience, unanswered};
+use quorate_node::node::Hosted;
+use quorate_p2p::budget::{ByteBudget, Purpose};
+use quorate_replica::cft::api::{Code, Command, Consistency, Error, Wait};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::json;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+
+use super::blocks::{self, ResultPermit};
+use super::key::redirection;
+use super::ops::{Encoding, Operation, Shown, Text, json_of, operations};
+use super::store::{Answer, Call, Position, Store, only_gets};
+use super::terms::{Terms, good_idempotency_key, good_timeout};
+use super::{Refusal, Served, status_name};
+use crate::http::download;
+use crate::limits::{MAX_OPENED_RESULTS, MAX_UNDER_WAY, MAX_UNSENT_BYTES};
+use crate::quorum::watch::{KeepAlive, close, dismiss, stopped};
+use crate::{ApiError, Context, MAX_BODY};
+
+/// How many bytes are read at once. The buffer for them is cleared each time.
+const READ: usize = 16 * 1024;
+/// The node closes a stream whose client does not accept an answer within this time.
+const SLOWEST: Duration = Duration::from_secs(30);
+/// How often the node looks for requests without an answer in time.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// `GET /app/stream`
+pub async fn open(
+    State(context): State<Context>,
+    pulse: KeepAlive,
+    store: Store,
+    parts: Parts,
+    upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
+) -> Served {
+    let upgrade = upgrade.map_err(|error| {
+        let refusal = Refusal::input(error.body_text()).status(error.status());
+        refusal.hint("open it as a websocket; POST /app/batch is for a single request")
+    })?;
+    if store.pass.posts_to(store.group.id())
+        && let Some(elsewhere) = redirection(&context, &store, &parts)
+    {
+        return Ok(elsewhere);
+    }
+    let upgrade = upgrade.max_message_size(MAX_BODY).max_frame_size(MAX_BODY);
+    let upgrade = upgrade.read_buffer_size(READ);
+    Ok(upgrade.on_upgrade(move |socket| serve(context, store, pulse, socket)))
+}
+
+/// Serves a stream until it, its token or the node ends.
+async fn serve(context: Context, store: Store, mut pulse: KeepAlive, mut socket: WebSocket) {
+    let budget = context.connections.budget();
+    let mut stop = context.node.stop().subscribe();
+    let (line, mut outcomes) = mpsc::unbounded_channel();
+    let pass = store.pass.clone();
+    let mut desk = Dispatcher {
+        store,
+        line,
+        tasks: JoinSet::new(),
+        under_way: HashMap::new(),
+        next: 0,
+        unread: Bytes::new(),
+        permits: Arc::new(Semaphore::new(MAX_OPENED_RESULTS)),
+        decided: VecDeque::new(),
+        unsaid: Vec::new(),
+        budget: budget.clone(),
+    };
+    let mut look = interval(LOOK);
+    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            () = std::future::ready(()), if desk.has_backlog() => pulse.heard(),
+            Some(batch) = outcomes.recv() => {
+                desk.answer(batch);
+                while let Ok(batch) = outcomes.try_recv() {
+                    desk.answer(batch);
+                }
+            }
+            Some(done) = desk.tasks.join_next() => {
+                let mut next = Some(done);
+                while let Some(done) = next {
+                    // Only the end of the runtime or a panic ends a task without an answer.
+                    let Ok(decided) = done else { return };
+                    desk.decided.push_back(decided);
+                    next = desk.tasks.try_join_next();
+                }
+            }
+            message = socket.recv(), if !desk.is_full() && !desk.has_backlog() => match message {
+                Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) => {
+                    if !pass.still_holds(&context) {
+                        return dismiss(socket).await;
+                    }
+                    pulse.received(&message);
+                    let data = message.into_data();
+                    desk.unread = budget.forced(Purpose::Requests, data.len()).attach(data);
+                }
+                Some(Ok(message @ (Message::Ping(_) | Message::Pong(_)))) => pulse.received(&message),
+                Some(Ok(Message::Close(_))) | None => return,
+                Some(Err(_)) => return pulse.refuse(socket).await,
+            },
+            _ = look.tick() => {
+                if !pass.still_holds(&context) {
+                    return dismiss(socket).await;
+                }
+                desk.give_up(Instant::now());
+            }
+            () = pulse.due() => {
+                // With so many requests in progress the node reads nothing, so this time does not
+                // count as the client's silence.
+                if desk.is_full() {
+                    pulse.heard();
+                }
+                if !pulse.beat(&mut socket).await {
+                    return;
+                }
+            }
+            () = stopped(&mut stop) => {
+                return close(socket, close_code::AWAY, "the node is stopping").await;
+            }
+        }
+        desk.work();
+        if desk.unsaid.is_empty() {
+            continue;
+        }
+        let said = String::from_utf8(std::mem::take(&mut desk.unsaid)).expect("JSON is UTF-8");
+        let _share = budget.forced(Purpose::Answers, said.len());
+        if !matches!(timeout(SLOWEST, socket.send(Message::Text(said.into()))).await, Ok(Ok(()))) {
+            return;
+        }
+    }
+}
+
+/// When the caller of a write gets its answer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum WaitMode {
+    Response,
+    Committed,
+}
+
+/// How recent the state must be that a read sees.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum ReadConsistency {
+    Linearizable,
+    Committed,
+    Local,
+}
+
+/// A line of a message: one transaction, or only reads.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Request<'a> {
+    /// The caller's number for the request, which the answer repeats.
+    id: u64,
+    #[serde(borrow)]
+    ops: Vec<Operation<'a>>,
+    #[serde(default)]
+    encoding: Encoding,
+    wait: Option<WaitMode>,
+    timeout_ms: Option<u64>,
+    #[serde(borrow, default)]
+    idempotency_key: Option<Text<'a>>,
+    #[serde(borrow, default)]
+    session: Option<Text<'a>>,
+    consistency: Option<ReadConsistency>,
+}
+
+impl Request<'_> {
+    /// The call that the request stands for.
+    fn call(self, store: &Store) -> Result<Call, Refusal> {
+        let ops = operations(self.ops, self.encoding)?;
+        let wrong = || Refusal::input("session must be a transaction id");
+        let session =
+            self.session.map(|text| store.position(&text.0).ok_or_else(wrong)).transpose()?;
+        let key = self.idempotency_key.map(|text| good_idempotency_key(text.0.as_bytes()));
+        let terms = Terms {
+            waits: self.wait.map(|mode| mode == WaitMode::Committed),
+            timeout_ms: self.timeout_ms.map(good_timeout).transpose()?,
+            consistency: self.consistency.map(|level| match level {
+                ReadConsistency::Linearizable => Consistency::Linearizable,
+                ReadConsistency::Committed => Consistency::Committed,
+                ReadConsistency::Local => Consistency::Local,
+            }),
+            idempotency: key.transpose()?,
+            session,
+        };
+        if only_gets(&ops) { Ok(terms.read(ops)) } else { terms.transaction(store, ops) }
+    }
+}
+
+/// The id in a line that is no valid request.
+#[derive(Deserialize)]
+struct Id {
+    id: Option<u64>,
+}
+
+/// The answer to a request.
+#[derive(Serialize)]
+struct StreamAnswer {
+    id: u64,
+    #[serde(serialize_with = "as_text")]
+    transaction_id: Position,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    block: Option<BlockId>,
+    results: Vec<Shown>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    replayed: bool,
+}
+
+fn as_text<S: Serializer>(tx: &Position, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(tx)
+}
+
+/// A request without an answer yet.
+struct PendingRequest {
+    id: u64,
+    encoding: Encoding,
+    wait: Wait,
+    limit: Duration,
+    until: Instant,
+}
+
+/// A completed request whose answer is not written yet.
+struct Decided {
+    id: u64,
+    encoding: Encoding,
+    answer: Result<Answer, Refusal>,
+    _permit: ResultPermit,
+}
+
+/// Takes the requests of a stream and collects the answers.
+struct Dispatcher {
+    store: Store,
+    /// Requests to a group with blocks. Each has a task that waits for its block.
+    tasks: JoinSet<Decided>,
+    line: ReplyChannel,
+    /// Requests to a `cft` group, by the number under which the service knows them.
+    under_way: HashMap<u64, PendingRequest>,
+    next: u64,
+    /// The rest of the last message.
+    unread: Bytes,
+    permits: Arc<Semaphore>,
+    decided: VecDeque<Decided>,
+    /// Answers that have not been sent, one per line.
+    unsaid: Vec<u8>,
+    budget: ByteBudget,
+}
+
+impl Dispatcher {
+    fn is_full(&self) -> bool {
+        self.under_way.len() + self.tasks.len() >= MAX_UNDER_WAY
+    }
+
+    fn has_backlog(&self) -> bool {
+        !self.unread.is_empty() || !self.decided.is_empty()
+    }
+
+    /// Writes answers and reads requests, until there is enough to send. A line of a few bytes can
+    /// have an answer of megabytes, so the node must not answer a whole message at once.
+    fn work(&mut self) {
+        while self.unsaid.len() < MAX_UNSENT_BYTES
+            && let Some(decided) = self.decided.pop_front()
+        {
+            self.finish(decided.id, decided.encoding, decided.answer);
+        }
+        if !self.unread.is_empty() {
+            self.take();
+        }
+    }
+
+    /// Reads requests, and gives them to the service.
+    fn take(&mut self) {
+        let now = Instant::now();
+        let mut commands = Vec::new();
+        let message = std::mem::take(&mut self.unread);
+        let mut read = 0;
+        for line in message.split_inclusive(|byte| *byte == b'\n') {
+            if self.unsaid.len() >= MAX_UNSENT_BYTES {
+                self.unread = message.slice(read..);
+                break;
+            }
+            read += line.len();
+            if line.iter().all(u8::is_ascii_whitespace) {
+                continue;
+            }
+            if let Some(command) = self.read(line.trim_ascii_end(), now) {
+                commands.push((self.next, command));
+            }
+        }
+        let Some(service) = self.store.group.service() else { return };
+        let numbers: Vec<u64> = commands.iter().map(|(number, _)| *number).collect();
+        if let Err((taken, error)) = service.submit(commands, &self.line) {
+            let error = Refusal::from(error);
+            for number in &numbers[taken..] {
+                let id = self.under_way.remove(number).map(|request| request.id);
+                self.refuse(id, &error);
+            }
+        }
+    }
+
+    /// Reads a request. For a `cft` group it returns the command, which has the number `next`. An
+    /// invalid request is answered at once.
+    fn read(&mut self, line: &[u8], now: Instant) -> Option<Command> {
+        let request: Result<Request<'_>, Refusal> = json_of(line);
+        let id = match &request {
+            Ok(request) => Some(request.id),
+            Err(_) => json_of(line).map_or(None, |Id { id }| id),
+        };
+        let full = self.is_full();
+        let read = request.and_then(|request| {
+            if full {
+                let what = format!("more than {MAX_UNDER_WAY} requests are under way here");
+                return Err(Error::new(Code::TooManyPendingTransactions, what).into());
+            }
+            Ok((request.id, request.encoding, request.call(&self.store)?))
+        });
+        let (id, encoding, call) = match read {
+            Ok(read) => read,
+            Err(refusal) => {
+                self.refuse(id, &refusal);
+                return None;
+            }
+        };
+        if let Hosted::Group(group) = &self.store.group {
+            let (group, pass) = (Arc::clone(group), self.store.pass.clone());
+            let mut permit = ResultPermit::of(&self.permits);
+            self.tasks.spawn(async move {
+                let answer = blocks::call(&group, &pass, call, &mut permit).await;
+                Decided { id, encoding, answer, _permit: permit }
+            });
+            return None;
+        }
+        let (wait, limit, command) = (call.wait(), call.read_limit(), self.store.command(call));
+        let limit = limit.unwrap_or_else(|| patience(&command));
+        let until = now + limit;
+        self.next += 1;
+        self.under_way.insert(self.next, PendingRequest { id, encoding, wait, limit, until });
+        Some(command)
+    }
+
+    /// Collects the answers to completed requests.
+    fn answer(&mut self, outcomes: Vec<(u64, CommandResult)>) {
+        for (number, outcome) in outcomes {
+            // A request may be completed after it has already got an error for lack of an answer in
+            // time.
+            let Some(request) = self.under_way.remove(&number) else { continue };
+            let answer = outcome
+                .map_err(Refusal::from)
+                .and_then(|reply| Answer::of_reply(reply, request.wait));
+            let PendingRequest { id, encoding, .. } = request;
+            self.decided.push_back(Decided {
+                id,
+                encoding,
+                answer,
+                _permit: ResultPermit::default(),
+            });
+        }
+    }
+
+    fn finish(&mut self, id: u64, encoding: Encoding, answer: Result<Answer, Refusal>) {
+        match answer.and_then(|answer| answer_to(id, encoding, &answer)) {
+            Ok(answer) => {
+                let before = self.unsaid.len();
+                self.say(&answer);
+                // Only a write has a status. Its caller must learn what has become of it.
+                let size = self.unsaid.len() - before;
+                if answer.status.is_none() && download::lacks_room(&self.budget, size) {
+                    self.unsaid.truncate(before);
+                    self.refuse(Some(id), &super::refusal_of(ApiError::overloaded()));
+                }
+            }
+            Err(refusal) => self.refuse(Some(id), &refusal),
+        }
+    }
+
+    /// Answers requests that had no answer in time.
+    fn give_up(&mut self, now: Instant) {
+        let late = self.under_way.extract_if(|_, request| request.until <= now);
+        let late: Vec<PendingRequest> = late.map(|(_, request)| request).collect();
+        for PendingRequest { id, limit, .. } in late {
+            self.refuse(Some(id), &unanswered(limit).into());
+        }
+    }
+
+    fn refuse(&mut self, id: Option<u64>, refusal: &Refusal) {
+        let mut error = refusal.to_json();
+        error["status"] = json!(refusal.http_status().as_u16());
+        let mut answer = json!({ "id": id, "error": error });
+        if let Some(tx) = refusal.tx() {
+            answer["transaction_id"] = json!(tx.to_string());
+        }
+        self.say(&answer);
+    }
+
+    fn say(&mut self, answer: &impl Serialize) {
+        if !self.unsaid.is_empty() {
+            self.unsaid.push(b'\n');
+        }
+        serde_json::to_writer(&mut self.unsaid, answer).expect("a vector takes all");
+    }
+}
+
+fn answer_to(id: u64, encoding: Encoding, answer: &Answer) -> Result<StreamAnswer, Refusal> {
+    let Answer { at, status, block, replayed, .. } = *answer;
+    let results = Shown::all(answer, encoding, status.is_some())?;
+    let status = status.map(status_name);
+    Ok(StreamAnswer { id, transaction_id: at, status, block, results, replayed })
+}

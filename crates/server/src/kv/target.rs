@@ -1,0 +1,103 @@
+//! Finds the service to which a request goes.
+
+use std::sync::Arc;
+
+use axum::extract::{FromRequestParts, RawPathParams};
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use quorate_client::answers::error::Cause;
+use quorate_ledger::ids::GroupId;
+use quorate_node::groups::cft::Service;
+use quorate_node::node::{Hosted, Node};
+
+use super::Refusal;
+use crate::Context;
+use crate::http::error::RECOVER;
+
+/// A service, and the other parameters of the path.
+pub struct ServiceTarget {
+    /// The node.
+    pub node: Node,
+    /// The service.
+    pub service: Arc<Service>,
+    /// The beginning of the service's paths. Empty for the main service.
+    pub root: String,
+    parameters: Vec<(String, String)>,
+}
+
+/// The service of a group. If none is named, the main service of the node.
+///
+/// # Errors
+/// If there is no such service, or the group is of another kind.
+pub fn find(context: &Context, gid: Option<&str>) -> Result<Arc<Service>, Refusal> {
+    match hosted(context, gid)? {
+        Hosted::Service(service) => Ok(service),
+        Hosted::Group(_) => Err(Refusal::new(
+            StatusCode::BAD_REQUEST,
+            "wrong_protocol",
+            "this group is not of the kind cft",
+            "a poa or bft group is used through /api/v1/group/{group_id}/app/kv, /content, /receipt and /consensus",
+        )),
+    }
+}
+
+/// A group of any kind. If none is named, the main service of the node.
+///
+/// # Errors
+/// If this node has no such group open.
+pub fn hosted(context: &Context, gid: Option<&str>) -> Result<Hosted, Refusal> {
+    let Some(gid) = gid else {
+        return context.node.main_service().map(Hosted::Service).ok_or_else(|| {
+            Refusal::not_found(context.node.why_no_main_service()).cause(Cause::NoMainService).hint(
+                "create or join a cft group, name one with service.group, or use \
+                 /api/v1/group/{group_id}/...",
+            )
+        });
+    };
+    let id: Option<GroupId> = gid.parse().ok();
+    match id.and_then(|id| context.node.group(id)) {
+        Some(group) => Ok(group),
+        None => match id.and_then(|id| context.node.unopened(id)) {
+            Some(group) => Err(Refusal::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "NotOpen",
+                format!("this node could not open group {gid}: {}", group.reason),
+                if group.recover {
+                    RECOVER
+                } else {
+                    "mend the cause and join it again by its seed, or ask another node"
+                },
+            )),
+            None => Err(Refusal::not_found(format!("this node is in no group {gid}"))
+                .hint("GET /api/v1/groups lists the groups of this node")),
+        },
+    }
+}
+
+impl FromRequestParts<Context> for ServiceTarget {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, context: &Context) -> Result<Self, Refusal> {
+        let path = RawPathParams::from_request_parts(parts, context).await;
+        let path = path.map_err(|error| Refusal::input(error.to_string()))?;
+        let parameters: Vec<(String, String)> =
+            path.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let gid = parameters.iter().find(|(name, _)| name == "gid").map(|(_, id)| id.as_str());
+        let service = find(context, gid)?;
+        let root = gid.map(|gid| format!("/api/v1/group/{gid}")).unwrap_or_default();
+        Ok(Self { node: context.node.clone(), service, root, parameters })
+    }
+}
+
+impl ServiceTarget {
+    /// The service's health on this node.
+    pub fn health(&self) -> quorate_node::health::Health {
+        quorate_node::health::of(&self.node, &Hosted::Service(Arc::clone(&self.service)))
+    }
+
+    /// A parameter of the path.
+    pub fn parameter(&self, name: &str) -> &str {
+        let found = self.parameters.iter().find(|(of, _)| of == name);
+        found.map_or("", |(_, value)| value.as_str())
+    }
+}

@@ -1,0 +1,280 @@
+//! Reads the terms of a request, and makes a call of them. Single keys, lists, batches and streams all
+//! do that here, so a term means the same for each.
+
+use std::sync::Arc;
+
+use axum::http::HeaderMap;
+use axum::http::request::Parts;
+use base64::Engine as _;
+use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
+use percent_encoding::percent_decode_str;
+use quorate_ledger::state::Value;
+use quorate_replica::cft::api::{Code, Consistency, Error, Op, Wait};
+use serde::{Deserialize, Deserializer};
+
+use super::store::{Call, Mode, Position, Store, only_gets};
+use super::{COMMIT_WAIT_MS, IDEMPOTENCY, Refusal, SESSION, refusal_of};
+use crate::ApiError;
+use crate::limits::{MAX_IDEMPOTENCY_KEY, MAX_WAIT_MS};
+
+/// What a caller asks for besides its operations. `None` stands for the default of the group's kind.
+#[derive(Default)]
+pub struct Terms {
+    /// Whether the caller waits for the commit.
+    pub waits: Option<bool>,
+    pub timeout_ms: Option<u64>,
+    pub consistency: Option<Consistency>,
+    pub idempotency: Option<Vec<u8>>,
+    pub session: Option<Position>,
+}
+
+impl Terms {
+    /// The terms in the query and the headers of a request.
+    ///
+    /// # Errors
+    /// If one is invalid, or has two values.
+    pub fn of(store: &Store, parts: &Parts) -> Result<Self, Refusal> {
+        let session = header(&parts.headers, SESSION)?.map(|value| {
+            str::from_utf8(value).ok().and_then(|text| store.position(text)).ok_or_else(|| {
+                let form =
+                    if store.has_blocks() { "or a block's number" } else { "(`view.seqno`)" };
+                wrong_header(format!("{SESSION} must be a transaction id {form}"))
+            })
+        });
+        Ok(Self {
+            idempotency: idempotency_key(&parts.headers)?,
+            session: session.transpose()?,
+            ..Self::of_query(parts.uri.query().unwrap_or_default())?
+        })
+    }
+
+    fn of_query(query: &str) -> Result<Self, Refusal> {
+        let waits = match parameter(query, "wait")? {
+            None | Some("") => None,
+            Some("committed") => Some(true),
+            Some("response") => Some(false),
+            Some(_) => return Err(Refusal::parameter("wait must be `committed` or `response`")),
+        };
+        let timeout_ms = parameter(query, "timeout_ms")?;
+        let timeout_ms = timeout_ms.map(|text| good_timeout(text.parse().unwrap_or(u64::MAX)));
+        let consistency = match parameter(query, "consistency")? {
+            None => None,
+            Some("linearizable") => Some(Consistency::Linearizable),
+            Some("committed") => Some(Consistency::Committed),
+            Some("local") => Some(Consistency::Local),
+            Some(_) => {
+                let message = "consistency must be `linearizable`, `committed` or `local`";
+                return Err(Refusal::parameter(message));
+            }
+        };
+        Ok(Self { waits, timeout_ms: timeout_ms.transpose()?, consistency, ..Self::default() })
+    }
+
+    /// When the caller wants its answer. `waits` tells whether it waits for the commit by default.
+    pub fn wait(&self, waits: bool) -> Wait {
+        if self.waits.unwrap_or(waits) {
+            Wait::Committed { timeout_ms: self.timeout_ms.unwrap_or(COMMIT_WAIT_MS) }
+        } else {
+            Wait::Response
+        }
+    }
+
+    /// The consistency of a read. A caller that waits for the commit must see nothing that an election
+    /// can undo.
+    pub fn read_level(&self) -> Option<Consistency> {
+        match (self.consistency, self.waits) {
+            (Some(Consistency::Local), Some(true)) => Some(Consistency::Committed),
+            (level, _) => level,
+        }
+    }
+
+    /// The call for operations that only read.
+    pub fn read(self, ops: Vec<Op>) -> Call {
+        let mode = Mode::Read(self.read_level());
+        Call { ops, mode, session: self.session, timeout_ms: self.timeout_ms }
+    }
+
+    /// The call for operations as one transaction.
+    ///
+    /// # Errors
+    /// 403 if they write and the caller may only read; 400 if the terms contradict each other.
+    pub fn transaction(self, store: &Store, ops: Vec<Op>) -> Result<Call, Refusal> {
+        let writes = !only_gets(&ops);
+        if writes && !store.pass.posts_to(store.group.id()) {
+            let error = ApiError::forbidden("this token may only read");
+            return Err(refusal_of(error.hint("send gets alone, or use a token of the role post")));
+        }
+        // What a transaction has seen is final, and was the latest state, only after its commit.
+        let needs_commit = self.consistency.is_some_and(|level| level != Consistency::Local);
+        if needs_commit && self.waits == Some(false) {
+            let message = "a write with this `consistency` cannot have `wait=response`";
+            return Err(Refusal::parameter(message));
+        }
+        let wait = self.wait(needs_commit || store.has_blocks());
+        let mode = Mode::Write { idempotency: self.idempotency.filter(|_| writes), wait };
+        Ok(Call { ops, mode, session: self.session, timeout_ms: self.timeout_ms })
+    }
+}
+
+/// The names and values of a query, as they are written.
+pub fn pairs(query: &str) -> impl Iterator<Item = (&str, &str)> {
+    let pairs = query.split('&').filter(|pair| !pair.is_empty());
+    pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")))
+}
+
+/// The value that all occurrences of a name have; an error if they differ.
+fn single<T: PartialEq>(mut values: impl Iterator<Item = T>) -> Result<Option<T>, ()> {
+    let first = values.next();
+    if values.all(|other| Some(other) == first) { Ok(first) } else { Err(()) }
+}
+
+/// The value of a parameter, as it is written.
+///
+/// # Errors
+/// If it has two values.
+pub fn parameter<'a>(query: &'a str, name: &str) -> Result<Option<&'a str>, Refusal> {
+    single(pairs(query).filter(|(given, _)| *given == name).map(|(_, value)| value))
+        .map_err(|()| Refusal::parameter(format!("the parameter `{name}` has two values")))
+}
+
+fn header<'a>(headers: &'a HeaderMap, name: &'static str) -> Result<Option<&'a [u8]>, Refusal> {
+    single(headers.get_all(name).iter().map(|value| value.as_bytes()))
+        .map_err(|()| wrong_header(format!("the header `{name}` has two values")))
+}
+
+fn wrong_header(message: impl Into<String>) -> Refusal {
+    Error::new(Code::InvalidHeaderValue, message).into()
+}
+
+/// When a caller that asks about a transaction wants its answer: at once, unless it says otherwise.
+///
+/// # Errors
+/// If a term is invalid.
+pub fn wait_of(query: &str) -> Result<Wait, Refusal> {
+    Ok(Terms::of_query(query)?.wait(false))
+}
+
+/// Checks a `timeout_ms`.
+///
+/// # Errors
+/// If it is too long.
+pub fn good_timeout(timeout_ms: u64) -> Result<u64, Refusal> {
+    if timeout_ms <= MAX_WAIT_MS {
+        return Ok(timeout_ms);
+    }
+    Err(Refusal::parameter(format!("timeout_ms must be a number up to {MAX_WAIT_MS}")))
+}
+
+/// The idempotency key of a request, if it has one.
+///
+/// # Errors
+/// If it is invalid, or there are two.
+pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<Vec<u8>>, Refusal> {
+    header(headers, IDEMPOTENCY)?.map(good_idempotency_key).transpose()
+}
+
+/// Checks an idempotency key.
+///
+/// # Errors
+/// If it is empty, too long, or has other than visible characters.
+pub fn good_idempotency_key(bytes: &[u8]) -> Result<Vec<u8>, Refusal> {
+    if (1..=MAX_IDEMPOTENCY_KEY).contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_graphic) {
+        return Ok(bytes.to_vec());
+    }
+    Err(wrong_header(format!(
+        "Idempotency-Key must be 1 to {MAX_IDEMPOTENCY_KEY} visible characters"
+    )))
+}
+
+/// What a key must have before a write: a value, or `Some(None)` for none. `None` is no condition.
+pub type Condition<T = Value> = Option<Option<T>>;
+
+/// Reads a field of JSON for which `null` means something else than its absence.
+///
+/// # Errors
+/// If the value has another type.
+pub fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    field: D,
+) -> Result<Condition<T>, D::Error> {
+    Option::deserialize(field).map(Some)
+}
+
+/// The condition that `expected` and `absent` state together.
+///
+/// # Errors
+/// If they contradict each other.
+pub fn condition<T>(
+    expected: Condition<T>,
+    absent: Option<bool>,
+) -> Result<Condition<T>, &'static str> {
+    match (expected, absent) {
+        (Some(Some(_)), Some(true)) | (Some(None), Some(false)) => {
+            Err("`expected` and `absent` contradict each other")
+        }
+        (_, Some(true)) => Ok(Some(None)),
+        (expected, _) => Ok(expected),
+    }
+}
+
+/// The condition in the query and the headers of a write to one key.
+///
+/// # Errors
+/// If it is invalid or contradictory.
+pub fn condition_of(parts: &Parts) -> Result<Condition, Refusal> {
+    let query = parts.uri.query().unwrap_or_default();
+    let absent = parameter(query, "absent")?.map(str::parse::<bool>).transpose();
+    let absent = absent.map_err(|_| Refusal::parameter("absent must be `true` or `false`"))?;
+    let absent = match (header(&parts.headers, "if-none-match")?, absent) {
+        (None, absent) => absent,
+        (Some(b"*"), None | Some(true)) => Some(true),
+        (Some(b"*"), Some(false)) => {
+            return Err(wrong_header("`if-none-match` and `absent` contradict each other"));
+        }
+        (Some(_), _) => {
+            return Err(wrong_header("`if-none-match` must be `*`: values have no entity tags")
+                .hint("the parameter `expected` compares a value"));
+        }
+    };
+    let expected = parameter(query, "expected")?.map(|text| {
+        let text = percent_decode_str(text).decode_utf8_lossy();
+        let engine = if text.ends_with('=') { &URL_SAFE } else { &URL_SAFE_NO_PAD };
+        engine.decode(&*text).map(|value| Some(Value::from(value)))
+    });
+    let expected = expected.transpose();
+    let expected = expected.map_err(|_| Refusal::parameter("expected is not base64url"))?;
+    condition(expected, absent).map_err(Refusal::parameter)
+}
+
+/// The operation that writes a value, or deletes the key if there is none, under a condition.
+pub fn write_op(map: Arc<str>, key: Vec<u8>, condition: Condition, value: Option<Value>) -> Op {
+    match (condition, value) {
+        (Some(expected), value) => Op::CompareAndSet { map, key, expected, value },
+        (None, Some(value)) => Op::Put { map, key, value },
+        (None, None) => Op::Delete { map, key },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::Request;
+
+    use super::*;
+
+    #[test]
+    fn conditions_and_waits_are_read_from_a_query() {
+        let of = |query: &str| {
+            let request = Request::put(format!("/?{query}")).body(()).expect("a request");
+            Ok::<_, Refusal>((condition_of(&request.into_parts().0)?, wait_of(query)?))
+        };
+        let a = Some(Some(Value::from(b"a".as_slice())));
+        let waiting = Wait::Committed { timeout_ms: 5 };
+        assert_eq!(of("wait=committed&timeout_ms=5&expected=YQ"), Ok((a.clone(), waiting)));
+        assert_eq!(of("expected=YQ%3D%3D&absent=false"), Ok((a, Wait::Response)));
+        assert_eq!(of("absent=true&absent=true"), Ok((Some(None), Wait::Response)));
+        assert_eq!(of(""), Ok((None, Wait::Response)));
+        for bad in ["wait=soon", "timeout_ms=x", "timeout_ms=600001", "expected=%", "absent=maybe"]
+        {
+            assert!(of(bad).is_err(), "{bad}");
+        }
+    }
+}

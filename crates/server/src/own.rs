@@ -1,0 +1,16 @@
+//! Our further paths under `/api/v1`.
+
+pub mod backup;
+pub mod checkpoint;
+pub mod committee;
+pub mod health;
+pub mod idempotency;
+pub mod incident;
+pub mod missing;
+pub mod parallel;
+pub mod peers;
+pub mod stream;
+pub mod tokens;
+pub mod users;
+pub mod witnesses;
+pub mod writers;

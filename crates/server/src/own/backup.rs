@@ -1,0 +1,124 @@
+//! Endpoints for a backup of the node, for its archive, and for the operator's confirmation that a restored producer
+//! may continue.
+
+use std::io::{self, Write};
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::{Path, State};
+use axum::http::{HeaderValue, header};
+use axum::response::{IntoResponse as _, Response};
+use quorate_node::archive::{Archive, Progress};
+use quorate_node::backup::{LEFT_OUT, Ledgers, save};
+use serde_json::json;
+use tokio::sync::mpsc;
+
+use crate::http::input::Params;
+use crate::limits::MAX_BACKUP_PARTS;
+use crate::routes::{Endpoint, endpoint, may};
+use crate::{ApiError, Context, HandlerResult};
+
+/// The paths of this module.
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![
+        endpoint!(GET "/api/v1/backup", Backup, take,
+            "A backup of this node, sealed with the password of its keystore",
+            [may("ledgers", "string")],
+            "the file; ledgers: needed (of groups whose only producer this node is), all, none; the header quorate-left-out names groups that it lacks, because their descriptors cannot be read"),
+        endpoint!(GET "/api/v1/archive", Archive, archive,
+            "What the archive has of each group", [],
+            "to, ended: number of the last run, error, groups {group_id: {last, error}}"),
+        endpoint!(POST "/api/v1/archive", Archive, archive_now, "Sends what is new to the archive", [],
+            "run: the number that `ended` reaches when all has been sent"),
+        endpoint!(POST "/api/v1/group/{gid}/resume", Operate, resume,
+            "Lets the only producer of a group go on after its data were lost or set back", [],
+            "group_id; only if nothing newer than the present ledger exists anywhere"),
+    ]
+}
+
+/// Passes the written bytes on to the response.
+pub(crate) struct BodyWriter(pub(crate) mpsc::Sender<io::Result<Vec<u8>>>);
+
+impl Write for BodyWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "its reader has gone");
+        self.0.blocking_send(Ok(bytes.to_vec())).map_err(gone)?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// `GET /api/v1/backup`
+async fn take(State(ctx): State<Context>, params: Params) -> Result<Response, ApiError> {
+    let ledgers = match params.get("ledgers") {
+        None | Some("needed") => Ledgers::Needed,
+        Some("all") => Ledgers::All,
+        Some("none") => Ledgers::None,
+        Some(_) => return Err(ApiError::invalid("ledgers must be one of [needed all none]")),
+    };
+    let node = ctx.node.clone();
+    let groups = tokio::task::spawn_blocking(move || save::Groups::of(&node)).await;
+    let groups = groups.map_err(|error| ApiError::internal(error.to_string()))?;
+    let groups = groups.map_err(|error| ApiError::internal(error.to_string()))?;
+    let left_out = groups.left_out();
+    let (sender, mut parts) = mpsc::channel(MAX_BACKUP_PARTS);
+    let node = ctx.node.clone();
+    tokio::task::spawn_blocking(move || {
+        if let Err(error) = save::running(&node, &groups, ledgers, BodyWriter(sender.clone())) {
+            tracing::error!(%error, "a backup was not finished");
+            // End the connection with an error, so that the client does not take the partial file for a
+            // complete one.
+            let _ = sender.blocking_send(Err(io::Error::other(error.to_string())));
+        }
+    });
+    // The layer that compresses answers polls this once more after its end.
+    let parts = futures::stream::poll_fn(move |context| parts.poll_recv(context));
+    let kind = [(header::CONTENT_TYPE, "application/octet-stream")];
+    let mut answer = (kind, Body::from_stream(parts)).into_response();
+    if !left_out.is_empty() {
+        let ids = HeaderValue::try_from(left_out.join(",")).expect("ids are visible ASCII");
+        answer.headers_mut().insert(LEFT_OUT, ids);
+    }
+    Ok(answer)
+}
+
+fn has_archive(ctx: &Context) -> Result<(&Archive, &str), ApiError> {
+    let archive = &ctx.node.archive();
+    let none = || ApiError::invalid("this node has no archive");
+    let to = archive.name().ok_or_else(none);
+    Ok((archive, to.map_err(|error| error.hint("set archive.to and start the node again"))?))
+}
+
+/// `GET /api/v1/archive`
+async fn archive(State(ctx): State<Context>) -> HandlerResult {
+    let (archive, to) = has_archive(&ctx)?;
+    let groups = archive.groups().into_iter().map(|(group, Progress { last, state, error })| {
+        (group.to_string(), json!({ "last": last, "state": state, "error": error }))
+    });
+    let groups = groups.collect::<serde_json::Map<_, _>>();
+    let (ended, error) = (archive.ended(), archive.error());
+    Ok(Json(json!({ "to": to, "ended": ended, "error": error, "groups": groups })))
+}
+
+/// `POST /api/v1/archive`
+async fn archive_now(State(ctx): State<Context>) -> HandlerResult {
+    let (archive, _) = has_archive(&ctx)?;
+    Ok(Json(json!({ "run": archive.run_now() })))
+}
+
+/// `POST /api/v1/group/:gid/resume`
+async fn resume(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    // The group's blocks would otherwise get successors twice: those in the archive, and new ones.
+    ctx.node.archive().is_taken(&group).await.map_err(|error| {
+        ApiError::invalid(error.to_string()).hint(
+            "put the archive's files back from a copy, and repeat this when `quorate archive` succeeds; if there is no \
+             copy, set archive.to to a new place and start the node again, which gives up the blocks it lacks",
+        )
+    })?;
+    group.resume().await?;
+    Ok(Json(json!({ "group_id": group.id() })))
+}

@@ -1,0 +1,50 @@
+//! The latest stored state of a group, with its proof.
+
+use axum::Json;
+use axum::extract::{Path, State};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_ledger::checkpoint::MAX_SEGMENTS;
+use quorate_ledger::codec::Canonical as _;
+use serde_json::json;
+
+use crate::http::input::Params;
+use crate::quorum::ledger::block_id_of;
+use crate::{ApiError, Context, HandlerResult};
+
+/// `GET /api/v1/group/:gid/checkpoint`
+pub async fn latest(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    let (proof, format) = group
+        .read(|ledger| Ok((ledger.state_proof(ledger.head()?)?, ledger.consensus()?.view.format)))
+        .await?;
+    let proof = proof.ok_or_else(|| {
+        let hint = if format.has_state_root() {
+            "a node stores the state every 256 blocks, a large one less often"
+        } else {
+            "the owner can raise the block format with `quorate group upgrade GROUP`"
+        };
+        ApiError::missing("this node has stored no state that a block proves").hint(hint)
+    })?;
+    Ok(Json(json!({
+        "block_id": proof.checkpoint.header.id,
+        "size": proof.checkpoint.segments.size(),
+        "segments": proof.checkpoint.segments.count(),
+        "encoded": STANDARD.encode(proof.to_bytes()),
+    })))
+}
+
+/// `GET /api/v1/group/:gid/checkpoint/:block_id`
+pub async fn segment(
+    State(ctx): State<Context>,
+    Path((gid, block)): Path<(String, String)>,
+    params: Params,
+) -> HandlerResult {
+    let (group, block) = (ctx.group(&gid)?, block_id_of(&block)?);
+    let index = params.number("segment", 0)?.min(MAX_SEGMENTS);
+    let bytes = group.read(move |ledger| ledger.segment(block, index)).await?.ok_or_else(|| {
+        ApiError::missing("this node has no such segment of a state")
+            .hint("a later state may have replaced this one: begin the download again")
+    })?;
+    Ok(Json(json!({ "encoded": STANDARD.encode(bytes) })))
+}

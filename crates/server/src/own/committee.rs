@@ -1,0 +1,108 @@
+//! The committee of a `bft` group: the members that can be chosen, and votes about them.
+
+use axum::Json;
+use axum::extract::{Path, State};
+use prost::Message as _;
+use quorate_consensus::committee::Committee;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::proto::{Admission, CommitteeAction, CommitteeItem};
+use quorate_ledger::trx::TrxType;
+use quorate_replica::api::Command;
+use serde_json::json;
+
+use crate::http::input::ExactInput;
+use crate::{ApiError, Context, HandlerResult};
+
+/// `GET /api/v1/group/:gid/committee`
+pub async fn show(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    let (roster, view) = group.read(|ledger| ledger.committee()).await?;
+    let member = |(member, weight): (&MemberPublicKey, &u8)| {
+        let place = view.index_of(member).map(|place| place.0);
+        let elected = roster.elected.as_ref().map(|elected| elected.committee.contains(member));
+        json!({
+            "member": member.to_string(),
+            "weight": weight,
+            "place": place,
+            "elected": elected,
+            "key_named": roster.keys.contains_key(member),
+            "vote": roster.votes.get(member).map(ToString::to_string),
+        })
+    };
+    Ok(Json(json!({
+        "view": view.number,
+        "protocol": view.protocol.name(),
+        "members": roster.members.iter().map(member).collect::<Vec<_>>(),
+        "faulty": roster.faulty,
+        "rotate_after": roster.rotate_after,
+        "admission": roster.admission.as_str_name(),
+        "votes_needed": Committee::new(view.producers.len()).correct(),
+    })))
+}
+
+/// `POST /api/v1/group/:gid/committee`: this node's member votes, or leaves.
+pub async fn vote(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    ExactInput(input): ExactInput,
+) -> HandlerResult {
+    let action =
+        input.one_of("action", &["add", "remove", "leave", "rotate", "cancel", "settings"])?;
+    let group = ctx.group(&gid)?;
+    let (roster, view) = group.read(|ledger| ledger.committee()).await?;
+    let item = CommitteeItem {
+        group_id: group.id().to_string(),
+        view: view.number.0,
+        ..CommitteeItem::default()
+    };
+    let named = || {
+        let member: Result<MemberPublicKey, _> = input.required_text("member")?.parse();
+        member.map_err(|_| ApiError::invalid("member must be the key of a member"))
+    };
+    let small = |name: &str, default: u32| match input.number(name)? {
+        None => Ok(default),
+        Some(number) => u32::try_from(number)
+            .map_err(|_| ApiError::invalid(format!("{name} must be a small number, not {number}"))),
+    };
+    let item = match action.as_str() {
+        "add" => CommitteeItem {
+            action: CommitteeAction::Add as i32,
+            member: named()?.to_string(),
+            weight: small("weight", 1)?,
+            ..item
+        },
+        "remove" => CommitteeItem {
+            action: CommitteeAction::Remove as i32,
+            member: named()?.to_string(),
+            ..item
+        },
+        "leave" => CommitteeItem {
+            action: CommitteeAction::Remove as i32,
+            member: group.keys().member.public().to_string(),
+            ..item
+        },
+        "rotate" => CommitteeItem { action: CommitteeAction::Rotate as i32, ..item },
+        "cancel" => CommitteeItem { action: CommitteeAction::Cancel as i32, ..item },
+        // Settings that the caller does not name stay as they are.
+        _ => CommitteeItem {
+            action: CommitteeAction::Settings as i32,
+            faulty: small("faulty", u32::from(roster.faulty))?,
+            rotate_after: input.number("rotate_after")?.unwrap_or(roster.rotate_after),
+            admission: match input.text("admission")? {
+                absent if absent.is_empty() => roster.admission,
+                name => Admission::from_str_name(&name).ok_or_else(|| {
+                    ApiError::invalid("admission must be one of [votes owner allow_list]")
+                })?,
+            } as i32,
+            ..item
+        },
+    };
+    let payload = item.encode_to_vec();
+    let trx_id = group.order(Command::Submit { kind: TrxType::Committee, payload }).await?;
+    Ok(Json(json!({
+        "group_id": group.id(),
+        "trx_id": trx_id,
+        "action": action,
+        "member": item.member,
+    })))
+}

@@ -1,0 +1,61 @@
+//! The endpoint that gives out a group's recording. It has no form with secrets, because no key leaves the node
+//! through the API unless the keystore's password seals it.
+
+use std::io::{self, BufWriter};
+
+use axum::body::Body;
+use axum::extract::{Path, State};
+use axum::http::header;
+use axum::response::{IntoResponse as _, Response};
+use quorate_ledger::ids::GroupId;
+use quorate_node::incident::{Recording, Subject};
+use tokio::sync::mpsc;
+
+use super::backup::BodyWriter;
+use super::parallel::title_of;
+use crate::http::input::Params;
+use crate::limits::MAX_BACKUP_PARTS;
+use crate::routes::{Endpoint, endpoint, may};
+use crate::{ApiError, Context};
+
+/// The paths of this module.
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![endpoint!(GET "/api/v1/group/{gid}/incident", Operate, take,
+        "The last turns of a group or of one of its parallel chains on this node, without contents and keys",
+        [may("chain", "string")],
+        "the file, which `quorate replay` reads")]
+}
+
+/// `GET /api/v1/group/:gid/incident`. It also serves a group that the node has left or cannot open.
+async fn take(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> Result<Response, ApiError> {
+    let group: GroupId = gid.parse().map_err(|_| ApiError::no_group())?;
+    let subject = Subject { group, chain: params.get("chain").map(title_of).transpose()? };
+    let node = ctx.node.clone();
+    let find = move || {
+        node.incidents().flush();
+        Recording::find(&node.config().data_dir, subject, node.keystore().storage_key(group))
+    };
+    let found = tokio::task::spawn_blocking(find).await;
+    let recording = match found.map_err(|error| ApiError::internal(error.to_string()))? {
+        Ok(recording) => recording,
+        Err(error) => {
+            ctx.hosted(&gid)?;
+            let hint = "a node records its groups and the chains that it follows, if incident.max_size is not 0 and \
+                        its disk has room";
+            return Err(ApiError::missing(error.to_string()).hint(hint));
+        }
+    };
+    let (sender, mut parts) = mpsc::channel::<io::Result<Vec<u8>>>(MAX_BACKUP_PARTS);
+    tokio::task::spawn_blocking(move || {
+        // This fails only if the client has gone.
+        let _ = recording.write_outline(&mut BufWriter::with_capacity(1 << 16, BodyWriter(sender)));
+    });
+    // The layer that compresses answers polls this once more after its end.
+    let parts = futures::stream::poll_fn(move |context| parts.poll_recv(context));
+    let kind = [(header::CONTENT_TYPE, "application/octet-stream")];
+    Ok((kind, Body::from_stream(parts)).into_response())
+}

@@ -1,0 +1,649 @@
+//! Parallel chains of a group: their members, their final heights, and their contents.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::extract::{Path, RawQuery, State};
+use axum::http::HeaderMap;
+use axum::response::Response;
+use axum::{Extension, Json};
+use quorate_client::answers::error::Cause;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::ccf::maps::is_reserved;
+use quorate_ledger::format::Format;
+use quorate_ledger::group::Encryption;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::parallel::{Outcome, Title, key};
+use quorate_ledger::proto::{
+    MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart, TrxType,
+};
+use quorate_ledger::state::Value as Bytes;
+use quorate_node::groups::AskError;
+use quorate_node::groups::parallel::{self, FollowError, Follower, chains_of, read_main};
+use quorate_node::node::{Hosted, NodeError};
+use quorate_node::stream::{StreamedLedger, final_height};
+use quorate_replica::api::CommandError;
+use quorate_replica::cft::api::Code;
+use quorate_replica::executor::parallel::assets::{self, ASSETS};
+use quorate_replica::executor::parallel::{self as records, Founded, commits, proposals};
+use quorate_replica::parallel::block::Block;
+use quorate_replica::parallel::member::Status;
+use serde_json::{Value, json};
+
+use crate::http::access::{Authorization, members};
+use crate::http::input::{ExactInput, JsonInput, Params, texts};
+use crate::kv::condition;
+use crate::routes::{Endpoint, endpoint, may, must};
+use crate::{ApiError, Context, HandlerResult};
+
+/// After how many main blocks without a trx for a chain the chain makes an empty block, if its
+/// founder does not say.
+const EMPTY_BLOCK_INTERVAL: u32 = 4;
+
+/// The paths of parallel chains.
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![
+        endpoint!(GET "/api/v1/group/{gid}/parallel", Status, list, "The parallel chains of a group", [],
+            "chains [{title, start, empty_block_interval, members, final, here}]"),
+        endpoint!(POST "/api/v1/group/{gid}/parallel", Chain, change,
+            "Founds a parallel chain, follows or unfollows it on this node, or changes its members",
+            [must("action", "string"), must("title", "string"), may("member", "string"),
+             may("members", "array"), may("empty_block_interval", "integer"),
+             may("proposal", "string"), may("approve", "boolean"), may("force", "boolean")],
+            "group_id, title, action, trx_id"),
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}", Status, show, "One parallel chain", [],
+            "title, start, empty_block_interval, members, final, next {height, commits}, proposals, here"),
+        endpoint!(POST "/api/v1/group/{gid}/parallel/{title}/write", Post, write,
+            "Writes to the maps of a parallel chain, and of its main group if that is wanted",
+            [must("entries", "array"), may("main", "array")], "trx_id"),
+        endpoint!(POST "/api/v1/group/{gid}/assets", Chain, pay,
+            "Issues an asset, pays, or moves some to a parallel chain and back",
+            [must("action", "string"), must("asset", "string"), must("amount", "integer"),
+             may("to", "string"), may("title", "string"), may("entries", "array")],
+            "group_id, action, trx_id"),
+        endpoint!(GET "/api/v1/group/{gid}/assets/{asset}", Read, balance,
+            "What a member has of an asset", [may("member", "string")],
+            "asset, member, amount, chains {title: amount}"),
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/value", Read, value,
+            "The value of a key on this node", [must("map", "string"), must("key", "string")],
+            "map, key, value, height"),
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/keys", Read, keys,
+            "The keys of a map on this node, in order, with their values",
+            [must("map", "string"), may("from", "string"), may("to", "string"), may("limit", "integer"),
+             may("encoding", "string")], "entries [{key, value}], next, height"),
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/stream", Read, stream,
+            "What the final blocks of a parallel chain write, as server-sent events, from any place on",
+            [may("from", "string"), may("map", "string"), may("prefix", "string"), may("type", "string"),
+             may("follow", "boolean"), may("hashes", "boolean"), may("hash", "string")],
+            "events write, block, heartbeat, error; the id of an event is the offset to go on from"),
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/block/{height}", Read, block,
+            "One block of a parallel chain", [], "height, hash, previous, main, timestamp, trxs, final"),
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/final/{height}", Read, settled,
+            "A final height: one of the last 1000", [], "outcome, block_id, agreed, members"),
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/trx/{trx_id}", Read, trx,
+            "What became of a trx in a parallel chain", [],
+            "trx_id, height (null if the trx has failed in the main group), done, final"),
+    ]
+}
+
+pub(crate) fn title_of(text: &str) -> Result<Title, ApiError> {
+    text.parse().map_err(|error| ApiError::invalid(format!("{error}")))
+}
+
+fn no_chain() -> ApiError {
+    ApiError::missing("there is no such parallel chain")
+        .hint("GET /api/v1/group/{group_id}/parallel lists the parallel chains of a group")
+}
+
+async fn founded(group: &Hosted, title: &Title) -> Result<Founded, ApiError> {
+    let chains = chains_of(group).await?;
+    chains.into_iter().find(|(of, _)| of == title).map(|(_, founded)| founded).ok_or_else(no_chain)
+}
+
+/// The thread of a chain that this node follows.
+fn follower(ctx: &Context, group: &Hosted, title: &Title) -> Result<Arc<Follower>, ApiError> {
+    ctx.node.parallel().get(group.id(), title).ok_or_else(|| {
+        ApiError::missing("this node does not follow the parallel chain").hint(
+            "POST {\"action\": \"follow\", \"title\": ...} to /api/v1/group/{group_id}/parallel",
+        )
+    })
+}
+
+/// The value of a key after the last block of a chain on this node, and the height of that block.
+async fn value_of(
+    chain: &Follower,
+    map: &str,
+    key: &[u8],
+) -> Result<(Option<Bytes>, u64), ApiError> {
+    let (map, key) = (map.to_owned(), key.to_vec());
+    let found = chain.read(move |ledger| {
+        Ok((ledger.state().and_then(|state| state.get(&map, &key)).cloned(), ledger.height()))
+    });
+    Ok(found.await?)
+}
+
+impl From<FollowError> for ApiError {
+    fn from(error: FollowError) -> Self {
+        match error {
+            FollowError::Full => Self::invalid(error.to_string())
+                .hint("`quorate para unfollow` stops following a chain"),
+            FollowError::Member => Self::invalid(error.to_string())
+                .hint("end the membership first: `quorate para member quit` or `remove`"),
+            FollowError::Pruned(_) => Self::invalid(error.to_string()).hint(
+                "nothing has changed; use a node that has the whole ledger. `quorate para unfollow \
+                 --force` removes the chain from this node for good",
+            ),
+            FollowError::Main(error) => error.into(),
+            FollowError::Open(_) | FollowError::Remove(_) => Self::internal(error.to_string()),
+        }
+    }
+}
+
+/// `POST /api/v1/group` with `consensus_type: "para"`.
+pub async fn found(ctx: &Context, input: &JsonInput) -> HandlerResult {
+    let main = input.text("main_group_id")?;
+    if main.is_empty() {
+        return Err(ApiError::invalid("a parallel chain belongs to a group: main_group_id")
+            .hint("name the group, or use `quorate para create GROUP TITLE`"));
+    }
+    if input.text("encryption_type")? == Encryption::Private.name() {
+        let why = "parallel chains cannot be private: everybody with the group's seed reads them";
+        return Err(NodeError::Unsupported(why.into()).into());
+    }
+    let (group, title) = (ctx.hosted(&main)?, title_of(&input.required_text("group_name")?)?);
+    let item = ParallelItem {
+        action: ParallelAction::Create as i32,
+        title: title.to_string(),
+        members: vec![group.keys().member.public().to_string()],
+        empty_block_interval: EMPTY_BLOCK_INTERVAL,
+        ..ParallelItem::default()
+    };
+    let trx_id = submit(&group, item).await?;
+    Ok(Json(json!({ "group_id": group.id(), "title": title.as_str(), "trx_id": trx_id })))
+}
+
+/// The writes of an item to the maps of the main group.
+fn main_writes(item: &ParallelItem) -> impl Iterator<Item = &MapWriteBatch> {
+    item.parts.iter().filter(|part| part.title.is_empty()).flat_map(|part| &part.writes)
+}
+
+/// As [`submit`], if the member of the caller's token could send the trx itself.
+async fn submit_for(
+    pass: &Authorization,
+    group: &Hosted,
+    item: ParallelItem,
+) -> Result<TrxId, ApiError> {
+    if let Hosted::Group(group) = group {
+        members::check_sender(pass, group, TrxType::Parallel, &[])?;
+        for writes in main_writes(&item) {
+            members::check_sender(pass, group, TrxType::MapWrite, &writes.entries)?;
+        }
+    }
+    submit(group, item).await
+}
+
+/// Lets the group order a PARALLEL trx. The group's refusals are texts, so this finds their cause.
+async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, ApiError> {
+    let reserved =
+        main_writes(&item).flat_map(|own| &own.entries).any(|write| is_reserved(&write.map));
+    parallel::submit(group, item).await.map_err(|(id, error)| {
+        let cause = match (group, &error) {
+            (Hosted::Group(group), AskError::Command(CommandError::Invalid(_))) => {
+                let format = group.port().context().views.last().map(|view| view.format);
+                format
+                    .is_some_and(|format| format < Format::WITH_NEXT_VIEW)
+                    .then_some(Cause::OldBlockFormat)
+            }
+            (_, AskError::Service(error)) if reserved && error.code == Code::InvalidInput => {
+                Some(Cause::ReservedMap)
+            }
+            _ => None,
+        };
+        ApiError::of_submission(error, id).cause(cause)
+    })
+}
+
+fn status_json(status: &Status) -> Value {
+    json!({
+        "height": status.produced,
+        "sent": status.sent,
+        "committed": status.committed,
+        "final": status.settled,
+        "main_block": status.main,
+        "main_last": status.main_last,
+        "state": status.reason.name(),
+        "explanation": status.reason.to_string(),
+    })
+}
+
+fn outcome_json(outcome: &Outcome) -> Value {
+    json!({
+        "height": outcome.height,
+        "hash": outcome.hash,
+        "main_block": outcome.main.block,
+        "trxs": outcome.results.0.len(),
+        "done": outcome.results.0.iter().filter(|done| **done).count(),
+    })
+}
+
+/// The trxs of a block, and whether each has taken effect.
+pub fn trxs_json(block: &Block) -> Value {
+    let trxs = block.trxs.iter().zip(&block.results.0).map(
+        |(trx, done)| json!({ "trx_id": trx.id, "writes": trx.writes.entries.len(), "done": done }),
+    );
+    trxs.collect()
+}
+
+fn chain_json(ctx: &Context, group: &Hosted, title: &Title, founded: &Founded) -> Value {
+    let here = ctx.node.parallel().get(group.id(), title);
+    json!({
+        "title": title.as_str(),
+        "start": founded.start,
+        "empty_block_interval": founded.interval,
+        "members": founded.members.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        "final": founded.last.as_ref().map(outcome_json),
+        "here": here.map(|follower| status_json(&follower.status())),
+        "health": quorate_node::health::of(&ctx.node, group).chains.get(title.as_str()),
+    })
+}
+
+/// `GET /api/v1/group/:gid/parallel`
+pub async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    let group = ctx.hosted(&gid)?;
+    let chains = chains_of(&group).await?;
+    let chain = |(title, founded): &(Title, Founded)| chain_json(&ctx, &group, title, founded);
+    Ok(Json(json!({ "chains": chains.iter().map(chain).collect::<Vec<_>>() })))
+}
+
+/// `GET /api/v1/group/:gid/parallel/:title`
+pub async fn show(
+    State(ctx): State<Context>,
+    Path((gid, title)): Path<(String, String)>,
+) -> HandlerResult {
+    let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
+    let founded = founded(&group, &title).await?;
+    let next = founded.next_height();
+    let of = title.clone();
+    let (said, proposals) = read_main(&group, move |main| {
+        let proposals: Vec<_> = proposals(main.state(), &of).collect();
+        Ok((commits(main.state(), &of, next), proposals))
+    })
+    .await?;
+    let mut value = chain_json(&ctx, &group, &title, &founded);
+    let commits = said.0.iter().map(|(member, outcome)| {
+        json!({ "member": member.to_string(), "outcome": outcome_json(outcome) })
+    });
+    value["next"] = json!({ "height": next, "commits": commits.collect::<Vec<_>>() });
+    let proposals = proposals.iter().map(|(id, proposal)| {
+        let votes = |wish| proposal.votes.values().filter(|vote| **vote == wish).count();
+        json!({
+            "proposal": id,
+            "member": proposal.member.to_string(),
+            "joins": proposal.joins,
+            "by": proposal.by.to_string(),
+            "for": votes(true),
+            "against": votes(false),
+        })
+    });
+    value["proposals"] = proposals.collect();
+    Ok(Json(value))
+}
+
+/// `POST /api/v1/group/:gid/parallel`
+pub async fn change(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    ExactInput(input): ExactInput,
+) -> HandlerResult {
+    let actions = [
+        "create", "add", "remove", "join", "quit", "vote", "cancel", "follow", "unfollow",
+        "recommit",
+    ];
+    let action = input.one_of("action", &actions)?;
+    let group = ctx.hosted(&gid)?;
+    let title = title_of(&input.required_text("title")?)?;
+    if matches!(action.as_str(), "follow" | "unfollow" | "recommit") {
+        let founded = founded(&group, &title).await?;
+        let node = &ctx.node;
+        let key = node.keystore().storage_key(group.id());
+        if action == "follow" {
+            node.parallel().follow(&group, &key, &title, &founded).await?;
+        } else if action == "unfollow" {
+            node.parallel().unfollow(&group, &title, &founded, input.flag("force", false)?).await?;
+        } else {
+            node.parallel().recommit(&group, &key, &title, &founded).await?;
+        }
+        return Ok(Json(
+            json!({ "group_id": group.id(), "title": title.as_str(), "action": action }),
+        ));
+    }
+    let own = || group.keys().member.public().to_string();
+    let member = || -> Result<Vec<String>, ApiError> {
+        let text = input.text("member")?;
+        if text.is_empty() {
+            return if matches!(action.as_str(), "join" | "quit") {
+                Ok(vec![own()])
+            } else {
+                Err(ApiError::invalid("member is a required field"))
+            };
+        }
+        check_key(&text)?;
+        Ok(vec![text])
+    };
+    let item = ParallelItem { title: title.to_string(), ..ParallelItem::default() };
+    let item = match action.as_str() {
+        "create" => {
+            let members = match input.value("members") {
+                None => Vec::new(),
+                Some(named) => texts(named)
+                    .ok_or_else(|| ApiError::invalid("members must be a list of keys"))?,
+            };
+            let members = if members.is_empty() { vec![own()] } else { members };
+            members.iter().try_for_each(|member| check_key(member))?;
+            let interval = input.number("empty_block_interval")?;
+            let interval = interval.unwrap_or(EMPTY_BLOCK_INTERVAL.into());
+            let interval = u32::try_from(interval)
+                .map_err(|_| ApiError::invalid("empty_block_interval is too large"))?;
+            let action = ParallelAction::Create as i32;
+            ParallelItem { action, members, empty_block_interval: interval, ..item }
+        }
+        "vote" | "cancel" => {
+            let proposal = input.required_text("proposal")?;
+            let vote = action == "vote";
+            let action = if vote { ParallelAction::Vote } else { ParallelAction::Cancel };
+            let approve = vote && input.flag("approve", true)?;
+            ParallelItem { action: action as i32, proposal, approve, ..item }
+        }
+        other => {
+            let action = match other {
+                "add" => ParallelAction::Add,
+                "remove" => ParallelAction::Remove,
+                "join" => ParallelAction::Join,
+                _ => ParallelAction::Quit,
+            };
+            ParallelItem { action: action as i32, members: member()?, ..item }
+        }
+    };
+    let trx_id = submit_for(&pass, &group, item).await?;
+    Ok(Json(json!({
+        "group_id": group.id(),
+        "title": title.as_str(),
+        "action": action,
+        "trx_id": trx_id,
+    })))
+}
+
+fn check_key(text: &str) -> Result<(), ApiError> {
+    let key: Result<MemberPublicKey, _> = text.parse();
+    key.map(drop).map_err(|_| ApiError::invalid("a member must be named by its key"))
+}
+
+/// Reads `entries` of a write: `{map, key, value}`. Without a value the key is deleted. `expected`
+/// is the value that the key must have (`null`, or `absent`: the key must not exist).
+fn entries(input: &JsonInput, name: &str) -> Result<Option<MapWriteBatch>, ApiError> {
+    let wrong = |why: &str| ApiError::invalid(format!("{name}: {why}"));
+    let Some(list) = input.value(name) else { return Ok(None) };
+    let list = list.as_array().ok_or_else(|| wrong("a list of {map, key, value}"))?;
+    let read = |entry: &Value| {
+        let known = ["map", "key", "value", "expected", "absent"];
+        let mut fields = entry.as_object().into_iter().flatten().map(|(field, _)| field.as_str());
+        if let Some(field) = fields.find(|field| !known.contains(field)) {
+            let known = known.join(", ");
+            return Err(wrong(&format!("unknown field `{field}`, expected one of {known}")));
+        }
+        let text = |field: &str| match entry.get(field) {
+            None | Some(Value::Null) => Ok(None),
+            Some(Value::String(text)) => Ok(Some(text.clone())),
+            Some(_) => Err(wrong(&format!("{field} must be a text"))),
+        };
+        let map = text("map")?.ok_or_else(|| wrong("an entry names no map"))?;
+        let key = text("key")?.ok_or_else(|| wrong("an entry names no key"))?;
+        let (value, expected) = (text("value")?, text("expected")?);
+        let absent = match &entry["absent"] {
+            Value::Null => None,
+            Value::Bool(absent) => Some(*absent),
+            _ => return Err(wrong("absent must be true or false")),
+        };
+        let condition =
+            condition(entry.get("expected").and(Some(expected)), absent).map_err(wrong)?;
+        let op = match (&value, &condition) {
+            (Some(_), None) => MapWriteOp::Put,
+            (Some(_), Some(_)) => MapWriteOp::CompareAndSet,
+            (None, None) => MapWriteOp::Delete,
+            (None, Some(_)) => return Err(wrong("an entry with expected needs a value")),
+        };
+        Ok(MapWrite {
+            map,
+            key: key.into_bytes(),
+            value: value.unwrap_or_default().into_bytes(),
+            op: op as i32,
+            expected: condition.flatten().map(String::into_bytes),
+        })
+    };
+    let entries = list.iter().map(read).collect::<Result<Vec<_>, ApiError>>()?;
+    Ok(Some(MapWriteBatch { entries }))
+}
+
+/// `POST /api/v1/group/:gid/parallel/:title/write`
+pub async fn write(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path((gid, title)): Path<(String, String)>,
+    ExactInput(input): ExactInput,
+) -> HandlerResult {
+    let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
+    let own = entries(&input, "entries")?;
+    let own = own.ok_or_else(|| ApiError::invalid("entries is a required field"))?;
+    let part = |title: String, writes| ParallelPart { title, writes: Some(writes) };
+    let main = match (entries(&input, "main")?, &group) {
+        (Some(batch), Hosted::Group(group)) => {
+            Some(crate::kv::match_conditions(group, batch).await?)
+        }
+        (main, _) => main,
+    };
+    let main = main.map(|writes| part(String::new(), writes));
+    let parts = main.into_iter().chain([part(title.to_string(), own)]).collect();
+    let action = ParallelAction::Write as i32;
+    let item = ParallelItem { action, parts, ..ParallelItem::default() };
+    let trx_id = submit_for(&pass, &group, item).await?;
+    Ok(Json(json!({ "trx_id": trx_id })))
+}
+
+/// `POST /api/v1/group/:gid/assets`
+pub async fn pay(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    ExactInput(input): ExactInput,
+) -> HandlerResult {
+    let action = input.one_of("action", &["issue", "pay", "deposit", "withdraw"])?;
+    let asset = input.required_text("asset")?;
+    let amount = input.number("amount")?;
+    let amount = amount.ok_or_else(|| ApiError::invalid("amount is a required field"))?;
+    let group = ctx.hosted(&gid)?;
+    let to = match input.text("to")? {
+        own if own.is_empty() && action != "pay" => group.keys().member.public().to_string(),
+        named => named,
+    };
+    check_key(&to)?;
+    let title = input.text("title")?;
+    let kind = match action.as_str() {
+        "issue" => ParallelAction::Issue,
+        "pay" => ParallelAction::Pay,
+        "deposit" => ParallelAction::Deposit,
+        _ => ParallelAction::Withdraw,
+    };
+    let part = |writes| ParallelPart { title: title.clone(), writes: Some(writes) };
+    let parts = entries(&input, "entries")?.map(part).into_iter().collect();
+    let item = ParallelItem {
+        action: kind as i32,
+        title,
+        parts,
+        members: vec![to],
+        asset,
+        amount,
+        ..ParallelItem::default()
+    };
+    let trx_id = submit_for(&pass, &group, item).await?;
+    Ok(Json(json!({ "group_id": group.id(), "action": action, "trx_id": trx_id })))
+}
+
+/// `GET /api/v1/group/:gid/assets/:asset`
+pub async fn balance(
+    State(ctx): State<Context>,
+    Path((gid, asset)): Path<(String, String)>,
+    params: Params,
+) -> HandlerResult {
+    let (group, asset) = (ctx.hosted(&gid)?, title_of(&asset)?);
+    let member = match JsonInput::from(params).text("member")? {
+        own if own.is_empty() => group.keys().member.public(),
+        named => {
+            named.parse().map_err(|_| ApiError::invalid("a member must be named by its key"))?
+        }
+    };
+    let of = asset.clone();
+    let own =
+        read_main(&group, move |main| Ok(assets::balance(main.state(), &of, &member))).await?;
+    let key = key(&asset, member.as_bytes());
+    let amount = |value: Bytes| value[..].try_into().map_or(0, u64::from_be_bytes);
+    let mut chains = serde_json::Map::new();
+    for (title, _) in chains_of(&group).await? {
+        if let Some(follower) = ctx.node.parallel().get(group.id(), &title) {
+            let (there, _) = value_of(&follower, ASSETS, &key).await?;
+            chains.insert(title.to_string(), there.map_or(0, amount).into());
+        }
+    }
+    Ok(Json(json!({
+        "asset": asset.as_str(),
+        "member": member.to_string(),
+        "amount": own,
+        "chains": chains,
+    })))
+}
+
+/// `GET /api/v1/group/:gid/parallel/:title/value`
+pub async fn value(
+    State(ctx): State<Context>,
+    Path((gid, title)): Path<(String, String)>,
+    params: Params,
+) -> HandlerResult {
+    let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
+    let follower = follower(&ctx, &group, &title)?;
+    let input = JsonInput::from(params);
+    let (map, key) = (input.required_text("map")?, input.text("key")?);
+    let (value, height) = value_of(&follower, &map, key.as_bytes()).await?;
+    let value = value.ok_or_else(|| ApiError::missing("the key has no value"))?;
+    let value = String::from_utf8_lossy(&value);
+    Ok(Json(json!({ "map": map, "key": key, "value": value, "height": height })))
+}
+
+/// `GET /api/v1/group/:gid/parallel/:title/keys`
+pub async fn keys(
+    State(ctx): State<Context>,
+    Path((gid, title)): Path<(String, String)>,
+    RawQuery(query): RawQuery,
+    params: Params,
+) -> HandlerResult {
+    let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
+    let map = params.get("map").filter(|map| !map.is_empty());
+    let map = map.ok_or_else(|| ApiError::invalid("map is a required field"))?;
+    let (state, height) = follower(&ctx, &group, &title)?
+        .read(|ledger| Ok((ledger.state().cloned().unwrap_or_default(), ledger.height())))
+        .await?;
+    let mut page = crate::kv::list_state(&state, map, &params, &query.unwrap_or_default())?;
+    page["height"] = height.into();
+    Ok(Json(page))
+}
+
+/// `GET /api/v1/group/:gid/parallel/:title/stream`
+pub async fn stream(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path((gid, title)): Path<(String, String)>,
+    headers: HeaderMap,
+    params: Params,
+) -> Result<Response, ApiError> {
+    let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
+    let chain = follower(&ctx, &group, &title)?;
+    // Without the final height, `latest` and `follow=false` would mean the beginning of the chain.
+    final_height(&chain)?;
+    super::stream::serve(ctx, pass, &group, StreamedLedger::Chain(chain), &headers, params).await
+}
+
+/// `GET /api/v1/group/:gid/parallel/:title/block/:height`
+pub async fn block(
+    State(ctx): State<Context>,
+    Path((gid, title, height)): Path<(String, String, String)>,
+) -> HandlerResult {
+    let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
+    let height: u64 = height.parse().map_err(|_| ApiError::invalid("a height is a number"))?;
+    let follower = follower(&ctx, &group, &title)?;
+    // Read first, because the main group can still replace a block that is not final.
+    let last_final = follower.finality().height();
+    let block = follower
+        .read(move |ledger| ledger.block(height))
+        .await?
+        .ok_or_else(|| ApiError::missing("block not found"))?;
+    Ok(Json(json!({
+        "height": block.height,
+        "hash": block.hash(),
+        "previous": block.previous,
+        "main": block.main,
+        "timestamp": block.timestamp.to_string(),
+        "trxs": trxs_json(&block),
+        "final": height <= last_final,
+    })))
+}
+
+/// `GET /api/v1/group/:gid/parallel/:title/final/:height`
+pub async fn settled(
+    State(ctx): State<Context>,
+    Path((gid, title, height)): Path<(String, String, String)>,
+) -> HandlerResult {
+    let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
+    let height: u64 = height.parse().map_err(|_| ApiError::invalid("a height is a number"))?;
+    founded(&group, &title).await?;
+    let found = read_main(&group, move |main| {
+        let settled = records::final_height(main.state(), &title, height);
+        Ok(settled.map(|settled| (main.transaction(settled.block), settled)))
+    });
+    let Some((at, settled)) = found.await? else {
+        return Err(ApiError::missing("the height is not final, or has been for too long")
+            .hint("the group keeps the last 1000 final heights of a parallel chain"));
+    };
+    let keys = |members: &BTreeSet<MemberPublicKey>| -> Vec<String> {
+        members.iter().map(ToString::to_string).collect()
+    };
+    Ok(Json(json!({
+        "outcome": outcome_json(&settled.outcome),
+        "block_id": settled.block,
+        "transaction_id": at.map(|at| at.to_string()),
+        "agreed": keys(&settled.agreed),
+        "members": keys(&settled.members),
+    })))
+}
+
+/// `GET /api/v1/group/:gid/parallel/:title/trx/:trx_id`
+pub async fn trx(
+    State(ctx): State<Context>,
+    Path((gid, title, trx)): Path<(String, String, String)>,
+) -> HandlerResult {
+    let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
+    let id =
+        TrxId::from_canonical(&trx).ok_or_else(|| ApiError::invalid("trx_id must be a UUID"))?;
+    let follower = follower(&ctx, &group, &title)?;
+    let Some(found) = follower.read(move |ledger| ledger.find(id)).await? else {
+        let dropped = match &group {
+            Hosted::Group(group) => crate::quorum::pubqueue::why_dropped(group, id).await,
+            Hosted::Service(_) => None,
+        };
+        return Err(dropped.unwrap_or_else(|| ApiError::missing("trx not found")));
+    };
+    Ok(Json(json!({
+        "trx_id": id,
+        "height": found.height,
+        "done": found.done,
+        "final": found.height.is_none_or(|height| height <= follower.finality().height()),
+    })))
+}

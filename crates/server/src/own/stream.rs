@@ -1,0 +1,653 @@
+//! `GET /api/v1/group/:gid/stream`: what happens in a group, as server-sent events. The stream
+//! of a parallel chain has the same form.
+//!
+//! The id of each event is the place after it. So a reader can continue after the last event that
+//! it has received, on any node.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use axum::extract::{Path, State};
+use axum::http::{HeaderMap, HeaderName, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use axum::{Extension, Json};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures::StreamExt as _;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::changes::Before;
+use quorate_ledger::codec::Canonical as _;
+use quorate_node::groups::AskError;
+use quorate_node::limits::MAX_LOOKUPS;
+use quorate_node::node::Hosted;
+use quorate_node::stream::changes::{self, Change, ValueOpener};
+use quorate_node::stream::events::{self, Event, EventKind, Filter, Offset};
+use quorate_node::stream::history::values_before;
+use quorate_node::stream::shared::SharedEntry;
+use quorate_node::stream::subscription::Subscription;
+use quorate_node::stream::{FinalEntry, StreamedLedger, entry, is_missing, state};
+use quorate_p2p::budget::Purpose;
+use quorate_replica::api::QueryError;
+use quorate_replica::cft::api as cft;
+use quorate_replica::query::search::Opener;
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, interval_at};
+
+use crate::http::access::Authorization;
+use crate::http::input::Params;
+use crate::limits::MAX_STREAM_PARTS;
+use crate::quorum::watch::stopped;
+use crate::routes::{Endpoint, endpoint, may};
+use crate::{ApiError, Context, HandlerResult};
+
+/// A part is sent when it has so many bytes, or when no more events are there.
+const PART_BYTES: usize = 64 * 1024;
+/// How often a reader receives a heartbeat when nothing happens.
+const HEARTBEAT: Duration = Duration::from_secs(10);
+/// How many values a stream decrypts and formats at a time.
+const VALUES: usize = 8;
+/// How long a request waits for an offset that this node does not have yet. A follower can answer a
+/// read with the leader's position a moment before it gets there.
+const CATCH_UP: Duration = Duration::from_millis(500);
+/// The header with which browsers reopen a stream.
+const LAST_EVENT_ID: &str = "last-event-id";
+
+/// The path of this module.
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![
+        endpoint!(GET "/api/v1/group/{gid}/stream", Read, stream,
+        "What happens in a group, as server-sent events, from any place on",
+        [may("from", "string"), may("map", "string"), may("prefix", "string"), may("type", "string"),
+         may("proof", "boolean"), may("follow", "boolean"), may("state", "boolean"), may("known", "integer"),
+         may("hashes", "boolean"), may("hash", "string"), may("overwritten", "boolean")],
+        "events post, write, block, missing, state, state_end, heartbeat; the id of an event is the offset to go on \
+         from"),
+        endpoint!(GET "/api/v1/group/{gid}/epochs", Status, epochs,
+            "What the last epochs have included, as far as this node has ordered them", [may("num", "integer")],
+            "epochs [{epoch, block, included [{member, trxs}]}], newest first"),
+        endpoint!(GET "/api/v1/group/{gid}/leaders", Status, leaders,
+            "Who has led the committee of a bft group, as far as this node has seen it as a producer", [],
+            "leaders [{view, regency, leader, since}], newest first; since in milliseconds since the Unix epoch"),
+    ]
+}
+
+fn flag(params: &Params, name: &str, default: bool) -> Result<bool, ApiError> {
+    match params.get(name) {
+        None | Some("") => Ok(default),
+        Some("true" | "1") => Ok(true),
+        Some("false" | "0") => Ok(false),
+        Some(_) => Err(ApiError::invalid(format!("{name} must be true or false"))),
+    }
+}
+
+fn filter(params: &Params) -> Result<Filter, ApiError> {
+    let names = params.get("type").unwrap_or_default();
+    let kind = |name: &str| {
+        let found = EventKind::ALL.into_iter().find(|kind| kind.name() == name);
+        found.ok_or_else(|| ApiError::invalid("type must be some of post, write and block"))
+    };
+    let names = names.split(',').filter(|name| !name.is_empty());
+    Ok(Filter {
+        kinds: names.map(kind).collect::<Result<_, _>>()?,
+        map: params.get("map").filter(|map| !map.is_empty()).map(str::to_owned),
+        prefix: params.get("prefix").unwrap_or_default().as_bytes().to_vec(),
+        key: None,
+        overwritten: flag(params, "overwritten", false)?,
+    })
+}
+
+/// The offset after which a reader wants to begin; `None` for `latest`.
+fn wanted_offset(params: &Params, headers: &HeaderMap) -> Result<Option<Offset>, ApiError> {
+    let last = headers.get(LAST_EVENT_ID).and_then(|id| id.to_str().ok());
+    match last.or_else(|| params.get("from")) {
+        None | Some("" | "latest") => Ok(None),
+        Some("genesis") => Ok(Some(Offset::default())),
+        Some(text) => text.parse::<Offset>().map(Some).map_err(|error| {
+            ApiError::invalid(error.to_string()).hint("from may also be genesis or latest")
+        }),
+    }
+}
+
+/// Checks that the ledger has an offset, in a block with the `expected` hash. Returns the block's hash if this
+/// node has the block and the check or the reader (`wants_hash`) needs it.
+async fn check_offset(
+    ledger: &StreamedLedger,
+    offset: Offset,
+    expected: Option<Digest>,
+    wants_hash: bool,
+) -> Result<Option<Digest>, ApiError> {
+    let deadline = Instant::now() + CATCH_UP;
+    while offset.block > ledger.head() && Instant::now() < deadline {
+        tokio::time::sleep(CATCH_UP / 20).await;
+    }
+    let head = ledger.head();
+    if offset.block > head {
+        return Err(ApiError::missing(format!(
+            "there is no such offset: the ledger ends with {head} on this node"
+        ))
+        .hint("use an offset that a stream of this group has given, or ask again when the node has caught up"));
+    }
+    let needs_hash = wants_hash || expected.is_some();
+    if offset.event == u32::MAX && !needs_hash {
+        return Ok(None);
+    }
+    let entry = match entry(ledger, offset.block).await {
+        Ok(Some(entry)) => entry,
+        Err(error) if needs_hash => return Err(error.into()),
+        _ => return Ok(None),
+    };
+    let (hash, count) = (entry.hash(), events::count(&entry));
+    if expected.is_some_and(|expected| expected != hash) {
+        return Err(ApiError::other_history(offset.block));
+    }
+    if offset.event != u32::MAX && offset.event > count {
+        let message = format!("there is no offset {offset}: {} has {count} events", offset.block);
+        return Err(
+            ApiError::invalid(message).hint("use an offset that a stream of this group has given")
+        );
+    }
+    Ok(Some(hash))
+}
+
+/// The number of the first entry that can have events after an offset.
+const fn next_entry(offset: Offset) -> u64 {
+    if offset.event == u32::MAX || offset.block == 0 { offset.block + 1 } else { offset.block }
+}
+
+/// Whether the same read may succeed later.
+fn may_pass(error: &AskError) -> bool {
+    match error {
+        AskError::Query(QueryError::Storage(_)) | AskError::Command(_) => false,
+        AskError::Service(error) => error.code != cft::Code::InternalError,
+        _ => true,
+    }
+}
+
+/// `GET /api/v1/group/:gid/stream`
+pub async fn stream(
+    State(ctx): State<Context>,
+    pass: Extension<Authorization>,
+    Path(gid): Path<String>,
+    headers: HeaderMap,
+    params: Params,
+) -> Result<Response, ApiError> {
+    let group = ctx.hosted(&gid)?;
+    serve(ctx, pass.0, &group, StreamedLedger::Group(group.clone()), &headers, params).await
+}
+
+/// Answers with the stream of `ledger`, which is that of `group` or of one of its parallel chains.
+pub async fn serve(
+    ctx: Context,
+    pass: Authorization,
+    group: &Hosted,
+    ledger: StreamedLedger,
+    headers: &HeaderMap,
+    params: Params,
+) -> Result<Response, ApiError> {
+    let filter = filter(&params)?;
+    serve_filtered(ctx, pass, group, ledger, (headers, params), filter).await
+}
+
+/// As [`serve`], for the events of this filter.
+pub async fn serve_filtered(
+    ctx: Context,
+    pass: Authorization,
+    group: &Hosted,
+    ledger: StreamedLedger,
+    (headers, params): (&HeaderMap, Params),
+    filter: Filter,
+) -> Result<Response, ApiError> {
+    let (proof, follow) = (flag(&params, "proof", false)?, flag(&params, "follow", true)?);
+    if proof && matches!(ledger, StreamedLedger::Chain(_)) {
+        return Err(ApiError::invalid("the stream of a parallel chain has no proofs")
+            .hint("`quorate para proof` proves a final height"));
+    }
+    let state = flag(&params, "state", true)?;
+    let known = match params.get("known") {
+        None | Some("") => 0,
+        Some(text) => {
+            text.parse().map_err(|_| ApiError::invalid("known must be the number of a block"))?
+        }
+    };
+    let hashes = flag(&params, "hashes", false)?;
+    let reopened = headers.contains_key(LAST_EVENT_ID);
+    // `hash` belongs to `from`, which the header replaces.
+    let expected = params.get("hash").filter(|hash| !hash.is_empty() && !reopened);
+    let expected = expected.map(str::parse).transpose();
+    let expected = expected.map_err(|_| ApiError::invalid("hash must be 64 hexadecimal digits"))?;
+    let wanted = wanted_offset(&params, headers)?;
+    let from = wanted.unwrap_or_else(|| Offset::after(ledger.head()));
+    let hash = check_offset(&ledger, from, expected, hashes).await?;
+    // A browser reopens every stream that ends, until it gets another status than 200.
+    if reopened
+        && let Err(error) = entry(&ledger, next_entry(from)).await
+        && !may_pass(&error)
+    {
+        return Err(error.into());
+    }
+    let is_event_source =
+        reopened || headers.get(header::ACCEPT).is_some_and(|kind| kind == "text/event-stream");
+    let (sender, mut parts) = mpsc::channel(MAX_STREAM_PARTS);
+    let opener = Opener::new(group.descriptor(), &group.keys().encrypt);
+    let until = if follow { u64::MAX } else { ledger.head() };
+    let mut telling = StreamState {
+        ctx,
+        pass,
+        values: ValueOpener::of(&ledger),
+        looked_up: BTreeMap::new(),
+        ledger,
+        opener,
+        filter,
+        proof,
+        sends_state: state,
+        state_until: known,
+        from,
+        hash,
+        hashes,
+        ends_with_heartbeat: hashes,
+        until,
+        sender,
+        part: String::new(),
+    };
+    if (hashes && (follow || !reopened)) || (follow && wanted.is_none()) {
+        telling.add_heartbeat();
+    }
+    let stop = telling.ctx.node.stop().subscribe();
+    tokio::spawn(telling.run());
+    // The first bytes are sent at once, so that the client knows that it is connected.
+    let mut first = vec![Bytes::from_static(b": quorate\n\n")];
+    if is_event_source && !follow {
+        match parts.recv().await {
+            Some(part) => first.push(part),
+            None if stop.borrow().is_some() => {}
+            None => return Ok(StatusCode::NO_CONTENT.into_response()),
+        }
+    }
+    let parts = futures::stream::poll_fn(move |context| parts.poll_recv(context));
+    let parts = futures::stream::iter(first).chain(parts).map(Ok::<Bytes, Infallible>);
+    let headers = [
+        (header::CONTENT_TYPE, "text/event-stream"),
+        (header::CACHE_CONTROL, "no-store"),
+        // Without it nginx keeps events back until it has some kilobytes.
+        (HeaderName::from_static("x-accel-buffering"), "no"),
+    ];
+    Ok((headers, Body::from_stream(parts)).into_response())
+}
+
+/// `GET /api/v1/group/:gid/epochs`
+async fn epochs(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> HandlerResult {
+    let num = match params.get("num") {
+        None | Some("") => 20,
+        Some(text) => text.parse().map_err(|_| ApiError::invalid("num must be a number"))?,
+    };
+    let epochs = ctx.group(&gid)?.epochs(num).into_iter().map(|decided| {
+        let included = decided.included.iter();
+        let included =
+            included.map(|(member, trxs)| json!({ "member": member.to_string(), "trxs": trxs }));
+        json!({
+            "epoch": decided.epoch,
+            "block": decided.block,
+            "included": included.collect::<Vec<_>>(),
+        })
+    });
+    Ok(Json(json!({ "epochs": epochs.collect::<Vec<_>>() })))
+}
+
+/// `GET /api/v1/group/:gid/leaders`
+async fn leaders(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    let leaders = ctx.group(&gid)?.leaders().into_iter().map(|led| {
+        json!({
+            "view": led.view,
+            "regency": led.regency,
+            "leader": led.leader.to_string(),
+            "since": led.since,
+        })
+    });
+    Ok(Json(json!({ "leaders": leaders.collect::<Vec<_>>() })))
+}
+
+/// The error when the reader is gone.
+struct ReaderGone;
+
+/// The state of one stream.
+struct StreamState {
+    ctx: Context,
+    pass: Authorization,
+    ledger: StreamedLedger,
+    /// Decrypts posts.
+    opener: Opener,
+    values: ValueOpener,
+    /// The values before some of the next writes.
+    looked_up: BTreeMap<Offset, Before>,
+    filter: Filter,
+    proof: bool,
+    /// Whether the stream sends the state in place of writes that this node does not know.
+    sends_state: bool,
+    /// The last entry whose writes are in the state that the reader has.
+    state_until: u64,
+    from: Offset,
+    /// The hash of the entry whose events the stream sends, or has sent last.
+    hash: Option<Digest>,
+    /// Whether each `id` comes with that hash.
+    hashes: bool,
+    /// Whether the reader needs the offset at which the stream ends.
+    ends_with_heartbeat: bool,
+    /// The last entry that the stream reports.
+    until: u64,
+    sender: mpsc::Sender<Bytes>,
+    part: String,
+}
+
+impl StreamState {
+    async fn run(mut self) {
+        let mut stop = self.ctx.node.stop().subscribe();
+        let (pass, ctx, sender) = (self.pass.clone(), self.ctx.clone(), self.sender.clone());
+        tokio::select! {
+            _ = self.tell() => {}
+            () = sender.closed() => {}
+            () = pass.ended(&ctx) => {}
+            () = stopped(&mut stop) => {}
+        }
+    }
+
+    async fn tell(&mut self) -> Result<(), ReaderGone> {
+        let (start, next) = (self.from, next_entry(self.from));
+        // With proofs, every entry has a `block` event.
+        let wanted = if self.proof { Filter::default() } else { self.filter.clone() };
+        let (tails, follows) = (Arc::clone(&self.ctx.tails), self.until == u64::MAX);
+        let mut reader = Subscription::new(tails, self.ledger.clone(), next, wanted, follows);
+        let mut heartbeat = interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
+        self.flush().await?;
+        loop {
+            let entry = if self.from >= Offset::after(self.until) {
+                None
+            } else {
+                tokio::select! {
+                    entry = reader.next() => match entry {
+                        Ok(entry) => entry,
+                        Err(error) if is_missing(&error) => {
+                            let missing = match reader.skip_missing().await {
+                                Ok(missing) => missing,
+                                Err(error) => return self.fail(&error).await,
+                            };
+                            let (first, last) = (missing.start(), missing.end());
+                            self.add("missing", None, &format!("{{\"first\":{first},\"last\":{last}}}"));
+                            (self.from, self.hash) = (Offset::after(*last), None);
+                            self.tell_state_for(*last).await?;
+                            continue;
+                        }
+                        Err(error) => return self.fail(&error).await,
+                    },
+                    _ = heartbeat.tick() => {
+                        self.skip_unwanted(&mut reader);
+                        self.add_heartbeat();
+                        self.flush().await?;
+                        continue;
+                    }
+                }
+            };
+            let Some(entry) = entry else {
+                self.skip_unwanted(&mut reader);
+                if self.ends_with_heartbeat && self.from != start {
+                    self.add_heartbeat();
+                }
+                return self.flush().await;
+            };
+            let number = entry.number();
+            if matches!(&entry.entry, FinalEntry::Block { writes: None, .. }) {
+                self.tell_state_for(number).await?;
+            }
+            self.hash = self.hashes.then(|| entry.hash());
+            self.tell_entry(entry, &reader).await?;
+            self.from = Offset::after(number);
+            if self.part.len() >= PART_BYTES || reader.ahead().is_empty() {
+                self.flush().await?;
+            }
+        }
+    }
+
+    /// Moves the offset past the new entries that have no event for this reader.
+    fn skip_unwanted(&mut self, reader: &mut Subscription) {
+        if let Some((last, hash)) = reader.skip_unwanted() {
+            (self.from, self.hash) = (Offset::after(last), Some(hash));
+        }
+    }
+
+    /// Sends the events of an entry, but no writes that the reader's state has already.
+    async fn tell_entry(
+        &mut self,
+        entry: Arc<SharedEntry>,
+        reader: &Subscription,
+    ) -> Result<(), ReaderGone> {
+        let from = self.from;
+        if self.filter.wants(EventKind::Post) && entry.has_posts() {
+            let (entry, filter, opener) =
+                (Arc::clone(&entry), self.filter.clone(), self.opener.clone());
+            let posts = self.decrypting(move || match &entry.entry {
+                FinalEntry::Block { block, .. } => {
+                    events::posts(block, Some(&opener), &filter, from)
+                }
+                _ => Vec::new(),
+            });
+            let posts = posts.await?;
+            let bytes = posts.iter().map(|post| post.data.len()).sum();
+            let _share = self.ctx.connections.budget().forced(Purpose::Answers, bytes);
+            self.tell_events(posts).await?;
+        }
+        if entry.number() > self.state_until {
+            self.tell_changes(&entry.changes(&self.filter, from), reader).await?;
+        }
+        if self.filter.wants(EventKind::Block) || self.proof {
+            let data = self.block_json(&entry.entry).await.to_string();
+            self.add(EventKind::Block.name(), Some(Offset::after(entry.number())), &data);
+        }
+        Ok(())
+    }
+
+    async fn tell_events(&mut self, events: Vec<Event>) -> Result<(), ReaderGone> {
+        for Event { offset, kind, data } in events {
+            self.add(kind.name(), Some(offset), &data);
+            self.from = offset;
+            if self.part.len() >= PART_BYTES {
+                self.flush().await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn tell_changes(
+        &mut self,
+        mut rest: &[Change],
+        reader: &Subscription,
+    ) -> Result<(), ReaderGone> {
+        while !rest.is_empty() {
+            let mut some = rest[..rest.len().min(VALUES)].to_vec();
+            for change in &mut some {
+                if change.lacks_before() {
+                    change.before = self.look_up(rest, reader).await?;
+                }
+                rest = &rest[1..];
+            }
+            let (values, kind) = (self.values.clone(), EventKind::Write);
+            let event = move |c: Change| Event { offset: c.offset, kind, data: c.to_json(&values) };
+            let events = self.decrypting(|| some.into_iter().map(event).collect()).await?;
+            self.tell_events(events).await?;
+        }
+        Ok(())
+    }
+
+    /// The value before the first of these changes. It looks up those of the next changes with it.
+    async fn look_up(
+        &mut self,
+        next: &[Change],
+        reader: &Subscription,
+    ) -> Result<Before, ReaderGone> {
+        let StreamedLedger::Group(group) = self.ledger.clone() else { return Ok(Before::Unknown) };
+        loop {
+            if let Some(before) = self.looked_up.remove(&next[0].offset) {
+                return Ok(before);
+            }
+            let wanted: Vec<_> = {
+                let later = reader.ahead().iter().flat_map(|e| e.changes(&self.filter, self.from));
+                next.iter()
+                    .cloned()
+                    .chain(later)
+                    .filter(Change::lacks_before)
+                    .take(MAX_LOOKUPS)
+                    .collect()
+            };
+            match values_before(&group, &wanted).await {
+                Ok(Some(found)) => self.looked_up = found,
+                Ok(None) => {
+                    self.part += ": indexing\n\n";
+                    self.flush().await?;
+                }
+                Err(error) => {
+                    // The offset may still be in the entry before that of the hash.
+                    self.hash = None;
+                    return self.fail(&error).await.and(Err(ReaderGone));
+                }
+            }
+        }
+    }
+
+    /// Runs `work`, for a private group on another thread: decrypting takes long if the group has
+    /// many users, and this thread has other requests.
+    async fn decrypting<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ReaderGone> {
+        match self.opener {
+            Opener::Group(_) => Ok(work()),
+            Opener::Member(_) => tokio::task::spawn_blocking(work).await.map_err(|_| ReaderGone),
+        }
+    }
+
+    async fn block_json(&self, entry: &FinalEntry) -> Value {
+        match entry {
+            FinalEntry::Block { block, stored, writes } => {
+                let mut value = json!({
+                    "block_id": block.header.id,
+                    "hash": block.hash(),
+                    "time": block.header.timestamp.to_string(),
+                });
+                events::add_failed(block, &mut value);
+                if stored.writes.is_none() {
+                    value["writes_unknown"] = true.into();
+                }
+                if self.proof {
+                    value["block"] = STANDARD.encode(&stored.block).into();
+                    value["certificate"] = STANDARD.encode(&stored.certificate).into();
+                    value["writes"] =
+                        writes.as_ref().map(|all| STANDARD.encode(all.writes.to_bytes())).into();
+                }
+                value
+            }
+            FinalEntry::Derived { block, .. } => json!({
+                "block_id": block.height,
+                "hash": block.hash(),
+                "time": block.timestamp.to_string(),
+                "main_block": block.main.block,
+                "trxs": super::parallel::trxs_json(block),
+            }),
+            FinalEntry::Transaction { transaction, bytes, .. } => {
+                let mut value = json!({ "transaction_id": transaction.id.to_string() });
+                if self.proof
+                    && let StreamedLedger::Group(Hosted::Service(service)) = &self.ledger
+                {
+                    let tx = transaction.id;
+                    let receipt = service.read(move |ledger| ledger.receipt(tx)).await;
+                    value["entry"] = STANDARD.encode(bytes).into();
+                    value["receipt"] = match receipt {
+                        Ok(text) => serde_json::from_str(&text).unwrap_or(Value::Null),
+                        _ => Value::Null,
+                    };
+                }
+                value
+            }
+        }
+    }
+
+    /// Sends the whole final state if the reader wants it and does not have the writes of an entry, which this node
+    /// does not know.
+    async fn tell_state_for(&mut self, number: u64) -> Result<(), ReaderGone> {
+        if !self.sends_state || number <= self.state_until || !self.filter.wants(EventKind::Write) {
+            return Ok(());
+        }
+        // A node knows all writes of the parallel chains that it follows.
+        let StreamedLedger::Group(group) = &self.ledger else { return Ok(()) };
+        let (contents, last) = match state(group).await {
+            Ok(found) => found,
+            Err(error) => {
+                self.fail(&error).await?;
+                return Err(ReaderGone);
+            }
+        };
+        let maps: Vec<String> = contents.maps().map(str::to_owned).collect();
+        for map in maps {
+            for (key, value) in contents.iter(&map) {
+                if self.filter.wants_key(&map, key) {
+                    let (map, key, value) = (map.clone(), key.to_vec(), value.clone());
+                    let values = self.values.clone();
+                    let data = self
+                        .decrypting(move || changes::state_json(&map, &key, &value, &values))
+                        .await?;
+                    // Only the last of these events has an id. If the connection is lost before, the client
+                    // begins again.
+                    self.add("state", None, &data);
+                    if self.part.len() >= PART_BYTES {
+                        self.flush().await?;
+                    }
+                }
+            }
+        }
+        self.add("state_end", Some(self.from), &format!("{{\"last\":{last}}}"));
+        self.state_until = last;
+        // A browser that reopens the stream at the offset of the state would get the state again.
+        self.ends_with_heartbeat = true;
+        Ok(())
+    }
+
+    /// Sends the reason why the stream ends.
+    async fn fail(&mut self, error: &AskError) -> Result<(), ReaderGone> {
+        let data = json!({ "message": error.to_string(), "retry": may_pass(error) });
+        self.add("error", Some(self.from), &data.to_string());
+        self.flush().await
+    }
+
+    fn add_heartbeat(&mut self) {
+        let last = self.ledger.head().min(self.until);
+        self.add("heartbeat", Some(self.from), &format!("{{\"last\":{last}}}"));
+    }
+
+    fn add(&mut self, event: &str, offset: Option<Offset>, data: &str) {
+        use std::fmt::Write as _;
+        let id = match (offset, self.hash.filter(|_| self.hashes)) {
+            (Some(offset), Some(hash)) => format!("id: {offset}\nhash: {hash}\n"),
+            (Some(offset), None) => format!("id: {offset}\n"),
+            (None, _) => String::new(),
+        };
+        let written = write!(self.part, "{id}event: {event}\ndata: {data}\n\n");
+        written.expect("a text takes all that is written");
+    }
+
+    async fn flush(&mut self) -> Result<(), ReaderGone> {
+        if self.part.is_empty() {
+            return Ok(());
+        }
+        if !self.pass.still_holds(&self.ctx) {
+            return Err(ReaderGone);
+        }
+        let part = std::mem::take(&mut self.part);
+        let share = self.ctx.connections.budget().forced(Purpose::Answers, part.capacity());
+        self.sender.send(share.attach(part)).await.map_err(|_| ReaderGone)
+    }
+}

@@ -1,0 +1,194 @@
+//! The paths for tokens and for the audit log. Paths and fields are
+//! those of quorum, whose clients send unused fields as `null`.
+
+use axum::extract::{Request, State};
+use axum::{Extension, Json};
+use quorate_ledger::ids::GroupId;
+use quorate_node::audit;
+use quorate_node::tokens::{
+    Holder, Listed, NewToken, Resume, Revoke, Role, TokenError, Tokens, seconds_of,
+};
+use serde_json::{Map, Value, json};
+
+use crate::http::access::{Authorization, members, token, valid};
+use crate::http::input::{JsonInput, Params, texts};
+use crate::routes::{Endpoint, Field, endpoint, may, must};
+use crate::{ApiError, Context, HandlerResult};
+
+/// Number of records of the audit log in an answer, if the request names none.
+const RECORDS: usize = 100;
+
+const CREATE: &[Field] = &[
+    must("name", "string"),
+    must("role", "string"),
+    may("group_id", "string"),
+    may("allow_groups", "array"),
+    must("expires_at", "string"),
+    may("member", "string"),
+    may("member_of", "string"),
+];
+const REVOKE: &[Field] = &[
+    may("token", "string"),
+    may("id", "string"),
+    may("seeds_of", "string"),
+    may("role", "string"),
+    may("group_id", "string"),
+];
+
+/// The paths of this module.
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![
+        endpoint!(POST "/app/api/v1/token", Chain, create, "Makes a token", CREATE,
+            "token, id, name, role, groups, created_at, expires_at, revoked_at, suspended, made_by, member, member_of"),
+        endpoint!(POST "/app/api/v1/token/create", Chain, create, "Makes a token", CREATE,
+            "as POST /app/api/v1/token"),
+        endpoint!(DELETE "/app/api/v1/token", Chain, remove,
+            "Revokes a token and takes it off the list", REVOKE, "success, ids"),
+        endpoint!(POST "/app/api/v1/token/revoke", Chain, revoke,
+            "Revokes a token, by itself, its id or its name, or those in all seeds of a group so far",
+            REVOKE, "success, ids"),
+        endpoint!(POST "/app/api/v1/token/refresh", Everybody, refresh,
+            "A token as the one of this request, valid for 30 days but not beyond its end", &[], "token"),
+        endpoint!(GET "/app/api/v1/token/list", Chain, list,
+            "Tokens that were made or revoked, until they end", [],
+            "chain {normal, revoke}, node {group: {normal, revoke}}, tokens"),
+        endpoint!(POST "/app/api/v1/token/resume", Chain, resume,
+            "Accepts tokens again that a restore has suspended: one by its id or name, those in seeds, or all",
+            [may("id", "string"), may("seeds", "boolean"), may("all", "boolean")], "success, ids"),
+        endpoint!(GET "/api/v1/audit", Chain, log, "The latest administrative acts, oldest first",
+            [may("num", "integer")], "records [{time, act, caller, token_name, token_id, details}]"),
+    ]
+}
+
+/// Runs work that waits for the disk on another thread.
+async fn with_tokens<T: Send + 'static>(
+    ctx: Context,
+    work: impl FnOnce(&Tokens) -> Result<T, TokenError> + Send + 'static,
+) -> Result<T, ApiError> {
+    let done = tokio::task::spawn_blocking(move || work(&ctx.node.tokens())).await;
+    Ok(done.map_err(|error| ApiError::internal(error.to_string()))??)
+}
+
+async fn create(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    input: JsonInput,
+) -> HandlerResult {
+    let name = input.required_text("name")?;
+    let role = Role::from_name(&input.one_of("role", &Role::NAMES)?).expect("the name of a role");
+    // The caller could otherwise give itself the backups that the node refuses it.
+    if role == Role::Backup && !pass.is_here() {
+        return Err(ApiError::forbidden(
+            "tokens of the role backup are made on the node's own machine",
+        )
+        .hint("run `quorate token create --role backup` there"));
+    }
+    let mut groups = match input.value("allow_groups") {
+        None => Vec::new(),
+        Some(value) => texts(value)
+            .ok_or_else(|| ApiError::invalid("allow_groups must be a list of group ids"))?,
+    };
+    let group = input.text("group_id")?;
+    if !group.is_empty() && !groups.contains(&group) {
+        groups.push(group);
+    }
+    let expires_at = seconds_of(&input.required_text("expires_at")?)
+        .ok_or_else(|| ApiError::invalid("expires_at must be a time as 2030-01-31T12:00:00Z"))?;
+    let holder = holder(&ctx, &input, &groups)?;
+    let new = NewToken { name, role, groups, expires_at, holder };
+    let (token, made) = with_tokens(ctx, move |tokens| tokens.create(new, pass.grant())).await?;
+    let mut answer = made.to_json();
+    answer["token"] = token.into();
+    Ok(Json(answer))
+}
+
+/// The member for which a request asks a token, if it names one.
+fn holder(ctx: &Context, input: &JsonInput, groups: &[String]) -> Result<Option<Holder>, ApiError> {
+    let (member, named) = (input.text("member")?, input.text("member_of")?);
+    let group = match (member.as_str(), named.as_str(), groups) {
+        ("", "", _) => return Ok(None),
+        (_, "", [only]) => only,
+        (_, "", _) => {
+            return Err(ApiError::invalid(
+                "member_of is a required field unless the token is for one group",
+            ));
+        }
+        _ => &named,
+    };
+    members::holder(&ctx.hosted(group)?, member).map(Some)
+}
+
+async fn list(State(ctx): State<Context>) -> HandlerResult {
+    let listed = with_tokens(ctx, |tokens| Ok(tokens.list())).await?;
+    let empty = || json!({ "normal": [], "revoke": [] });
+    let (mut chain, mut node) = (empty(), Map::new());
+    for one in &listed {
+        let kind = if one.entry.revoked_at.is_some() { "revoke" } else { "normal" };
+        // The id stands in for the token, because clients of quorum revoke by this field.
+        let item = json!({ "remark": one.entry.name, "token": one.id });
+        let add = |to: &mut Value| {
+            to[kind].as_array_mut().expect("both are lists").push(item.clone());
+        };
+        if one.entry.role == Role::Chain {
+            add(&mut chain);
+        }
+        for group in &one.entry.groups {
+            add(node.entry(group).or_insert_with(empty));
+        }
+    }
+    let tokens: Vec<Value> = listed.iter().map(Listed::to_json).collect();
+    Ok(Json(json!({ "chain": chain, "node": node, "tokens": tokens })))
+}
+
+async fn revoke(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+    end(ctx, &input, false).await
+}
+
+/// Takes the fields from the query or from the body.
+async fn remove(State(ctx): State<Context>, params: Params, input: JsonInput) -> HandlerResult {
+    let input = if input.is_empty() { JsonInput::from(params) } else { input };
+    end(ctx, &input, true).await
+}
+
+async fn end(ctx: Context, input: &JsonInput, remove: bool) -> HandlerResult {
+    let seeds = input.text("seeds_of")?;
+    let id = input.text("id")?;
+    let what = if !seeds.is_empty() {
+        let group: GroupId = seeds.parse().map_err(|_| ApiError::no_group())?;
+        Revoke::Seeds(group)
+    } else if !id.is_empty() {
+        Revoke::Named(id)
+    } else {
+        Revoke::Token(input.required_text("token")?)
+    };
+    let ids = with_tokens(ctx, move |tokens| tokens.revoke(&what, remove)).await?;
+    Ok(Json(json!({ "success": true, "ids": ids })))
+}
+
+/// Accepts any valid token, whatever it allows.
+async fn refresh(State(ctx): State<Context>, request: Request) -> HandlerResult {
+    let (parts, _) = request.into_parts();
+    let token = token(&parts).ok_or(TokenError::Malformed)?;
+    let token = ctx.node.tokens().refresh(valid(&ctx, &token)?)?;
+    Ok(Json(json!({ "token": token })))
+}
+
+async fn resume(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+    let what = if input.flag("all", false)? {
+        Resume::All
+    } else if input.flag("seeds", false)? {
+        Resume::Seeds
+    } else {
+        Resume::Named(input.required_text("id")?)
+    };
+    let ids = with_tokens(ctx, move |tokens| tokens.resume(&what)).await?;
+    Ok(Json(json!({ "success": true, "ids": ids })))
+}
+
+async fn log(State(ctx): State<Context>, params: Params) -> HandlerResult {
+    let count = params.number("num", RECORDS)?;
+    let read = move || audit::latest(&ctx.node.config().data_dir, count);
+    let records = tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| Err(error.into()));
+    let records = records.map_err(|error| ApiError::internal(format!("the audit log: {error}")))?;
+    Ok(Json(json!({ "records": records })))
+}

@@ -1,0 +1,106 @@
+//! The rules that name the writers of maps in `poa` and `bft` groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use axum::Json;
+use axum::extract::{Path, State};
+use prost::Message as _;
+use quorate_client::answers::error::Cause;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::format::Format;
+use quorate_ledger::proto::{TrxType, WritersItem};
+use quorate_node::groups::AskError;
+use quorate_replica::api::{Command, CommandError};
+use quorate_replica::executor::writers::{authority, rules, votes, votes_needed};
+use serde_json::{Value, json};
+
+use crate::http::error::UPGRADE;
+use crate::http::input::{ExactInput, JsonInput, texts};
+use crate::quorum::content::accepted;
+use crate::routes::{Endpoint, endpoint, may, must};
+use crate::{ApiError, Context, HandlerResult};
+
+/// The paths of this module.
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![
+        endpoint!(GET "/api/v1/group/{gid}/writers", Read, list,
+            "Which members may write which maps", [],
+            "rules [{map, prefix, writers, everyone}], votes, owner, votes_needed"),
+        endpoint!(POST "/api/v1/group/{gid}/writers", Chain, change,
+            "Sets or removes the writers of a map or prefix, or votes for that",
+            [must("action", "string"), must("map", "string"), may("prefix", "string"),
+             may("writers", "array"), may("everyone", "boolean")], "trx_id"),
+    ]
+}
+
+fn rule_json(rule: &WritersItem) -> Value {
+    let keys = rule.writers.iter().filter_map(|key| MemberPublicKey::from_bytes(key).ok());
+    let writers: Vec<String> = keys.map(|key| key.to_string()).collect();
+    json!({ "map": rule.map, "prefix": rule.prefix, "writers": writers, "everyone": rule.everyone })
+}
+
+/// `GET /api/v1/group/:gid/writers`
+async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    let (state, view) =
+        group.read(|ledger| Ok((ledger.state()?.clone(), ledger.committee()?.1))).await?;
+    let mut rules = rules(&state);
+    rules.sort_by(|a, b| a.map.cmp(&b.map));
+    let mut open = BTreeMap::new();
+    for (voter, items) in votes(&state, &view) {
+        for item in items {
+            let (_, voters) = open.entry(item.encode_to_vec()).or_insert((item, Vec::new()));
+            voters.push(voter.to_string());
+        }
+    }
+    let open = open.into_values().map(|(item, voters)| {
+        let mut vote = rule_json(&item);
+        (vote["remove"], vote["voters"]) = (item.remove.into(), voters.into());
+        vote
+    });
+    Ok(Json(json!({
+        "rules": rules.iter().map(rule_json).collect::<Value>(),
+        "votes": open.collect::<Value>(),
+        "owner": group.descriptor().owner.to_string(),
+        "votes_needed": votes_needed(&view),
+    })))
+}
+
+fn item_of(input: &JsonInput) -> Result<WritersItem, ApiError> {
+    let remove = input.one_of("action", &["set", "remove"])? == "remove";
+    let (map, prefix) = (input.required_text("map")?, input.text("prefix")?);
+    let everyone = input.flag("everyone", false)?;
+    let no_keys = || ApiError::invalid("writers must be a list of members' keys");
+    let named = match input.value("writers") {
+        Some(named) => texts(named).ok_or_else(no_keys)?,
+        None if remove || everyone => Vec::new(),
+        None => return Err(no_keys().hint("an empty list makes the keys read-only")),
+    };
+    let mut writers = BTreeSet::new();
+    for text in named {
+        writers.insert(text.parse::<MemberPublicKey>().map_err(|_| no_keys())?.as_bytes().to_vec());
+    }
+    Ok(WritersItem { map, prefix, writers: writers.into_iter().collect(), everyone, remove })
+}
+
+/// `POST /api/v1/group/:gid/writers`
+async fn change(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    ExactInput(input): ExactInput,
+) -> HandlerResult {
+    let (payload, group) = (item_of(&input)?.encode_to_vec(), ctx.group(&gid)?);
+    let (_, view) = group.read(|ledger| ledger.committee()).await?;
+    if view.format < Format::WITH_REFUSALS {
+        let message = format!("rules about writers need block format 4, not {}", view.format);
+        return Err(ApiError::invalid(message).cause(Cause::OldBlockFormat).hint(UPGRADE));
+    }
+    match group.order(Command::Submit { kind: TrxType::Writers, payload }).await {
+        Err(AskError::Command(CommandError::Forbidden(_))) => {
+            let authority = authority(&group.descriptor().owner, &view);
+            Err(ApiError::forbidden(format!("only {authority} can change the writers"))
+                .hint("send the request to the node of such a member"))
+        }
+        ordered => Ok(accepted(ordered?)),
+    }
+}

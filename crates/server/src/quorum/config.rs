@@ -1,0 +1,228 @@
+//! Permissions and application settings, which only the owner can change.
+
+use axum::Json;
+use axum::extract::{Path, State};
+use prost::Message as _;
+use quorate_ledger::proto::{
+    ActionType, AppConfigItem, AppConfigType, ChainConfigItem, ChainConfigType,
+    ChainSendTrxRuleListItem, SetTrxAuthModeItem, TrxAuthMode,
+};
+use quorate_ledger::trx::{Sender, TrxType};
+use quorate_node::config::text;
+use quorate_node::node::now_ns;
+use quorate_replica::api::Command;
+use quorate_replica::executor::{ListEntry, configurable, sign_app_config, sign_chain_config};
+use serde_json::{Value, json};
+
+use crate::http::input::JsonInput;
+use crate::{ApiError, Context, HandlerResult};
+
+fn trx_type(text: &str) -> Result<TrxType, ApiError> {
+    let kind = TrxType::from_str_name(&text.to_ascii_uppercase());
+    let kind = kind.filter(|kind| configurable(*kind as i32));
+    kind.ok_or_else(|| {
+        ApiError::invalid("this trx type can not be configured")
+            .hint("POST, ANNOUNCE, REQ_BLOCK, MAP_WRITE, COMMITTEE and PARALLEL can")
+    })
+}
+
+fn list_rule(input: &JsonInput) -> Result<Vec<u8>, ApiError> {
+    let action = match input.one_of("action", &["add", "remove"])?.as_str() {
+        "add" => ActionType::Add,
+        _ => ActionType::Remove,
+    };
+    let pubkey = input.required_text("pubkey")?;
+    if Sender::parse(&pubkey).is_none() {
+        return Err(ApiError::invalid("pubkey is neither a key nor an Ethereum address"));
+    }
+    let types = input.required_texts("trx_type")?;
+    if types.is_empty() {
+        return Err(ApiError::invalid("trx_type is a required field"));
+    }
+    let types: Result<Vec<i32>, ApiError> =
+        types.iter().map(|text| Ok(trx_type(text)? as i32)).collect();
+    let item = ChainSendTrxRuleListItem { action: action as i32, pubkey, r#type: types? };
+    Ok(item.encode_to_vec())
+}
+
+fn mode_rule(input: &JsonInput) -> Result<Vec<u8>, ApiError> {
+    let kind = trx_type(&input.required_text("trx_type")?)?;
+    let words = ["follow_alw_list", "follow_dny_list"];
+    let mode = match input.one_of("trx_auth_mode", &words)?.as_str() {
+        "follow_alw_list" => TrxAuthMode::FollowAlwList,
+        _ => TrxAuthMode::FollowDnyList,
+    };
+    Ok(SetTrxAuthModeItem { r#type: kind as i32, mode: mode as i32 }.encode_to_vec())
+}
+
+/// `POST /api/v1/group/chainconfig`
+pub async fn chain(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+    let id = input.group_id()?;
+    let words = ["set_trx_auth_mode", "upd_alw_list", "upd_dny_list"];
+    let kind = input.one_of("type", &words)?;
+    let config = input.nested("config")?;
+    let memo = input.text("memo")?;
+    let group = ctx.group_of(id)?;
+    if !group.is_owner() {
+        return Err(ApiError::not_owner());
+    }
+    let (kind, data) = match kind.as_str() {
+        "set_trx_auth_mode" => (ChainConfigType::SetTrxAuthMode, mode_rule(&config)?),
+        "upd_alw_list" => (ChainConfigType::UpdAlwList, list_rule(&config)?),
+        _ => (ChainConfigType::UpdDnyList, list_rule(&config)?),
+    };
+    let mut item = ChainConfigItem {
+        group_id: id.to_string(),
+        r#type: kind as i32,
+        data,
+        time_stamp: now_ns(),
+        memo,
+        ..ChainConfigItem::default()
+    };
+    sign_chain_config(&group.keys().member, &mut item);
+    let trx_id = group
+        .order(Command::Submit { kind: TrxType::ChainConfig, payload: item.encode_to_vec() })
+        .await?;
+    Ok(Json(json!({
+        "group_id": id,
+        "owner_pubkey": item.owner_pubkey,
+        "signature": item.owner_signature,
+        "trx_id": trx_id,
+    })))
+}
+
+/// `GET /api/v1/group/:gid/trx/auth/:trx_type`
+pub async fn auth_mode(
+    State(ctx): State<Context>,
+    Path((gid, kind)): Path<(String, String)>,
+) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    let kind = trx_type(&kind)?;
+    let mode = group.read(|ledger| ledger.chain_config()).await?.mode(kind);
+    Ok(Json(json!({ "TrxType": kind.as_str_name(), "AuthType": mode.as_str_name() })))
+}
+
+fn list_json(list: &[ListEntry]) -> Value {
+    if list.is_empty() {
+        return Value::Null;
+    }
+    let entry = |entry: &ListEntry| {
+        let types: Vec<&str> = entry
+            .rule
+            .r#type
+            .iter()
+            .filter_map(|kind| TrxType::try_from(*kind).ok())
+            .map(TrxType::as_str_name)
+            .collect();
+        json!({
+            "Pubkey": entry.rule.pubkey,
+            "TrxType": types,
+            "GroupOwnerPubkey": entry.item.owner_pubkey,
+            "GroupOwnerSign": entry.item.owner_signature,
+            "TimeStamp": entry.item.time_stamp,
+            "Memo": entry.item.memo,
+        })
+    };
+    Value::Array(list.iter().map(entry).collect())
+}
+
+/// `GET /api/v1/group/:gid/trx/allowlist`
+pub async fn allow_list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    Ok(Json(list_json(&group.read(|ledger| ledger.chain_config()).await?.allow)))
+}
+
+/// `GET /api/v1/group/:gid/trx/denylist`
+pub async fn deny_list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    Ok(Json(list_json(&group.read(|ledger| ledger.chain_config()).await?.deny)))
+}
+
+/// Whether a text is a value of this type, in a spelling that Go accepts.
+fn fits(kind: AppConfigType, value: &str) -> bool {
+    match kind {
+        AppConfigType::Int => value.parse::<i64>().is_ok(),
+        AppConfigType::Bool => text::boolean(value).is_some(),
+        AppConfigType::String => true,
+    }
+}
+
+/// `POST /api/v1/group/appconfig`
+pub async fn app(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+    let id = input.group_id()?;
+    // Quorum expects `del`, but its client library sends `remove`.
+    let action = match input.one_of("action", &["add", "del", "remove"])?.as_str() {
+        "add" => ActionType::Add,
+        _ => ActionType::Remove,
+    };
+    let name = input.required_text("name")?;
+    let kind = match input.one_of("type", &["int", "bool", "string"])?.as_str() {
+        "int" => AppConfigType::Int,
+        "bool" => AppConfigType::Bool,
+        _ => AppConfigType::String,
+    };
+    let value = match action {
+        ActionType::Add => input.required_text("value")?,
+        ActionType::Remove => input.text("value")?,
+    };
+    let memo = input.text("memo")?;
+    let group = ctx.group_of(id)?;
+    if !group.is_owner() {
+        return Err(ApiError::not_owner());
+    }
+    if action == ActionType::Add && !fits(kind, &value) {
+        return Err(ApiError::invalid("type/value mismatch")
+            .hint("value is a text: of an int like \"-5\", of a bool \"true\" or \"false\""));
+    }
+    let mut item = AppConfigItem {
+        group_id: id.to_string(),
+        action: action as i32,
+        name,
+        r#type: kind as i32,
+        value,
+        memo,
+        time_stamp: now_ns(),
+        ..AppConfigItem::default()
+    };
+    if !sign_app_config(&group.keys().member, &mut item) {
+        return Err(ApiError::internal("an unknown action or type"));
+    }
+    let trx_id = group
+        .order(Command::Submit { kind: TrxType::AppConfig, payload: item.encode_to_vec() })
+        .await?;
+    Ok(Json(json!({ "group_id": id, "signature": item.owner_sign, "trx_id": trx_id })))
+}
+
+fn type_name(item: &AppConfigItem) -> &'static str {
+    AppConfigType::try_from(item.r#type).map_or("STRING", AppConfigType::as_str_name)
+}
+
+/// `GET /api/v1/group/:gid/appconfig/keylist`
+pub async fn app_keys(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    let items = group.read(|ledger| ledger.app_config()).await?;
+    let entry = |item: &AppConfigItem| json!({ "Name": item.name, "Type": type_name(item) });
+    Ok(Json(Value::Array(items.iter().map(entry).collect())))
+}
+
+/// `GET /api/v1/group/:gid/appconfig/:key`
+pub async fn app_value(
+    State(ctx): State<Context>,
+    Path((gid, key)): Path<(String, String)>,
+) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    let items = group.read(|ledger| ledger.app_config()).await?;
+    let item = items
+        .iter()
+        .find(|item| item.name == key)
+        .ok_or_else(|| ApiError::missing(format!("app config key {key} not found")))?;
+    Ok(Json(json!({
+        "Name": item.name,
+        "Type": type_name(item),
+        "Value": item.value,
+        "OwnerPubkey": item.owner_pubkey,
+        "OwnerSign": item.owner_sign,
+        "Memo": item.memo,
+        "TimeStamp": item.time_stamp,
+    })))
+}

@@ -1,0 +1,219 @@
+//! Posts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Path, State};
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse as _, Response};
+use axum::{Extension, Json};
+use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::result::TrxResult;
+use quorate_node::groups::AskError;
+use quorate_node::groups::blocks::Group;
+use quorate_replica::query::progress::Progress;
+use quorate_replica::query::search::{FoundPost, Opener, SearchCriteria};
+use serde_json::{Value, json};
+
+use crate::http::access::{Authorization, members};
+use crate::http::error::OPEN;
+use crate::http::input::{Params, PostRequest};
+use crate::kv::{REPLAYED, Refusal, idempotency_key};
+use crate::limits::MAX_POST;
+use crate::own::{idempotency, missing};
+use crate::{ApiError, Context, TIMEOUT};
+
+/// How long a post waits for the disk. It ends before the request does, so that the error has the id.
+const PATIENCE: Duration = TIMEOUT.saturating_sub(Duration::from_secs(2));
+/// How many trxs an answer has if the request does not say.
+const DEFAULT_NUM: usize = 20;
+
+/// `POST /api/v1/group/:gid/content`
+pub async fn post(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    headers: HeaderMap,
+    posted: PostRequest,
+) -> Result<Response, ApiError> {
+    let group = ctx.group(&gid)?;
+    let key = idempotency_key(&headers).map_err(Refusal::into_api)?;
+    let content = payload(posted.text()?)?;
+    let id = idempotency::trx_id(&group, key.as_deref());
+    let sent = match members::check_sender(&pass, &group, TrxType::Post, &[]) {
+        Ok(()) => tokio::time::timeout(PATIENCE, group.post_as(id, content))
+            .await
+            .map_err(|_| ApiError::timeout().about(id).hint(OPEN))?,
+        Err(refusal) => Err(refusal.into()),
+    };
+    match sent {
+        Ok(id) => Ok(accepted(id).into_response()),
+        Err(error) if key.is_some() => {
+            check_repetition(&group, id, payload(posted.text()?)?, error).await?;
+            Ok(([(REPLAYED, "true")], accepted(id)).into_response())
+        }
+        Err(error) => Err(ApiError::of_submission(error, id)),
+    }
+}
+
+/// Checks that a post which the node has refused with `error` repeats the trx that has its id.
+async fn check_repetition(
+    group: &Arc<Group>,
+    id: TrxId,
+    content: Vec<u8>,
+    error: AskError,
+) -> Result<(), ApiError> {
+    let earlier = idempotency::earlier_trx(group, id, error).await;
+    let trx = match earlier.map_err(|error| ApiError::of_submission(error, id))? {
+        Progress::Waiting(trx) => *trx,
+        Progress::Ordered(block, place) => block.trxs[place].clone(),
+        _ => return Err(missing::pruned_trx(group, id).key_reused(id)),
+    };
+    let opener = Opener::new(group.descriptor(), &group.keys().encrypt);
+    let is_post = trx.trx_type() == Some(TrxType::Post);
+    // A post of a private group takes a key exchange for each reader.
+    let opened = tokio::task::spawn_blocking(move || opener.open(&trx.data)).await;
+    let why = match opened.map_err(|_| ApiError::of_submission(AskError::Stopped, id))? {
+        Some(earlier) if is_post && earlier == content => return Ok(()),
+        None if is_post => "content that this node cannot read",
+        _ => "other content than this request",
+    };
+    let error = ApiError::invalid(format!("transaction {id} has this Idempotency-Key and {why}"));
+    Err(error.hint("this request has posted nothing; give each post a random key").key_reused(id))
+}
+
+/// The bytes that go to the ledger for a posted object: its text as it was posted. Only if that is
+/// too long, the node removes white space and escapes, which do not change the JSON value.
+fn payload(posted: &str) -> Result<Vec<u8>, ApiError> {
+    // The encrypted form is 28 bytes longer and has the same limit.
+    let fits = |text: &str| text.len() + quorate_crypto::cipher::OVERHEAD <= MAX_POST;
+    if fits(posted) {
+        return Ok(posted.into());
+    }
+    let shorter = without_spaces_and_escapes(posted);
+    if fits(&shorter) {
+        Ok(shorter.into())
+    } else {
+        Err(ApiError::invalid("content size over 200Kb")
+            .hint("the JSON text of data may have 300 KiB: split it over several posts"))
+    }
+}
+
+/// The same JSON without white space between its parts, and with the characters themselves instead
+/// of escapes.
+fn without_spaces_and_escapes(json: &str) -> String {
+    let mut shorter = String::with_capacity(json.len());
+    let mut rest = json;
+    while let Some(start) = rest.find('"') {
+        shorter.extend(rest[..start].split_ascii_whitespace());
+        // A quote ends the text, unless an odd number of backslashes comes before it.
+        let mut escaped = false;
+        let end = rest[start + 1..].find(|c| {
+            let ends = c == '"' && !escaped;
+            escaped = c == '\\' && !escaped;
+            ends
+        });
+        let end = end.map_or(rest.len(), |end| start + 1 + end + 1);
+        match serde_json::from_str::<Value>(&rest[start..end]) {
+            Ok(text) => shorter += &text.to_string(),
+            // Only an escape can stand for half of a surrogate pair.
+            Err(_) => shorter += &rest[start..end],
+        }
+        rest = &rest[end..];
+    }
+    shorter.extend(rest.split_ascii_whitespace());
+    shorter
+}
+
+/// The answer to a trx that will be ordered.
+pub fn accepted(trx_id: TrxId) -> Json<Value> {
+    Json(json!({ "trx_id": trx_id }))
+}
+
+/// Reads the parameters of a content query.
+pub fn query(params: &Params) -> Result<SearchCriteria, ApiError> {
+    let start = match params.get("start_trx") {
+        None => None,
+        Some(text) => Some(TrxId::from_canonical(text).ok_or_else(ApiError::no_trx)?),
+    };
+    // As in quorum, 0 counts as missing.
+    let num = match params.number("num", 0)? {
+        0 => DEFAULT_NUM,
+        num => num,
+    };
+    Ok(SearchCriteria {
+        num,
+        start,
+        reverse: params.flag("reverse", false)?,
+        include_start: params.flag("include_start_trx", false)?,
+        senders: params.all("senders"),
+    })
+}
+
+/// `GET /app/api/v1/group/:gid/content`
+pub async fn list(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> Result<Response, ApiError> {
+    let group = ctx.group(&gid)?;
+    // Clients of quorum may parse a post as a protobuf message, which has no such field.
+    let with_block = params.flag("with_block", false)?;
+    let show = move |block: BlockId, post: FoundPost| {
+        let mut post = plain(post)?;
+        if with_block {
+            post["BlockId"] = json!(block);
+        }
+        Ok(post)
+    };
+    ctx.searches.pages(&group, &params)?.answer(show).await
+}
+
+/// A post with its content. Clients read `Data` as a JSON object, so a post that this node cannot
+/// read has an empty one, and a member that says so.
+fn plain((trx, content): FoundPost) -> Result<Value, ApiError> {
+    let is_readable = content.is_some();
+    let data = content.unwrap_or_else(|| b"{}".to_vec());
+    let mut post = trx_json(&Trx { data, ..trx })?;
+    if !is_readable {
+        post["Unreadable"] = true.into();
+    }
+    Ok(post)
+}
+
+/// A trx as the API writes it.
+pub fn trx_json(trx: &Trx) -> Result<Value, ApiError> {
+    to_json(trx)
+}
+
+/// A trx of a block. One that has had no effect also has its `Result`.
+pub fn ordered_json(trx: &Trx, result: Option<TrxResult>) -> Result<Value, ApiError> {
+    let mut value = trx_json(trx)?;
+    if let Some(result) = result.filter(|result| *result != TrxResult::Done) {
+        value["Result"] = to_json(&result)?;
+    }
+    Ok(value)
+}
+
+/// A message as the API writes it.
+pub fn to_json(message: &impl serde::Serialize) -> Result<Value, ApiError> {
+    serde_json::to_value(message).map_err(|error| ApiError::internal(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{MAX_POST, payload};
+
+    #[test]
+    fn a_post_is_kept_as_it_is_unless_only_its_spelling_is_too_long() {
+        let posted = r#"{ "n": 12345678901234567890123, "t": "\u00e9 \"" }"#;
+        assert_eq!(payload(posted).expect("it fits"), posted.as_bytes());
+        let spaces = " ".repeat(MAX_POST);
+        let long =
+            format!(r#"{{{spaces}"n": 1.0e5,{spaces}"t\\": "\u00e9 {{ \" \\", "n" : [1, 2] }}"#);
+        let kept = String::from_utf8(payload(&long).expect("it fits")).expect("JSON");
+        assert_eq!(kept, r#"{"n":1.0e5,"t\\":"é { \" \\","n":[1,2]}"#);
+        payload(&format!(r#"{{"a":"{}"}}"#, "x".repeat(MAX_POST))).expect_err("it is too long");
+    }
+}

@@ -1,0 +1,239 @@
+//! Groups: create, join, leave, clear, list, seed.
+
+use axum::extract::{Path, State};
+use axum::{Extension, Json};
+use quorate_ledger::format::Format;
+use quorate_ledger::group::{Encryption, GroupDescriptor};
+use quorate_ledger::ids::GroupId;
+use quorate_ledger::view::Protocol;
+use quorate_node::groups::parallel::PruneError;
+use quorate_node::node::{Hosted, NewGroup, Node, NodeError, Unopened};
+use quorate_node::tokens::Role;
+use serde_json::{Value, json};
+
+use crate::http::access::Authorization;
+use crate::http::input::{JsonInput, Params};
+use crate::{ApiError, Context, HandlerResult};
+
+/// `POST /api/v1/group`
+pub async fn create(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    input: JsonInput,
+) -> HandlerResult {
+    if input.text("consensus_type")? == "para" {
+        // This founds a chain as `POST /api/v1/group/:gid/parallel` does, so it needs the same role.
+        if let Some(grant) = pass.grant().filter(|grant| grant.claims.role != Role::Chain) {
+            return Err(ApiError::not_allowed(grant));
+        }
+        return crate::own::parallel::found(&ctx, &input).await;
+    }
+    let name = input.sized_text("group_name", 2, 100)?;
+    // Quorum knows the type `pos`, too, but no group can have it. It is refused below, as there.
+    let consensus = match input.text("consensus_type")? {
+        pos if pos == "pos" => pos,
+        _ => input.one_of("consensus_type", &["poa", "bft", "cft"])?,
+    };
+    let encryption = input.one_of("encryption_type", &["public", "private"])?;
+    let app_key = input.sized_text("app_key", 4, 20)?;
+    let with_url = input.flag("include_chain_url", true)?;
+    let consensus = Protocol::from_name(&consensus).ok_or_else(|| {
+        ApiError::invalid("Other types of groups are not supported yet")
+            .hint("choose poa, bft or cft")
+    })?;
+    let encryption = Encryption::from_name(&encryption)
+        .ok_or_else(|| ApiError::invalid("encryption_type must be one of [public private]"))?;
+    let format = genesis_format(&input, consensus)?;
+    let new = NewGroup { name, app_key, encryption, consensus, format };
+    let group = ctx.node.create_group(new).await?;
+    let seed = ctx.node.seed(&group, with_url, pass.grant())?;
+    Ok(Json(json!({ "seed": seed, "group_id": group.id() })))
+}
+
+/// The block format for the genesis request. The request names none for the protocol's first format, as
+/// the releases that know only that format expect.
+fn genesis_format(input: &JsonInput, protocol: Protocol) -> Result<Option<Format>, ApiError> {
+    let Some(number) = input.number("block_format")? else {
+        return Ok((!protocol.is_service()).then_some(Format::OF_NEW_GROUPS));
+    };
+    if protocol.is_service() {
+        return Err(ApiError::invalid("a cft group has no blocks").hint("leave block_format out"));
+    }
+    let (oldest, newest) = (protocol.first_format(), Format::NEWEST);
+    match u8::try_from(number).map(Format) {
+        Ok(format) if (oldest..=newest).contains(&format) => {
+            Ok((format > oldest).then_some(format))
+        }
+        _ => Err(ApiError::invalid(format!(
+            "block_format must be from {oldest} to {newest}, not {number}"
+        ))),
+    }
+}
+
+/// `POST /api/v2/group/join`
+pub async fn join(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+    let seed = input.required_text("seed")?;
+    let from_checkpoint = input.flag("from_checkpoint", false)?;
+    let group = if input.flag("take_over", false)? {
+        ctx.node.take_over_group(&seed).await?
+    } else {
+        ctx.node.join_group(&seed, from_checkpoint).await?
+    };
+    let descriptor = group.descriptor();
+    let keys = group.keys();
+    let user = keys.member.public();
+    let encrypt = keys.encrypt.public().to_string();
+    let signature = keys.member.sign(&descriptor.join_digest(&user, &encrypt));
+    Ok(Json(json!({
+        "group_id": descriptor.id,
+        "group_name": descriptor.name,
+        "owner_pubkey": descriptor.owner,
+        "user_pubkey": user,
+        "user_encryptpubkey": encrypt,
+        "consensus_type": descriptor.consensus.name(),
+        "encryption_type": descriptor.encryption.name(),
+        "cipher_key": descriptor.cipher_key.to_string(),
+        "app_key": descriptor.app_key,
+        "signature": hex::encode(signature.0),
+    })))
+}
+
+/// `POST /api/v1/group/leave`
+pub async fn leave(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+    let id = input.group_id()?;
+    ctx.node.leave_group(id).await?;
+    Ok(Json(json!({ "group_id": id })))
+}
+
+/// `POST /api/v1/group/clear`
+pub async fn clear(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+    let id = input.group_id()?;
+    ctx.node.clear_group(id).await?;
+    Ok(Json(json!({ "group_id": id })))
+}
+
+/// `POST /api/v1/group/:gid/prune`
+pub async fn prune(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    let removable = ctx.node.archive().removable(group.id(), group.live().status.first).await;
+    let up_to = removable.map_err(|error| {
+        ApiError::invalid(error.to_string())
+            .hint("nothing was removed: the archive must have the blocks first; mend it, or change archive.to")
+    })?;
+    match ctx.node.parallel().prune(group.id(), up_to).await {
+        Ok(first) => Ok(Json(json!({ "group_id": group.id(), "first": first }))),
+        Err(PruneError::Group(error)) => Err(error.into()),
+        Err(error @ PruneError::Archive { .. }) => Err(ApiError::invalid(error.to_string())),
+        Err(error @ PruneError::Chain(..)) => Err(ApiError::invalid(error.to_string())
+            .hint("the chain needs a later final block: see `quorate para status`")),
+    }
+}
+
+/// What the API shows of a group.
+fn info(ctx: &Context, pass: &Authorization, group: &Hosted) -> Value {
+    let descriptor = group.descriptor();
+    let user = group.keys().member.public();
+    let (head, last_update, syncing) = match group {
+        Hosted::Group(group) => {
+            let status = &group.live().status;
+            (status.head.0, status.last_update, status.syncing)
+        }
+        Hosted::Service(service) => {
+            let live = service.live();
+            (live.committed().seqno, live.updated_ns, live.status.joining)
+        }
+    };
+    let syncer = if syncing { "SYNCING" } else { "IDLE" };
+    let peers = ctx.node.network().group_peers(group.id());
+    let peers: Vec<String> = peers.iter().map(ToString::to_string).collect();
+    let key =
+        if pass.sees_key(group.id()) { descriptor.cipher_key.to_string() } else { String::new() };
+    json!({
+        "group_id": descriptor.id,
+        "group_name": descriptor.name,
+        "owner_pubkey": descriptor.owner,
+        "user_pubkey": user,
+        "user_eth_addr": user.eth_address(),
+        "consensus_type": descriptor.consensus.name().to_uppercase(),
+        "encryption_type": descriptor.encryption.name().to_uppercase(),
+        "cipher_key": key,
+        "app_key": descriptor.app_key,
+        "currt_top_block": head,
+        "last_updated": last_update,
+        "rex_syncer_status": syncer,
+        "rex_Syncer_result": null,
+        "peers": peers,
+    })
+}
+
+/// The error for a group that cannot be used, because this node is no member of it or could not
+/// open it.
+pub fn not_there(node: &Node, id: GroupId) -> ApiError {
+    match node.unopened(id) {
+        Some(Unopened { reason, recover, .. }) => NodeError::NotOpen { id, reason, recover }.into(),
+        None => ApiError::no_group(),
+    }
+}
+
+/// `GET /api/v1/groups`
+pub async fn list(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+) -> HandlerResult {
+    let mut groups = ctx.node.groups();
+    groups.retain(|group| pass.sees(group.id()));
+    let key = |descriptor: &GroupDescriptor| (descriptor.name.clone(), descriptor.id);
+    groups.sort_by_key(|group| key(group.descriptor()));
+    let list: Vec<Value> = groups.iter().map(|group| info(&ctx, &pass, group)).collect();
+    let mut shown = json!({ "groups": list });
+    let mut unopened = ctx.node.all_unopened();
+    unopened.retain(|group| pass.sees(group.id));
+    if !unopened.is_empty() {
+        shown["unopened"] = unopened.iter().map(unopened_info).collect();
+    }
+    Ok(Json(shown))
+}
+
+/// What the API shows of a group that could not be opened. Its name and kind are null if its descriptor
+/// cannot be read.
+fn unopened_info(group: &Unopened) -> Value {
+    let descriptor = group.descriptor.as_ref();
+    json!({
+        "group_id": group.id,
+        "group_name": descriptor.map(|group| &group.name),
+        "consensus_type": descriptor.map(|group| group.consensus.name().to_uppercase()),
+        "state": if group.tried_again { "WAITING" } else { "FAILED" },
+        "reason": group.reason,
+    })
+}
+
+/// `GET /api/v1/group/:gid`
+pub async fn one(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+) -> HandlerResult {
+    let group = ctx.hosted(&gid)?;
+    Ok(Json(info(&ctx, &pass, &group)))
+}
+
+/// `GET /api/v1/group/:gid/seed`
+pub async fn seed(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> HandlerResult {
+    let group = ctx.hosted(&gid)?;
+    let with_url = params.flag("include_chain_url", true)?;
+    Ok(Json(json!({ "seed": ctx.node.seed(&group, with_url, pass.grant())? })))
+}
+
+/// `POST /api/v1/group/:gid/startsync`
+pub async fn start_sync(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    ctx.hosted(&gid)?;
+    Err(ApiError::invalid("Deprecated").hint(
+        "the node always fetches the blocks that it lacks; GET /api/v1/group/{group_id}/status \
+         shows how far it is",
+    ))
+}

@@ -1,0 +1,74 @@
+//! Signs Ethereum transactions with the member keys of this node.
+
+use axum::Json;
+use axum::extract::State;
+use quorate_crypto::ethereum::{Address, Transaction};
+use quorate_ledger::ids::GroupId;
+use serde_json::json;
+
+use crate::http::input::JsonInput;
+use crate::routes::{Endpoint, endpoint, may, must};
+use crate::{ApiError, Context, HandlerResult};
+
+/// The paths of this module.
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![endpoint!(POST "/api/v1/keystore/signtx", Sign, sign,
+        "Signs an Ethereum transaction with this node's member key of a group",
+        [may("keyalias", "string"), may("keyname", "string"), may("nonce", "integer"),
+         must("to", "string"), must("value", "string"), may("gas_limit", "integer"),
+         must("gas_price", "string"), must("data", "string"), must("chain_id", "string")],
+        "data: the signed transaction, 0x and hexadecimal digits")]
+}
+
+/// An amount as Go reads it: decimal, or with a prefix that names its base. Go takes a number that
+/// begins with 0 for octal. As hardly anybody means that, this node refuses it.
+fn amount(input: &JsonInput, name: &str) -> Result<u128, ApiError> {
+    let text = input.required_text(name)?;
+    let base = |prefix: [&str; 2]| prefix.iter().find_map(|prefix| text.strip_prefix(prefix));
+    let number = if let Some(digits) = base(["0x", "0X"]) {
+        u128::from_str_radix(digits, 16).ok()
+    } else if text != "0" && text.starts_with('0') {
+        None
+    } else {
+        text.parse().ok()
+    };
+    // Both parsers accept a sign.
+    number.filter(|_| !text.contains('+')).ok_or_else(|| {
+        ApiError::invalid(format!(
+            "{name} must be a whole number below 2^128, decimal or with 0x, not {text}"
+        ))
+    })
+}
+
+/// `POST /api/v1/keystore/signtx`
+async fn sign(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+    let alias = input.text("keyalias")?;
+    let name = if alias.is_empty() { input.text("keyname")? } else { alias };
+    let to = input.required_text("to")?;
+    let to: Address = to.parse().map_err(|error| ApiError::invalid(format!("to: {error}")))?;
+    let data = input.required_text("data")?;
+    let data = data.strip_prefix("0x").and_then(|digits| hex::decode(digits).ok());
+    let chain_id = u64::try_from(amount(&input, "chain_id")?).ok().filter(|id| *id > 0);
+    let transaction = Transaction {
+        nonce: input.number("nonce")?.unwrap_or_default(),
+        gas_price: amount(&input, "gas_price")?,
+        gas_limit: input.number("gas_limit")?.unwrap_or_default(),
+        to,
+        value: amount(&input, "value")?,
+        data: data.ok_or_else(|| ApiError::invalid("data must be 0x and hexadecimal digits"))?,
+        chain_id: chain_id
+            .ok_or_else(|| ApiError::invalid("chain_id must be from 1 to 2^64 - 1"))?,
+    };
+    if name.is_empty() {
+        return Err(ApiError::invalid("both key alias and key name are empty"));
+    }
+    let group = name.parse::<GroupId>().ok().and_then(|id| ctx.node.group(id));
+    let group = group.ok_or_else(|| {
+        ApiError::missing(format!("no key has the name {name}"))
+            .hint("the keys of this node have the ids of its groups as names")
+    })?;
+    let signed = transaction.sign(&group.keys().member);
+    let Transaction { nonce, value, chain_id, .. } = transaction;
+    tracing::info!(key = %group.id(), nonce, value, chain_id, "signed an Ethereum transaction");
+    Ok(Json(json!({ "data": format!("0x{}", hex::encode(signed)) })))
+}

@@ -1,0 +1,157 @@
+//! The light-node API, for clients that sign their trxs themselves.
+
+use std::sync::Arc;
+
+use axum::extract::{Path, State};
+use axum::http::HeaderName;
+use axum::response::{IntoResponse as _, Response};
+use axum::{Extension, Json};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use prost::Message as _;
+use quorate_crypto::hash::Hasher;
+use quorate_ledger::proto::{AnnounceItem, AnnounceType, Trx};
+use quorate_ledger::trx::{TrxType, decrypt_payload};
+use quorate_node::groups::blocks::Group;
+use quorate_node::node::NodeError;
+use serde_json::{Value, json};
+
+use super::announce::{announced, shown};
+use super::content::{accepted, trx_json};
+use crate::http::access::{Authorization, seeds};
+use crate::http::input::{JsonInput, Params};
+use crate::{ApiError, Context, HandlerResult};
+
+/// Header of a list of posts that is empty because the caller may see none. Its value is the reason.
+pub const WITHHELD: HeaderName = HeaderName::from_static("quorate-withheld");
+
+/// Gives the group a trx that a light client has signed, if the caller may send it.
+pub async fn forward(
+    ctx: &Context,
+    pass: &Authorization,
+    group: &Arc<Group>,
+    trx: Trx,
+) -> HandlerResult {
+    seeds::check_sender(ctx, pass, group, &trx).await?;
+    Ok(accepted(group.order_signed(trx).await?))
+}
+
+/// The trx that a light client has signed, from the fields of a request.
+fn signed(group: &Group, kind: TrxType, input: &JsonInput) -> Result<Trx, ApiError> {
+    let bytes = |name: &str| -> Result<Vec<u8>, ApiError> {
+        let text = input.required_text(name)?;
+        STANDARD.decode(text).map_err(|_| ApiError::invalid(format!("{name} is not base64")))
+    };
+    let trx_id = input.required_text("trx_id")?;
+    let data = bytes("data")?;
+    let time = input.required_text("timestamp")?;
+    let time_stamp: i64 =
+        time.parse().map_err(|_| ApiError::invalid("timestamp is not a number of nanoseconds"))?;
+    Ok(Trx {
+        trx_id,
+        r#type: kind as i32,
+        group_id: group.id().to_string(),
+        data,
+        time_stamp,
+        version: input.required_text("version")?,
+        sender_pubkey: input.required_text("sender_pubkey")?,
+        sender_sign: bytes("sender_sign")?,
+        ..Trx::default()
+    })
+}
+
+/// `POST /api/v1/node/:gid/trx`
+pub async fn send(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    input: JsonInput,
+) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    let trx = signed(&group, TrxType::Post, &input)?;
+    forward(&ctx, &pass, &group, trx).await
+}
+
+/// `POST /api/v1/node/:gid/announce`
+pub async fn announce(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    input: JsonInput,
+) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    // Quorum takes the announcement alone, and its node signs the trx.
+    if matches!(input.value("data"), Some(Value::Object(_))) {
+        return Err(needs_own_trx());
+    }
+    let trx = signed(&group, TrxType::Announce, &input)?;
+    let plain = decrypt_payload(&group.descriptor().cipher_key, &trx.data).ok();
+    let item = plain.and_then(|plain| AnnounceItem::decode(plain.as_slice()).ok());
+    let item = item.ok_or_else(|| {
+        ApiError::invalid("data must be an AnnounceItem, encrypted with the group's cipher key")
+    })?;
+    let Json(sent) = forward(&ctx, &pass, &group, trx).await?;
+    Ok(Json(shown(&item, &sent["trx_id"])))
+}
+
+/// The error for an announcement without a trx of its announcer.
+pub fn needs_own_trx() -> ApiError {
+    ApiError::from(NodeError::Unsupported(
+        "a member announces itself only, in a trx that it has signed itself".to_owned(),
+    ))
+    .hint(
+        "POST /api/v1/node/{group_id}/announce takes trx_id, data, timestamp, version, \
+         sender_pubkey and sender_sign of a trx of type ANNOUNCE",
+    )
+}
+
+/// `GET /api/v1/node/:gid/groupctn`
+pub async fn content(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> Result<Response, ApiError> {
+    let group = ctx.group(&gid)?;
+    if seeds::check_reader(&pass, &group).is_err() {
+        return Ok(([(WITHHELD, seeds::WITHHELD)], Json(json!([]))).into_response());
+    }
+    ctx.searches.pages(&group, &params)?.answer(|_, (trx, _)| trx_json(&trx)).await
+}
+
+/// `GET /api/v1/node/:gid/info`
+pub async fn info(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    let live = group.live();
+    let key = &group.keys().member;
+    let (epoch, update) = (live.status.epoch.0, live.status.last_update);
+    let digest = Hasher::new("quorate.group-info.v1")
+        .field(group.id().0.as_bytes())
+        .u64(epoch)
+        .field(&update.to_be_bytes())
+        .field(key.public().as_bytes())
+        .finish();
+    Ok(Json(json!({
+        "GroupId": group.id(),
+        "Owner": group.descriptor().owner,
+        "Epoch": epoch,
+        "LatestUpdate": update,
+        "Provider": key.public(),
+        "Singature": hex::encode(key.sign(&digest).0),
+    })))
+}
+
+/// `GET /api/v1/node/:gid/encryptpubkeys`
+pub async fn encrypt_keys(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    if let Some(keys) = crate::own::users::readers(&group).await? {
+        return Ok(Json(json!({ "keys": keys })));
+    }
+    let items = announced(&group, AnnounceType::AsUser).await?;
+    let keys: Vec<&str> = items
+        .iter()
+        .filter_map(|item| item.content.as_ref())
+        .map(|content| content.encrypt_pubkey.as_str())
+        .collect();
+    Ok(Json(json!({ "keys": keys })))
+}

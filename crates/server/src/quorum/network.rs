@@ -1,0 +1,205 @@
+//! The node itself: its state in the network, metrics, tools.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use libp2p::Multiaddr;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::seed::Seed;
+use quorate_node::node::NodeError;
+use quorate_node::{health, release, resources, telemetry};
+use quorate_p2p::relay_of;
+use serde_json::{Value, json};
+
+use super::content::to_json;
+use crate::http::access::Authorization;
+use crate::http::input::{JsonInput, Raw, texts};
+use crate::limits::{MAX_DIALED_ADDRESSES, MAX_RELAYS};
+use crate::own::peers;
+use crate::{ApiError, Context, HandlerResult};
+
+/// The version of quorum whose API this one follows.
+const REFERENCE_VERSION: &str = "2.0.0";
+/// Longest wait for one address.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// `GET /api/v1/node`
+pub async fn node(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+) -> HandlerResult {
+    let node = &ctx.node;
+    let mut peers: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (peer, info) in node.network().peers() {
+        for protocol in info.protocols {
+            peers.entry(protocol).or_default().insert(peer.to_string());
+        }
+    }
+    Ok(Json(json!({
+        "node_id": ctx.node.peer_id(),
+        "node_publickey": STANDARD.encode(node.network().public_key()),
+        "node_status": "NODE_ONLINE",
+        "node_type": node.kind().name(),
+        "node_version": format!("{REFERENCE_VERSION} - quorate {}", release::version()),
+        "release": release::version(),
+        "commit": release::commit(),
+        "disk_warning": node.disk().warning(),
+        "peers": peers,
+        "listen_addrs": ctx.node.listen_addrs(),
+        "uptime_seconds": node.uptime().as_secs(),
+        "unreachable": peers::unreachable(&ctx, &pass),
+    })))
+}
+
+/// `GET /api/v1/network`
+pub async fn network(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+) -> HandlerResult {
+    let node = &ctx.node;
+    let groups: Vec<Value> = ctx
+        .node
+        .groups()
+        .iter()
+        .map(|group| {
+            let peers = node.network().group_peers(group.id());
+            let peers: Vec<String> = peers.iter().map(ToString::to_string).collect();
+            json!({
+                "GroupId": group.id(),
+                "GroupName": group.descriptor().name,
+                "Peers": peers,
+            })
+        })
+        .collect();
+    let public = !node.config().network.external.is_empty();
+    Ok(Json(json!({
+        "peer_id": ctx.node.peer_id(),
+        "eth_addr": node.identity().public().eth_address(),
+        "nat_type": if public { "Public" } else { "Unknown" },
+        "nat_enabled": false,
+        "addrs": ctx.node.listen_addrs(),
+        "groups": groups,
+        "unreachable": peers::unreachable(&ctx, &pass),
+        "node": { "network": node.config().network.name, "peers": node.network().peers().len() },
+    })))
+}
+
+/// `POST /api/v1/network/peers`
+pub async fn add_peers(State(ctx): State<Context>, Raw(body): Raw) -> HandlerResult {
+    let list = texts(&body).ok_or_else(|| ApiError::body("expected a JSON array of multiaddrs"))?;
+    if list.len() > MAX_DIALED_ADDRESSES {
+        return Err(ApiError::invalid(format!(
+            "at most {MAX_DIALED_ADDRESSES} addresses at a time"
+        )));
+    }
+    let network = &ctx.node.network();
+    let dials = list.iter().map(|text| async move {
+        let address: Multiaddr = text.parse().map_err(|error| format!("{error}"))?;
+        match tokio::time::timeout(DIAL_TIMEOUT, network.dial(address)).await {
+            Ok(result) => result.map_err(|error| error.to_string()),
+            Err(_) => Err("no answer within 10 s".to_owned()),
+        }
+    });
+    let results = futures::future::join_all(dials).await;
+    let errors: BTreeMap<&String, String> = list
+        .iter()
+        .zip(&results)
+        .filter_map(|(address, result)| Some((address, result.clone().err()?)))
+        .collect();
+    Ok(Json(json!({
+        "succ_count": results.len() - errors.len(),
+        "err_count": errors.len(),
+        "error": errors,
+    })))
+}
+
+/// `POST /api/v1/network/relay`. Answers when all relays have given this node a place.
+pub async fn reserve(State(ctx): State<Context>, Raw(body): Raw) -> HandlerResult {
+    let list = texts(&body).ok_or_else(|| ApiError::body("expected a JSON array of multiaddrs"))?;
+    if list.is_empty() || list.len() > MAX_RELAYS {
+        return Err(ApiError::invalid(format!("1 to {MAX_RELAYS} relays at a time")));
+    }
+    let mut addresses: Vec<Multiaddr> = Vec::new();
+    for text in &list {
+        let address = text.parse::<Multiaddr>().map_err(|error| error.to_string());
+        let address = address.and_then(|address| relay_of(address).map_err(str::to_owned));
+        addresses.push(address.map_err(|why| ApiError::invalid(format!("{text}: {why}")))?);
+    }
+    let network = &ctx.node.network();
+    let places = addresses.into_iter().map(|relay| async move {
+        match tokio::time::timeout(DIAL_TIMEOUT, network.reserve(relay.clone())).await {
+            Ok(result) => result.map_err(|error| error.to_string()),
+            Err(_) => Err(format!("{relay}: no answer within 10 s; the node tries on")),
+        }
+    });
+    let results = futures::future::join_all(places).await;
+    let errors: Vec<String> = results.into_iter().filter_map(Result::err).collect();
+    if errors.is_empty() {
+        return Ok(Json(json!({ "ok": true })));
+    }
+    Err(ApiError::invalid(errors.join("; "))
+        .hint("a relay is a quorate node with network.relay = true"))
+}
+
+/// `GET /metrics`
+pub async fn metrics(State(ctx): State<Context>) -> Response {
+    let node = ctx.node.clone();
+    let measure = move || resources::gauges(&node) + &health::gauges(&node);
+    let measured = tokio::task::spawn_blocking(measure).await;
+    match telemetry::metrics() {
+        Some(metrics) => {
+            let kind = [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")];
+            let text = metrics.render() + &measured.unwrap_or_default();
+            (kind, telemetry::catalog::with_help(&text)).into_response()
+        }
+        None => ApiError::internal("metrics are kept by somebody else").into_response(),
+    }
+}
+
+/// `GET /openapi.json`
+pub async fn openapi(State(ctx): State<Context>) -> Json<Value> {
+    Json(Value::clone(&ctx.openapi))
+}
+
+/// `GET /api/quit`
+pub async fn quit(State(ctx): State<Context>) -> HandlerResult {
+    ctx.node.stop().send_replace(Some(Ok("GET /api/quit".to_owned())));
+    Ok(Json(json!({ "message": "the node is stopping" })))
+}
+
+/// `POST /api/v1/tools/pubkeytoaddr`
+pub async fn key_to_address(input: JsonInput) -> HandlerResult {
+    let key: MemberPublicKey = input
+        .required_text("encoded_pubkey")?
+        .parse()
+        .map_err(|error| ApiError::invalid(format!("encoded_pubkey: {error}")))?;
+    Ok(Json(json!({ "addr": key.eth_address() })))
+}
+
+/// `POST /api/v1/tools/seedurlextend`
+pub async fn extend_seed(input: JsonInput) -> HandlerResult {
+    let text = input.required_text("seed")?;
+    let seed = Seed::parse_verified(&text).map_err(NodeError::Seed)?;
+    let group = &seed.group;
+    let urls: Vec<String> = seed.urls.iter().map(|url| url.to_text()).collect();
+    Ok(Json(json!({
+        "seed": {
+            "genesis_block": to_json(&group.genesis.to_proto())?,
+            "group_id": group.id,
+            "group_name": group.name,
+            "owner_pubkey": group.owner,
+            "consensus_type": group.consensus.name(),
+            "encryption_type": group.encryption.name(),
+            "cipher_key": group.cipher_key.to_string(),
+            "app_key": group.app_key,
+            "signature": seed.owner_sign.map(|s| hex::encode(s.0)).unwrap_or_default(),
+        },
+        "urls": urls,
+    })))
+}

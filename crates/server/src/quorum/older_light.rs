@@ -1,0 +1,129 @@
+//! The API for light clients of quorum before version 2: the group is the last part of the path, and
+//! requests are encrypted with the group's cipher key.
+
+use axum::extract::{Path, State};
+use axum::response::Response;
+use axum::{Extension, Json};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use prost::Message as _;
+use quorate_ledger::proto::Trx;
+use quorate_ledger::trx::{TrxType, decrypt_payload};
+use quorate_node::groups::blocks::Group;
+use serde_json::{Value, json};
+
+use super::{announce, config, light, producers};
+use crate::http::access::Authorization;
+use crate::http::input::{JsonInput, Params};
+use crate::routes::{Endpoint, endpoint, must};
+use crate::{ApiError, Context, HandlerResult};
+
+/// The paths of this module.
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![
+        endpoint!(POST "/api/v1/node/trx/{gid}", Forward, send,
+            "Older form of node/{gid}/trx", [must("TrxItem", "string")], "trx_id"),
+        endpoint!(POST "/api/v1/node/groupctn/{gid}", Light, content,
+            "Older form of node/{gid}/groupctn", [must("Req", "string")], "trxs"),
+        endpoint!(POST "/api/v1/node/getchaindata/{gid}", Light, chain_data,
+            "Older form of the light-node reads", [must("ReqType", "string"), must("Req", "string")],
+            "as the path that ReqType stands for"),
+        endpoint!(POST "/api/v1/node/announce/{gid}", Forward, announce_alone,
+            "Older form of node/{gid}/announce; says how it is done now", [must("Req", "string")],
+            "always an error"),
+        endpoint!(GET "/api/v1/node/getencryptpubkeys/{gid}", Light, light::encrypt_keys,
+            "Older form of node/{gid}/encryptpubkeys", [], "keys"),
+    ]
+}
+
+/// The decrypted field of a request.
+fn opened(group: &Group, input: &JsonInput, name: &str) -> Result<Vec<u8>, ApiError> {
+    // Fields of a request are found by their names in lower case.
+    let sealed = input.required_text(&name.to_lowercase())?;
+    let sealed =
+        STANDARD.decode(sealed).map_err(|_| ApiError::invalid(format!("{name} is not base64")))?;
+    decrypt_payload(&group.descriptor().cipher_key, &sealed).map_err(|_| {
+        ApiError::invalid("DECRYPT_DATA_FAILED").hint("encrypt it with the cipher key of the seed")
+    })
+}
+
+/// The JSON object in a field of a request.
+fn request(group: &Group, input: &JsonInput, name: &str) -> Result<JsonInput, ApiError> {
+    JsonInput::read(&opened(group, input, name)?)
+}
+
+/// `POST /api/v1/node/trx/:gid`
+async fn send(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    input: JsonInput,
+) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    let item = request(&group, &input, "TrxItem")?;
+    let trx = STANDARD.decode(item.required_text("trxbytes")?).ok();
+    let trx = trx.and_then(|bytes| Trx::decode(bytes.as_slice()).ok());
+    let trx = trx.ok_or_else(|| ApiError::invalid("Invalid trx data"))?;
+    if !matches!(trx.trx_type(), Some(TrxType::Post | TrxType::Announce)) {
+        return Err(ApiError::invalid("light clients send trxs of types POST and ANNOUNCE only"));
+    }
+    light::forward(&ctx, &pass, &group, trx).await
+}
+
+/// `POST /api/v1/node/groupctn/:gid`
+async fn content(
+    State(ctx): State<Context>,
+    pass: Extension<Authorization>,
+    Path(gid): Path<String>,
+    input: JsonInput,
+) -> Result<Response, ApiError> {
+    let group = ctx.group(&gid)?;
+    let outer = request(&group, &input, "Req")?;
+    let params = Params::of(outer.object("req")?);
+    light::content(State(ctx), pass, Path(gid), params).await
+}
+
+/// `POST /api/v1/node/getchaindata/:gid`
+async fn chain_data(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    input: JsonInput,
+) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    let item = request(&group, &input, "Req")?;
+    let (state, path) = (State(ctx), Path(gid.clone()));
+    match input.required_text("reqtype")?.as_str() {
+        "group_info" => {
+            let Json(mut info) = light::info(state, path).await?;
+            let head = group.live().status.head;
+            info["HighestBlockId"] = json!(head.to_string());
+            info["HighestHeight"] = json!(head);
+            Ok(Json(info))
+        }
+        "auth_type" => config::auth_mode(state, Path((gid, item.required_text("trxtype")?))).await,
+        "auth_allowlist" => config::allow_list(state, path).await,
+        "auth_denylist" => config::deny_list(state, path).await,
+        "appconfig_listlist" => config::app_keys(state, path).await,
+        "appconfig_item_bykey" => {
+            config::app_value(state, Path((gid, item.required_text("key")?))).await
+        }
+        "announced_producer" => announce::producers(state, path).await,
+        "announced_user" => match item.text("signpubkey")? {
+            all if all.is_empty() => announce::users(state, path).await,
+            key => announce::user(state, Path((gid, key))).await,
+        },
+        "group_producer" => producers::list(state, path).await,
+        _ => Err(ApiError::invalid("UNKNOWN_REQ_TYPE")),
+    }
+}
+
+/// `POST /api/v1/node/announce/:gid`
+async fn announce_alone(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    input: JsonInput,
+) -> Result<Json<Value>, ApiError> {
+    let group = ctx.group(&gid)?;
+    opened(&group, &input, "Req")?;
+    Err(light::needs_own_trx())
+}

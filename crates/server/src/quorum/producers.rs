@@ -1,0 +1,95 @@
+//! The producers of a group in the form of quorum before it could change its consensus.
+
+use axum::Json;
+use axum::extract::{Path, State};
+use quorate_client::answers::error::Cause;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::ids::BlockId;
+use quorate_ledger::proto::AnnounceType;
+use quorate_node::groups::blocks::Group;
+use quorate_node::node::NodeError;
+use serde_json::{Value, json};
+
+use super::announce::{announced, key_of};
+use crate::http::input::JsonInput;
+use crate::routes::{Endpoint, endpoint, may, must};
+use crate::{ApiError, Context, HandlerResult};
+
+/// The paths of this module.
+pub fn endpoints() -> Vec<Endpoint> {
+    let shown = "[{ProducerPubkey, OwnerPubkey, OwnerSign, TimeStamp, BlockProduced}]";
+    let mut all = vec![
+        endpoint!(GET "/api/v1/group/{gid}/producers", Status, list, "Who orders the group", [], ""),
+        endpoint!(GET "/api/v1/node/{gid}/producers", Light, list, "Who orders the group", [], ""),
+    ];
+    all.iter_mut().for_each(|endpoint| endpoint.answer = shown);
+    all.push(endpoint!(POST "/api/v1/group/producer", Operate, declare,
+        "Older way to add or remove a producer; says how it is done now",
+        [must("group_id", "string"), must("producer_pubkey", "string"), must("action", "string"),
+         may("memo", "string")], "always an error"));
+    all
+}
+
+/// When the committee in force was chosen, in nanoseconds: the time of the last block before it.
+/// `None` if this node has removed that block.
+async fn chosen_at(group: &Group, last: BlockId) -> Option<i64> {
+    if last == BlockId(0) {
+        return Some(group.descriptor().genesis.timestamp);
+    }
+    group.read(move |ledger| Ok(ledger.block(last)?.block.header.timestamp)).await.ok()
+}
+
+/// `GET /api/v1/group/:gid/producers`, `GET /api/v1/node/:gid/producers`
+pub async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+    let group = ctx.group(&gid)?;
+    let (info, proofs) = group.read(|ledger| Ok((ledger.consensus()?, ledger.proofs()?))).await?;
+    // The owner's signature of the request that named these producers. A committee that has chosen
+    // its successors has none.
+    let requests = proofs.iter().filter_map(|proof| proof.req.as_ref());
+    let request = requests.rev().find(|request| request.req_id == info.view.req_id);
+    let sign = request.map(|request| hex::encode(&request.sender_sign)).unwrap_or_default();
+    let last = info.view.parent.0;
+    let time = chosen_at(&group, last).await;
+    let blocks = info.status.head.0.saturating_sub(last.0);
+    let list = info.producers.iter().map(|producer| {
+        json!({
+            "ProducerPubkey": producer.producer_pubkey,
+            "OwnerPubkey": group.descriptor().owner,
+            "OwnerSign": sign,
+            "TimeStamp": time,
+            "BlockProduced": blocks,
+        })
+    });
+    Ok(Json(Value::Array(list.collect())))
+}
+
+/// `POST /api/v1/group/producer`. A change names all producers at once, and they agree on it. If this
+/// path made one change for each call, a second call would replace the first one, and its producer
+/// would be missing.
+async fn declare(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+    let id = input.group_id()?;
+    let add = input.one_of("action", &["add", "remove"])? == "add";
+    let text = input.required_text("producer_pubkey")?;
+    let group = ctx.group_of(id)?;
+    if !group.is_owner() {
+        return Err(ApiError::not_owner());
+    }
+    let items = announced(&group, AnnounceType::AsProducer).await?;
+    let key = text.parse::<MemberPublicKey>().ok().map(|key| key.to_string());
+    let known = key.filter(|key| !add || items.iter().any(|item| key_of(item) == key));
+    let key = known.ok_or_else(|| {
+        ApiError::invalid("Producer is not announced").cause(Cause::ProducerNotAnnounced)
+    })?;
+    let info = group.read(|ledger| ledger.consensus()).await?;
+    let mut producers: Vec<_> = info.producers.into_iter().map(|p| p.producer_pubkey).collect();
+    producers.retain(|producer| *producer != key);
+    if add {
+        producers.push(key);
+    }
+    let error = NodeError::Unsupported(format!(
+        "all producers of a group are changed at once: POST /api/v1/group/updconsensus with \
+         \"producer_pubkey\": {}",
+        json!(producers)
+    ));
+    Err(ApiError::from(error).hint("docs/use/producers.md explains the other fields"))
+}

@@ -1,0 +1,260 @@
+//! The trxs that this node has sent: those that wait for their block, and the latest ones that have
+//! arrived in one or were dropped, until a client acknowledges them.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::response::Response;
+use futures::stream;
+use parking_lot::Mutex;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::proto::Trx;
+use quorate_ledger::result::{Reason, TrxResult};
+use quorate_node::groups::AskError;
+use quorate_node::groups::blocks::Group;
+use quorate_node::node::Hosted;
+use quorate_replica::api::QueryError;
+use quorate_replica::dropped::Dropped;
+use serde_json::{Value, json};
+use tokio::sync::broadcast;
+
+use super::content::trx_json;
+use super::search::json_in_parts;
+use crate::http::input::{JsonInput, Params};
+use crate::limits::{MAX_ACK_IDS, MAX_ACKNOWLEDGED, MAX_RECENT_POSTS};
+use crate::own::missing;
+use crate::routes::{Endpoint, endpoint, may, must};
+use crate::{ApiError, Context, HandlerResult};
+
+/// The state of a trx that waits.
+const PENDING: &str = "PENDING";
+/// The state of a trx that is in a certified block.
+const SUCCESS: &str = "SUCCESS";
+/// The state of a trx that this node has dropped, or that its block refuses.
+const FAIL: &str = "FAIL";
+
+/// The paths of this module.
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![
+        endpoint!(GET "/api/v1/group/{gid}/pubqueue", Read, list,
+            "Trxs of this node that wait for their block, and the latest ones that have arrived or failed",
+            [may("trx", "string"), may("status", "string")],
+            "GroupId, Data [{GroupId, State, RetryCount, UpdateAt, Trx, StorageType}]; with State FAIL also Code, Reason, Block, Final"),
+        endpoint!(POST "/api/v1/trx/ack", Chain, acknowledge,
+            "Takes trxs that have arrived or failed out of the list", [must("trx_ids", "array")],
+            "ids of those that were taken out"),
+    ]
+}
+
+/// A trx and its state. A client that has acknowledged a FAIL must still see a later SUCCESS.
+type TrxState = (TrxId, &'static str);
+
+/// The trxs that clients have acknowledged since the node started.
+#[derive(Default)]
+pub struct Acknowledged(Mutex<(BTreeSet<TrxState>, VecDeque<TrxState>)>);
+
+impl Acknowledged {
+    /// Returns false if the trx was acknowledged before.
+    fn add(&self, outcome: TrxState) -> bool {
+        let (ids, order) = &mut *self.0.lock();
+        if !ids.insert(outcome) {
+            return false;
+        }
+        order.push_back(outcome);
+        if order.len() > MAX_ACKNOWLEDGED
+            && let Some(oldest) = order.pop_front()
+        {
+            ids.remove(&oldest);
+        }
+        true
+    }
+
+    fn has(&self, trx: &Trx, state: &'static str) -> bool {
+        trx.id().is_some_and(|id| self.0.lock().0.contains(&(id, state)))
+    }
+}
+
+fn item(trx: &Trx, state: &str, repeats: u32) -> Result<Value, ApiError> {
+    Ok(json!({
+        "GroupId": trx.group_id,
+        "State": state,
+        "RetryCount": repeats,
+        "UpdateAt": trx.time_stamp.to_string(),
+        "Trx": trx_json(trx)?,
+        "StorageType": "CHAIN",
+    }))
+}
+
+/// The item of a dropped trx.
+fn failed_item(dropped: &Dropped) -> Result<Value, ApiError> {
+    let mut item = item(&dropped.trx, FAIL, 0)?;
+    item["UpdateAt"] = json!(dropped.at.0.saturating_mul(1_000_000).to_string());
+    item["Code"] = json!(quorate_node::dropped::code(dropped));
+    item["Reason"] = json!(dropped.reason);
+    item["Block"] = json!(dropped.block);
+    Ok(item)
+}
+
+/// The item of a trx that its block refuses.
+fn refused_item(trx: &Trx, reason: Reason) -> Result<Value, ApiError> {
+    let mut item = item(trx, FAIL, 0)?;
+    item["Code"] = json!("trx_refused");
+    item["Reason"] = json!(reason.to_string());
+    item["Final"] = json!(true);
+    Ok(item)
+}
+
+/// The dropped trx of an id or the latest ones, each with whether no block can take it any more.
+async fn failed(group: &Group, id: Option<TrxId>) -> Result<Vec<(Arc<Dropped>, bool)>, ApiError> {
+    // Read first: a trx that is still dropped afterwards is in no block up to this time.
+    let block_time = group.live().status.last_update;
+    let all = group.read(move |ledger| ledger.dropped(id)).await?;
+    Ok(all.iter().map(|one| (Arc::clone(one), one.trx.is_expired(block_time))).collect())
+}
+
+/// The trxs that this node drops from now on, for a websocket.
+pub struct Failures(Option<broadcast::Receiver<Arc<Dropped>>>);
+
+impl Failures {
+    /// Unless the client has asked for them (`wanted`), there are never any.
+    pub fn new(ctx: &Context, wanted: bool) -> Self {
+        Self(wanted.then(|| ctx.node.drops().subscribe()))
+    }
+
+    /// The next one as an item of the list; `None` if the reader was too slow and has missed some.
+    pub async fn next(&mut self) -> Option<Value> {
+        let Some(drops) = &mut self.0 else { return std::future::pending().await };
+        let dropped = drops.recv().await.ok()?;
+        failed_item(&dropped).ok()
+    }
+}
+
+/// The error for a trx that this node has dropped; `None` if it has not.
+pub async fn why_dropped(group: &Group, id: TrxId) -> Option<ApiError> {
+    match failed(group, Some(id)).await.as_deref() {
+        Ok([(dropped, is_final), ..]) => Some(ApiError::dropped(dropped, *is_final)),
+        Ok([]) => None,
+        Err(error) => Some(error.clone()),
+    }
+}
+
+/// A trx of this node's member, if it is in a certified block, and why the block refuses it if it does.
+async fn arrived(group: &Group, id: TrxId) -> Result<Option<(Trx, Option<Reason>)>, ApiError> {
+    match group.read(move |ledger| ledger.trx_with_result(id)).await {
+        Ok((trx, result)) => {
+            let own = trx.sender().is_some_and(|sender| sender.is(&group.keys().member.public()));
+            Ok(own.then_some((trx, result.and_then(TrxResult::refusal))))
+        }
+        Err(AskError::Query(QueryError::NotFound(_))) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// An item of the list. It becomes JSON only when the client is ready for it, because all can have 100 MB.
+type Item = Box<dyn FnOnce() -> Result<Value, ApiError> + Send>;
+
+/// `GET /api/v1/group/:gid/pubqueue`
+async fn list(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> Result<Response, ApiError> {
+    let group = ctx.group(&gid)?;
+    let wanted = |state| params.get("status").is_none_or(|status| status == state);
+    let only = params.get("trx");
+    let mut items: Vec<Item> = Vec::new();
+    if wanted(PENDING) {
+        let waiting = group.read(|ledger| ledger.waiting()).await?;
+        for (own, repeats) in waiting {
+            if only.is_none_or(|id| id == own.trx.trx_id) {
+                items.push(Box::new(move || item(&own.trx, PENDING, repeats)));
+            }
+        }
+    }
+    let asked = match only.and_then(TrxId::from_canonical) {
+        Some(id) if wanted(FAIL) || wanted(SUCCESS) => arrived(&group, id).await?,
+        _ => None,
+    };
+    if wanted(FAIL) {
+        if let Some((trx, Some(reason))) = &asked
+            && !ctx.acknowledged.has(trx, FAIL)
+        {
+            let item = refused_item(trx, *reason);
+            items.push(Box::new(|| item));
+        }
+        for (dropped, is_final) in failed(&group, only.and_then(TrxId::from_canonical)).await? {
+            if only.is_none_or(|id| id == dropped.trx.trx_id)
+                && !ctx.acknowledged.has(&dropped.trx, FAIL)
+            {
+                items.push(Box::new(move || {
+                    let mut item = failed_item(&dropped)?;
+                    item["Final"] = json!(is_final);
+                    Ok(item)
+                }));
+            }
+        }
+    }
+    if wanted(SUCCESS) {
+        let mut add = |trx: Trx| {
+            if !ctx.acknowledged.has(&trx, SUCCESS) {
+                items.push(Box::new(move || item(&trx, SUCCESS, 0)));
+            }
+        };
+        if let Some((trx, None)) = asked {
+            add(trx);
+        } else if only.is_none() {
+            let sender = group.keys().member.public();
+            let latest = format!("senders={sender}&reverse=true&num={MAX_RECENT_POSTS}");
+            let mut pages = ctx.searches.pages(&group, &Params::parse(&latest))?;
+            while !pages.has_ended() {
+                pages.next().await?.into_iter().for_each(|(_, (trx, _))| add(trx));
+            }
+        }
+    }
+    let items = items.into_iter().enumerate().map(|(place, item)| {
+        let comma = if place == 0 { "" } else { "," };
+        Ok(format!("{comma}{}", item()?))
+    });
+    let (start, end) = (r#"{"Data":["#.to_owned(), format!(r#"],"GroupId":"{}"}}"#, group.id()));
+    let parts = [Ok(start)].into_iter().chain(items).chain([Ok(end)]);
+    let list = json_in_parts(stream::iter(parts.map(|part| part.map(String::into_bytes))));
+    Ok(missing::note(&group, list))
+}
+
+/// The state of a trx of this node that waits no longer.
+async fn ended(group: &Group, id: TrxId) -> Result<Option<&'static str>, ApiError> {
+    if let Some((_, refusal)) = arrived(group, id).await? {
+        return Ok(Some(refusal.map_or(SUCCESS, |_| FAIL)));
+    }
+    Ok(failed(group, Some(id)).await?.first().map(|_| FAIL))
+}
+
+/// `POST /api/v1/trx/ack`
+async fn acknowledge(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+    let texts = input.required_texts("trx_ids")?;
+    if texts.is_empty() {
+        return Err(ApiError::invalid("Trx id list can not be empty"));
+    }
+    if texts.len() > MAX_ACK_IDS {
+        return Err(ApiError::invalid(format!("at most {MAX_ACK_IDS} trxs at a time")));
+    }
+    let groups = ctx.node.groups();
+    let mut taken = Vec::new();
+    for text in texts {
+        let Some(id) = TrxId::from_canonical(&text) else { continue };
+        for group in &groups {
+            // A node that still synchronises cannot tell, which is no reason to refuse the others.
+            if let Hosted::Group(group) = group
+                && let Ok(Some(state)) = ended(group, id).await
+            {
+                if ctx.acknowledged.add((id, state)) {
+                    taken.push(text);
+                }
+                break;
+            }
+        }
+    }
+    Ok(Json(json!(taken)))
+}

@@ -1,0 +1,115 @@
+//! The peers that this node refuses, in the form of quorum's relay nodes.
+//!
+//! Quorum has these paths below `/relay/v1`. Here they are below `/api/v1`, too.
+
+use std::borrow::Cow;
+
+use axum::Json;
+use axum::extract::State;
+use libp2p::PeerId;
+use serde_json::json;
+
+use crate::http::input::{JsonInput, Params};
+use crate::routes::{Endpoint, endpoint, may, must};
+use crate::{ApiError, Context, HandlerResult};
+
+/// The paths of this module.
+pub fn endpoints() -> Vec<Endpoint> {
+    ["/api/v1", "/relay/v1"].into_iter().flat_map(below).collect()
+}
+
+fn below(root: &str) -> Vec<Endpoint> {
+    let mut all = vec![
+        endpoint!(POST "/forbid", Operate, forbid, "Refuses a peer from now on, also after a restart",
+            [must("peer", "string")], "ok"),
+        endpoint!(POST "/disconnect", Operate, disconnect,
+            "Closes the connections of peers; they may connect again",
+            [must("from_peer", "string"), may("to_peer", "string")], "ok"),
+        endpoint!(GET "/permissions", Operate, permissions, "Whether a peer may connect",
+            [must("peer", "string")], "AllowReserve, AllowConnect"),
+        endpoint!(GET "/blacklist", Operate, list, "The peers that this node refuses",
+            [may("peer", "string")], "peers"),
+        endpoint!(POST "/blacklist", Operate, refuse, "Refuses a peer, as forbid",
+            [may("from_peer", "string"), must("to_peer", "string")], "ok"),
+        endpoint!(DELETE "/blacklist", Operate, admit, "Admits a peer again",
+            [may("from_peer", "string"), must("to_peer", "string")], "ok"),
+    ];
+    for endpoint in &mut all {
+        endpoint.path = Cow::Owned(format!("{root}{}", endpoint.path));
+    }
+    all
+}
+
+fn peer(name: &str, text: &str) -> Result<PeerId, ApiError> {
+    text.parse().map_err(|_| {
+        ApiError::invalid(format!("{name}: expected a peer id like 16Uiu2HA..., not {text}"))
+    })
+}
+
+/// Checks whose list a request means. Quorum's relay keeps one for each of its peers; this node has
+/// only its own, because it does not look into what it passes on.
+fn own_list(ctx: &Context, name: &str, text: &str) -> Result<(), ApiError> {
+    if text.is_empty() || peer(name, text)? == ctx.node.network().peer_id() {
+        return Ok(());
+    }
+    Err(ApiError::invalid(format!("{name}: this node keeps a list for itself only"))
+        .hint("leave it out, or give this node's own id"))
+}
+
+async fn change(ctx: &Context, peer: PeerId, refused: bool) -> HandlerResult {
+    let network = &ctx.node.network();
+    if peer == network.peer_id() {
+        return Err(ApiError::invalid("this is the node itself"));
+    }
+    network.refuse(peer, refused).await.map_err(quorate_node::node::NodeError::Network)?;
+    Ok(Json(json!({ "ok": true })))
+}
+
+/// `POST /api/v1/forbid`
+async fn forbid(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+    change(&ctx, peer("peer", &input.required_text("peer")?)?, true).await
+}
+
+/// `POST /api/v1/blacklist`
+async fn refuse(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+    own_list(&ctx, "from_peer", &input.text("from_peer")?)?;
+    change(&ctx, peer("to_peer", &input.required_text("to_peer")?)?, true).await
+}
+
+/// `DELETE /api/v1/blacklist`. The fields may be in the query or in the body.
+async fn admit(State(ctx): State<Context>, params: Params, body: JsonInput) -> HandlerResult {
+    let input = if body.is_empty() { JsonInput::from(params) } else { body };
+    own_list(&ctx, "from_peer", &input.text("from_peer")?)?;
+    change(&ctx, peer("to_peer", &input.required_text("to_peer")?)?, false).await
+}
+
+/// `GET /api/v1/blacklist`
+async fn list(State(ctx): State<Context>, params: Params) -> HandlerResult {
+    own_list(&ctx, "peer", params.get("peer").unwrap_or_default())?;
+    let refused = ctx.node.network().refused();
+    let refused: Vec<String> = refused.iter().map(ToString::to_string).collect();
+    Ok(Json(json!({ "peers": refused })))
+}
+
+/// `GET /api/v1/permissions`
+async fn permissions(State(ctx): State<Context>, params: Params) -> HandlerResult {
+    let text = params.get("peer").ok_or_else(|| ApiError::invalid("peer can't be nil."))?;
+    let allowed = !ctx.node.network().refused().contains(&peer("peer", text)?);
+    Ok(Json(json!({ "AllowReserve": allowed, "AllowConnect": allowed })))
+}
+
+/// `POST /api/v1/disconnect`. A circuit between two peers runs over their connections to this node, so
+/// closing these ends it.
+async fn disconnect(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+    let network = &ctx.node.network();
+    let mut peers = vec![peer("from_peer", &input.required_text("from_peer")?)?];
+    let other = input.text("to_peer")?;
+    if !other.is_empty() {
+        peers.push(peer("to_peer", &other)?);
+    }
+    peers.retain(|peer| *peer != network.peer_id());
+    for peer in peers {
+        network.disconnect(peer).await.map_err(quorate_node::node::NodeError::Network)?;
+    }
+    Ok(Json(json!({ "ok": true })))
+}
