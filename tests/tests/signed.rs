@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_cli::args::WrittenArgs;
 use quorate_cli::cluster::{Cluster, Role, ServiceGroup};
 use quorate_cli::commands::{seed, signed};
 use quorate_cli::wait::{Polled, until};
 use quorate_client::answers::kv::TxStatus;
 use quorate_client::calls::kv::{Condition, Consistency, KeyRange, WriteOptions};
 use quorate_client::{ApiError, KvApi};
+use quorate_ledger::proofs::{IdentityChange, ProvedEntry, Trust};
 use quorate_tests::{json_of, network, quorate, run};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -153,19 +153,19 @@ async fn disks_hold(mut cluster: Cluster, group: &ServiceGroup) {
     let names: Vec<&str> = group.nodes.iter().map(|n| n.name.as_str()).collect();
     group.level(&names).await.expect("all catch up");
     cluster.stop().await.expect("nodes stop");
-    let anchor = seed::anchor(&group.seed).expect("the seed holds");
+    let trust = seed::trust(&group.seed).expect("the seed holds");
     let mut files = std::collections::BTreeMap::<String, (String, Vec<u8>)>::new();
     for name in names {
         let dir = dir_of(&cluster, name, group);
         let ledger = signed::read_ledger(&[&dir]).unwrap_or_else(|e| panic!("{name}: {e}"));
-        ledger.belongs_to(&anchor).unwrap_or_else(|e| panic!("{name}: {e}"));
+        ledger.check(&trust).unwrap_or_else(|e| panic!("{name}: {e}"));
         assert!(ledger.signatures > 1, "{ledger:?}");
         let path = dir.to_str().expect("a path");
         let output =
             quorate(&["verify", "ledger", path, "--seed", &group.seed, "--output", "json"]);
         let value = json_of(&output);
         assert_eq!(value["ok"], true, "{value}");
-        assert_eq!(value["root"], ledger.root.as_str());
+        assert_eq!(value["root"], ledger.root.to_string());
         for entry in std::fs::read_dir(dir.join("ledger")).expect("a ledger") {
             let entry = entry.expect("an entry");
             let file = entry.file_name().to_string_lossy().into_owned();
@@ -339,12 +339,12 @@ fn a_lost_quorum_is_recovered_from_one_directory() {
         assert_ne!(after.service_certificate, before.service_certificate);
         assert_eq!(after.unsigned(), 0);
         // The old service handed over to the new one: the seed proves both.
-        let anchor = seed::anchor(&group.seed).expect("the seed holds");
-        assert!(matches!(after.recoveries[..], [signed::IdentityChange { handed_over: true, .. }]));
-        after.belongs_to(&anchor).expect("from the owner to the new service");
+        let trust = seed::trust(&group.seed).expect("the seed holds");
+        assert!(matches!(after.recoveries[..], [IdentityChange { handed_over: true, .. }]));
+        after.check(&trust).expect("from the owner to the new service");
         let mut forged = signed::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
         forged.recoveries[0].handed_over = false;
-        let error = forged.belongs_to(&anchor).expect_err("somebody else's service");
+        let error = forged.check(&trust).expect_err("somebody else's service");
         assert!(error.to_string().contains("has not signed its new certificate"), "{error}");
 
         // It goes on, with all that was committed.
@@ -367,20 +367,14 @@ fn a_lost_quorum_is_recovered_from_one_directory() {
 
         // An old receipt holds by the old certificate as it was, and by the new one as it is given
         // now.
-        let old = cluster.dir().join("old.pem");
-        std::fs::write(&old, &before.service_certificate).expect("a file");
-        let bytes = serde_json::to_vec(&receipt).expect("JSON");
-        signed::receipt(&bytes, Some(&old), &WrittenArgs::default())
+        ProvedEntry::check(&receipt, None, &Trust::service(before.service_certificate))
             .expect("the old receipt holds");
         let again = until("the receipt again", LIMIT, || async {
             quorate_cli::wait::look(service.receipt(&last).await)
         })
         .await
         .expect("an old write still has a receipt");
-        let new = cluster.dir().join("new.pem");
-        std::fs::write(&new, &after.service_certificate).expect("a file");
-        let bytes = serde_json::to_vec(&again).expect("JSON");
-        signed::receipt(&bytes, Some(&new), &WrittenArgs::default())
+        ProvedEntry::check(&again, None, &Trust::service(after.service_certificate))
             .expect("the old write is the new service's, too");
     });
 }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use quorate_ledger::proofs::ProofError;
 use serde_json::{Map, Value, json};
 
 /// Kinds of failure, each with an exit code of its own.
@@ -108,6 +109,26 @@ impl CliError {
         }
         object.insert("error".into(), error);
         Value::Object(object)
+    }
+}
+
+impl From<ProofError> for CliError {
+    fn from(error: ProofError) -> Self {
+        let (usage, failed) = (Self::usage(error.to_string()), Self::failed(error.to_string()));
+        match error {
+            ProofError::Missing(_) => usage.hint("is it a file of another kind?"),
+            ProofError::Incomplete(_) => usage.hint("write it with `quorate consensus proof GROUP --out FILE`"),
+            ProofError::NoEntry => usage.hint("write it again with `quorate tx receipt ID --out FILE --with-writes`"),
+            ProofError::OtherService => failed.hint(
+                "it is another service, or was recovered since: `quorate recover` wrote the new one",
+            ),
+            ProofError::Unsigned => failed.hint("take a later copy of the ledger, or that of another node"),
+            ProofError::NoHandover(_) => failed.hint(
+                "if the operator says that the old key was lost, check by --service-cert FILE with the \
+                 new certificate, which you have from them",
+            ),
+            _ => failed,
+        }
     }
 }
 

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::hash::Hasher;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -101,6 +103,14 @@ impl TrxId {
     #[must_use]
     pub const fn from_random(bytes: [u8; 16]) -> Self {
         Self(uuid::Builder::from_random_bytes(bytes).into_uuid())
+    }
+
+    /// The id of the trx with an idempotency key, in the group with this cipher key.
+    #[must_use]
+    pub fn of_key(cipher: &SymmetricKey, key: &[u8]) -> Self {
+        let hasher = Hasher::new("quorate.idempotency.v1").field(cipher.as_bytes());
+        let digest = hasher.field(key).finish();
+        Self::from_random(std::array::from_fn(|place| digest.0[place]))
     }
 
     /// A version 4 UUID that names the last day on which a block of format 4 may take it. It keeps 82 of the

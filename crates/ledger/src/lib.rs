@@ -19,7 +19,8 @@
 //! | [`view`] | views, links and the view chain |
 //! | [`receipt`] | trx to genesis, offline |
 //! | [`written`] | proof of what a block has written |
-//! | [`witness`], [`fork`] | the head of one group as a record in another; proof that a group has two histories |
+//! | [`proofs`] | the files that prove blocks, transactions, values and forks to others, and their checks |
+//! | [`witness`] | the head of one group as a record in another |
 //! | [`changes`] | the trx of each write of a block, and the value before it |
 //! | [`rings`] | which members form the committee of a view |
 //! | [`parallel`] | chains that are derived from a group's ledger, and what their members say about them |
@@ -44,7 +45,6 @@ pub mod change;
 pub mod changes;
 pub mod checkpoint;
 pub mod codec;
-pub mod fork;
 pub mod format;
 pub mod genesis;
 pub mod group;
@@ -54,6 +54,7 @@ pub mod limits;
 pub mod merkle;
 pub mod mutants;
 pub mod parallel;
+pub mod proofs;
 pub mod proto;
 pub mod receipt;
 pub mod result;

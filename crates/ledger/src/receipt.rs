@@ -7,7 +7,6 @@ mod writes;
 
 use prost::Message as _;
 use quorate_crypto::hash::Digest;
-use quorate_crypto::keygen::KeyGeneration;
 use serde::{Deserialize, Serialize};
 
 pub use self::writes::NoWrites;
@@ -19,7 +18,7 @@ use crate::merkle;
 use crate::proto::Trx;
 use crate::result::{TrxResult, result_tree};
 use crate::trx::{self, MAX_TRX, TrxError};
-use crate::view::{ChainError, View, ViewChain};
+use crate::view::View;
 
 /// Proof that a trx is in a certified block. The view is the header's.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -48,33 +47,30 @@ pub struct ProvenResult {
     pub result_path: Vec<Digest>,
 }
 
-/// Why a receipt does not hold.
+/// Why a receipt, a block or a header does not hold.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReceiptError {
     /// The trx itself is wrong.
-    #[error("receipt: {0}")]
+    #[error(transparent)]
     Trx(#[from] TrxError),
     /// The path does not lead from the trx to the header's root.
-    #[error("receipt: the trx is not in the block")]
+    #[error("the trx is not in the block")]
     Path,
     /// The result's path does not lead to the header's root, or there is a result where none can be.
-    #[error("receipt: the result is not that of the block")]
+    #[error("the result is not that of the block")]
     Result,
     /// The header covers another write set.
-    #[error("receipt: the block has written something else")]
+    #[error("the block has written something else")]
     Writes,
     /// The certificate does not hold for the header.
-    #[error("receipt: {0}")]
+    #[error(transparent)]
     Certificate(#[from] CertificateError),
     /// The block is not one that the view made.
-    #[error("receipt: the block lies outside view {0}")]
+    #[error("the block lies outside view {0}")]
     OutsideView(ViewNumber),
     /// There is no such view in the chain.
-    #[error("receipt: view {0} is not in the view chain")]
+    #[error("view {0} is not in the view chain")]
     UnknownView(ViewNumber),
-    /// The view chain does not hold.
-    #[error("receipt: {0}")]
-    Chain(#[from] Box<ChainError>),
 }
 
 /// Checks that `view` has certified a header, at one of its [own heights](View::spans).
@@ -159,12 +155,6 @@ impl Receipt {
         })
     }
 
-    /// View that certified the block.
-    #[must_use]
-    pub const fn view_number(&self) -> ViewNumber {
-        self.header.view
-    }
-
     /// Checks everything against the view that made the block.
     ///
     /// # Errors
@@ -199,19 +189,6 @@ impl Receipt {
     pub fn verify_among(&self, views: &[View]) -> Result<(), ReceiptError> {
         self.verify_inclusion()?;
         certified_among(&self.header, &self.certificate, views)
-    }
-
-    /// Checks everything back to the genesis block. To check many receipts, verify the chain once
-    /// and use [`Receipt::verify_among`].
-    ///
-    /// # Errors
-    /// [`ReceiptError`].
-    pub fn verify_in_chain<G>(&self, chain: &ViewChain) -> Result<(), ReceiptError>
-    where
-        G: KeyGeneration,
-    {
-        let views = chain.verify::<G>().map_err(Box::new)?;
-        self.verify_among(&views)
     }
 }
 

@@ -1,5 +1,3 @@
-use quorate_crypto::bls::BlsGeneration;
-
 use super::*;
 use crate::ids::BlockId;
 use crate::proto::TrxType;
@@ -27,11 +25,10 @@ fn sample() -> (GroupFixture, Vec<Receipt>) {
 fn receipts_hold_back_to_the_genesis_block() {
     let (world, receipts) = sample();
     for receipt in &receipts {
-        assert_eq!(receipt.verify_in_chain::<BlsGeneration>(&world.chain), Ok(()));
         assert_eq!(receipt.verify_among(&world.views), Ok(()));
     }
-    assert_eq!(receipts[0].view_number(), ViewNumber(0));
-    assert_eq!(receipts[3].view_number(), ViewNumber(1));
+    assert_eq!(receipts[0].header.view, ViewNumber(0));
+    assert_eq!(receipts[3].header.view, ViewNumber(1));
     assert!(receipts[3].verify(&world.views[0]).is_err());
     let unknown = receipts[3].verify_among(&world.views[..1]);
     assert_eq!(unknown, Err(ReceiptError::UnknownView(ViewNumber(1))));

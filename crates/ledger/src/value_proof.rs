@@ -1,9 +1,6 @@
 //! Proof that a key has a value, or has none, after a certified block. It can be checked offline,
 //! and says nothing about later blocks.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-
 use crate::block::BlockHeader;
 use crate::certificate::Certificate;
 use crate::codec::{Canonical, CodecError, Reader, Writer};
@@ -11,10 +8,7 @@ use crate::format::Format;
 use crate::mutants::{Mutant, mutated};
 use crate::receipt::{ReceiptError, certified_among};
 use crate::state::{MAX_KEY, MAX_MAP_NAME, PathEnd, StatePath, Value};
-use crate::view::{View, ViewChain};
-
-/// The `kind` of a file with the proof of a value.
-pub const FILE_KIND: &str = "quorate.value.v1";
+use crate::view::View;
 
 /// Proof of what the state after a block has for one key.
 #[derive(Clone, PartialEq, Debug)]
@@ -69,17 +63,6 @@ impl ValueProof {
             certified_among(header, &self.certificate, views)?;
         }
         Ok(())
-    }
-
-    /// The file that `quorate verify value` checks. `views` must reach the view of the header.
-    #[must_use]
-    pub fn file(&self, views: &ViewChain) -> serde_json::Value {
-        serde_json::json!({
-            "kind": FILE_KIND,
-            "group_id": self.header.group,
-            "proof": STANDARD.encode(self.to_bytes()),
-            "views": STANDARD.encode(views.to_bytes()),
-        })
     }
 }
 

@@ -1,9 +1,9 @@
 //! `quorate block`.
 
 use quorate_client::Api;
+use quorate_ledger::proofs::{BlockFile, ViewsFile};
 
 use super::trx::write_json;
-use super::verify::block_bundle;
 use crate::args::BlockCommand;
 use crate::error::{CliError, Result};
 use crate::output::Report;
@@ -23,9 +23,29 @@ pub async fn run(api: &Api, command: BlockCommand) -> Result<Report> {
         });
     };
     if let Some(path) = bundle {
-        write_json(&path, &block_bundle(api, &group, block).await?)?;
+        write_json(&path, &block_file(api, &group, block).await?)?;
     }
     Ok(Report::plain(value))
+}
+
+/// The part of a proof file that leads back to the seed.
+pub(super) async fn views_file(api: &Api, group: &str) -> Result<ViewsFile> {
+    let views = api.own(group, "views").await?["encoded"].take().into();
+    Ok(ViewsFile { group_id: Some(group.to_owned()), views })
+}
+
+/// The file for `verify block`.
+///
+/// # Errors
+/// If `block` is 0, or the node does not return the block or the views.
+pub async fn block_file(api: &Api, group: &str, block: u64) -> Result<BlockFile> {
+    if block == 0 {
+        return Err(CliError::usage("block 0 is the genesis block: the seed alone proves it")
+            .hint("`quorate seed inspect URL` checks it"));
+    }
+    let mut found = api.own(group, &format!("certified/{block}")).await?;
+    let (block, certificate) = (found["block"].take().into(), found["certificate"].take().into());
+    Ok(BlockFile { chain: views_file(api, group).await?, block, certificate })
 }
 
 /// The first block in the node's ledger; 0 if the node does not report it. It is above 1 if the

@@ -4,7 +4,7 @@
 mod announce;
 mod archive;
 mod backup;
-mod block;
+pub(crate) mod block;
 mod changes;
 mod checkpoint;
 mod committee;

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use quorate_client::answers::kv::RawListed;
 use quorate_client::{Api, ApiError, KvApi};
+use quorate_ledger::proofs::{FinalFile, ServiceFinalFile};
 use serde_json::{Value, json};
 
+use super::block::views_file;
 use super::trx::write_json;
 use crate::args::{Format, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember};
 use crate::error::{CliError, Result};
@@ -151,32 +153,20 @@ async fn final_result(api: &Api, path: &str, limit: Duration) -> Result<Value> {
 /// If the height is not final, or the node lacks its proof.
 pub async fn proof(api: &Api, group: &str, chain: &str, height: u64) -> Result<(Value, Value)> {
     let settled: Value = api.get(&format!("{}/{chain}/final/{height}", path(group))).await?;
+    let (title, height) = (chain.to_owned(), Some(height));
     if let Some(id) = settled["transaction_id"].as_str() {
         let service = KvApi::new(api.clone(), Some(group));
         let receipt = service.receipt(id).await?.ok_or_else(|| {
             CliError::failed("the node is still loading the receipt").hint("try again in a moment")
         })?;
-        let file = json!({
-            "kind": "quorate.final.cft.v1",
-            "group_id": group,
-            "title": chain,
-            "height": height,
-            "receipt": receipt,
-            "entry": super::stream::entry(api, Some(group), id).await?,
-        });
-        return Ok((file, settled));
+        let entry = super::stream::entry(api, Some(group), id).await?.as_str().map(str::to_owned);
+        let file =
+            ServiceFinalFile { group_id: Some(group.to_owned()), title, height, receipt, entry };
+        return Ok((json!(file), settled));
     }
-    let written = api.own(group, &format!("written/{}", settled["block_id"])).await?;
-    let views = api.own(group, "views").await?;
-    let file = json!({
-        "kind": "quorate.final.v1",
-        "group_id": group,
-        "title": chain,
-        "height": height,
-        "written": written["encoded"],
-        "views": views["encoded"],
-    });
-    Ok((file, settled))
+    let mut written = api.own(group, &format!("written/{}", settled["block_id"])).await?;
+    let (chain, written) = (views_file(api, group).await?, written["encoded"].take().into());
+    Ok((json!(FinalFile { chain, title, height, written }), settled))
 }
 
 fn path(group: &str) -> String {

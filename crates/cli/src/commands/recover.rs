@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use quorate_ledger::proofs::LedgerSummary;
 use quorate_node::config::{NodeConfig, Overrides};
 use quorate_node::groups::cft::{self, Recovered, Recovery, ServiceError};
 use quorate_node::keystore::Keystore;
@@ -11,7 +12,7 @@ use quorate_node::node::{address_of, lock};
 use serde_json::{Value, json};
 
 use super::member::confirm;
-use super::signed::{LedgerSummary, read_ledger};
+use super::signed::read_ledger;
 use crate::args::{Format, RecoverArgs};
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note};

@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal as _};
 use std::path::Path;
 
+use quorate_ledger::proofs::Trust;
 use quorate_ledger::seed::{Seed, SeedError};
 use quorate_node::config::text;
 use serde_json::{Value, json};
@@ -46,6 +47,14 @@ fn refused(error: &SeedError) -> CliError {
 /// If the seed is malformed or its signature is invalid.
 pub fn anchor(url: &str) -> Result<Seed> {
     Seed::parse_verified(&url_of(url)?).map_err(|error| refused(&error))
+}
+
+/// As [`anchor`], for the checks of proof files.
+///
+/// # Errors
+/// If the seed is malformed or its signature is invalid.
+pub fn trust(url: &str) -> Result<Trust> {
+    Ok(Trust::group(anchor(url)?.group))
 }
 
 /// The URL of a seed: the argument itself, the content of a file of that name, or standard input for `-`. White

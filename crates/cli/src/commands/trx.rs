@@ -7,16 +7,17 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::answers::kv::{TxStatus, Written};
 use quorate_client::{Api, ApiError, KvApi};
+use quorate_ledger::proofs::{Encoded, ReceiptFile};
 use quorate_ledger::proto::TrxType;
+use quorate_ledger::receipt::Receipt;
 use quorate_ledger::result::TrxResult;
 use reqwest::Method;
 use serde::{Deserialize as _, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
-use super::block::first_block;
+use super::block::{first_block, views_file};
 use super::idempotency::Key;
-use super::verify::receipt_bundle;
 use crate::args::{DEFAULT_API, Format, TrxCommand, TrxListArgs};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, one_line, show, spinner, table, text, utc};
@@ -218,7 +219,7 @@ async fn get(api: &Api, group: &str, trx: &str, receipt: Option<&Path>) -> Resul
         });
     };
     if let Some(path) = receipt {
-        write_json(path, &receipt_bundle(api, group, trx).await?)?;
+        write_json(path, &receipt_file(api, group, trx).await?)?;
     }
     // Only posts have a content. It is encrypted in the trx itself.
     let decrypted = match api.post_at(group, trx).await {
@@ -230,6 +231,17 @@ async fn get(api: &Api, group: &str, trx: &str, receipt: Option<&Path>) -> Resul
     let mut trx = found.as_object().cloned().unwrap_or_default();
     trx.extend(result(api, group, &found).await?.map(|result| ("Result".to_owned(), result)));
     Ok(Report::exact(&Post { trx, content }, None))
+}
+
+/// The file for `verify receipt`.
+async fn receipt_file(api: &Api, group: &str, trx: &str) -> Result<ReceiptFile> {
+    let mut found = api.own(group, &format!("receipt/{trx}")).await?;
+    let receipt = Encoded::<Receipt>::from(found["encoded"].take());
+    let (chain, block) = (views_file(api, group).await?, receipt.decode("encoded")?.header.id);
+    // A node lacks the write sets of some old blocks.
+    let written =
+        api.own(group, &format!("written/{block}")).await.unwrap_or_default()["encoded"].take();
+    Ok(ReceiptFile { chain, trx_id: Some(trx.to_owned()), receipt, written: written.into() })
 }
 
 /// The JSON of `trx list`.
@@ -287,7 +299,7 @@ async fn list(api: &Api, args: &TrxListArgs, format: Format) -> Result<Report> {
 }
 
 /// Writes a JSON file for `quorate verify`.
-pub fn write_json(path: &Path, value: &Value) -> Result<()> {
-    let text = crate::output::pretty(value);
+pub fn write_json(path: &Path, file: &impl Serialize) -> Result<()> {
+    let text = crate::output::pretty(&json!(file));
     std::fs::write(path, text + "\n").map_err(|e| CliError::file("write", path, &e))
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use quorate_client::answers::kv::{TxStatus, Written};
 use quorate_client::{Api, ApiError, KvApi};
+use quorate_ledger::proofs::ServiceReceiptFile;
 use serde_json::{Value, json};
 
-use super::signed::ENTRY;
 use super::trx::write_json;
 use crate::args::TxCommand;
 use crate::error::{CliError, Result};
@@ -133,7 +133,7 @@ async fn receipt(
     match found? {
         FetchedReceipt::Json(mut receipt) => {
             if let Some(entry) = entry {
-                receipt[ENTRY] = entry.await?;
+                receipt[ServiceReceiptFile::ENTRY] = entry.await?;
             }
             write_json(out, &receipt)?;
         }

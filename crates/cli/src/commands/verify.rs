@@ -1,5 +1,4 @@
-//! `quorate verify`: verifies files and ledgers of a node offline. The trust
-//! anchor is the seed, which names the group's owner.
+//! `quorate verify`: reads files, has [`quorate_ledger::proofs`] check them, and prints the facts.
 //!
 //! A report has only what a signature covers. Its list `unproved` names the fields for which that does not hold.
 
@@ -9,39 +8,26 @@ mod history;
 mod receipt;
 #[cfg(test)]
 mod tests;
-pub mod value;
-mod write;
+mod value;
 
 use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use pem::{EncodeConfig, LineEnding};
-use quorate_client::Api;
-use quorate_crypto::bls::BlsGeneration;
-use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::change::{self, ChangeResult};
-use quorate_ledger::codec::Canonical;
-use quorate_ledger::genesis::GenesisBlock;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::parallel::{FINAL_MAP, Final, Title, key};
-use quorate_ledger::proto::{
-    ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResult, ChangeConsensusResultBundle,
+use quorate_ledger::block::BlockHeader;
+use quorate_ledger::change::Answers;
+use quorate_ledger::proofs::{
+    BlockFile, ChangeFile, FinalFile, FinalHeight, ProvedBlock, ProvedChange, ServiceFinalFile,
+    Trust, VerifiedViews, ViewsFile,
 };
-use quorate_ledger::receipt::Receipt;
-use quorate_ledger::seed::Seed;
-use quorate_ledger::state::WriteSet;
-use quorate_ledger::view::{View, ViewChain};
-use quorate_ledger::written::Written;
+use quorate_ledger::view::View;
 use quorate_node::config::text;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use self::contents::Contents;
-pub use self::receipt::proves;
-use super::seed::anchor;
-use super::signed;
+use super::{seed, signed};
 use crate::args::{VerifyArgs, VerifyCommand};
 use crate::error::{CliError, Result};
 use crate::output::{self, Report};
@@ -49,57 +35,56 @@ use crate::output::{self, Report};
 /// Maximum size of an input file, in bytes; ample for a view chain of thousands of changes.
 const MAX_FILE: u64 = 256 * 1024 * 1024;
 
-/// Verifies a file's JSON against the seed, if one is given.
-type VerifyFn = fn(&Value, Option<&Seed>) -> Result<Report>;
-
 /// Runs the command.
 ///
 /// # Errors
 /// If the file cannot be read or fails verification.
 pub async fn run(command: VerifyCommand) -> Result<Report> {
-    let (args, check): (VerifyArgs, VerifyFn) = match command {
-        VerifyCommand::Block(args) => (args, block),
-        VerifyCommand::Proof(args) => (args, proof),
+    match command {
+        VerifyCommand::Block(args) => block(&by_seed(&args, None)?, read(&args.file)?),
+        VerifyCommand::Proof(args) => proof(&by_seed(&args, None)?, read(&args.file)?),
+        VerifyCommand::Chain(args) => chain(&by_seed(&args, None)?, read(&args.file)?),
         VerifyCommand::Receipt { args, service_cert, written } => {
-            return receipt::run(&args, service_cert.as_deref(), &written);
+            receipt::run(&args, service_cert.as_deref(), &written)
         }
         VerifyCommand::Value { args, service_cert, written } => {
-            return value::run(&args, service_cert.as_deref(), &written);
+            value::run(&args, service_cert.as_deref(), &written)
         }
-        VerifyCommand::Chain(args) => (args, chain),
-        VerifyCommand::History(args) => return history::run(&args).await,
+        VerifyCommand::History(args) => history::run(&args).await,
         VerifyCommand::Fork { file, seed, service_cert } => {
-            return fork::run(&file, &anchor(&seed)?, service_cert.as_deref());
+            fork::run(&file, seed::trust(&seed)?, service_cert.as_deref())
         }
         VerifyCommand::State { file, seed } => {
-            return super::checkpoint::verify(&file, &anchor(&seed)?);
+            super::checkpoint::verify(&file, &seed::anchor(&seed)?)
         }
-        VerifyCommand::Final { args, service_cert } => {
-            let file = read(&args.file)?;
-            if file.get("entry").is_some() {
-                refuse_seed(&args)?;
-                return settled_in_service(&file, service_cert.as_deref());
-            }
-            refuse_certificate(service_cert.as_deref())?;
-            (args, settled)
-        }
+        VerifyCommand::Final { args, service_cert } => settled(&args, service_cert.as_deref()),
         VerifyCommand::Ledger { dirs, seed, service_cert } => {
-            let seed = seed.as_deref().map(anchor).transpose()?;
-            return signed::ledger(&dirs, service_cert.as_deref(), seed.as_ref());
+            let group = seed.as_deref().map(seed::anchor).transpose()?.map(|seed| seed.group);
+            let service = service_cert.as_deref().map(certificate_of).transpose()?;
+            signed::ledger(&dirs, &Trust { group, service })
         }
-    };
-    let seed = args.seed.as_deref().map(anchor).transpose()?;
-    check(&read(&args.file)?, seed.as_ref())
+    }
 }
 
-/// Refuses `--seed` for a file of a `cft` group, which has nothing that leads to a seed.
-fn refuse_seed(args: &VerifyArgs) -> Result<()> {
-    if args.seed.is_none() {
-        return Ok(());
+/// What the flags trust for a file of a `poa` or `bft` group.
+fn by_seed(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Trust> {
+    refuse_certificate(certificate)?;
+    args.seed.as_deref().map_or(Ok(Trust::NOTHING), seed::trust)
+}
+
+/// What the flags trust for a file of a `cft` group, which has nothing that leads to a seed.
+/// `missing` is the error if they name no certificate.
+fn by_certificate(
+    args: &VerifyArgs,
+    certificate: Option<&Path>,
+    missing: CliError,
+) -> Result<Trust> {
+    if args.seed.is_some() {
+        return Err(CliError::usage("--seed does not apply: the file is of a cft group").hint(
+            "check it with --service-cert FILE alone; `quorate tx receipt ID --service-cert FILE` writes the certificate",
+        ));
     }
-    Err(CliError::usage("--seed does not apply: the file is of a cft group").hint(
-        "check it with --service-cert FILE alone; `quorate tx receipt ID --service-cert FILE` writes the certificate",
-    ))
+    Ok(Trust::service(certificate_of(certificate.ok_or(missing)?)?))
 }
 
 /// Refuses a service certificate for a `poa` or `bft` group.
@@ -120,10 +105,7 @@ fn bytes_of(path: &Path) -> Result<Vec<u8>> {
 
 /// Reads a certificate and normalises its PEM to the form in proofs. It drops surrounding text and
 /// restores the line ends, which mail programs and editors change.
-///
-/// # Errors
-/// If there is not exactly one certificate.
-pub fn certificate_of(path: &Path) -> Result<String> {
+fn certificate_of(path: &Path) -> Result<String> {
     let wrong = |what: &str| {
         CliError::usage(format!("{} {what}", path.display())).hint(
             "give the service's certificate alone, in PEM: `quorate tx receipt ID --service-cert FILE` \
@@ -152,42 +134,12 @@ fn read(path: &Path) -> Result<Value> {
     })
 }
 
-/// The file for `verify block`: everything that is needed to check a block without the node.
+/// Reads JSON as a file of one kind.
 ///
 /// # Errors
-/// If `block` is 0, or the node does not return the block or the views.
-pub async fn block_bundle(api: &Api, group: &str, block: u64) -> Result<Value> {
-    if block == 0 {
-        return Err(CliError::usage("block 0 is the genesis block: the seed alone proves it")
-            .hint("`quorate seed inspect URL` checks it"));
-    }
-    let mut bundle = api.own(group, &format!("certified/{block}")).await?;
-    let views = api.own(group, "views").await?;
-    bundle["kind"] = json!("quorate.block.v1");
-    bundle["group_id"] = json!(group);
-    bundle["views"] = views["encoded"].clone();
-    Ok(bundle)
-}
-
-/// The file for `verify receipt`.
-///
-/// # Errors
-/// If the node does not return the receipt or the views.
-pub async fn receipt_bundle(api: &Api, group: &str, trx: &str) -> Result<Value> {
-    let receipt = api.own(group, &format!("receipt/{trx}")).await?;
-    let views = api.own(group, "views").await?;
-    // Only verifiers of earlier releases read the write set. A node lacks it for some old blocks.
-    let block = decode::<Receipt>(&receipt, "encoded")?.header.id;
-    let written = api.own(group, &format!("written/{block}")).await.ok();
-    let written = written.map(|written| written["encoded"].clone());
-    Ok(json!({
-        "kind": "quorate.receipt.v1",
-        "group_id": group,
-        "trx_id": trx,
-        "receipt": receipt["encoded"],
-        "views": views["encoded"],
-        "written": written,
-    }))
+/// If a field has the wrong type.
+pub fn typed<T: DeserializeOwned>(file: Value) -> Result<T> {
+    serde_json::from_value(file).map_err(|e| CliError::usage(format!("the file is no proof: {e}")))
 }
 
 /// The prefix that marks binary data in arguments and output.
@@ -210,19 +162,11 @@ fn name_of(bytes: &[u8]) -> String {
     }
 }
 
-/// Checks a file of [`block_bundle`].
-///
-/// # Errors
-/// If the block, its certificate or the view chain is invalid.
-pub fn block(file: &Value, seed: Option<&Seed>) -> Result<Report> {
-    let (genesis, views) = verified_views(file, seed)?;
-    let block: Block = decode(file, "block")?;
-    let certificate: Certificate = decode(file, "certificate")?;
+fn block(trust: &Trust, file: Value) -> Result<Report> {
+    let ProvedBlock { views, block, certificate } = typed::<BlockFile>(file)?.check(trust)?;
     let header = &block.header;
-    let number = header.view;
-    let view = block.verify_among(&certificate, &views);
-    let view = view.map_err(|e| CliError::failed(format!("block {}: {e}", header.id)))?;
-    let (contents, time) = (Contents::new(file, seed)?, output::utc(header.timestamp));
+    let (number, producers) = (header.view, producers(&views, header));
+    let (contents, time) = (Contents(&views), output::utc(header.timestamp));
     let described = block.trxs.iter().enumerate().map(|(place, trx)| {
         let (value, lines) = contents.describe(trx, block.results.get(place).copied());
         (value, format!("\n\ntrx {} of {}\n{lines}", trx.trx_id, trx.sender_pubkey))
@@ -238,47 +182,31 @@ pub fn block(file: &Value, seed: Option<&Seed>) -> Result<Report> {
         "block_hash": hex::encode(block.hash().0),
         "view": number,
         "signatures": certificate.signatures.len(),
-        "producers": view.producers.len(),
+        "producers": producers,
         "trxs": block.trxs.len(),
-        "anchor": shown(&genesis, seed.is_some()),
+        "anchor": shown(&views),
     });
     let human = format!(
-        "block {} of group {} holds\n  hash {}\n  the block's time is {time}\n  {} of {} producers of view {number} signed it\n  \
+        "block {} of group {} holds\n  hash {}\n  the block's time is {time}\n  {} of {producers} producers of view {number} signed it\n  \
          {}, each signed by its sender\n{}{lines}",
         header.id,
         header.group,
         block.hash(),
         certificate.signatures.len(),
-        view.producers.len(),
         output::count(block.trxs.len() as u64, "trx"),
-        anchored(&genesis, seed.is_some()),
+        anchored(&views),
     );
     Ok(Report::new(value, human))
 }
 
-/// Finds the record of the final height that a file of `para proof` names. Returns it with the
-/// chain's title and the height.
-fn final_of(file: &Value, writes: &WriteSet, map: &str) -> Result<(Title, u64, Final)> {
-    let wrong =
-        |what: &str| CliError::failed(format!("the file is no proof of a final height: {what}"));
-    let title: Title =
-        output::text(file, "title").parse().map_err(|_| wrong("it names no chain"))?;
-    let height = file["height"].as_u64().ok_or_else(|| wrong("it names no height"))?;
-    let found = writes.get(map, &key(&title, &height.to_be_bytes())).flatten();
-    let found = found.ok_or_else(|| wrong("nothing there has made this height final"))?;
-    let settled = Final::from_bytes(found).map_err(|e| wrong(&e.to_string()))?;
-    Ok((title, height, settled))
-}
-
-/// Checks a file of `para proof` whose main group is of kind `cft`.
-fn settled_in_service(file: &Value, certificate: Option<&Path>) -> Result<Report> {
-    let (id, writes) = signed::written(&file["receipt"], &file["entry"], certificate)?;
-    let (title, height, settled) = final_of(file, &writes, &format!("public:{FINAL_MAP}"))?;
+fn settled_in_service(trust: &Trust, file: &ServiceFinalFile) -> Result<Report> {
+    let (FinalHeight { title, height, record: settled }, entry) = file.check(trust)?;
+    let id = entry.proven.id.map(|id| id.to_string()).unwrap_or_default();
     let hash = settled.outcome.hash;
     let value = json!({
         "ok": true,
         "kind": "final",
-        "group_id": file["group_id"],
+        "group_id": file.group_id,
         "title": title.as_str(),
         "height": height,
         "hash": hash,
@@ -296,15 +224,17 @@ fn settled_in_service(file: &Value, certificate: Option<&Path>) -> Result<Report
     Ok(Report::new(value, human))
 }
 
-/// Checks a file of `para proof`: a height of a parallel chain is final.
-///
-/// # Errors
-/// If the write set or the view chain is invalid, or the height is not recorded as final.
-pub fn settled(file: &Value, seed: Option<&Seed>) -> Result<Report> {
-    let (genesis, views) = verified_views(file, seed)?;
-    let written: Written = decode(file, "written")?;
-    written.verify_among(&views).map_err(|e| CliError::failed(e.to_string()))?;
-    let (title, height, settled) = final_of(file, &written.writes, FINAL_MAP)?;
+fn settled(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Report> {
+    let file = read(&args.file)?;
+    if file.get("entry").is_some() {
+        let missing =
+            CliError::usage("the file is checked by the certificate of the main group's service")
+                .hint("give it with --service-cert FILE");
+        return settled_in_service(&by_certificate(args, certificate, missing)?, &typed(file)?);
+    }
+    let trust = by_seed(args, certificate)?;
+    let (FinalHeight { title, height, record: settled }, written, views) =
+        typed::<FinalFile>(file)?.check(&trust)?;
     let hash = settled.outcome.hash;
     let value = json!({
         "ok": true,
@@ -316,7 +246,7 @@ pub fn settled(file: &Value, seed: Option<&Seed>) -> Result<Report> {
         "block_id": written.header.id,
         "agreed": settled.agreed.len(),
         "members": settled.members.len(),
-        "anchor": shown(&genesis, seed.is_some()),
+        "anchor": shown(&views),
     });
     let human = format!(
         "height {height} of the parallel chain {title} of group {} is final\n  hash {hash}\n  {} of {} members agreed; \
@@ -326,26 +256,23 @@ pub fn settled(file: &Value, seed: Option<&Seed>) -> Result<Report> {
         settled.members.len(),
         written.certificate.signatures.len(),
         written.header.id,
-        anchored(&genesis, seed.is_some()),
+        anchored(&views),
     );
     Ok(Report::new(value, human))
 }
 
-/// Checks a view chain.
-///
-/// # Errors
-/// If a view is invalid, or the genesis differs from the seed's.
-pub fn chain(file: &Value, seed: Option<&Seed>) -> Result<Report> {
-    let (genesis, views) = verified_views(file, seed)?;
-    let list: Vec<Value> = views.iter().map(view_json).collect();
+fn chain(trust: &Trust, file: Value) -> Result<Report> {
+    let views = typed::<ViewsFile>(file)?.check(trust)?;
+    let list: Vec<Value> = views.all.iter().map(view_json).collect();
     let value = json!({
         "ok": true,
         "kind": "chain",
-        "group_id": genesis.group,
+        "group_id": views.genesis.group,
         "views": list,
-        "anchor": shown(&genesis, seed.is_some()),
+        "anchor": shown(&views),
     });
     let lines: Vec<String> = views
+        .all
         .iter()
         .map(|v| {
             let (number, count, first) = (v.number, v.producers.len(), v.parent.0.next());
@@ -358,9 +285,9 @@ pub fn chain(file: &Value, seed: Option<&Seed>) -> Result<Report> {
         .collect();
     let human = format!(
         "{} views hold\n{}\n  the file does not show whether its last view has ended\n{}",
-        views.len(),
+        views.all.len(),
         lines.join("\n"),
-        anchored(&genesis, seed.is_some()),
+        anchored(&views),
     );
     Ok(Report::new(value, human))
 }
@@ -381,139 +308,51 @@ fn view_json(view: &View) -> Value {
     })
 }
 
-/// Checks the proof of a consensus change in the form of `consensus/proof/:req_id`.
-///
-/// # Errors
-/// If the proof is malformed or invalid.
-pub fn proof(file: &Value, seed: Option<&Seed>) -> Result<Report> {
-    let bundle = bundle_of(file)?;
-    let req = bundle.req.as_ref().expect("bundle_of gives a request");
-    let (owner, group): (MemberPublicKey, GroupId) = match seed {
-        Some(seed) => (seed.group.owner, seed.group.id),
-        None => (
-            req.sender_pubkey
-                .parse()
-                .map_err(|_| CliError::failed("the request's SenderPubkey is no key"))?,
-            req.group_id
-                .parse()
-                .map_err(|_| CliError::failed("the request's GroupId is no UUID"))?,
-        ),
-    };
-    let failed = |e: change::ChangeError| CliError::failed(format!("proof: {e}"));
-    // Proofs that quorum has made carry no key material.
-    let ours = bundle.resps.iter().any(|resp| resp.key_material.is_some());
-    let (result, responders) = if ours {
-        let checked = change::verify_bundle(&bundle, &owner, group).map_err(failed)?;
-        (checked.result, checked.responders)
-    } else {
-        let checked = change::verify_answers(&bundle, &owner, group).map_err(failed)?;
-        (checked.result, checked.responders)
-    };
+fn proof(trust: &Trust, file: Value) -> Result<Report> {
+    let ProvedChange { answers, has_key_material } = typed::<ChangeFile>(file)?.check(trust)?;
+    let Answers { result, request, responders } = answers;
     let value = json!({
         "ok": true,
         "kind": "proof",
-        "group_id": req.group_id,
-        "req_id": req.req_id,
-        "nonce": req.nonce,
+        "group_id": request.group,
+        "req_id": request.req_id.to_string(),
+        "nonce": request.nonce,
         "result": result.as_str(),
-        "owner": owner.to_string(),
-        "producers": req.producer_pubkey_list,
-        "answered": responders.iter().map(ToString::to_string).collect::<Vec<_>>(),
-        "key_material": ours,
-        "anchored": seed.is_some(),
+        "owner": request.owner,
+        "producers": request.producers,
+        "answered": responders,
+        "key_material": has_key_material,
+        "anchored": trust.group.is_some(),
         "unproved": ["result"],
     });
     let human = format!(
-        "proof {} (nonce {}) holds\n  requested by {owner}\n  {} producers listed, {} participants \
+        "proof {} (nonce {}) holds\n  requested by {}\n  {} producers listed, {} participants \
          answered and signed{}\n  not proved: the file says that the change has ended with {}; \
          `quorate verify chain` proves which changes have made a view{}",
-        req.req_id,
-        req.nonce,
-        req.producer_pubkey_list.len(),
+        request.req_id,
+        request.nonce,
+        request.owner,
+        request.producers.len(),
         responders.len(),
-        if ours { ", with their keys of the new view" } else { "" },
+        if has_key_material { ", with their keys of the new view" } else { "" },
         result.as_str(),
-        if seed.is_some() { "" } else { UNANCHORED },
+        if trust.group.is_some() { "" } else { UNANCHORED },
     );
     Ok(Report::new(value, human))
 }
 
-fn bundle_of(file: &Value) -> Result<ChangeConsensusResultBundle> {
-    let part = |e: serde_json::Error| CliError::usage(format!("the file is no proof: {e}"));
-    let missing = |key: &str| {
-        CliError::usage(format!("the file is no complete proof: {key} is missing"))
-            .hint("write it with `quorate consensus proof GROUP --out FILE`")
-    };
-    let req = file.get("req").ok_or_else(|| missing("req"))?;
-    let req: ChangeConsensusReq = serde_json::from_value(req.clone()).map_err(part)?;
-    let resps = file.get("resps").ok_or_else(|| missing("resps"))?;
-    let resps: Option<Vec<ChangeConsensusResp>> =
-        serde_json::from_value(resps.clone()).map_err(part)?;
-    let resps = resps.unwrap_or_default();
-    let result: ChangeResult = output::text(file, "result")
-        .parse()
-        .map_err(|_| missing("result (SUCCESS, FAILED or TIMEOUT)"))?;
-    Ok(ChangeConsensusResultBundle {
-        result: ChangeConsensusResult::from(result) as i32,
-        req: Some(req),
-        epoch: 0,
-        responsed_producers: resps.iter().map(|r| r.sender_pubkey.clone()).collect(),
-        resps,
-    })
-}
-
-/// Refuses a file whose unsigned `field` contradicts what its signatures cover. Readers see that field first.
-fn check_label(file: &Value, field: &str, signed: &str) -> Result<()> {
-    match file.get(field) {
-        Some(label) if label != signed => Err(CliError::failed(format!(
-            "the file has {label} as its {field}, but its signatures are of {signed}"
-        ))),
-        _ => Ok(()),
-    }
-}
-
-/// Verifies the file's view chain, and returns its genesis block and views. The genesis must match
-/// the seed, if one is given.
-fn verified_views(file: &Value, seed: Option<&Seed>) -> Result<(GenesisBlock, Vec<View>)> {
-    let chain: ViewChain = decode(file, "views")?;
-    let genesis = chain.genesis.genesis.clone();
-    if let Some(seed) = seed
-        && seed.group.genesis != genesis
-    {
-        return Err(CliError::failed(format!(
-            "the file is of group {} of owner {}, the seed of group {} of owner {}",
-            genesis.group, genesis.owner, seed.group.id, seed.group.owner
-        )));
-    }
-    check_label(file, "group_id", &genesis.group.to_string())?;
-    let views = chain
-        .verify::<BlsGeneration>()
-        .map_err(|e| CliError::failed(format!("view chain: {e}")))?;
-    Ok((genesis, views))
-}
-
-/// Decodes a field that holds a canonical encoding in base64.
-pub(super) fn decode<T: Canonical>(file: &Value, key: &str) -> Result<T> {
-    let encoded = file.get(key).and_then(Value::as_str).ok_or_else(|| {
-        CliError::usage(format!("the file has no `{key}`")).hint("is it a file of another kind?")
-    })?;
-    let bytes = STANDARD
-        .decode(encoded)
-        .map_err(|e| CliError::failed(format!("`{key}` is not base64: {e}")))?;
-    T::from_bytes(&bytes).map_err(|e| CliError::failed(format!("`{key}` is damaged: {e}")))
+/// The size of the committee that has certified a header.
+fn producers(views: &VerifiedViews, header: &BlockHeader) -> usize {
+    views.of(header).map_or(0, |view| view.producers.len())
 }
 
 const UNANCHORED: &str = "\n  no seed was given: compare owner and group with what you know";
 
-fn shown(genesis: &GenesisBlock, seed: bool) -> Value {
-    json!({
-        "owner": genesis.owner.to_string(),
-        "genesis_hash": hex::encode(genesis.hash().0),
-        "seed_given": seed,
-    })
+fn shown(VerifiedViews { genesis, is_anchored, .. }: &VerifiedViews) -> Value {
+    json!({ "owner": genesis.owner, "genesis_hash": genesis.hash(), "seed_given": is_anchored })
 }
 
-fn anchored(genesis: &GenesisBlock, seed: bool) -> String {
-    let rest = if seed { "" } else { UNANCHORED };
+fn anchored(VerifiedViews { genesis, is_anchored, .. }: &VerifiedViews) -> String {
+    let rest = if *is_anchored { "" } else { UNANCHORED };
     format!("  from genesis {} of owner {}{rest}", genesis.hash(), genesis.owner)
 }

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use quorate_ledger::proofs::FinalFile;
 use serde_json::{Value, json};
 
 use super::scenario::{announce, change, join};
@@ -201,8 +202,8 @@ async fn restart(cluster: &mut Cluster, group: &Group) -> Result<(u64, String)> 
 
 async fn prove(group: &Group, height: u64) -> Result<((), String)> {
     let (file, _) = para::proof(&group.member("p2").api, &group.id, CHAIN, height).await?;
-    let report = verify::settled(&file, Some(&seed::anchor(&group.seed)?))?;
-    let (agreed, members) = (&report.value["agreed"], &report.value["members"]);
+    let (found, ..) = verify::typed::<FinalFile>(file)?.check(&seed::trust(&group.seed)?)?;
+    let (agreed, members) = (found.record.agreed.len(), found.record.members.len());
     Ok(((), format!("height {height} holds offline: {agreed} of {members} members agreed")))
 }
 

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use quorate_client::calls::quorum::ConsensusChange;
+use quorate_ledger::proofs::ChangeFile;
 use serde_json::json;
 
 use super::{Demo, Steps};
 use crate::args::DevArgs;
 use crate::cluster::{Cluster, Group, Poster, note, same_blocks};
-use crate::commands::{seed, verify};
+use crate::commands::{block, seed, verify};
 use crate::error::{CliError, Result};
 use crate::output::text;
 use crate::wait::{Polled, until};
@@ -182,9 +183,8 @@ async fn verify_proof(group: &Group) -> Result<((), String)> {
     }
     let req_id = text(&last["req"], "ReqId").to_owned();
     let full = group.member("u1").api.proof(&group.id, &req_id).await?;
-    let seed = seed::anchor(&group.seed)?;
-    let report = verify::proof(&full, Some(&seed))?;
-    let answered = report.value["answered"].as_array().map_or(0, Vec::len);
+    let proved = verify::typed::<ChangeFile>(full)?.check(&seed::trust(&group.seed)?)?;
+    let answered = proved.answers.responders.len();
     Ok(((), format!("same on all nodes, {answered} signed answers hold offline")))
 }
 
@@ -264,9 +264,9 @@ async fn compare(group: &Group, posted: &[String]) -> Result<(u64, String)> {
 }
 
 async fn verify_block(group: &Group, head: u64) -> Result<((), String)> {
-    let bundle = verify::block_bundle(&group.member("u1").api, &group.id, head).await?;
-    let seed = seed::anchor(&group.seed)?;
-    let report = verify::block(&bundle, Some(&seed))?;
-    let (signed, of) = (&report.value["signatures"], &report.value["producers"]);
+    let file = block::block_file(&group.member("u1").api, &group.id, head).await?;
+    let proved = file.check(&seed::trust(&group.seed)?)?;
+    let signed = proved.certificate.signatures.len();
+    let of = proved.views.of(&proved.block.header).map_or(0, |view| view.producers.len());
     Ok(((), format!("block {head} holds offline: {signed} of {of} signatures, views to the seed")))
 }

@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use quorate_client::answers::kv::TxStatus;
 use quorate_client::calls::kv::{Consistency, WriteOptions};
+use quorate_ledger::proofs::{ServiceReceiptFile, Trust};
 use serde_json::json;
 use tokio::time::Instant;
 
 use super::{Demo, Steps};
-use crate::args::{DevArgs, WrittenArgs};
+use crate::args::DevArgs;
 use crate::cluster::{Cluster, ServiceGroup};
 use crate::commands::{seed, signed};
 use crate::error::{CliError, Result};
@@ -174,9 +175,9 @@ async fn receipts(cluster: &Cluster, group: &ServiceGroup, id: &str) -> Result<(
     let certificate = cluster.dir().join("service.pem");
     std::fs::write(&certificate, text(&network, "service_certificate"))
         .map_err(|e| CliError::file("write", &certificate, &e))?;
-    let json = serde_json::to_vec(&receipt).expect("a JSON value can be written");
-    signed::receipt(&json, Some(&certificate), &WrittenArgs::default())?;
-    signed::receipt(&cose, Some(&certificate), &WrittenArgs::default())?;
+    let trust = Trust::service(text(&network, "service_certificate").to_owned());
+    ServiceReceiptFile::Json(receipt, None).check(&trust)?;
+    ServiceReceiptFile::Cose(cose).check(&trust)?;
     Ok(((), format!("{id}: JSON and COSE hold offline by the service certificate")))
 }
 
@@ -242,7 +243,7 @@ fn dir_of(cluster: &Cluster, name: &str, group: &str) -> PathBuf {
 /// Checks that all ledger directories are equal and valid for the seed. No client writes meanwhile,
 /// but a node may lag by a signature, so the check retries.
 async fn ledgers(cluster: &Cluster, group: &ServiceGroup) -> Result<((), String)> {
-    let anchor = seed::anchor(&group.seed)?;
+    let trust = seed::trust(&group.seed)?;
     level(group).await?;
     let (last, root) = until("equal ledgers on all nodes", LIMIT, || async {
         let mut first: Option<(String, String)> = None;
@@ -251,10 +252,10 @@ async fn ledgers(cluster: &Cluster, group: &ServiceGroup) -> Result<((), String)
                 Ok(ledger) => ledger,
                 Err(error) => return Polled::NotYet(format!("{}: {error}", node.name)),
             };
-            if let Err(error) = ledger.belongs_to(&anchor) {
-                return Polled::Done(Err(error));
+            if let Err(error) = ledger.check(&trust) {
+                return Polled::Done(Err(CliError::from(error)));
             }
-            let this = (ledger.last.to_string(), ledger.root);
+            let this = (ledger.last.to_string(), ledger.root.to_string());
             match &first {
                 None => first = Some(this),
                 Some(other) if *other == this => {}

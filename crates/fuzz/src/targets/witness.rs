@@ -4,7 +4,6 @@ use std::sync::LazyLock;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::hash::sha256;
 use quorate_crypto::made;
 use quorate_ledger::block::{Block, BlockInfo};
@@ -12,8 +11,8 @@ use quorate_ledger::ccf::root::{Lineage, PrefixPath, SignedRoot, contradicts};
 use quorate_ledger::ccf::signature::Identities;
 use quorate_ledger::ccf::{Covering, Notary as _, Transaction};
 use quorate_ledger::codec::Canonical;
-use quorate_ledger::fork::{Fork, ForkError};
 use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::proofs::{Fork, ForkError, Trust};
 use quorate_ledger::seed::Seed;
 use quorate_ledger::view::Protocol;
 use quorate_ledger::witness::{Head, Record, signers};
@@ -78,7 +77,8 @@ fn fork(bytes: &[u8]) {
     for (group, service) in
         [(&HEADS.bft, None), (&HEADS.cft, None), (&HEADS.cft, Some(HEADS.lineage.service()))]
     {
-        let result = fork.verify::<BlsGeneration>(group, service);
+        let result =
+            fork.check(&Trust { group: Some(group.clone()), service: service.map(str::to_owned) });
         assert!(!matches!(result, Ok(()) | Err(ForkError::Finding)), "a correct group is accused");
     }
 }

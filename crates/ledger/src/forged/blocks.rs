@@ -22,10 +22,10 @@ use crate::block::{Block, BlockHeader, BlockInfo, trx_tree};
 use crate::certificate::{BlockVote, Certificate};
 use crate::checkpoint::{CertifiedCheckpoint, Segments, StateProof};
 use crate::codec::Canonical as _;
-use crate::fork::Fork;
 use crate::format::Format;
 use crate::ids::{BlockId, GroupId, ViewNumber};
 use crate::parallel::{FINAL_MAP, Final, Outcome, Point, Results, key};
+use crate::proofs::{Fork, ValueFile};
 use crate::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use crate::receipt::Receipt;
 use crate::result::{TrxResult, result_tree};
@@ -393,7 +393,7 @@ impl World {
             let facts = self.facts(
                 json!({ "map": "orders", "key": key, "present": value.is_some(), "value": value }),
             );
-            let file = |by: &Certified| self.proof(key, by).file(&by.chain);
+            let file = |by: &Certified| json!(ValueFile::new(&self.proof(key, by), &by.chain));
             let mut vector = self.vector((name, "value"), unreported, facts, file);
             vector.head["claims"] = json!([
                 claim("orders", key, value, true),

@@ -1,7 +1,10 @@
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
 use super::*;
 use crate::ids::{BlockId, ViewNumber};
+use crate::proofs::Encoded;
 use crate::proto::TrxType;
 use crate::sealed;
 use crate::seed::Seed;
@@ -136,7 +139,7 @@ fn a_whole_state_is_checked_against_a_header() {
 fn proofs_have_the_bytes_of_the_vectors() {
     let proven = Proven::new();
     let world = &proven.world;
-    let encoded = |proof: &ValueProof| proof.file(&world.chain)["proof"].clone();
+    let encoded = |proof: &ValueProof| Encoded::new(proof);
     let valid = proven.valid().into_iter().map(|(name, proof)| {
         let plain = proof
             .value()

@@ -9,8 +9,8 @@ use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
 use parking_lot::Mutex;
-use quorate_ledger::fork::{Finding, Fork};
 use quorate_ledger::ids::GroupId;
+use quorate_ledger::proofs::{Finding, Fork};
 use quorate_storage::private_file;
 use serde_json::{Value, json};
 

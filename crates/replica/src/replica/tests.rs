@@ -304,7 +304,7 @@ fn receipts_verify_offline() {
     ordered(&mut net, &posts);
     let chain = net.nodes[1].ledger().view_chain().expect("readable");
     let receipt = net.nodes[2].ledger().receipt(posts[1]).expect("readable");
-    receipt.verify_in_chain::<BlsGeneration>(&chain).expect("verifies");
+    receipt.verify_among(&chain.verify::<BlsGeneration>().expect("holds")).expect("verifies");
 }
 
 #[test]

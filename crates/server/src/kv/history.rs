@@ -11,6 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
 use quorate_ledger::ccf::entry::PUBLIC;
+use quorate_ledger::proofs::WriteFile;
 use quorate_ledger::state::check_write;
 use quorate_node::groups::AskError;
 use quorate_node::groups::cft::Service;
@@ -215,13 +216,12 @@ pub async fn prove_write(service: &Arc<Service>, seen: TxId, map: &str, key: Vec
     let receipt = service.read(move |ledger| ledger.receipt(tx)).await?;
     let mut response = super::json(&json!({
         "value": transaction.writes.get(map, &query.key).flatten().map(|value| STANDARD.encode(value)),
-        "proof": {
-            "kind": "quorate.write.v1",
-            "group_id": service.id(),
-            "map": map,
-            "key": STANDARD.encode(&query.key),
-            "receipt": serde_json::from_str::<Value>(&receipt).unwrap_or_default(),
-            "entry": STANDARD.encode(bytes),
+        "proof": WriteFile {
+            group_id: Some(service.id().to_string()),
+            map: map.to_owned(),
+            key: STANDARD.encode(&query.key),
+            receipt: serde_json::from_str::<Value>(&receipt).unwrap_or_default(),
+            entry: Some(STANDARD.encode(bytes)),
         },
     }));
     response.headers_mut().insert(TRANSACTION, tx_header(seen));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
+use quorate_ledger::proofs::ValueFile;
 use quorate_node::groups::AskError;
 use quorate_node::groups::cft::unexpected;
 use quorate_node::node::Hosted;
@@ -45,7 +46,7 @@ pub async fn serve(store: &Store, (map, key): (&str, Vec<u8>), terms: Terms) -> 
         }
         other => other.into(),
     })?;
-    let mut shown = json!({ "proof": proof.file(&views) });
+    let mut shown = json!({ "proof": ValueFile::new(&proof, &views) });
     blocks::open(group, &proof.map, &proof.key, proof.value()).show(&mut shown, "value");
     Ok(app::answer(&shown, Position::Block(proof.header.id)))
 }

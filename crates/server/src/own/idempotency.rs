@@ -1,7 +1,6 @@
 //! Idempotency keys in `poa` and `bft` groups. A key determines the id of a trx, and a ledger has each id
 //! once. Posts and writes to maps share these ids, and the clients compute them, too.
 
-use quorate_crypto::hash::Hasher;
 use quorate_ledger::ids::TrxId;
 use quorate_replica::api::CommandError;
 use quorate_replica::cft::api::{Code, Error};
@@ -13,10 +12,7 @@ use quorate_node::groups::blocks::Group;
 
 /// The id for the trx of a request: that of its key, which is the same at all nodes, or else a random one.
 pub fn trx_id(group: &Group, key: Option<&[u8]>) -> TrxId {
-    let Some(key) = key else { return group.fresh_id() };
-    let cipher = group.descriptor().cipher_key.as_bytes();
-    let digest = Hasher::new("quorate.idempotency.v1").field(cipher).field(key).finish();
-    TrxId::from_random(*digest.0.first_chunk().expect("a digest has 32 bytes"))
+    key.map_or_else(|| group.fresh_id(), |key| TrxId::of_key(&group.descriptor().cipher_key, key))
 }
 
 /// The trx of an earlier request with the same key, after the node has refused this one with `error`.

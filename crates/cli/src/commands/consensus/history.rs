@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use quorate_client::Api;
+use quorate_ledger::proofs::Encoded;
 use quorate_ledger::receipt::Receipt;
 use quorate_ledger::view::{Link, ViewChain};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::unanswered;
-use crate::commands::verify::decode;
 use crate::error::Result;
 use crate::output::{Report, show, table, utc};
 
@@ -33,7 +33,7 @@ struct Change {
 pub async fn run(api: &Api, group: &str) -> Result<Report> {
     let mut value = api.proof(group, "history").await?;
     let chain = match api.own(group, "views").await {
-        Ok(views) => Some(decode::<ViewChain>(&views, "encoded")?),
+        Ok(views) => Some(Encoded::<ViewChain>::from(views["encoded"].clone()).decode("encoded")?),
         // The view chain holds the group's key, which not every token may read.
         Err(error) if error.status() == Some(403) => None,
         Err(error) => return Err(error.into()),
@@ -99,7 +99,8 @@ fn read_chain(chain: &ViewChain) -> (BTreeMap<u64, (u64, i64)>, Vec<Change>) {
 /// The number and time of the block that records a failed request, unless the node has pruned it.
 async fn block_of(api: &Api, group: &str, proof: &Value) -> Option<(u64, i64)> {
     let receipt = api.own(group, &format!("receipt/{}", proof["trx_id"].as_str()?)).await.ok()?;
-    let header = decode::<Receipt>(&receipt, "encoded").ok()?.header;
+    let header =
+        Encoded::<Receipt>::from(receipt["encoded"].clone()).decode("encoded").ok()?.header;
     Some((header.id.0, header.timestamp))
 }
 

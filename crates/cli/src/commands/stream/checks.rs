@@ -10,7 +10,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::Api;
 use quorate_client::stream::StreamEvent;
-use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
@@ -18,14 +17,12 @@ use quorate_ledger::changes::{Before, BlockWrites};
 use quorate_ledger::codec::Canonical;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::ViewNumber;
-use quorate_ledger::proto::{ChangeConsensusResultBundle, TrxType};
+use quorate_ledger::proofs::{ProofError, Trust, VerifiedViews};
 use quorate_ledger::seed::Seed;
 use quorate_ledger::state::{Key, MapName, WriteSet};
-use quorate_ledger::trx::decrypt_payload;
-use quorate_ledger::view::{View, ViewChain};
 use quorate_node::stream::changes::{self, ValueOpener};
 use quorate_node::stream::events::{self, Event, EventKind, Filter, Offset, OffsetError, Opener};
-use quorate_replica::executor::{SYSTEM, infer_log, is_success};
+use quorate_replica::executor::{SYSTEM, infer_log};
 use serde_json::{Value, json};
 
 use crate::args::Selection;
@@ -72,7 +69,7 @@ pub(super) struct BlockVerifier {
     seed: Seed,
     /// Decrypts posts. `None` in private groups, where only members' keys decrypt them.
     opener: Option<Opener>,
-    views: Vec<View>,
+    views: VerifiedViews,
     filter: Filter,
     values: VerifiedValues,
     /// The caller has all events up to here. `None` until the node has said where `latest` is.
@@ -110,18 +107,8 @@ impl BlockVerifier {
         let public = seed.group.encryption == Encryption::Public;
         let filter = args.filter();
         let opener = public.then(|| Opener::Group(seed.group.cipher_key.clone()));
-        let mut this = Self {
-            seed,
-            opener,
-            views: Vec::new(),
-            filter,
-            values: VerifiedValues::default(),
-            place,
-            hash: None,
-            ended: None,
-        };
-        this.learn(api).await?;
-        Ok(this)
+        let (views, values) = (views_of(api, &seed).await?, VerifiedValues::default());
+        Ok(Self { seed, opener, views, filter, values, place, hash: None, ended: None })
     }
 
     /// The offset from which to resume, and the hash of its block.
@@ -134,19 +121,6 @@ impl BlockVerifier {
         if self.hash.is_none() && self.place.is_some_and(|place| place.block > 0) {
             self.hash = hash.and_then(|hash| hash.parse().ok());
         }
-    }
-
-    /// Fetches the views, and checks them from the seed on.
-    async fn learn(&mut self, api: &Api) -> Result<()> {
-        let group = self.seed.group.id.to_string();
-        let chain: ViewChain = decode(&api.own(&group, "views").await?, "encoded")?;
-        if chain.genesis.genesis != self.seed.group.genesis {
-            return Err(CliError::failed("the node has another group than the seed"));
-        }
-        self.views = chain
-            .verify::<BlsGeneration>()
-            .map_err(|error| CliError::failed(format!("view chain: {error}")))?;
-        Ok(())
     }
 
     /// The events that an event of the node leads to. Cancelling the call changes no position.
@@ -201,18 +175,6 @@ impl BlockVerifier {
         Ok(StreamEvent { kind: "missing".to_owned(), data, ..StreamEvent::default() })
     }
 
-    /// Whether a block is the last of its view. The views cannot tell, because the node may withhold the next one.
-    fn ends_view(&self, block: &Block) -> bool {
-        if let Some(next_view) = block.header.roots.and_then(|roots| roots.next_view) {
-            return next_view != Digest::default();
-        }
-        let last = block.trxs.last().filter(|trx| trx.trx_type() == Some(TrxType::Consensus));
-        let payload =
-            last.and_then(|trx| decrypt_payload(&self.seed.group.cipher_key, &trx.data).ok());
-        let result = payload.and_then(|payload| ChangeConsensusResultBundle::read(&payload).ok());
-        result.is_some_and(|result| is_success(&result))
-    }
-
     /// Verifies the next block, and returns its events after the position.
     async fn check(&mut self, api: &Api, event: &StreamEvent) -> Result<Vec<StreamEvent>> {
         let data: Value = serde_json::from_str(&event.data)
@@ -226,8 +188,8 @@ impl BlockVerifier {
                 "begin with a later block, or ask a node that has executed it with this release",
             )
         })?;
-        if !self.views.iter().any(|view| view.number == block.header.view) {
-            self.learn(api).await?;
+        if self.views.of(&block.header).is_none() {
+            self.views = views_of(api, &self.seed).await?;
         }
         let wrong = |why: String| CliError::failed(format!("block {id}: {why}"));
         let after = self.place.unwrap_or_default();
@@ -238,12 +200,14 @@ impl BlockVerifier {
         if let Some(ended) = self.ended.filter(|ended| block.header.view <= *ended) {
             return Err(wrong(format!("view {ended} has ended before it")));
         }
-        block.verify_among(&certificate, &self.views).map_err(|error| wrong(error.to_string()))?;
+        block
+            .verify_among(&certificate, &self.views.all)
+            .map_err(|error| wrong(error.to_string()))?;
         if writes.digest() != block.header.write_set {
             return Err(wrong("it has written something else".to_owned()));
         }
         (self.place, self.hash) = (Some(Offset::after(id.0)), Some(hash));
-        if self.ends_view(&block) {
+        if self.views.end_with(&block.header, block.trxs.last()) {
             self.ended = Some(block.header.view);
         }
         self.values.is_complete |= id.0 == 1;
@@ -277,6 +241,15 @@ impl BlockVerifier {
         }
         Ok(events)
     }
+}
+
+/// Fetches the views, and checks them from the seed on.
+async fn views_of(api: &Api, seed: &Seed) -> Result<VerifiedViews> {
+    let chain = decode(&api.own(&seed.group.id.to_string(), "views").await?, "encoded")?;
+    Trust::group(seed.group.clone()).views(&chain).map_err(|error| match error {
+        ProofError::OtherGroup(..) => CliError::failed("the node has another group than the seed"),
+        other => other.into(),
+    })
 }
 
 fn decode<T: Canonical>(value: &Value, key: &str) -> Result<T> {

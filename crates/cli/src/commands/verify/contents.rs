@@ -2,23 +2,19 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use quorate_crypto::cipher::SymmetricKey;
-use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::recipient_count;
 use quorate_ledger::codec::decode_message;
+use quorate_ledger::proofs::VerifiedViews;
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AnnounceType, AppConfigItem, AppConfigType, ChainConfigItem,
     ChainConfigType, ChangeConsensusResultBundle, CommitteeAction, CommitteeItem, MapWrite,
     MapWriteOp, ParallelAction, ParallelItem, Trx, TrxType, UpdGroupUserItem, WritersItem,
 };
 use quorate_ledger::result::TrxResult;
-use quorate_ledger::seed::Seed;
-use quorate_ledger::view::ViewChain;
 use quorate_ledger::{sealed, trx};
 use serde_json::{Value, json};
 
-use super::{decode, name_of};
-use crate::error::Result;
+use super::name_of;
 use crate::output::{one_line, utc};
 
 /// Replaces the number of an enumeration's member by its name. An item's JSON omits the number 0, so
@@ -43,26 +39,9 @@ fn became(kind: Option<TrxType>, result: Option<TrxResult>) -> String {
 }
 
 /// Decrypts and describes the trxs of one group.
-pub struct Contents {
-    key: SymmetricKey,
-    owner: MemberPublicKey,
-}
+pub struct Contents<'a>(pub &'a VerifiedViews);
 
-impl Contents {
-    /// Takes the group's key from the seed, and only without one from the file.
-    pub fn new(file: &Value, seed: Option<&Seed>) -> Result<Self> {
-        if let Some(Seed { group, .. }) = seed {
-            return Ok(Self { key: group.cipher_key.clone(), owner: group.owner });
-        }
-        let chain: ViewChain = decode(file, "views")?;
-        Ok(Self { key: chain.cipher_key, owner: chain.genesis.genesis.owner })
-    }
-
-    /// The group's cipher key.
-    pub const fn key(&self) -> &SymmetricKey {
-        &self.key
-    }
-
+impl Contents<'_> {
     /// A trx as a JSON object, and as indented lines for the terminal.
     pub fn describe(&self, trx: &Trx, result: Option<TrxResult>) -> (Value, String) {
         let kind = trx.trx_type();
@@ -75,7 +54,7 @@ impl Contents {
             "result": result,
         });
         let mut lines = vec![format!("{name}, sent at {time} by its sender's clock")];
-        match (trx::decrypt_payload(&self.key, &trx.data), kind) {
+        match (trx::decrypt_payload(&self.0.cipher_key, &trx.data), kind) {
             (Ok(post), Some(TrxType::Post)) => {
                 // A string keeps the numbers and escapes that a JSON value would change.
                 value["content"] = json!(std::str::from_utf8(&post).ok());
@@ -110,13 +89,13 @@ impl Contents {
 
     /// Who could read a private post that is encrypted to this many keys.
     fn readers(&self, trx: &Trx, keys: usize) -> [String; 3] {
-        let by_owner = trx.sender().is_some_and(|sender| sender.is(&self.owner));
+        let by_owner = trx.sender().is_some_and(|sender| sender.is(&self.0.genesis.owner));
         let (sender, known) = if by_owner { ("", 1) } else { (", the sender", 2) };
         [
             format!("the content is private; keys that open it: {keys}"),
             format!(
                 "readers: the owner {}{sender}, and the other users who were approved then ({})",
-                self.owner,
+                self.0.genesis.owner,
                 keys.saturating_sub(known)
             ),
             "nodes encrypt to these readers; the post itself proves only their number".to_owned(),
@@ -176,7 +155,7 @@ impl Contents {
         let mut shown =
             json!({ "op": write.op().as_str_name(), "map": write.map, "key": name_of(&write.key) });
         if write.op() != MapWriteOp::Delete {
-            match sealed::open(&self.key, None, &write.map, &write.key, &write.value) {
+            match sealed::open(&self.0.cipher_key, None, &write.map, &write.key, &write.value) {
                 Some(value) => shown["value"] = json!(name_of(&value)),
                 None => shown["unreadable"] = json!(true),
             }

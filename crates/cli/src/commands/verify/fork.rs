@@ -2,10 +2,8 @@
 
 use std::path::Path;
 
-use quorate_crypto::bls::BlsGeneration;
 use quorate_ledger::ccf::root::RootError;
-use quorate_ledger::fork::{Fork, ForkError, Side};
-use quorate_ledger::seed::Seed;
+use quorate_ledger::proofs::{Fork, ForkError, Side, Trust};
 use quorate_node::config::text;
 use serde_json::json;
 
@@ -14,7 +12,7 @@ use crate::error::{CliError, Result};
 use crate::output::Report;
 
 /// Checks a file. Success means that the fork is proved.
-pub(super) fn run(file: &Path, seed: &Seed, certificate: Option<&Path>) -> Result<Report> {
+pub(super) fn run(file: &Path, mut trust: Trust, certificate: Option<&Path>) -> Result<Report> {
     let text = text::decode(&bytes_of(file)?).map_err(|e| CliError::file("read", file, &e))?;
     let fork = Fork::read(text.as_bytes()).map_err(|error| {
         CliError::usage(error.to_string())
@@ -23,8 +21,8 @@ pub(super) fn run(file: &Path, seed: &Seed, certificate: Option<&Path>) -> Resul
     if !fork.is_of_service() {
         refuse_certificate(certificate)?;
     }
-    let service = certificate.map(certificate_of).transpose()?;
-    fork.verify::<BlsGeneration>(&seed.group, service.as_deref()).map_err(|error| {
+    trust.service = certificate.map(certificate_of).transpose()?;
+    fork.check(&trust).map_err(|error| {
         let failed = CliError::failed(format!("the file proves no fork: {error}"));
         match error {
             ForkError::Root(RootError::Lineage) => failed

@@ -1,25 +1,20 @@
 //! `quorate verify receipt`: checks that a transaction is in the ledger, and what it has written.
 
-use std::borrow::Cow;
 use std::path::Path;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::receipt::{NoWrites, Receipt};
-use quorate_ledger::sealed;
-use quorate_ledger::seed::Seed;
-use quorate_ledger::state::WriteSet;
+use quorate_ledger::ccf::entry::PUBLIC;
+use quorate_ledger::proofs::{Content, ProvedEntry, ProvedTrx, ReceiptFile, ServiceReceiptFile};
+use quorate_ledger::receipt::NoWrites;
 use quorate_node::config::text;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::contents::Contents;
+use super::value::{got, show};
 use super::{
-    anchor, anchored, bytes_named, bytes_of, check_label, decode, name_of, read,
-    refuse_certificate, refuse_seed, shown, verified_views,
+    anchored, by_certificate, by_seed, bytes_named, bytes_of, name_of, read, shown, typed,
 };
 use crate::args::{VerifyArgs, WrittenArgs};
-use crate::commands::signed;
+use crate::commands::stream::date;
 use crate::error::{CliError, Result};
 use crate::output::{self, Report};
 
@@ -34,26 +29,72 @@ pub(super) fn run(
     if let Ok(text) = text::decode(&bytes) {
         bytes = text.into_bytes();
     }
-    if signed::is_receipt(&bytes) {
-        refuse_seed(args)?;
-        return signed::receipt(&bytes, certificate, claim);
-    }
-    let file = read(&args.file)?;
-    refuse_certificate(certificate)?;
-    let seed = args.seed.as_deref().map(anchor).transpose()?;
-    check(&file, seed.as_ref(), claim)
+    let Some(file) = ServiceReceiptFile::read(&bytes) else {
+        let (file, trust) = (read(&args.file)?, by_seed(args, certificate)?);
+        let trx = typed::<ReceiptFile>(file)?.check(&trust)?;
+        return proves(trx_report(&trx), claim, |map, key| {
+            trx.written(map, key).map_err(no_writes)
+        });
+    };
+    let missing = CliError::usage("a receipt of a cft group is checked by the service certificate").hint(
+        "give it with --service-cert FILE; `quorate tx receipt ID --service-cert FILE` writes it",
+    );
+    let entry = file.check(&by_certificate(args, certificate, missing)?)?;
+    proves(entry_report(&entry), claim, |map, key| {
+        if matches!(file, ServiceReceiptFile::Cose(_)) {
+            return Err(CliError::usage("a COSE receipt does not say what was written")
+                .hint("write one as JSON: `quorate tx receipt ID --out FILE --with-writes`"));
+        }
+        if !map.starts_with(PUBLIC) {
+            return Err(CliError::usage(format!(
+                "the receipt cannot show what was written to {map}: the ledger has it encrypted"
+            ))
+            .hint("a receipt proves writes to maps whose names begin with `public:`"));
+        }
+        Ok(entry.written(map, key)?)
+    })
 }
 
-/// Checks the receipt of a `poa` or `bft` group with its view chain.
-pub(super) fn check(file: &Value, seed: Option<&Seed>, claim: &WrittenArgs) -> Result<Report> {
-    let (genesis, views) = verified_views(file, seed)?;
-    let receipt: Receipt = decode(file, "receipt")?;
-    receipt.verify_among(&views).map_err(|e| CliError::failed(e.to_string()))?;
-    check_label(file, "trx_id", &receipt.trx.trx_id)?;
+/// The report of a transaction of a `cft` group.
+pub(super) fn entry_report(entry: &ProvedEntry) -> Report {
+    let proven = &entry.proven;
+    let what = proven
+        .id
+        .map_or_else(|| "a signature transaction".to_owned(), |id| format!("transaction {id}"));
+    let (root, node) = (proven.root, entry.node);
+    let form = if node.is_some() { "JSON" } else { "COSE" };
+    let stamp = entry.stamp();
+    let value = json!({
+        "ok": true,
+        "kind": "signed-receipt",
+        "form": form,
+        "transaction_id": proven.id.map(|id| id.to_string()),
+        "write_set_digest": proven.write_set.map(hex::encode),
+        "claims_digest": hex::encode(proven.claims),
+        "root": root,
+        "node_id": node,
+        "time": stamp.as_ref().map(|stamp| date(stamp.time_ns())),
+        "sender": stamp.as_ref().map(|stamp| hex::encode(stamp.node)),
+        "caller": stamp.as_ref().and_then(|stamp| stamp.caller.text()),
+    });
+    let stamp = stamp.map_or_else(String::new, |stamp| {
+        let caller =
+            stamp.caller.text().map(|caller| format!(" for {caller:?}")).unwrap_or_default();
+        let (time, node) = (date(stamp.time_ns()), hex::encode(stamp.node));
+        format!("\n  the leader states: written at {time} through node {node}{caller}")
+    });
+    let signer = node.map_or_else(|| "the service".to_owned(), |node| format!("node {node}"));
+    let human = format!(
+        "{what} is in the ledger of that service ({form}){stamp}\n  Merkle root {root}\n  signed by \
+         {signer}\n  trust: crash faults only; the nodes are believed, no quorum of signatures"
+    );
+    Report::new(value, human)
+}
+
+fn trx_report(ProvedTrx { views, receipt }: &ProvedTrx) -> Report {
     let header = &receipt.header;
     let result = receipt.result.as_ref().map(|proven| proven.result);
-    let contents = Contents::new(file, seed)?;
-    let (transaction, lines) = contents.describe(&receipt.trx, result);
+    let (transaction, lines) = Contents(views).describe(&receipt.trx, result);
     let time = output::utc(header.timestamp);
     let value = json!({
         "ok": true,
@@ -68,7 +109,7 @@ pub(super) fn check(file: &Value, seed: Option<&Seed>, claim: &WrittenArgs) -> R
         "view": header.view,
         "signatures": receipt.certificate.signatures.len(),
         "result": result,
-        "anchor": shown(&genesis, seed.is_some()),
+        "anchor": shown(views),
     });
     let human = format!(
         "trx {} of {} is in block {} of group {}\n{lines}\n  the block's time is {time}\n  {} of view {} signed the block\n{}",
@@ -78,12 +119,9 @@ pub(super) fn check(file: &Value, seed: Option<&Seed>, claim: &WrittenArgs) -> R
         header.group,
         output::count(receipt.certificate.signatures.len() as u64, "producer"),
         header.view,
-        anchored(&genesis, seed.is_some()),
+        anchored(views),
     );
-    let cipher = contents.key();
-    proves(Report::new(value, human), claim, Some(cipher), || {
-        receipt.writes(cipher).map_err(no_writes)
-    })
+    Report::new(value, human)
 }
 
 fn no_writes(why: NoWrites) -> CliError {
@@ -99,33 +137,18 @@ fn no_writes(why: NoWrites) -> CliError {
 }
 
 /// If `claim` names a key, checks the transaction's write to it and adds that to the report of a valid receipt.
-/// `writes` are the transaction's own, and `cipher` opens their values.
-///
-/// # Errors
-/// If the transaction has not written the key, or has written another value.
-pub fn proves(
+fn proves(
     report: Report,
     claim: &WrittenArgs,
-    cipher: Option<&SymmetricKey>,
-    writes: impl FnOnce() -> Result<WriteSet>,
+    written: impl FnOnce(&str, &[u8]) -> Result<Option<Content>>,
 ) -> Result<Report> {
     let (Some(map), Some(key)) = (&claim.map, &claim.key) else { return Ok(report) };
     let wanted = claim.value.as_deref().map(bytes_named).transpose()?;
-    let (name, writes) = (bytes_named(key)?, writes()?);
-    let Some(stored) = writes.get(map, &name) else {
+    let Some(content) = written(map, &bytes_named(key)?)? else {
         return Err(CliError::failed(format!("the transaction has not written {key} of {map}")));
     };
-    let plain = stored.and_then(|stored| match cipher {
-        Some(cipher) => sealed::open(cipher, None, map, &name, stored),
-        None => Some(Cow::Borrowed(&stored[..])),
-    });
-    let plain = plain.as_deref();
-    let got = match (plain, stored) {
-        (Some(value), _) => format!("got the value {:?}", name_of(value)),
-        (None, Some(_)) => "got an encrypted value that the group's key does not open".to_owned(),
-        (None, None) => "was deleted".to_owned(),
-    };
-    if let Some(wanted) = wanted.filter(|wanted| plain != Some(wanted.as_slice())) {
+    let got = got(&content);
+    if let Some(wanted) = wanted.filter(|wanted| content.plain() != Some(wanted.as_slice())) {
         let wanted = name_of(&wanted);
         let message = format!("{key} of {map} {got}; the receipt does not prove {wanted:?}");
         return Err(CliError::failed(message));
@@ -134,10 +157,9 @@ pub fn proves(
     value["written"] = json!({
         "map": map,
         "key": key,
-        "deleted": stored.is_none(),
-        "unreadable": stored.is_some() && plain.is_none(),
-        "value": plain.and_then(|value| std::str::from_utf8(value).ok()),
-        "value_base64": plain.map(|value| STANDARD.encode(value)),
+        "deleted": content == Content::Absent,
+        "unreadable": content == Content::Unreadable,
     });
+    show(&content, &mut value["written"]);
     Ok(Report::new(value, format!("{}\n{key} of {map} {got}", report.human)))
 }

@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Parser;
+use quorate_ledger::proofs::{ProofError, ServiceReceiptFile, ValueFile, WriteFile};
 
 use super::*;
-use crate::args::WrittenArgs;
+use crate::commands::seed::anchor;
 use crate::error::ErrorKind;
 
 #[derive(Parser)]
@@ -203,22 +204,54 @@ fn an_anchor_that_does_not_apply_is_refused() {
 fn an_entry_that_is_not_that_of_its_receipt_is_refused_without_a_claim() {
     let vector = vector("cft-receipt");
     let mut file = vector.all["file"].clone();
-    file[signed::ENTRY] = json!("AAAA");
+    file[ServiceReceiptFile::ENTRY] = json!("AAAA");
     assert!(vector.run(&file).is_err());
 }
 
 #[test]
 fn files_that_are_no_bundles_are_refused_with_the_missing_part() {
-    let receipt: VerifyFn = |file, seed| receipt::check(file, seed, &WrittenArgs::default());
-    for check in [block, receipt, chain] {
-        let error = check(&json!({}), None).expect_err("an empty file proves nothing");
-        assert!(error.message.contains("views"), "{error}");
+    for (name, file, part) in [
+        ("block", json!({}), "views"),
+        ("receipt", json!({}), "views"),
+        ("chain", json!({}), "views"),
+        ("change", json!({}), "req"),
+        ("chain", json!({ "views": "AAAA" }), "damaged"),
+    ] {
+        let error = vector(name).run(&file).expect_err("it proves nothing");
+        assert!(error.message.contains(part), "{name}: {error}");
     }
-    let error = proof(&json!({}), None).expect_err("an empty file proves nothing");
-    assert!(error.message.contains("req"), "{error}");
-    let garbage = json!({ "views": "AAAA" });
-    let error = chain(&garbage, None).expect_err("garbage proves nothing");
-    assert!(error.message.contains("damaged"), "{error}");
+}
+
+#[test]
+fn only_errors_of_receipts_speak_of_a_receipt() {
+    for vector in ["block", "value", "final", "state", "chain"].map(vector) {
+        for forgery in items(&vector.all["forgeries"]) {
+            let error = vector.run(&vector.forged(forgery)).err().map(|error| error.message);
+            assert!(!error.unwrap_or_default().contains("receipt:"), "{}", forgery["name"]);
+        }
+    }
+}
+
+#[test]
+fn the_library_refuses_a_trust_of_the_other_kind_of_group() {
+    let (blocks, service) = (vector("value").all, vector("cft-value").all);
+    let seed = seed::trust(output::text(&blocks, "seed")).expect("a seed");
+    let certificate = Trust::service(output::text(&service, "service_certificate").to_owned());
+    let value: ValueFile = typed(blocks["file"].clone()).expect("a file");
+    assert_eq!(value.check(&certificate).err(), Some(ProofError::NoService));
+    let write: WriteFile = typed(service["file"].clone()).expect("a file");
+    assert_eq!(write.check(&seed).err(), Some(ProofError::NoCertificate));
+    assert_eq!((&json!(value), &json!(write)), (&blocks["file"], &service["file"]));
+}
+
+#[test]
+fn the_golden_write_of_the_browser_holds() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../web/tests/files/cft");
+    let args = VerifyArgs { file: dir.join("write.json"), seed: None };
+    let by = |pem: &str| value::run(&args, Some(&dir.join(pem)), &Default::default());
+    let report = by("write.pem").expect("it holds").value;
+    assert_eq!([&report["value"], &report["caller"]], ["100", "token:billing-of-the-north"]);
+    assert!(by("service.pem").is_err());
 }
 
 #[test]

@@ -1,19 +1,18 @@
-//! `quorate verify value`: checks that a key has a value, or has none, after a block.
+//! `quorate verify value`: what a key has after a block, or what a transaction of a `cft` group has written to it.
 
 use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_ledger::sealed;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::proofs::{Content, ProvedValue, ProvedWrite, ValueFile, WriteFile};
 use quorate_ledger::value_proof::ValueProof;
-use quorate_ledger::view::ViewChain;
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+use super::receipt::entry_report;
 use super::{
-    anchor, anchored, bytes_named, decode, name_of, read, refuse_certificate, shown, verified_views,
+    anchored, by_certificate, by_seed, bytes_named, name_of, producers, read, shown, typed,
 };
 use crate::args::{VerifyArgs, WrittenArgs};
 use crate::error::{CliError, Result};
@@ -26,77 +25,103 @@ pub(super) fn run(
     expected: &WrittenArgs,
 ) -> Result<Report> {
     let file = read(&args.file)?;
-    if file.get("receipt").is_some_and(Value::is_object) {
-        super::refuse_seed(args)?;
-        return super::write::check(&file, certificate, expected);
+    if !file["receipt"].is_object() {
+        let trust = by_seed(args, certificate)?;
+        return of_state(&typed::<ValueFile>(file)?.check(&trust)?, expected);
     }
-    refuse_certificate(certificate)?;
-    let seed = args.seed.as_deref().map(anchor).transpose()?;
-    check(&file, seed.as_ref(), expected)
+    let missing = CliError::usage("a value of a cft group is checked by the service certificate").hint(
+        "give it with --service-cert FILE; `quorate kv get MAP KEY --prove FILE --service-cert FILE` writes it",
+    );
+    let trust = by_certificate(args, certificate, missing)?;
+    of_write(&typed::<WriteFile>(file)?.check(&trust)?, expected)
 }
 
-/// Checks a file of `kv get --prove` from a `poa` or `bft` group.
-///
-/// # Errors
-/// If the proof or the view chain is invalid, or the file proves something else than `expected`.
-pub fn check(file: &Value, seed: Option<&Seed>, expected: &WrittenArgs) -> Result<Report> {
-    let proof: ValueProof = decode(file, "proof")?;
-    let (genesis, views) = verified_views(file, seed)?;
-    proof
-        .verify_among(&views)
-        .map_err(|e| CliError::failed(format!("the proof does not hold: {e}")))?;
-    let cipher = match seed {
-        Some(seed) => seed.group.cipher_key.clone(),
-        None => decode::<ViewChain>(file, "views")?.cipher_key,
+fn of_state(proved: &ProvedValue, expected: &WrittenArgs) -> Result<Report> {
+    let ProvedValue { views, proof: ValueProof { header, certificate, map, key, .. }, content } =
+        proved;
+    let has = match content {
+        Content::Plain(value) => format!("has the value {:?}", name_of(value)),
+        Content::Unreadable => {
+            "has an encrypted value that the group's key does not open".to_owned()
+        }
+        Content::Absent => "has no value".to_owned(),
     };
-    let ValueProof { header, certificate, map, key, .. } = &proof;
-    let plain = proof.value().and_then(|stored| sealed::open(&cipher, None, map, key, stored));
-    let (present, plain) = (proof.value().is_some(), plain.as_deref());
-    let has = match plain {
-        Some(value) => format!("has the value {:?}", name_of(value)),
-        None if present => "has an encrypted value that the group's key does not open".to_owned(),
-        None => "has no value".to_owned(),
-    };
-    // The quotes escape line breaks, so a key cannot add lines to the report.
-    let says = format!("key {:?} of map {map:?} {has}", name_of(key));
-    let bytes = |text: &Option<String>| text.as_deref().map(bytes_named).transpose();
-    if expected.map.as_ref().is_some_and(|wanted| wanted != map)
-        || bytes(&expected.key)?.is_some_and(|wanted| wanted != *key)
-        || bytes(&expected.value)?.is_some_and(|wanted| plain != Some(wanted.as_slice()))
-    {
-        return Err(CliError::failed(format!("the file proves something else: {says}")));
-    }
     let time = OffsetDateTime::from_unix_timestamp_nanos(header.timestamp.into()).ok();
     let time = time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default();
     let value = json!({
         "ok": true,
-        "kind": "value",
         "group_id": header.group,
-        "map": map,
-        "key": std::str::from_utf8(key).ok(),
-        "key_base64": STANDARD.encode(key),
-        "present": present,
-        "unreadable": present && plain.is_none(),
-        "value": plain.and_then(|value| std::str::from_utf8(value).ok()),
-        "value_base64": plain.map(|value| STANDARD.encode(value)),
+        "unreadable": *content == Content::Unreadable,
         "block_id": header.id,
         "block_hash": header.hash(),
         "time": time,
         "view": header.view,
         "signatures": certificate.signatures.len(),
-        "anchor": shown(&genesis, seed.is_some()),
+        "anchor": shown(views),
     });
-    let view = views.iter().find(|view| view.number == header.view);
     let human = format!(
-        "{says}\n  after block {} of group {}, made at {time}\n  \
+        "after block {} of group {}, made at {time}\n  \
          the proof says nothing about later blocks\n  \
          {} of {} producers of view {} signed the block\n{}",
         header.id,
         header.group,
         certificate.signatures.len(),
-        view.map_or(0, |view| view.producers.len()),
+        producers(views, header),
         header.view,
-        anchored(&genesis, seed.is_some()),
+        anchored(views),
     );
-    Ok(Report::new(value, human))
+    report((map, key, content), &has, expected, Report::new(value, human))
+}
+
+fn of_write(proved: &ProvedWrite, expected: &WrittenArgs) -> Result<Report> {
+    let ProvedWrite { entry, map, key, content } = proved;
+    let mut basis = entry_report(entry);
+    basis.value["proves_latest"] = json!(false);
+    basis
+        .human
+        .insert_str(0, "the proof does not show that this is the latest write to the key\n  ");
+    report((map, key, content), &got(content), expected, basis)
+}
+
+/// Says what a write has done to its key.
+pub(super) fn got(content: &Content) -> String {
+    match content {
+        Content::Plain(value) => format!("got the value {:?}", name_of(value)),
+        Content::Unreadable => {
+            "got an encrypted value that the group's key does not open".to_owned()
+        }
+        Content::Absent => "was deleted".to_owned(),
+    }
+}
+
+/// Adds the fields that show a value to a JSON object.
+pub(super) fn show(content: &Content, object: &mut Value) {
+    object["value"] = json!(content.plain().and_then(|value| std::str::from_utf8(value).ok()));
+    object["value_base64"] = json!(content.plain().map(|value| STANDARD.encode(value)));
+}
+
+/// Puts a proved key and value before the report of their block or transaction, if they are the `expected` ones.
+fn report(
+    (map, key, content): (&str, &[u8], &Content),
+    has: &str,
+    expected: &WrittenArgs,
+    basis: Report,
+) -> Result<Report> {
+    // The quotes escape line breaks, so a key cannot add lines to the report.
+    let says = format!("key {:?} of map {map:?} {has}", name_of(key));
+    let bytes = |text: &Option<String>| text.as_deref().map(bytes_named).transpose();
+    if expected.map.as_ref().is_some_and(|wanted| wanted != map)
+        || bytes(&expected.key)?.is_some_and(|wanted| wanted != key)
+        || bytes(&expected.value)?.is_some_and(|wanted| content.plain() != Some(wanted.as_slice()))
+    {
+        return Err(CliError::failed(format!("the file proves something else: {says}")));
+    }
+    let mut value = basis.value;
+    value["kind"] = json!("value");
+    value["map"] = json!(map);
+    value["key"] = json!(std::str::from_utf8(key).ok());
+    value["key_base64"] = json!(STANDARD.encode(key));
+    value["present"] = json!(*content != Content::Absent);
+    show(content, &mut value);
+    Ok(Report::new(value, format!("{says}\n  {}", basis.human)))
 }

@@ -5,12 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use quorate_cli::args::{StateArgs, WrittenArgs};
+use quorate_cli::args::StateArgs;
 use quorate_cli::cluster::{Cluster, Group, NodeProcess};
 use quorate_cli::commands::{seed, verify};
 use quorate_cli::error::{CliError, Result};
 use quorate_client::Api;
 use quorate_client::calls::quorum::ChangeOptions;
+use quorate_ledger::proofs::{Content, ValueFile};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -231,10 +232,8 @@ impl Network {
             times.push(began.elapsed());
         }
         let file = serde_json::from_slice::<Value>(&answer).map_err(failed)?["proof"].take();
-        let seed = seed::anchor(&self.group.seed)?;
-        if verify::value::check(&file, Some(&seed), &WrittenArgs::default())?.value["present"]
-            != true
-        {
+        let trust = seed::trust(&self.group.seed)?;
+        if verify::typed::<ValueFile>(file.clone())?.check(&trust)?.content == Content::Absent {
             return Err(CliError::failed("a key that the benchmark has written has no value"));
         }
         if let Some(path) = out {

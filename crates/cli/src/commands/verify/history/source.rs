@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use quorate_crypto::bls::BlsGeneration;
 use quorate_ledger::block::Block;
-use quorate_ledger::ccf::{Transaction, files};
+use quorate_ledger::ccf::Transaction;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::BlockId;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::proofs::{LedgerSummary, Trust};
 use quorate_node::archive::BlockReader;
 use quorate_node::archive::place::ArchiveStore;
 use quorate_node::config::{NodeConfig, Overrides};
@@ -21,7 +21,7 @@ use quorate_storage::disk::RealDisk;
 
 use crate::commands::keys;
 use crate::commands::seed::anchor;
-use crate::commands::signed::{LedgerSummary, visit_ledger};
+use crate::commands::signed::visit_ledger;
 use crate::commands::verify::{certificate_of, refuse_certificate};
 use crate::error::{CliError, Result};
 
@@ -122,21 +122,13 @@ impl Source {
 
     /// Verifies all entries of a `cft` group, and shows each to `visit` with its bytes and public writes. No signature
     /// covers those after the last one.
-    pub fn entries(&self, mut visit: impl FnMut(&[u8], &Transaction)) -> Result<LedgerSummary> {
+    pub fn entries(&self, visit: impl FnMut(&[u8], &Transaction)) -> Result<LedgerSummary> {
         // An archive keeps the files that are not complete in a directory of their own.
         let dirs = [self.dir.clone(), self.dir.join("newest")];
         let dirs = Vec::from_iter(dirs.into_iter().filter(|dir| dir.is_dir()));
-        let ledger = visit_ledger(&dirs, |chunk| {
-            for entry in files::entries(chunk).map(|(entries, _)| entries).unwrap_or_default() {
-                if let Ok(transaction) = Transaction::decode_public(entry) {
-                    visit(entry, &transaction);
-                }
-            }
-        })?;
-        match &self.certificate {
-            None => ledger.belongs_to(&Seed::new(self.group.clone(), Vec::new(), None))?,
-            Some(pem) => ledger.is_signed_by(pem)?,
-        }
+        let ledger = visit_ledger(&dirs, visit)?;
+        let by_seed = || Trust::group(self.group.clone());
+        ledger.check(&self.certificate.clone().map_or_else(by_seed, Trust::service))?;
         Ok(ledger)
     }
 }

@@ -1,4 +1,3 @@
-use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::hash::sha256;
 use quorate_crypto::view::ViewKey;
 
@@ -35,7 +34,7 @@ fn of_four() -> GroupFixture {
 
 fn check(file: &[u8], group: &GroupDescriptor) -> Result<Finding, ForkError> {
     let fork = Fork::read(file)?;
-    fork.verify::<BlsGeneration>(group, None).map(|()| fork.finding)
+    fork.check(&Trust::group(group.clone())).map(|()| fork.finding)
 }
 
 #[test]
@@ -261,7 +260,8 @@ fn nobody_outside_a_service_can_frame_it() {
     for lineage in [&replaced, &extended] {
         let fork = prove(lineage, &one, &other).unwrap();
         assert_eq!(check(&fork.to_json(), &group), Err(RootError::Lineage.into()));
-        assert_eq!(fork.verify::<BlsGeneration>(&group, Some(&theirs)), Ok(()));
+        let trust = Trust { group: Some(group.clone()), service: Some(theirs.clone()) };
+        assert_eq!(fork.check(&trust), Ok(()));
     }
     // A recovery that the old key has signed makes the new certificate the group's.
     let (_, handover) = stranger.link(&first.nodes[0].service_key().unwrap(), 0).unwrap();

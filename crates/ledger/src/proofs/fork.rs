@@ -4,18 +4,18 @@ use std::borrow::Borrow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::hash::Digest;
-use quorate_crypto::keygen::KeyGeneration;
 use serde::{Deserialize, Serialize};
 
+use super::Trust;
 use crate::block::BlockInfo;
 use crate::ccf::Tree;
 use crate::ccf::root::{Lineage, PrefixPath, RootError, SignedRoot, contradicts};
 use crate::codec::Canonical;
 use crate::group::GroupDescriptor;
 use crate::ids::GroupId;
-pub use crate::limits::MAX_FORK;
-use crate::limits::MAX_LINKS;
+use crate::limits::{MAX_FORK, MAX_LINKS};
 use crate::view::{ChainError, GenesisLink, Link, View, ViewChain};
 use crate::witness::{HeadError, signers};
 
@@ -25,7 +25,7 @@ pub enum ForkError {
     /// The file is malformed, too long, or of a later version.
     #[error("the file is no proof of a fork that this release reads: {0}")]
     Form(String),
-    /// The proof is of another group.
+    /// The proof is of another group, or the verifier has no seed.
     #[error("the proof is of another group than the seed")]
     Group,
     /// The view chain is wrong.
@@ -142,7 +142,7 @@ pub struct Fork {
     kind: Version,
     /// The group.
     pub group_id: GroupId,
-    /// What the proof shows. In a file this is a claim until [`Fork::verify`] has succeeded.
+    /// What the proof shows. In a file this is a claim until [`Fork::check`] has succeeded.
     pub finding: Finding,
     evidence: Evidence,
 }
@@ -201,16 +201,14 @@ impl Fork {
         matches!(self.evidence, Evidence::Service { .. })
     }
 
-    /// Checks the proof from the group's seed. For a `cft` group, a certificate (PEM) in `service` takes the place of
+    /// Checks the proof from the group's seed. For a `cft` group, a trusted certificate takes the place of
     /// the owner's word for the service.
     ///
     /// # Errors
     /// [`ForkError`].
-    pub fn verify<G: KeyGeneration>(
-        &self,
-        group: &GroupDescriptor,
-        service: Option<&str>,
-    ) -> Result<(), ForkError> {
+    pub fn check(&self, trust: &Trust) -> Result<(), ForkError> {
+        let (group, service) =
+            (trust.group.as_ref().ok_or(ForkError::Group)?, trust.service.as_deref());
         if self.group_id != group.id || self.is_of_service() != group.consensus.is_service() {
             return Err(ForkError::Group);
         }
@@ -225,7 +223,7 @@ impl Fork {
                 }
                 let links = links.iter().map(|link| decode(link)).collect::<Result<_, _>>()?;
                 let chain = ViewChain { genesis, cipher_key: group.cipher_key.clone(), links };
-                Finding::of_blocks(heads, group, &chain.verify::<G>()?)?
+                Finding::of_blocks(heads, group, &chain.verify::<BlsGeneration>()?)?
             }
             Evidence::Service { roots, path, lineage } => {
                 if service.is_none() {

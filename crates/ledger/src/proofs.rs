@@ -1,0 +1,77 @@
+//! Proof files: what a node gives away so that anybody can check a fact offline.
+//!
+//! Each type reads and writes the JSON of its file. A file is only a claim. Its `check` takes what
+//! the verifier [trusts](Trust), and returns the facts that signatures cover.
+//!
+//! | fact | `poa` and `bft` groups | `cft` groups |
+//! |---|---|---|
+//! | a block, or a whole ledger | [`BlockFile`] | [`LedgerCheck`] |
+//! | a transaction | [`ReceiptFile`] | [`ServiceReceiptFile`] |
+//! | the value of a key | [`ValueFile`] | [`WriteFile`] |
+//! | a final height of a parallel chain | [`FinalFile`] | [`ServiceFinalFile`] |
+//! | the committees | [`ViewsFile`], [`ChangeFile`] | |
+//! | two histories of one group | [`Fork`] | [`Fork`] |
+
+mod blocks;
+mod change;
+mod error;
+mod finality;
+mod fork;
+mod ledger;
+mod service;
+mod trust;
+
+use std::marker::PhantomData;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+pub use self::blocks::{
+    BlockFile, Content, ProvedBlock, ProvedTrx, ProvedValue, ReceiptFile, ValueFile, ViewsFile,
+};
+pub use self::change::{ChangeFile, ProvedChange};
+pub use self::error::ProofError;
+pub use self::finality::{FinalFile, FinalHeight, ServiceFinalFile};
+pub use self::fork::{Finding, Fork, ForkError, Side};
+pub use self::ledger::{IdentityChange, LedgerCheck, LedgerSummary};
+pub use self::service::{ProvedEntry, ProvedWrite, ServiceReceiptFile, WriteFile};
+pub use self::trust::{Trust, VerifiedViews};
+use crate::codec::Canonical;
+
+/// A JSON field with the canonical encoding of a `T` in base64. It is decoded on demand, so that an
+/// error can name the field, and a file passes on what a newer release has encoded.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Encoded<T>(Value, #[serde(skip)] PhantomData<T>);
+
+impl<T> Default for Encoded<T> {
+    fn default() -> Self {
+        Value::Null.into()
+    }
+}
+
+impl<T> From<Value> for Encoded<T> {
+    fn from(field: Value) -> Self {
+        Self(field, PhantomData)
+    }
+}
+
+impl<T: Canonical> Encoded<T> {
+    /// Encodes a part.
+    #[must_use]
+    pub fn new(part: &T) -> Self {
+        Value::from(STANDARD.encode(part.to_bytes())).into()
+    }
+
+    /// Decodes the part. It verifies nothing.
+    ///
+    /// # Errors
+    /// If the field is absent or malformed. The error has its `name`.
+    pub fn decode(&self, name: &'static str) -> Result<T, ProofError> {
+        let text = self.0.as_str().ok_or(ProofError::Missing(name))?;
+        let bytes = STANDARD.decode(text).map_err(|error| ProofError::Base64(name, error))?;
+        T::from_bytes(&bytes).map_err(|error| ProofError::Damaged(name, error))
+    }
+}

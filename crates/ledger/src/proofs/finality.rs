@@ -1,0 +1,99 @@
+//! Proofs that a main group has recorded a height of a parallel chain as final.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{Encoded, ProofError, ProvedEntry, Trust, VerifiedViews, ViewsFile};
+use crate::ccf::entry::PUBLIC;
+use crate::codec::Canonical as _;
+use crate::parallel::{FINAL_MAP, Final, Title, key};
+use crate::state::WriteSet;
+use crate::written::Written;
+
+/// A final height of a parallel chain.
+#[derive(Clone, Debug)]
+pub struct FinalHeight {
+    /// The chain.
+    pub title: Title,
+    /// The height.
+    pub height: u64,
+    /// The main group's record of it.
+    pub record: Final,
+}
+
+impl FinalHeight {
+    fn find(
+        writes: &WriteSet,
+        map: &str,
+        title: &str,
+        height: Option<u64>,
+    ) -> Result<Self, ProofError> {
+        let wrong = |what: &str| ProofError::NotFinal(what.to_owned());
+        let title: Title = title.parse().map_err(|_| wrong("it names no chain"))?;
+        let height = height.ok_or_else(|| wrong("it names no height"))?;
+        let found = writes.get(map, &key(&title, &height.to_be_bytes())).flatten();
+        let found = found.ok_or_else(|| wrong("nothing there has made this height final"))?;
+        let record = Final::from_bytes(found).map_err(|error| wrong(&error.to_string()))?;
+        Ok(Self { title, height, record })
+    }
+}
+
+/// Claims that a height is final in a `poa` or `bft` main group.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(tag = "kind", rename = "quorate.final.v1", default)]
+pub struct FinalFile {
+    /// The main group's views.
+    #[serde(flatten)]
+    pub chain: ViewsFile,
+    /// The parallel chain.
+    pub title: String,
+    /// The height.
+    pub height: Option<u64>,
+    /// The writes of the block that has made the height final.
+    pub written: Encoded<Written>,
+}
+
+impl FinalFile {
+    /// Verifies the record. Returns it with the block that has written it.
+    ///
+    /// # Errors
+    /// [`ProofError`].
+    pub fn check(
+        &self,
+        trust: &Trust,
+    ) -> Result<(FinalHeight, Written, VerifiedViews), ProofError> {
+        let (views, written) = (self.chain.check(trust)?, self.written.decode("written")?);
+        let verified = written.verify_among(&views.all);
+        verified.map_err(|error| ProofError::Block(written.header.id, error))?;
+        let found = FinalHeight::find(&written.writes, FINAL_MAP, &self.title, self.height)?;
+        Ok((found, written, views))
+    }
+}
+
+/// Claims that a height is final in a `cft` main group.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(tag = "kind", rename = "quorate.final.cft.v1", default)]
+pub struct ServiceFinalFile {
+    /// The main group. No signature covers this field.
+    pub group_id: Option<String>,
+    /// The parallel chain.
+    pub title: String,
+    /// The height.
+    pub height: Option<u64>,
+    /// The [receipt](crate::ccf::Receipt) of the transaction that has made the height final.
+    pub receipt: Value,
+    /// That transaction's ledger entry, in base64.
+    pub entry: Option<String>,
+}
+
+impl ServiceFinalFile {
+    /// Verifies the record. Returns it with the transaction that has written it.
+    ///
+    /// # Errors
+    /// [`ProofError`].
+    pub fn check(&self, trust: &Trust) -> Result<(FinalHeight, ProvedEntry), ProofError> {
+        let entry = ProvedEntry::check(&self.receipt, self.entry.as_deref(), trust)?;
+        let map = format!("{PUBLIC}{FINAL_MAP}");
+        Ok((FinalHeight::find(entry.writes()?, &map, &self.title, self.height)?, entry))
+    }
+}

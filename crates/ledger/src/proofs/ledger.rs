@@ -1,0 +1,174 @@
+//! The whole ledger of a `cft` group as a proof: its entries, and who vouches for their signer.
+
+use quorate_crypto::hash::{Digest, sha256};
+
+use super::{ProofError, Trust};
+use crate::ccf::files::{self, ChunkName};
+use crate::ccf::maps::{
+    GENESIS, GENESIS_BLOCK, OWNER_SIGNATURE, SERVICE_HANDOVERS, SERVICE_INFO, SINGLE, ServiceInfo,
+    read_row,
+};
+use crate::ccf::notary::hands_over;
+use crate::ccf::validate::{EcVerifier, LedgerFault, ValidateError};
+use crate::ccf::{Snapshot, Transaction, TxId, Validator};
+use crate::codec::Canonical as _;
+use crate::genesis::GenesisBlock;
+
+/// A change of the service's identity.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct IdentityChange {
+    /// The transaction that changed the certificate.
+    pub at: TxId,
+    /// Whether the previous service key signed the new certificate.
+    pub handed_over: bool,
+}
+
+/// The summary of a validated ledger.
+#[derive(Debug, Default)]
+pub struct LedgerSummary {
+    /// Number of its chunk files.
+    pub files: usize,
+    /// The snapshot after which the ledger begins; 0.0 if it begins with the first entry.
+    pub after: TxId,
+    /// The last entry.
+    pub last: TxId,
+    /// The last signature. Later entries are not authenticated.
+    pub signed: TxId,
+    /// Number of verified signatures.
+    pub signatures: u64,
+    /// Root of the Merkle tree over all entries. Ledgers with equal roots are equal.
+    pub root: Digest,
+    /// Certificate of the service at the end, PEM.
+    pub service_certificate: String,
+    /// Status of the service at the end.
+    pub service_status: String,
+    /// The genesis block and the owner's signature from the first entry.
+    genesis: Option<(Vec<u8>, Vec<u8>)>,
+    /// Certificate of the service at the start, PEM.
+    first_certificate: String,
+    /// The recoveries, in order. Each gave the service a new certificate.
+    pub recoveries: Vec<IdentityChange>,
+}
+
+impl LedgerSummary {
+    /// Number of entries after the last signature.
+    #[must_use]
+    pub const fn unsigned(&self) -> u64 {
+        self.last.seqno - self.signed.seqno
+    }
+
+    /// Checks that a trusted certificate is the last one, and has signed. Checks that a trusted
+    /// owner has signed the first certificate, and each service key the next one.
+    ///
+    /// # Errors
+    /// [`ProofError`].
+    pub fn check(&self, trust: &Trust) -> Result<(), ProofError> {
+        if let Some(certificate) = &trust.service {
+            if certificate.trim() != self.service_certificate.trim() {
+                return Err(ProofError::OtherService);
+            }
+            self.is_signed_after(self.recoveries.last().map_or(0, |recovery| recovery.at.seqno))?;
+        }
+        let Some(group) = &trust.group else { return Ok(()) };
+        let wrong = |what| Err(ProofError::Unfounded(what));
+        let Some((block, statement)) = &self.genesis else {
+            return wrong("the ledger's first entry names no genesis block");
+        };
+        if GenesisBlock::from_bytes(block).ok().as_ref() != Some(&group.genesis) {
+            return wrong("they are of different groups");
+        }
+        if !group.owner.verify(&sha256(self.first_certificate.as_bytes()), statement) {
+            return wrong("the owner of the seed has not signed the service certificate");
+        }
+        match self.recoveries.iter().find(|recovery| !recovery.handed_over) {
+            None => self.is_signed_after(0),
+            Some(recovery) => Err(ProofError::NoHandover(recovery.at)),
+        }
+    }
+
+    /// An entry that only names a certificate proves nothing, because it needs no key.
+    const fn is_signed_after(&self, seqno: u64) -> Result<(), ProofError> {
+        if self.signed.seqno > seqno { Ok(()) } else { Err(ProofError::Unsigned) }
+    }
+}
+
+/// Validates the chunk files of a ledger, one after the other.
+pub struct LedgerCheck {
+    validator: Validator<EcVerifier>,
+    found: LedgerSummary,
+}
+
+impl LedgerCheck {
+    /// Begins after a verified snapshot, or with the first entry.
+    ///
+    /// # Errors
+    /// If the snapshot cannot begin a ledger.
+    pub fn new(snapshot: Option<&Snapshot>) -> Result<Self, LedgerFault> {
+        let mut found = LedgerSummary::default();
+        let Some(snapshot) = snapshot else {
+            return Ok(Self { validator: Validator::new(EcVerifier, None), found });
+        };
+        let validator = Validator::after(snapshot, EcVerifier, None)?;
+        let row = |key: &[u8]| snapshot.state.get(GENESIS, key).map(|row| row.to_vec());
+        (found.after, found.genesis) = (snapshot.id, row(GENESIS_BLOCK).zip(row(OWNER_SIGNATURE)));
+        // If a recovery preceded the snapshot, this is not the certificate that the owner signed.
+        found.first_certificate = validator.service().map(|s| s.cert.clone()).unwrap_or_default();
+        Ok(Self { validator, found })
+    }
+
+    /// Validates the next file, and shows `visit` each entry with its public writes.
+    ///
+    /// # Errors
+    /// [`ValidateError`].
+    pub fn add(
+        &mut self,
+        name: &ChunkName,
+        chunk: &[u8],
+        mut visit: impl FnMut(&[u8], &Transaction),
+    ) -> Result<(), ValidateError> {
+        let entries = files::entries(chunk).map(|(entries, _)| entries);
+        if name.last.is_none() && entries.as_ref().is_ok_and(Vec::is_empty) {
+            // The node creates a chunk file before it has an entry for it.
+            return Ok(());
+        }
+        let mut certificate = self.validator.service().map(|service| service.cert.clone());
+        self.validator.add_chunk(name, chunk)?;
+        self.found.files += 1;
+        for entry in entries.unwrap_or_default() {
+            let Ok(transaction) = Transaction::decode_public(entry) else { continue };
+            visit(entry, &transaction);
+            let at = transaction.id;
+            let row = |map: &str, key: &[u8]| Some(transaction.writes.get(map, key)??.to_vec());
+            let service = row(SERVICE_INFO, &SINGLE);
+            let service = service.and_then(|row| read_row::<ServiceInfo>(SERVICE_INFO, &row).ok());
+            let Some(ServiceInfo { cert, .. }) = service else { continue };
+            if at.seqno == 1 {
+                self.found.genesis = row(GENESIS, GENESIS_BLOCK).zip(row(GENESIS, OWNER_SIGNATURE));
+                self.found.first_certificate.clone_from(&cert);
+            }
+            // A file can end with the certificate with which it began, and have another one in between.
+            if let Some(before) = certificate.replace(cert.clone()).filter(|old| *old != cert) {
+                let signature = row(SERVICE_HANDOVERS, &at.seqno.to_be_bytes());
+                let handed_over = signature.is_some_and(|s| hands_over(&before, &cert, &s));
+                self.found.recoveries.push(IdentityChange { at, handed_over });
+            }
+        }
+        Ok(())
+    }
+
+    /// What the files so far hold. [`LedgerSummary::check`] tells whose ledger it is.
+    #[must_use]
+    pub fn finish(self) -> LedgerSummary {
+        let Self { validator, found } = self;
+        let service = validator.service();
+        LedgerSummary {
+            last: validator.last(),
+            signed: validator.signed(),
+            signatures: validator.signatures(),
+            root: validator.tree().root(),
+            service_certificate: service.map(|s| s.cert.clone()).unwrap_or_default(),
+            service_status: service.map(|s| format!("{:?}", s.status)).unwrap_or_default(),
+            ..found
+        }
+    }
+}
