@@ -83,7 +83,7 @@ class Posts(Case):
         self.assertGreater(sum(counts), accepted)
 
     @slow
-    @tries("api.md", "the latest 1,000 that it has")
+    @tries("api-quorum.md", "the latest 1,000 that it has")
     def test_dropped_transactions(self, listed):
         """A denial that is ordered first makes the node drop the sender's posts that wait."""
         group, resume = self.stopped_group()
@@ -96,8 +96,8 @@ class Posts(Case):
         group.settle()
         self.assertEqual(len(self.api.get(f"{group.path}/pubqueue?status=FAIL")["Data"]), listed)
 
-    @tries("api.md", "`num` (20, at most 1000)")
-    @tries("api.md", "its latest 100 posts")
+    @tries("api-quorum.md", "`num` (20, at most 1000)")
+    @tries("api-quorum.md", "its latest 100 posts")
     def test_lists(self, default, limit, latest):
         group = self.node.group()
         at_once(lambda _: until("room", lambda: group.post(b"{}")), limit + 1)

@@ -74,7 +74,7 @@ class Bodies(Case):
             at_once(lambda _: self.refused(lambda: self.api.post(path, values), "invalid_body"), 8)
         group.post(b'{"a":[%s0]}' % (b"0," * 2 * limit))
 
-    @tries("api.md", "has at most 128 levels")
+    @tries("api-quorum.md", "has at most 128 levels")
     def test_nesting(self, limit):
         group = self.node.group()
         self.bounded(limit, lambda levels: group.post(b'{"a":' * levels + b"0" + b"}" * levels), "invalid_body")
@@ -103,9 +103,9 @@ class Fields(Case):
 
         self.bounded(limit, create, "invalid_request", *TOO_LARGE)
 
-    @tries("api.md", "`block_format` + (up to 4")
-    @tries("api.md", "`app_key` (4 to 20 characters)")
-    @tries("api.md", "`group_name` (2 to 100 characters)")
+    @tries("api-quorum.md", "`block_format` + (up to 4")
+    @tries("api-quorum.md", "`app_key` (4 to 20 characters)")
+    @tries("api-quorum.md", "`group_name` (2 to 100 characters)")
     def test_group(self, block_format, app_key, name):
         def create(**fields):
             self.api.post("/api/v1/group", GROUP | fields)
@@ -114,7 +114,7 @@ class Fields(Case):
         self.bounded(app_key, lambda size: create(app_key="𝄞" * size), "invalid_request")
         self.bounded(block_format, lambda number: create(block_format=number), "invalid_request")
 
-    @tries("api.md", "`name` (1 to 100 characters), `role`, `allow_groups` (at most 20")
+    @tries("api-quorum.md", "`name` (1 to 100 characters), `role`, `allow_groups` (at most 20")
     def test_token(self, name, groups):
         def create(size, count):
             request = {"name": "𝄞" * size, "role": "read", "expires_at": "2100-01-01T00:00:00Z"}
@@ -125,20 +125,20 @@ class Fields(Case):
         self.bounded(name, lambda size: create(size, groups), "invalid_request")
         self.bounded(groups, lambda count: create(1, count), "invalid_request")
 
-    @tries("api.md", "a JSON array of at most 64 multiaddresses")
+    @tries("api-quorum.md", "a JSON array of at most 64 multiaddresses")
     @tries("api.md", "`addresses`: at most 64 multiaddresses")
     def test_addresses(self, dialed, kept):
         address = self.start("other").address
         self.bounded(dialed, lambda n: self.api.post("/api/v1/network/peers", [address] * n), "invalid_request")
         self.bounded(kept, lambda n: self.api.post("/api/v1/peers", {"addresses": [address] * n}), "invalid_request")
 
-    @tries("api.md", "a JSON object of at most 307,172 bytes (300 KiB with the 28 bytes of its encryption)")
+    @tries("api-quorum.md", "a JSON object of at most 307,172 bytes (300 KiB with the 28 bytes of its encryption)")
     def test_post(self, limit, encrypted, overhead):
         self.assertEqual(limit + overhead, encrypted)
         group = self.node.group()
         self.bounded(limit, lambda size: group.ordered(group.post(post_of(size))), "invalid_request", *TOO_LARGE)
 
-    @tries("api.md", "`memo` (at most 4,096 bytes)")
+    @tries("api-quorum.md", "`memo` (at most 4,096 bytes)")
     def test_memo(self, limit):
         group = self.node.group()
         request = {"group_id": group.id, "action": "add", "type": "user"}
@@ -156,9 +156,9 @@ class Fields(Case):
         vote = {"action": "add", "member": group.key}
         self.bounded(limit, lambda n: self.api.post(f"{group.path}/committee", vote | {"weight": n}), "invalid_request")
 
-    @tries("api.md", "`block_format must be from 1 to 4")
-    @tries("api.md", "at most 604,800,000 ms")
-    @tries("api.md", "`agreement_tick_count` is at most 1,000,000, and `start_from_epoch` at most 2^53")
+    @tries("api-quorum.md", "`block_format must be from 1 to 4")
+    @tries("api-quorum.md", "at most 604,800,000 ms")
+    @tries("api-quorum.md", "`agreement_tick_count` is at most 1,000,000, and `start_from_epoch` at most 2^53")
     def test_consensus_change(self, block_format, tick, count, epoch):
         usual = {"start_from_epoch": 1, "trx_epoch_tick": 500, "agreement_tick_length": 5000}
         for name, limit in {
