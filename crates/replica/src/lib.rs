@@ -37,6 +37,7 @@ pub mod dropped;
 pub mod executor;
 mod fields;
 pub mod incident;
+pub mod kv;
 pub mod limits;
 pub mod machine;
 mod packing;

@@ -9,8 +9,9 @@ use quorate_consensus::ordering::{Ordering, OrderingMessage};
 use quorate_crypto::made;
 use quorate_node::groups::cft::keys::NodeKeys;
 use quorate_node::incident::OUTLINE_HEADER;
+use quorate_replica::api::{Input, Ticket};
 use quorate_replica::incident::{Entry, Kind, SegmentLimits, Sink, write_entry};
-use quorate_replica::{Replica, api, cft, parallel};
+use quorate_replica::{Replica, cft, parallel};
 use quorate_testbed::keyed::KeyedGeneration;
 
 use crate::fixtures::group::{fast_signatures, scenes};
@@ -25,7 +26,7 @@ pub fn check(input: &[u8]) {
             file,
             outlines,
             image::<Replica<Ordering<KeyedGeneration>>>,
-            image::<Vec<api::Input<OrderingMessage>>>,
+            image::<Vec<Input<OrderingMessage>>>,
             image::<cft::member::Member<NodeKeys>>,
             image::<Vec<cft::api::Input>>,
             image::<parallel::member::Member>,
@@ -108,7 +109,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let (mut leader, recording) = (Leader::found(), Recording::default());
     leader.driver.record(Box::new(recording.clone()));
     let input =
-        cft::api::Input::Command(api::Ticket(1), service::write(vec![service::put("map", 1)], 1));
+        cft::api::Input::Command(Ticket(1), service::write(vec![service::put("map", 1)], 1));
     let inputs = vec![input];
     seeds.push(tagged(5, Saver::of(&inputs).to_bytes()));
     inputs.into_iter().for_each(|input| leader.turn(input));

@@ -9,11 +9,9 @@ use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::ccf::validate::EcVerifier;
 use quorate_ledger::ccf::{Notary as _, TxId, Validator};
 use quorate_ledger::proto::TrxType;
-use quorate_replica::cft::api::{
-    Code, Command, Consistency, Error, Input, MemberChange, Op, OpResult, PeerRef, Reply, Ticket,
-    TxStatus,
-};
+use quorate_replica::cft::api::{Command, Input, MemberChange, PeerRef, Reply, Ticket, TxStatus};
 use quorate_replica::cft::wire::{Introduction, JoinAnswer, JoinRequest, Packet};
+use quorate_replica::kv::{Code, Consistency, Error, Op, OpResult};
 
 use crate::fixtures::group::{self, GROUP};
 use crate::fixtures::service::{Leader, NOTARY, key, put, secret, write};

@@ -45,7 +45,7 @@ pub enum AskError {
     Query(#[from] QueryError),
     /// A `cft` group has refused the request, or cannot answer now.
     #[error(transparent)]
-    Service(#[from] quorate_replica::cft::api::Error),
+    Service(#[from] quorate_replica::kv::Error),
     /// This machine's clock is so wrong that producers would refuse every trx.
     #[error("{0}")]
     Clock(String),

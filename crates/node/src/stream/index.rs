@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_crypto::hash::{Digest, Hasher};
-use quorate_replica::cft::api::{Code, Error};
+use quorate_replica::kv::{Code, Error};
 use quorate_storage::disk::RealDisk;
 use quorate_storage::error::StoreError;
 use quorate_storage::keys::{KeyHash, KeyIndex};

@@ -28,8 +28,7 @@ use self::filling::{Withheld, fill};
 pub use self::queries::CftLedger;
 use self::taped::TapedLog;
 use super::api::{
-    Address, Begin, Code, Config, Error, Input, LedgerSecret, Notice, Output, PeerRef, Status,
-    Ticket, TxId,
+    Address, Begin, Config, Input, LedgerSecret, Notice, Output, PeerRef, Status, Ticket, TxId,
 };
 use super::joining::{Joining, Progress};
 use super::keys::Keys;
@@ -37,6 +36,7 @@ use super::limits::{LOG_PACKET_BYTES, MAX_PACKET_MESSAGES, READ_BACK_BYTES};
 use super::member::{Member, MemberStep, Remains, cannot_write};
 use super::wire::{Packet, weight};
 use crate::incident::record::Recorder;
+use crate::kv::{Code, Error};
 use crate::limits::STALL_RETRY_MS;
 use crate::packing::Capacity;
 use quorate_consensus::raft::durable::{Log, Recovered, SnapshotFile};

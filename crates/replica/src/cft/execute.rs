@@ -5,9 +5,9 @@ use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, State, Value, WriteSet};
 use quorate_ledger::trx::MAX_TRX;
 
-use super::api::{Code, Error, Op, OpResult};
 use super::kv::{Store, merge};
 use super::limits::{MAX_IDEMPOTENCY_KEY, MAX_OPS, MAX_RANGE, MAX_REQUEST, MAX_RESULTS};
+use crate::kv::{Code, Error, Op, OpResult};
 
 /// The state that operations read.
 #[derive(Clone, Copy, Debug)]

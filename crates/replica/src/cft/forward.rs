@@ -14,9 +14,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 
-use super::api::{Code, Command, Error, PeerRef, Ticket};
+use super::api::{Command, PeerRef, Ticket};
 use super::limits::{FORWARD_ATTEMPTS, FORWARD_RETRY_MS, MAX_REFUSALS};
 use super::waits::WaiterId;
+use crate::kv::{Code, Error};
 
 /// A command that waits for the leader.
 #[derive(Clone, PartialEq, Eq, Debug, Image)]

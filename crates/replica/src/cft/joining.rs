@@ -8,8 +8,7 @@ use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::recipient::{EncryptKey, open_sealed};
 
 use super::api::{
-    Address, Admission, Code, Config, Error, Input, LedgerSecret, Notice, Output, PeerRef,
-    ServiceSecrets,
+    Address, Admission, Config, Input, LedgerSecret, Notice, Output, PeerRef, ServiceSecrets,
 };
 use super::download::{Arrived, Part, SnapshotDownload};
 use super::keys::Keys;
@@ -17,6 +16,7 @@ use super::limits::{JOIN_ATTEMPTS, JOIN_MS, PART_ATTEMPTS};
 use super::member::SEAL_CONTEXT;
 use super::wire::{JoinAnswer, JoinRequest, Packet};
 use crate::api::{Awaited, WaitingFor};
+use crate::kv::{Code, Error};
 use crate::limits::STANDSTILL_MS;
 use quorate_consensus::raft::durable::SnapshotFile;
 

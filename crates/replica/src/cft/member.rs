@@ -52,9 +52,7 @@ use quorate_consensus::raft::{
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::maps::{SERVICE_ENDORSEMENTS, node_key};
 
-use super::api::{
-    Address, Code, Command, Config, Error, Input, Notice, Output, PeerRef, Reply, TxStatus,
-};
+use super::api::{Address, Command, Config, Input, Notice, Output, PeerRef, Reply, TxStatus};
 use super::chain::Chain;
 use super::forward::Forwards;
 use super::keys::Keys;
@@ -63,6 +61,7 @@ use super::limits::{HAND_OVER_TIMEOUTS, MAX_FORWARDS, MAX_QUEUED, MAX_WAITERS};
 use super::nodes::digest;
 use super::waits::{Origin, PendingAnswer, Waiter, Waits};
 use super::wire::Packet;
+use crate::kv::{Code, Error};
 use address::AddressReport;
 use applicants::Applicants;
 use behind::Behind;

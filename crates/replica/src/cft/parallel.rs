@@ -26,12 +26,12 @@ use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{Maps, StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::{self, Limits, MAX_TRX, Sender};
 
-use super::api::{Code, Error};
 use super::execute::ReadState;
 use super::kv::Store;
 use crate::api::QueryError;
 use crate::executor::{self, Refusal, SYSTEM, parallel};
 use crate::fields::read_bool;
+use crate::kv::{Code, Error};
 use crate::parallel::{ChainRecord, MainGroup, MainHeights};
 use crate::query::parallel::{MAX_BLOCKS, MainLedger, standing};
 

@@ -7,7 +7,8 @@ use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 
-use super::api::{Error, OpResult, PeerRef, Ticket, TxId, TxStatus};
+use super::api::{PeerRef, Ticket, TxId, TxStatus};
+use crate::kv::{Error, OpResult};
 
 /// The origin of a command, which gets the answer.
 #[derive(Clone, PartialEq, Eq, Debug, Image)]

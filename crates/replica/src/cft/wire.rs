@@ -19,7 +19,8 @@ use quorate_crypto::hash::{Digest, Hasher};
 use quorate_ledger::codec::{Canonical, CodecError, Reader, VERSION, Writer};
 use quorate_ledger::ids::GroupId;
 
-use super::api::{Command, Error, NodeId, PeerRef, Reply, TxId, TxStatus};
+use super::api::{Command, NodeId, PeerRef, Reply, TxId, TxStatus};
+use crate::kv::Error;
 use crate::limits::MAX_PACKET;
 use crate::wire::{MAGIC, WIRE_VERSION};
 

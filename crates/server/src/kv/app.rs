@@ -13,6 +13,7 @@ use quorate_node::groups::cft::unexpected;
 use quorate_node::node::Hosted;
 use quorate_replica::cft::api::{Consistency, Op};
 use quorate_replica::cft::read_state;
+use quorate_replica::kv::{Consistency, Op};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -182,7 +182,7 @@ impl Shown {
 
 #[cfg(test)]
 mod tests {
-    use quorate_replica::cft::api::Op;
+    use quorate_replica::kv::Op;
 
     use super::{Encoding, Operation, json_of, operations};
     use crate::kv::Refusal;

@@ -4,7 +4,7 @@
 
 use axum::http::request::Parts;
 use percent_encoding::percent_decode_str;
-use quorate_replica::cft::api::{Code, Error};
+use quorate_replica::kv::{Code, Error};
 
 use super::store::Store;
 use super::target::hosted;

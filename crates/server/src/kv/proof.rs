@@ -8,8 +8,8 @@ use quorate_node::groups::AskError;
 use quorate_node::groups::cft::unexpected;
 use quorate_node::node::Hosted;
 use quorate_replica::api::QueryError;
-use quorate_replica::cft::api::Op;
 use quorate_replica::cft::check_ops;
+use quorate_replica::kv::Op;
 use serde_json::json;
 
 use super::store::{Position, Store};

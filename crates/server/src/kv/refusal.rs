@@ -6,7 +6,7 @@ use quorate_client::answers::error::Cause;
 use quorate_ledger::ids::TrxId;
 use quorate_node::groups::AskError;
 use quorate_replica::api::CommandError;
-use quorate_replica::cft::api::{Code, Error};
+use quorate_replica::kv::{Code, Error};
 use serde_json::{Value, json};
 
 use super::store::Position;

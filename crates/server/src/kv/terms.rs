@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
 use percent_encoding::percent_decode_str;
 use quorate_ledger::state::Value;
-use quorate_replica::cft::api::{Code, Consistency, Error, Op, Wait};
+use quorate_replica::kv::{Code, Consistency, Error, Op, Wait};
 use serde::{Deserialize, Deserializer};
 
 use super::store::{Call, Mode, Position, Store, only_gets};

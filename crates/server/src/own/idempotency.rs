@@ -3,8 +3,8 @@
 
 use quorate_ledger::ids::TrxId;
 use quorate_replica::api::CommandError;
-use quorate_replica::cft::api::{Code, Error};
 use quorate_replica::executor::Refusal;
+use quorate_replica::kv::{Code, Error};
 use quorate_replica::query::progress::Progress;
 
 use quorate_node::groups::AskError;

@@ -23,9 +23,9 @@ use quorate_node::groups::parallel::{self, FollowError, Follower, chains_of, rea
 use quorate_node::node::{Hosted, NodeError};
 use quorate_node::stream::{StreamedLedger, final_height};
 use quorate_replica::api::CommandError;
-use quorate_replica::cft::api::Code;
 use quorate_replica::executor::parallel::assets::{self, ASSETS};
 use quorate_replica::executor::parallel::{self as records, Founded, commits, proposals};
+use quorate_replica::kv::Code;
 use quorate_replica::parallel::block::Block;
 use quorate_replica::parallel::member::Status;
 use serde_json::{Value, json};

@@ -11,9 +11,8 @@ use std::sync::Arc;
 use quorate_consensus::raft::Seqno;
 use quorate_ledger::ccf::stamp::Caller;
 use quorate_ledger::state::Value;
-use quorate_replica::cft::api::{
-    Code, Command, Consistency, Error, Op, OpResult, Reply, TxId, TxStatus, Wait,
-};
+use quorate_replica::cft::api::{Command, Reply, TxId, TxStatus};
+use quorate_replica::kv::{Code, Consistency, Error, Op, OpResult, Wait};
 
 use super::Checker;
 use crate::properties::Violation;

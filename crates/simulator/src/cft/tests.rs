@@ -15,9 +15,8 @@ use quorate_ledger::ccf::entry::Flags;
 use quorate_ledger::ccf::maps::{self, NodeInfo, NodeStatus, SIGNATURES, SINGLE};
 use quorate_ledger::ccf::{LedgerSecret, Transaction};
 use quorate_ledger::state::{Value, WriteSet};
-use quorate_replica::cft::api::{
-    Code, Command, Consistency, Error, Op, OpResult, Reply, TxId, TxStatus, Wait,
-};
+use quorate_replica::cft::api::{Command, Reply, TxId, TxStatus};
+use quorate_replica::kv::{Code, Consistency, Error, Op, OpResult, Wait};
 use rand::SeedableRng;
 use rand_chacha::ChaCha20Rng;
 

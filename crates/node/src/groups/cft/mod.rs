@@ -34,10 +34,10 @@ use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
 use quorate_p2p::{Incoming, Network, Verdict};
 use quorate_replica::cft::api::{
-    Code, Command, Error, Input, MemberChange, NodeInfo, PeerRef, Reply, Status, TxId, TxStatus,
-    Wait,
+    Command, Input, MemberChange, NodeInfo, PeerRef, Reply, Status, TxId, TxStatus,
 };
 use quorate_replica::cft::wire::Packet;
+use quorate_replica::kv::{Code, Error, Wait};
 use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
 

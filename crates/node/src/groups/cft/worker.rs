@@ -16,17 +16,17 @@ use quorate_ledger::ids::GroupId;
 use quorate_p2p::Network;
 use quorate_replica::cft::api::{Admission, Command, Error, Input, Notice, Output, Reply};
 use quorate_replica::cft::{CftDriver, CftLedger, CftTurnOutput, DeferredWork};
+use quorate_replica::kv::Error;
 use quorate_storage::background;
 use quorate_storage::cft::Reader;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::error::StoreError;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::Live;
 use super::identity::Identity;
 use super::keys::NodeKeys;
-use super::known;
 use super::log::DiskLog;
+use super::{Live, known};
 use crate::groups::{AtOnce, Callers, NextTurn, QueueLimits, Timer, Worker, log_stall, send};
 
 /// The limits of the waiting work. One turn takes all waiting commands.

@@ -10,13 +10,14 @@ use quorate_ledger::state::{State, Value};
 
 use super::{CftDriver, cannot_write, not_admitted, stopped_because};
 use crate::cft::api::{
-    Code, ConsensusInfo, Entries, Error, MemberChange, NetworkInfo, NodeInfo, Plan, Removable,
-    Seqno, ServiceStatus, StateInfo, Status, TxId, TxStatus, View,
+    ConsensusInfo, Entries, MemberChange, NetworkInfo, NodeInfo, Plan, Removable, Seqno,
+    ServiceStatus, StateInfo, Status, TxId, TxStatus, View,
 };
 use crate::cft::keys::Keys;
 use crate::cft::limits::READ_BACK_BYTES;
 use crate::cft::member::Member;
 use crate::cft::parallel::Main;
+use crate::kv::{Code, Error};
 use crate::limits::STREAMED_BYTES;
 use crate::query::ledger::read_each;
 use crate::query::parallel::MainLedger;

@@ -9,10 +9,11 @@ use quorate_ledger::ccf::signature::is_signature;
 use quorate_ledger::ccf::{Transaction, TxId};
 
 use super::CftDriver;
-use crate::cft::api::{Code, Error, TxStatus};
+use crate::cft::api::TxStatus;
 use crate::cft::keys::Keys;
 use crate::cft::limits::{RECEIPT_BYTES, RECEIPT_ENTRIES};
 use crate::cft::member::Member;
+use crate::kv::{Code, Error};
 use quorate_consensus::raft::durable::Log;
 
 fn internal(what: impl Display) -> Error {

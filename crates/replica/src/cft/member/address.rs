@@ -16,11 +16,11 @@ use quorate_ledger::ccf::maps::{self, NodeInfo, NodeStatus};
 use quorate_ledger::state::WriteSet;
 
 use super::Member;
-use crate::cft::api::{Code, Error};
 use crate::cft::keys::Keys;
 use crate::cft::limits::{TELL_ADDRESS_MAX_MS, TELL_ADDRESS_MS};
 use crate::cft::nodes::{digest, peer_text};
 use crate::cft::wire::{JoinRequest, Packet};
+use crate::kv::{Code, Error};
 
 /// Whether and when this node has to report its address to the leader.
 #[derive(Debug, Default, Image)]

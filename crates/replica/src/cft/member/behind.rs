@@ -15,10 +15,11 @@ use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::snapshot::Snapshot;
 
 use super::Member;
-use crate::cft::api::{Code, Config, Error, LedgerSecret, Notice, Output, PeerRef};
+use crate::cft::api::{Config, LedgerSecret, Notice, Output, PeerRef};
 use crate::cft::download::{Arrived, Part, SnapshotDownload};
 use crate::cft::keys::Keys;
 use crate::cft::wire::Packet;
+use crate::kv::{Code, Error};
 use quorate_consensus::raft::durable::SnapshotFile;
 
 /// The snapshot that a member which is far behind fetches.

@@ -14,9 +14,7 @@ use rand_core::Rng as _;
 use super::keyed::KeyedRow;
 use super::reads::{AfterConfirmation, PendingRead};
 use super::{Member, refused};
-use crate::cft::api::{
-    Code, Command, Consistency, Error, Op, OpResult, Reply, Ticket, TxStatus, Wait,
-};
+use crate::cft::api::{Command, Reply, Ticket, TxStatus};
 use crate::cft::execute::{ExecutionResult, ReadState, check, execute};
 use crate::cft::keys::Keys;
 use crate::cft::limits::{
@@ -26,6 +24,7 @@ use crate::cft::limits::{
 use crate::cft::parallel;
 use crate::cft::waits::{Origin, PendingAnswer, Waiter};
 use crate::cft::wire::codec::write_ops;
+use crate::kv::{Code, Consistency, Error, Op, OpResult, Wait};
 
 /// Approximate length of a result in a packet, in bytes.
 pub(super) fn weight(result: &OpResult) -> usize {

@@ -9,8 +9,8 @@ use quorate_ledger::ccf::stamp::{Caller, Stamp};
 use quorate_ledger::state::WriteSet;
 
 use super::{Member, refused, row_key};
-use crate::cft::api::{Code, Error};
 use crate::cft::keys::Keys;
+use crate::kv::{Code, Error};
 
 impl<K: Keys> Member<K> {
     /// Appends a transaction of the leader itself.

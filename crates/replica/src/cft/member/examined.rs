@@ -4,9 +4,9 @@ use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 
 use super::Member;
-use crate::cft::api::{Code, Error};
 use crate::cft::history::{Examined, History};
 use crate::cft::keys::Keys;
+use crate::kv::{Code, Error};
 
 /// Which entries of the log the member can give to others.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Image)]

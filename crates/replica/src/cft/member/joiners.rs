@@ -9,11 +9,12 @@ use quorate_ledger::state::{WriteError, WriteSet};
 
 use super::open::base64_of;
 use super::{Member, row_key};
-use crate::cft::api::{Code, Error, PeerRef};
+use crate::cft::api::PeerRef;
 use crate::cft::keys::Keys;
 use crate::cft::limits::{MAX_JOIN_FIELD, MAX_PENDING_NODES};
 use crate::cft::nodes::{REMOVED, digest, peer_text};
 use crate::cft::wire::{JoinAnswer, JoinRequest, Packet};
+use crate::kv::{Code, Error};
 
 /// The context to which a joiner's sealed secrets are bound.
 pub(in crate::cft) const SEAL_CONTEXT: &[u8] = b"quorate.cft.secrets.v1";

@@ -14,10 +14,11 @@ use quorate_ledger::state::{WriteError, WriteSet};
 
 use super::open::base64_to;
 use super::{Member, row_key};
-use crate::cft::api::{Code, Error, MemberChange, Plan};
+use crate::cft::api::{MemberChange, Plan};
 use crate::cft::keys::Keys;
 use crate::cft::limits::ANSWER_MS;
 use crate::cft::nodes::{Change, MEMBER_CHANGE, REMOVED, digest};
+use crate::kv::{Code, Error};
 
 fn too_large(error: WriteError) -> Error {
     Error::new(Code::RequestBodyTooLarge, error.to_string())

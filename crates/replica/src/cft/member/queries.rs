@@ -7,13 +7,13 @@ use quorate_ledger::ccf::maps::{
 };
 
 use super::Member;
-use crate::cft::api::PeerRef;
 use crate::cft::api::{
-    Blocked, Code, ConfigurationInfo, ConsensusInfo, Error, NetworkInfo, NodeInfo, Removable,
+    Blocked, ConfigurationInfo, ConsensusInfo, NetworkInfo, NodeInfo, PeerRef, Removable,
     StateInfo, Status,
 };
 use crate::cft::keys::Keys;
 use crate::cft::nodes::peer_of;
+use crate::kv::{Code, Error};
 
 impl<K: Keys> Member<K> {
     pub(in crate::cft) fn committed_service(&self) -> Result<ServiceInfo, Error> {

@@ -7,9 +7,10 @@ use quorate_consensus::image::Image;
 use quorate_consensus::limits::MAX_RAFT_READS;
 use quorate_ledger::ccf::TxId;
 
-use crate::cft::api::{Error, Op, Reply};
+use crate::cft::api::Reply;
 use crate::cft::limits::MAX_READS;
 use crate::cft::waits::Origin;
+use crate::kv::{Error, Op};
 
 /// What to do for a linearizable read when this node knows that it has led since the read arrived.
 #[derive(Debug, Image)]

@@ -11,11 +11,12 @@ use quorate_ledger::ccf::TxId;
 
 use super::packets::FORWARDS;
 use super::{MemberStep, commands};
-use crate::cft::api::{Code, Error, Output, PeerRef, Reply, Ticket, TxStatus};
+use crate::cft::api::{Output, PeerRef, Reply, Ticket, TxStatus};
 use crate::cft::forward::{ForwardStatus, ReceivedForwards};
 use crate::cft::limits::MAX_REFUSALS;
 use crate::cft::waits::Origin;
 use crate::cft::wire::{Forwarded, Packet};
+use crate::kv::{Code, Error};
 
 /// What a member remembers of commands in order to answer them.
 #[derive(Debug, Default, Image)]

@@ -11,12 +11,11 @@ use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::maps::{ENDORSED_CERTIFICATES, NODES_INFO, SERVICE_INFO};
 
 use super::Member;
-use crate::cft::api::{
-    Code, Command, Consistency, Error, Input, Op, Output, Reply, Ticket, TxStatus,
-};
+use crate::cft::api::{Command, Input, Output, Reply, Ticket, TxStatus};
 use crate::cft::execute::{ReadState, check, execute};
 use crate::cft::keys::Keys;
 use crate::cft::nodes::MEMBER_CHANGE;
+use crate::kv::{Code, Consistency, Error, Op};
 
 /// The maps from which queries about the group's nodes and certificates are answered.
 const OF_THE_GROUP: [&str; 4] = [NODES_INFO, SERVICE_INFO, ENDORSED_CERTIFICATES, MEMBER_CHANGE];

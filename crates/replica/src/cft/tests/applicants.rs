@@ -1,8 +1,9 @@
 //! Nodes that have asked to join and died, and nodes that are only slow.
 
 use super::world::World;
-use crate::cft::api::{Code, Command, MemberChange, NodeStatus};
+use crate::cft::api::{Command, MemberChange, NodeStatus};
 use crate::cft::limits::{ANSWER_MS, PENDING_SILENT_MS};
+use crate::kv::Code;
 
 fn status(world: &World, of: &str) -> Option<NodeStatus> {
     let nodes = world.driver("a").ledger().nodes().expect("readable");

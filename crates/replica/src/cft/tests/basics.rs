@@ -5,7 +5,8 @@ use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::stamp::Caller;
 
 use super::world::{World, committed, put, write};
-use crate::cft::api::{Code, Command, Consistency, Op, OpResult, Reply, TxStatus, Wait};
+use crate::cft::api::{Command, Reply, TxStatus};
+use crate::kv::{Code, Consistency, Op, OpResult, Wait};
 
 fn quiet(_: &mut crate::cft::api::Config) {}
 

@@ -5,11 +5,10 @@ use quorate_consensus::raft::{Phase, Role};
 use quorate_ledger::ccf::Notary as _;
 
 use super::world::{HashKeys, World, committed, peer, put, write};
-use crate::cft::api::{
-    Code, Command, Input, MemberChange, NodeStatus, Removable, Reply, TxStatus, Wait,
-};
+use crate::cft::api::{Command, Input, MemberChange, NodeStatus, Removable, Reply, TxStatus};
 use crate::cft::keys::Keys as _;
 use crate::cft::wire::{Introduction, Packet};
+use crate::kv::{Code, Wait};
 
 fn quiet(_: &mut crate::cft::api::Config) {}
 

@@ -4,7 +4,8 @@ use quorate_consensus::raft::Role;
 use quorate_ledger::ccf::maps::ServiceStatus;
 
 use super::world::{HashKeys, World, committed, put, secret, write};
-use crate::cft::api::{Begin, Command, MemberChange, Reply, TxStatus, Wait};
+use crate::cft::api::{Begin, Command, MemberChange, Reply, TxStatus};
+use crate::kv::Wait;
 
 fn quiet(_: &mut crate::cft::api::Config) {}
 

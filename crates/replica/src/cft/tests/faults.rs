@@ -5,12 +5,10 @@ use std::collections::BTreeMap;
 use rand_core::Rng as _;
 
 use super::world::{World, committed, peer, put, write};
-use crate::cft::api::Caller;
-use crate::cft::api::{
-    Code, Command, Input, MemberChange, Op, OpResult, Reply, Ticket, TxStatus, Wait,
-};
+use crate::cft::api::{Caller, Command, Input, MemberChange, Reply, Ticket, TxStatus};
 use crate::cft::limits::READ_BACK_BYTES;
 use crate::cft::wire::Packet;
+use crate::kv::{Code, Op, OpResult, Wait};
 
 fn quiet(_: &mut crate::cft::api::Config) {}
 
@@ -46,7 +44,7 @@ fn an_unsent_suffix_goes_from_pending_to_invalid() {
     // transactions continues.
     let read = |session| Command::Read {
         ops: vec![Op::Get { map: "records".into(), key: b"k".to_vec() }],
-        consistency: crate::cft::api::Consistency::Local,
+        consistency: crate::kv::Consistency::Local,
         session: Some(session),
     };
     let broken = world.command(&leader, read(lost));

@@ -15,7 +15,8 @@ use quorate_ledger::trx;
 use uuid::Uuid;
 
 use super::world::{GROUP, TestDriver, World, committed};
-use crate::cft::api::{Code, Command, Op, Ticket, Wait};
+use crate::cft::api::{Command, Ticket};
+use crate::kv::{Code, Op, Wait};
 use crate::parallel::commits::Settings;
 use crate::parallel::member::Reason;
 use crate::parallel::{ChainDriver, ChainRecord, Config, MainGroup, MainHeights, Output};

@@ -3,10 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::world::{World, committed, put, write};
-use crate::cft::api::Caller;
-use crate::cft::api::{
-    Code, Command, Error, MemberChange, Op, Reply, Ticket, TxId, TxStatus, Wait,
-};
+use crate::cft::api::{Caller, Command, MemberChange, Reply, Ticket, TxId, TxStatus};
+use crate::kv::{Code, Error, Op, Wait};
 
 fn quiet(_: &mut crate::cft::api::Config) {}
 

@@ -1,9 +1,8 @@
 //! A member whose disk cannot be written serves what was durable before, and refuses all writes.
 
 use super::world::{World, committed, put, write};
-use crate::cft::api::{
-    Code, Command, Config, Consistency, Error, Op, OpResult, Reply, TxId, TxStatus, Wait,
-};
+use crate::cft::api::{Command, Config, Reply, TxId, TxStatus};
+use crate::kv::{Code, Consistency, Error, Op, OpResult, Wait};
 
 fn quiet(_: &mut Config) {}
 

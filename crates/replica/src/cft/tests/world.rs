@@ -22,13 +22,14 @@ pub use quorate_testbed::notary::HashKeys;
 use quorate_testbed::notary::proves;
 
 use crate::cft::api::{
-    Address, Begin, Command, Config, Error, Input, MemberChange, Notice, Op, Output, PeerRef,
-    Reply, Ticket, TxStatus, Wait,
+    Address, Begin, Command, Config, Input, MemberChange, Notice, Output, PeerRef, Reply, Ticket,
+    TxStatus,
 };
 use crate::cft::driver::OpenError;
 use crate::cft::keys::Keys;
 use crate::cft::wire::Packet;
 use crate::cft::{CftDriver, DeferredWork};
+use crate::kv::{Error, Op, Wait};
 use quorate_consensus::raft::durable::{Log, Recovered, SnapshotFile};
 
 impl Keys for HashKeys {

@@ -9,15 +9,13 @@ use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, Value};
 
 use super::{Forwarded, Introduction, JoinAnswer, JoinRequest, Packet};
-use crate::cft::api::{
-    Caller, Code, Command, Consistency, Error, MemberChange, NodeId, Op, OpResult, PeerRef, Reply,
-    TxId, TxStatus, Wait,
-};
+use crate::cft::api::{Caller, Command, MemberChange, NodeId, PeerRef, Reply, TxId, TxStatus};
 use crate::cft::limits::{
     MAX_ERROR_TEXT, MAX_FORWARDS, MAX_IDEMPOTENCY_KEY, MAX_JOIN_FIELD, MAX_OPS,
     MAX_PACKET_MESSAGES, MAX_PEER, MAX_RANGE, SNAPSHOT_PART,
 };
 use crate::fields::read_bool;
+use crate::kv::{Code, Consistency, Error, Op, OpResult, Wait};
 
 fn tag<T>(what: &'static str) -> Result<T, CodecError> {
     Err(CodecError::Invalid(what))

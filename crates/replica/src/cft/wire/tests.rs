@@ -1,6 +1,6 @@
 use super::*;
-use crate::cft::api::Caller;
-use crate::cft::api::{Code, Consistency, MemberChange, Op, OpResult, Wait};
+use crate::cft::api::{Caller, MemberChange};
+use crate::kv::{Code, Consistency, Op, OpResult, Wait};
 
 fn group() -> GroupId {
     GroupId::from_random([7; 16])

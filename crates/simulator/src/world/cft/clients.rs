@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use quorate_ledger::state::Value;
-use quorate_replica::cft::api::{Code, Command, Consistency, Error, Op, Reply, TxId, Wait};
+use quorate_replica::cft::api::{Command, Reply, TxId};
+use quorate_replica::kv::{Code, Consistency, Error, Op, Wait};
 use rand::RngExt;
 
 use super::{Asker, CftEvent, CftWorld, MemberId, raft_of};

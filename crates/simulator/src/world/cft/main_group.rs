@@ -5,7 +5,8 @@ use quorate_ledger::ccf::stamp::Caller;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::state::State;
-use quorate_replica::cft::api::{Command, Error, Op, Reply, TxStatus, Wait};
+use quorate_replica::cft::api::{Command, Reply, TxStatus};
+use quorate_replica::kv::{Error, Op, Wait};
 use quorate_replica::parallel::MainGroup;
 use rand_chacha::ChaCha20Rng;
 

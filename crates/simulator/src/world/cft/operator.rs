@@ -3,9 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_replica::cft::api::{
-    Code, Command, Error, MemberChange, NodeId, NodeInfo, NodeStatus, Reply,
-};
+use quorate_replica::cft::api::{Command, MemberChange, NodeId, NodeInfo, NodeStatus, Reply};
+use quorate_replica::kv::{Code, Error};
 use rand::RngExt;
 
 use super::{CftEvent, CftWorld, MemberId};

@@ -11,9 +11,10 @@ use quorate_ledger::ccf::signature::Identities;
 use quorate_ledger::ccf::{Transaction, Tree};
 
 use super::{CftLedger, not_admitted};
-use crate::cft::api::{Error, Seqno};
+use crate::cft::api::Seqno;
 use crate::cft::keys::Keys;
 use crate::cft::member::Member;
+use crate::kv::Error;
 
 impl<K: Keys, L: Log<Error: Display>> CftLedger<'_, K, L> {
     /// The member, also after it has stopped: a signature of another history stops it, and leaves what it has executed
