@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_replica::dropped::Dropped;
+use quorate_replica::blocks::dropped::Dropped;
 use tokio::sync::broadcast;
 
 use crate::limits::MAX_DROPPED_EVENTS;

@@ -26,12 +26,13 @@ use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::state::{State, WriteSet};
-use quorate_replica::api::{CommandError, QueryError};
+use quorate_replica::api::QueryError;
+use quorate_replica::blocks::api::CommandError;
+use quorate_replica::blocks::query::ledger::Stored;
 use quorate_replica::cft::api as cft;
 use quorate_replica::executor::infer_log;
 use quorate_replica::limits::MAX_STREAMED_BLOCKS;
 use quorate_replica::parallel::block::Block as ChainBlock;
-use quorate_replica::query::ledger::Stored;
 
 use crate::groups::AskError;
 use crate::groups::cft::{Ledger, Service};

@@ -18,11 +18,13 @@
 //! groups. [`replay`] checks a block of other producers by the same rules.
 
 mod change;
+mod checked;
 pub mod committee;
 mod execute;
 mod infer;
 mod layout;
 pub mod parallel;
+pub mod proposal;
 mod rules;
 pub mod users;
 pub mod writers;
@@ -46,6 +48,7 @@ use quorate_ledger::trx::peek_id;
 use quorate_ledger::view::View;
 
 pub use change::{admit_result, next_view};
+pub use checked::{CheckedTrx, DecodedTrx};
 pub use committee::Position;
 pub(crate) use execute::maps;
 pub use execute::{Executed, execute, genesis_state};
@@ -63,8 +66,7 @@ pub use rules::{
 pub(crate) use rules::{admit_signature, open};
 
 use self::committee::Roster;
-use crate::proposal::{Proposal, block_time};
-use crate::wire::CheckedTrx;
+use self::proposal::{Proposal, block_time};
 
 /// What the rules need to know of the ledger and the pool.
 pub struct LedgerLookup<'a, E> {

@@ -1,4 +1,25 @@
-//! Cuts lists into parts that fit into one packet each.
+//! Cuts lists into parts that fit into one packet or answer each.
+
+use std::sync::Arc;
+
+use crate::limits::{MAX_STREAMED_BLOCKS, STREAMED_BYTES};
+
+/// Reads the records with the first of these numbers, as many as fit in one answer.
+pub(crate) fn read_each<E>(
+    numbers: &[u64],
+    read: impl Fn(u64) -> Result<Option<Arc<[u8]>>, E>,
+) -> Result<Vec<Option<Arc<[u8]>>>, E> {
+    let (mut records, mut size) = (Vec::new(), 0);
+    for number in numbers.iter().take(MAX_STREAMED_BLOCKS) {
+        let record = read(*number)?;
+        size += record.as_ref().map_or(0, |bytes| bytes.len());
+        records.push(record);
+        if size >= STREAMED_BYTES {
+            break;
+        }
+    }
+    Ok(records)
+}
 
 /// How much of a list one packet takes.
 #[derive(Clone, Copy, Debug)]

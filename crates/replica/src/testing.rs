@@ -29,16 +29,15 @@ use quorate_testbed::network::{Flight, Network, Next};
 use rand_chacha::ChaCha20Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 
-use crate::api::{
-    Address, Command, CommandError, GroupConfig, Input, Notice, Output, PeerRef, Reply, Ticket,
-};
+use crate::api::{Address, PeerRef, Ticket};
 use crate::blocks::BlockDriver;
+use crate::blocks::api::{Command, CommandError, GroupConfig, Input, Notice, Output, Reply};
+use crate::blocks::query::BlockLedger;
+use crate::blocks::query::search::SearchCriteria;
+use crate::blocks::replica::OpenError;
+use crate::blocks::wire::{Inbound, VerifyContext, verify};
 use crate::driver::TurnOutput;
 use crate::limits::SNAPSHOT_BLOCKS;
-use crate::query::BlockLedger;
-use crate::query::search::SearchCriteria;
-use crate::replica::OpenError;
-use crate::wire::{Inbound, VerifyContext, verify};
 
 pub type Core = Ordering<BlsGeneration>;
 pub type TestDriver = BlockDriver<Core, MemoryJournal>;

@@ -9,7 +9,7 @@ use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::format::Format;
 use quorate_ledger::proto::Admission;
 use quorate_ledger::trx::MARKERS;
-use quorate_replica::change::limits::MAX_ATTEMPT_TICKS;
+use quorate_replica::blocks::change::limits::MAX_ATTEMPT_TICKS;
 use serde_json::{Value, json};
 
 use super::standing;

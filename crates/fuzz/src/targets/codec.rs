@@ -21,13 +21,13 @@ use quorate_ledger::stored;
 use quorate_ledger::value_proof::ValueProof;
 use quorate_ledger::view::{Link, View, ViewChain};
 use quorate_ledger::written::Written;
-use quorate_replica::change::ChangeMessage;
-use quorate_replica::dropped::Dropped;
+use quorate_replica::blocks::change::ChangeMessage;
+use quorate_replica::blocks::dropped::Dropped;
+use quorate_replica::blocks::wire::{self, CommitteeMessage, Inbound};
 use quorate_replica::executor::committee::Roster;
 use quorate_replica::executor::parallel::Founded;
+use quorate_replica::executor::proposal::Proposal;
 use quorate_replica::parallel::block::Block as ChainBlock;
-use quorate_replica::proposal::Proposal;
-use quorate_replica::wire::{self, CommitteeMessage, Inbound};
 
 use crate::fixtures::{golden, group};
 use crate::input::{Case, choose, tagged};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_consensus::core::{Time, Topic};
-use quorate_replica::api::Input;
+use quorate_replica::blocks::api::Input;
 use quorate_testbed::journal::MemoryJournal;
 
 use crate::fixtures::group::{self, Member};

@@ -9,9 +9,11 @@ use quorate_consensus::ordering::{Ordering, OrderingMessage};
 use quorate_crypto::made;
 use quorate_node::groups::cft::keys::NodeKeys;
 use quorate_node::incident::OUTLINE_HEADER;
-use quorate_replica::api::{Input, Ticket};
+use quorate_replica::api::Ticket;
+use quorate_replica::blocks::Replica;
+use quorate_replica::blocks::api::Input;
 use quorate_replica::incident::{Entry, Kind, SegmentLimits, Sink, write_entry};
-use quorate_replica::{Replica, cft, parallel};
+use quorate_replica::{cft, parallel};
 use quorate_testbed::keyed::KeyedGeneration;
 
 use crate::fixtures::group::{fast_signatures, scenes};

@@ -6,7 +6,6 @@ use quorate_ledger::ids::BlockId;
 use quorate_p2p::frame::{self, Frame, FrameKind};
 use quorate_p2p::presence::{self, Presence};
 use quorate_replica::cft::wire::Packet as CftPacket;
-use quorate_replica::wire::{self, Inbound, VerifyContext};
 
 use crate::fixtures::START_MS;
 use crate::fixtures::group::{self, GROUP};

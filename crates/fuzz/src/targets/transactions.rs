@@ -22,8 +22,8 @@ use quorate_ledger::state::State;
 use quorate_ledger::trx;
 use quorate_ledger::view::View;
 use quorate_replica::executor::parallel::{self, Founded};
+use quorate_replica::executor::proposal::Proposal;
 use quorate_replica::executor::{self, LedgerLookup, Parent, RuleContext};
-use quorate_replica::proposal::Proposal;
 use quorate_testbed::keyed::KeyedGeneration;
 
 use crate::fixtures::group::{self, GROUP, member_key};

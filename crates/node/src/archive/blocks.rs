@@ -7,10 +7,11 @@ use quorate_ledger::block::Block;
 use quorate_ledger::codec::{Canonical as _, Reader, Writer};
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_replica::api::{Input, PeerRef};
+use quorate_replica::api::PeerRef;
+use quorate_replica::blocks::api::Input;
+use quorate_replica::blocks::query::Certified;
+use quorate_replica::blocks::wire::{CertifiedBytes, Inbound, InboundBlock};
 use quorate_replica::limits::{FETCH_BYTES, MAX_FETCH_BLOCKS, MAX_PACKET};
-use quorate_replica::query::Certified;
-use quorate_replica::wire::{CertifiedBytes, Inbound, InboundBlock};
 use tokio::time::{Instant, sleep};
 
 use super::ArchiveError;

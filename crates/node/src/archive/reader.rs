@@ -2,7 +2,7 @@
 
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::GroupId;
-use quorate_replica::wire::CertifiedBytes;
+use quorate_replica::blocks::wire::CertifiedBytes;
 
 use super::parts::Parts;
 use super::place::ArchiveStore;

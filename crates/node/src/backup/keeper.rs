@@ -7,9 +7,8 @@ use std::time::{Duration, Instant};
 
 use quorate_consensus::core::{Core, Durable as _, Recovered};
 use quorate_ledger::ids::GroupId;
-use quorate_replica::api::Silence;
-use quorate_replica::blocks::BlockDriver;
-use quorate_replica::returned;
+use quorate_replica::blocks::api::Silence;
+use quorate_replica::blocks::{BlockDriver, returned};
 use quorate_storage::disk::Disk;
 use quorate_storage::error::StoreError;
 use quorate_storage::store::GroupStore;

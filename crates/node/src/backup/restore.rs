@@ -19,7 +19,7 @@ use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::receipt::certified_among;
 use quorate_ledger::seed::Seed;
 use quorate_ledger::state::{State, StateTree};
-use quorate_replica::{Replay, genesis_note, returned};
+use quorate_replica::blocks::{Replay, genesis_note, returned};
 use quorate_storage::disk::RealDisk;
 use quorate_storage::store::{GroupStore, Options};
 

@@ -14,7 +14,7 @@ use quorate_consensus::core::{Journal as _, Recovered};
 use quorate_ledger::codec::{Canonical as _, Writer};
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::seed::Seed;
-use quorate_replica::genesis_of;
+use quorate_replica::blocks::genesis_of;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::error::StoreError;
 use quorate_storage::store::{GroupStore, Options};

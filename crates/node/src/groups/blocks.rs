@@ -35,18 +35,18 @@ use quorate_ledger::stored;
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
 use quorate_p2p::Network;
-use quorate_replica::OpenError as ReplicaError;
-use quorate_replica::api::{
-    Command, CommandError, Decided, GroupConfig, GroupStatus, Input, Output, PeerRef, QueryError,
-    REFUSED, Reply, Ticket,
+use quorate_replica::api::{PeerRef, QueryError, Ticket};
+use quorate_replica::blocks::api::{
+    Command, CommandError, Decided, GroupConfig, GroupStatus, Input, Output, REFUSED, Reply,
 };
-use quorate_replica::author::{Author, Draft};
-use quorate_replica::blocks::BlockDriver;
+use quorate_replica::blocks::author::{Author, Draft};
+use quorate_replica::blocks::query::BlockLedger;
+use quorate_replica::blocks::wire::{VerifiedLookup, VerifyContext};
+use quorate_replica::blocks::{BlockDriver, OpenError as ReplicaError};
 use quorate_replica::driver::TurnOutput;
+use quorate_replica::executor::CheckedTrx;
 use quorate_replica::incident::Sink;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
-use quorate_replica::query::BlockLedger;
-use quorate_replica::wire::{CheckedTrx, VerifiedLookup, VerifyContext};
 use quorate_storage::disk::{DiskError, RealDisk};
 use quorate_storage::error::OpenError as StoreError;
 use quorate_storage::posts::Tail;

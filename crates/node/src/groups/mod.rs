@@ -21,7 +21,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_ledger::ids::GroupId;
-use quorate_replica::api::{Address, CommandError, QueryError, Ticket};
+use quorate_replica::api::{Address, QueryError, Ticket};
+use quorate_replica::blocks::api::CommandError;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 

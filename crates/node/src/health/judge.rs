@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_replica::api::{Awaited, REFUSED};
+use quorate_replica::api::Awaited;
+use quorate_replica::blocks::api::REFUSED;
 
 use super::Level::{Fault, Unready, Warning};
 use super::{Absence, Behind, Facts, Finding, Health, Kind, Level, Voter, Voters, Wait};

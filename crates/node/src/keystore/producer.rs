@@ -9,7 +9,7 @@
 
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
-use quorate_replica::LastWord;
+use quorate_replica::blocks::LastWord;
 use serde::{Deserialize, Serialize};
 
 use super::{Keystore, KeystoreError, hexadecimal};

@@ -9,7 +9,7 @@ use quorate_ledger::block::Block;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::trx::{MARKERS, TrxType};
-pub use quorate_replica::query::search::Opener;
+pub use quorate_replica::blocks::query::search::Opener;
 use serde::Serialize;
 use serde_json::value::RawValue;
 

@@ -13,7 +13,7 @@ use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::proofs::{Finding, Fork};
 use quorate_ledger::witness::{Head, signers};
 use quorate_replica::api::PeerRef;
-use quorate_replica::wire::encode_fetch_blocks;
+use quorate_replica::blocks::wire::encode_fetch_blocks;
 use tokio::time::{Instant, sleep};
 
 use super::height;

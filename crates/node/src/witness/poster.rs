@@ -10,9 +10,9 @@ use quorate_ledger::ids::{BlockId, GroupId, TrxId};
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::trx::decrypt_payload;
 use quorate_ledger::witness::{Head, RECORDS, Record, record_key};
+use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::cft::api::{Caller, Command, TxStatus};
 use quorate_replica::kv::{Op, Wait};
-use quorate_replica::query::progress::Progress;
 use tokio::time::{Instant, sleep};
 
 use super::{Pair, Recorded, Stored, height};

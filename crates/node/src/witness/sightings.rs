@@ -17,8 +17,8 @@ use quorate_ledger::certificate::Certificate;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::BlockId;
 use quorate_replica::api::PeerRef;
+use quorate_replica::blocks::wire::{CommitteeMessage, Inbound};
 use quorate_replica::cft::wire::Packet;
-use quorate_replica::wire::{CommitteeMessage, Inbound};
 
 use crate::groups::cft::Live;
 use crate::limits::MAX_SIGHTED_PEERS;

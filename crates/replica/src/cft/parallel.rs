@@ -32,8 +32,8 @@ use crate::api::QueryError;
 use crate::executor::{self, Refusal, SYSTEM, parallel};
 use crate::fields::read_bool;
 use crate::kv::{Code, Error};
-use crate::parallel::{ChainRecord, MainGroup, MainHeights};
-use crate::query::parallel::{MAX_BLOCKS, MainLedger, standing};
+use crate::limits::MAX_BLOCKS;
+use crate::parallel::{ChainRecord, MainGroup, MainHeights, MainLedger, standing};
 
 /// The block format by whose rules the leader executes. The next leader may run a release that knows no
 /// newer one. It would make heights final without their pending writes, which would then be lost.

@@ -20,9 +20,9 @@ use quorate_ledger::codec::{Canonical, CodecError, Reader, VERSION, Writer};
 use quorate_ledger::ids::GroupId;
 
 use super::api::{Command, NodeId, PeerRef, Reply, TxId, TxStatus};
+use crate::api::{MAGIC, WIRE_VERSION};
 use crate::kv::Error;
 use crate::limits::MAX_PACKET;
-use crate::wire::{MAGIC, WIRE_VERSION};
 
 /// The kind of all packets of `cft` groups. The body has a more exact one.
 pub const KIND_CFT: u8 = 32;

@@ -7,10 +7,11 @@ use quorate_ledger::proto::{MapWrite, MapWriteBatch};
 use quorate_ledger::trx::TrxType;
 
 use super::*;
-use crate::OpenError;
-use crate::api::{Command, CommandError, Input, Notice, Output, QueryError, Reply, Ticket};
+use crate::api::{QueryError, Ticket};
+use crate::blocks::OpenError;
+use crate::blocks::api::{Command, CommandError, Input, Notice, Output, Reply};
+use crate::blocks::query::progress::Progress;
 use crate::parallel::MainGroup as _;
-use crate::query::progress::Progress;
 use crate::testing::{MemoryJournal, Net, START, TestDriver, config, env};
 
 fn submit(text: &str) -> Command {

@@ -19,12 +19,10 @@ use std::sync::Arc;
 use quorate_crypto::hash::{Digest, sha256_concat};
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::is_age_file;
-use quorate_ledger::announce;
 use quorate_ledger::codec::decode_message;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::{Day, GroupId, TrxId};
-use quorate_ledger::parallel;
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AppConfigItem, AppConfigType, ChainConfigItem, ChainConfigType,
     ChainSendTrxRuleListItem, ChangeConsensusResult, ChangeConsensusResultBundle, CommitteeItem,
@@ -33,9 +31,10 @@ use quorate_ledger::proto::{
 use quorate_ledger::result::Reason;
 use quorate_ledger::state::{MAX_KEY, State};
 use quorate_ledger::trx::{self, Sender, TrxError};
+use quorate_ledger::{announce, parallel};
 
 use super::{layout, users, writers};
-use crate::wire::CheckedTrx;
+use crate::executor::CheckedTrx;
 
 /// Why a trx may not be in a block.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

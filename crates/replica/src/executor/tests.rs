@@ -23,9 +23,9 @@ use quorate_ledger::trx::{self, TrxError};
 use uuid::Uuid;
 
 use super::*;
-use crate::api::GroupConfig;
-use crate::block_maker::{Head, Pending, build};
-use crate::replica::genesis;
+use crate::blocks::api::GroupConfig;
+use crate::blocks::block_maker::{Head, Pending, build};
+use crate::blocks::replica::genesis;
 use crate::testing::{START, config, env, member};
 
 mod parallel;

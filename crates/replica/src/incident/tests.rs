@@ -14,8 +14,8 @@ use quorate_testbed::notary::HashKeys;
 use super::journal::EmptyDisk;
 use super::record::recorded;
 use super::*;
-use crate::api::{Command, Input};
 use crate::blocks::BlockDriver;
+use crate::blocks::api::{Command, Input};
 use crate::testing::{Core, Net, START, config, env};
 
 /// A sink whose behaviour a test changes.

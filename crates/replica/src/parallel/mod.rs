@@ -20,11 +20,16 @@ use std::fmt::Display;
 
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
+use quorate_ledger::ccf::TxId;
+use quorate_ledger::ids::BlockId;
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::MainBlock;
+use quorate_ledger::state::Maps;
 
 pub use self::member::{ChainDriver, ChainLedger, Config, Output};
-use crate::executor::parallel::{Commits, Founded};
+use crate::api::QueryError;
+use crate::executor::parallel::{self, Commits, Founded};
+use crate::limits::MAX_HEIGHTS;
 
 /// How far the ledger of a main group goes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
@@ -82,6 +87,31 @@ pub trait MainGroup {
         first: u64,
         count: usize,
     ) -> Result<Option<ChainRecord>, Self::Error>;
+}
+
+/// The ledger of a main group of any kind at one moment. [`MainGroup::blocks`] returns at most
+/// [`MAX_BLOCKS`](crate::limits::MAX_BLOCKS).
+pub trait MainLedger: MainGroup<Error = QueryError> {
+    /// The final state, for the functions of [`crate::executor::parallel`] that read the chains' records.
+    fn state(&self) -> &dyn Maps;
+
+    /// The transaction of a `cft` group that is this block to its chains. `None` in other groups.
+    fn transaction(&self, block: BlockId) -> Option<TxId>;
+}
+
+/// A chain's record, with the commits for `count` heights from `first` on: at most [`MAX_HEIGHTS`].
+pub(crate) fn standing(
+    state: &dyn Maps,
+    title: &Title,
+    first: u64,
+    count: usize,
+) -> Option<ChainRecord> {
+    let founded = parallel::founded(state, title)?;
+    let heights = (first..).take(count.min(MAX_HEIGHTS));
+    Some(ChainRecord {
+        founded,
+        commits: heights.map(|at| parallel::commits(state, title, at)).collect(),
+    })
 }
 
 /// Changes all values that main blocks write to parallel chains. Tests and demonstrations use this

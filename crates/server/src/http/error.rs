@@ -5,8 +5,9 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use quorate_client::answers::error::Cause;
 use quorate_ledger::ids::TrxId;
-use quorate_replica::api::{CommandError, QueryError};
-use quorate_replica::dropped::Dropped;
+use quorate_replica::api::QueryError;
+use quorate_replica::blocks::api::CommandError;
+use quorate_replica::blocks::dropped::Dropped;
 use serde_json::json;
 
 use quorate_node::groups::AskError;

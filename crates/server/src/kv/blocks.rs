@@ -21,7 +21,6 @@ use quorate_replica::cft::api::TxStatus;
 use quorate_replica::cft::{check_ops, read_state};
 use quorate_replica::executor::SYSTEM;
 use quorate_replica::kv::{Code, Consistency, Error, Op, Wait};
-use quorate_replica::query::progress::Progress;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 

@@ -7,7 +7,7 @@ use quorate_consensus::committee::Committee;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::proto::{Admission, CommitteeAction, CommitteeItem};
 use quorate_ledger::trx::TrxType;
-use quorate_replica::api::Command;
+use quorate_replica::blocks::api::Command;
 use serde_json::json;
 
 use crate::http::input::ExactInput;

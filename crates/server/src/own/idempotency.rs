@@ -2,10 +2,10 @@
 //! once. Posts and writes to maps share these ids, and the clients compute them, too.
 
 use quorate_ledger::ids::TrxId;
-use quorate_replica::api::CommandError;
+use quorate_replica::blocks::api::CommandError;
+use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::executor::Refusal;
 use quorate_replica::kv::{Code, Error};
-use quorate_replica::query::progress::Progress;
 
 use quorate_node::groups::AskError;
 use quorate_node::groups::blocks::Group;

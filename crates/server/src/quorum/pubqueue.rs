@@ -16,7 +16,7 @@ use quorate_node::groups::AskError;
 use quorate_node::groups::blocks::Group;
 use quorate_node::node::Hosted;
 use quorate_replica::api::QueryError;
-use quorate_replica::dropped::Dropped;
+use quorate_replica::blocks::dropped::Dropped;
 use serde_json::{Value, json};
 use tokio::sync::broadcast;
 

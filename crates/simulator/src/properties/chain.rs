@@ -18,9 +18,10 @@ use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::ChangeConsensusResultBundle;
 use quorate_ledger::receipt::Receipt;
 use quorate_ledger::view::{View, ViewChain};
-use quorate_replica::api::{GroupStatus, QueryError};
+use quorate_replica::api::QueryError;
 use quorate_replica::blocks::BlockDriver;
-use quorate_replica::query::Certified;
+use quorate_replica::blocks::api::GroupStatus;
+use quorate_replica::blocks::query::Certified;
 
 use super::Violation;
 

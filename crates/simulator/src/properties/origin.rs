@@ -8,7 +8,7 @@ use quorate_ledger::block::Block;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::trx::{self, Sender};
-use quorate_replica::api::Command;
+use quorate_replica::blocks::api::Command;
 
 use super::Violation;
 

@@ -6,8 +6,8 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::certificate::{BlockVote, VOTE_DOMAIN};
 use quorate_ledger::ids::BlockId;
 use quorate_replica::api::Address;
+use quorate_replica::blocks::wire::{self, CommitteeMessage, Inbound, Packet};
 use quorate_replica::limits::VOTE_WINDOW;
-use quorate_replica::wire::{self, CommitteeMessage, Inbound, Packet};
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 

@@ -3,8 +3,8 @@
 
 use quorate_consensus::core::Message;
 use quorate_ledger::ids::GroupId;
-use quorate_replica::api::Address;
-use quorate_replica::wire::{self, CommitteeMessage, Inbound, MAGIC, Packet};
+use quorate_replica::api::{Address, MAGIC};
+use quorate_replica::blocks::wire::{self, CommitteeMessage, Inbound, Packet};
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 

@@ -14,9 +14,9 @@ use quorate_crypto::threshold::{MAX_SHARE, NodeIndex};
 use quorate_ledger::ids::{BlockId, Epoch, TrxId};
 use quorate_ledger::trx::{self, TrxType};
 use quorate_replica::api::Address;
-use quorate_replica::change::ChangeMessage;
+use quorate_replica::blocks::change::ChangeMessage;
+use quorate_replica::blocks::wire::{self, CommitteeMessage, Packet, Status};
 use quorate_replica::limits::MAX_PACKET;
-use quorate_replica::wire::{self, CommitteeMessage, Packet, Status};
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 

@@ -12,8 +12,9 @@ use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::{BlockId, Epoch};
 use quorate_ledger::result::{TrxResult, result_tree};
-use quorate_replica::api::{Address, GroupStatus};
-use quorate_replica::wire::{
+use quorate_replica::api::Address;
+use quorate_replica::blocks::api::GroupStatus;
+use quorate_replica::blocks::wire::{
     self, CertifiedBytes, CommitteeMessage, IdPage, Inbound, Packet, Spoken, Status,
 };
 use rand::seq::SliceRandom;

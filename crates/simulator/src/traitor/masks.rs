@@ -9,9 +9,9 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::certificate::{BlockVote, VOTE_DOMAIN};
 use quorate_ledger::ids::{BlockId, Epoch, TrxId};
 use quorate_ledger::trx::{self, TrxType};
-use quorate_replica::api::Address;
-use quorate_replica::change::ChangeMessage;
-use quorate_replica::wire::{self, CommitteeMessage, Inbound, Packet, Status};
+use quorate_replica::api::{Address, MAGIC};
+use quorate_replica::blocks::change::ChangeMessage;
+use quorate_replica::blocks::wire::{self, CommitteeMessage, Inbound, Packet, Status};
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 
@@ -84,7 +84,7 @@ fn another_members(
     let message = ChangeMessage::Ask { request };
     let own = wire::encode_member(&from.purse.group, &from.purse.member, &to, &message);
     // The sender's key follows the magic, version, kind and group id.
-    let start = wire::MAGIC.len() + 2 + 16;
+    let start = MAGIC.len() + 2 + 16;
     let mut bytes = own.bytes().to_vec();
     let mut writer = quorate_ledger::codec::Writer::new();
     quorate_ledger::codec::Canonical::write(&victim, &mut writer);

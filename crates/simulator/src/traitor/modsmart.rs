@@ -25,7 +25,7 @@ use quorate_crypto::threshold::{NodeIndex, Threshold};
 use quorate_crypto::view::{ViewKey, ViewSignature};
 use quorate_ledger::ids::{Epoch, GroupId};
 use quorate_ledger::view::{Protocol, View};
-use quorate_replica::proposal::Proposal;
+use quorate_replica::executor::proposal::Proposal;
 use rand::{Rng, RngExt};
 
 use super::core::{Adversary, Traitor};

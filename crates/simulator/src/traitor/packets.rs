@@ -2,8 +2,9 @@
 
 use quorate_consensus::core::Message;
 use quorate_ledger::ids::GroupId;
-use quorate_replica::api::{Address, GroupStatus};
-use quorate_replica::wire::Packet;
+use quorate_replica::api::Address;
+use quorate_replica::blocks::api::GroupStatus;
+use quorate_replica::blocks::wire::Packet;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 

@@ -11,7 +11,7 @@ use quorate_consensus::honeybadger::shards;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::Epoch;
 use quorate_ledger::merkle::MerkleTree;
-use quorate_replica::proposal::Proposal;
+use quorate_replica::executor::proposal::Proposal;
 use rand::Rng;
 
 use super::{Sent, in_slot};

@@ -10,7 +10,7 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::View;
-use quorate_replica::wire::{self, Inbound, Packet, VerifyContext};
+use quorate_replica::blocks::wire::{self, Inbound, Packet, VerifyContext};
 
 /// A traitor's position and key in one view.
 #[derive(Clone)]

@@ -7,8 +7,8 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use quorate_replica::api::{GroupConfig, Input};
 use quorate_replica::blocks::BlockDriver;
+use quorate_replica::blocks::api::{GroupConfig, Input};
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 
 use super::engine::{Engine, EngineEvent, Job, Threads, peer};
@@ -225,7 +225,7 @@ mod tests {
     use std::rc::Rc;
 
     use quorate_ledger::ids::GroupId;
-    use quorate_replica::wire;
+    use quorate_replica::blocks::wire;
 
     use super::{Held, MAX_QUEUED_AWAY, OUTDATED_US, Packet};
 

@@ -8,7 +8,7 @@ use quorate_ledger::block::Block;
 use quorate_ledger::ids::{GroupId, TrxId};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{self, TrxType};
-use quorate_replica::api::CommandError;
+use quorate_replica::blocks::api::CommandError;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha20Rng;
 

@@ -23,10 +23,11 @@ use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{Epoch, ViewNumber};
 use quorate_ledger::proto::Trx;
 use quorate_ledger::view::View;
-use quorate_replica::api::{Command, GroupConfig, Input, Notice, Output, Ticket};
+use quorate_replica::api::Ticket;
 use quorate_replica::blocks::BlockDriver;
+use quorate_replica::blocks::api::{Command, GroupConfig, Input, Notice, Output};
+use quorate_replica::blocks::wire::{self, Inbound, VerifyContext};
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
-use quorate_replica::wire::{self, Inbound, VerifyContext};
 use quorate_storage::store::GroupStore;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha20Rng;
@@ -178,7 +179,7 @@ fn signatures(costs: &mut Costs, clock: Clock<'_>) {
 }
 
 fn block(view: &View, trxs: Vec<Trx>) -> Block {
-    let head = quorate_replica::block_maker::Head {
+    let head = quorate_replica::blocks::block_maker::Head {
         id: quorate_ledger::ids::BlockId(0),
         hash: view.parent.1,
         timestamp: 0,
@@ -188,7 +189,7 @@ fn block(view: &View, trxs: Vec<Trx>) -> Block {
     };
     let planned = quorate_replica::executor::Planned::unchecked(0, trxs);
     Arc::unwrap_or_clone(
-        quorate_replica::block_maker::build(view, &head, Epoch(1), planned, None).block,
+        quorate_replica::blocks::block_maker::build(view, &head, Epoch(1), planned, None).block,
     )
 }
 

@@ -6,8 +6,9 @@ use std::rc::Rc;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::view::certificate_quorum;
-use quorate_replica::api::{Address, Input};
-use quorate_replica::wire::{self, CommitteeMessage, Inbound, InboundBlock, VerifyContext};
+use quorate_replica::api::Address;
+use quorate_replica::blocks::api::Input;
+use quorate_replica::blocks::wire::{self, CommitteeMessage, Inbound, InboundBlock, VerifyContext};
 use rand::RngExt;
 
 use super::Message;

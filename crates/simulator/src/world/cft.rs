@@ -34,11 +34,10 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::signature::ServiceSecrets;
 use quorate_ledger::ccf::{LedgerSecret, Notary as _};
 use quorate_ledger::ids::GroupId;
-use quorate_replica::api::PeerRef;
+use quorate_replica::api::{MAGIC, PeerRef, WIRE_VERSION};
 use quorate_replica::cft::api::{Admission, Config, Input, NodeId, Settings};
 use quorate_replica::cft::wire::Packet as Said;
 use quorate_replica::cft::{CftDriver, CftTurnOutput, DeferredWork};
-use quorate_replica::wire::{MAGIC, WIRE_VERSION};
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha20Rng;
 

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate_replica::api::Address;
-use quorate_replica::wire;
+use quorate_replica::blocks::wire;
 use rand::RngExt;
 
 use super::play::SimulatedProtocol;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_replica::api::{Command, Reply};
+use quorate_replica::blocks::api::{Command, Reply};
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::keys::KeyIndex;

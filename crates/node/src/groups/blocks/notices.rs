@@ -1,8 +1,8 @@
 //! Passes the notices of a replica on to watchers, metrics and the log.
 
 use quorate_ledger::proto::ChangeConsensusResultBundle;
-use quorate_replica::api::Notice;
-use quorate_replica::change::answers::answers;
+use quorate_replica::blocks::api::Notice;
+use quorate_replica::blocks::change::answers::answers;
 
 use super::{BlockWorker, Committed};
 

@@ -9,7 +9,7 @@ use quorate_ledger::proto::{MapWrite, MapWriteBatch, TrxAuthMode};
 use quorate_ledger::state::State;
 use quorate_ledger::trx::{Sender, TrxType};
 use quorate_ledger::view::View;
-use quorate_replica::api::CommandError;
+use quorate_replica::blocks::api::CommandError;
 use quorate_replica::executor::committee::Roster;
 use quorate_replica::executor::{ChainConfig, ListEntry, USERS, chain_config, permitted, writers};
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_replica::api::{Command, CommandError};
-use quorate_replica::author::{Author, Draft};
+use quorate_replica::blocks::api::{Command, CommandError};
+use quorate_replica::blocks::author::{Author, Draft};
 use quorate_replica::limits::{BUSY_POOL, GOSSIP_PAUSE_MS};
 use tokio::time::{Instant, sleep_until};
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use quorate_ledger::block::Block;
 use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_replica::dropped::Dropped;
-use quorate_replica::query::progress::Progress;
+use quorate_replica::blocks::dropped::Dropped;
+use quorate_replica::blocks::query::progress::Progress;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 

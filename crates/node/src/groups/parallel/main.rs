@@ -11,8 +11,8 @@ use quorate_ledger::trx;
 use quorate_replica::api::QueryError;
 use quorate_replica::cft::api as cft;
 use quorate_replica::executor::parallel::final_height;
-use quorate_replica::parallel::{ChainRecord, MainGroup, MainHeights, falsify};
-use quorate_replica::query::parallel::{MAX_BLOCKS, MainLedger};
+use quorate_replica::limits::MAX_BLOCKS;
+use quorate_replica::parallel::{ChainRecord, MainGroup, MainHeights, MainLedger, falsify};
 use tokio::runtime::Handle;
 use uuid::Uuid;
 

@@ -6,7 +6,7 @@
 
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::parallel::Title;
-use quorate_replica::api::CommandError;
+use quorate_replica::blocks::api::CommandError;
 
 use super::{Followers, chains_of, dir_of, is_wanted};
 use crate::groups::AskError;

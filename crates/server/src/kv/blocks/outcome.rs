@@ -16,10 +16,8 @@ use quorate_node::groups::blocks::Group;
 use quorate_replica::api::CommandError;
 use quorate_replica::cft::api::TxStatus;
 use quorate_replica::cft::limits::MAX_RESULTS;
-use quorate_replica::dropped::Dropped;
 use quorate_replica::executor::writers::authority;
 use quorate_replica::kv::{Code, Error, Op, OpResult, Wait};
-use quorate_replica::query::progress::Progress;
 use serde_json::json;
 
 use super::{deadline, read, values};

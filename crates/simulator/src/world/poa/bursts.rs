@@ -2,7 +2,8 @@
 
 use quorate_ledger::format::Format;
 use quorate_ledger::trx::TrxType;
-use quorate_replica::api::{Address, Command};
+use quorate_replica::api::Address;
+use quorate_replica::blocks::api::Command;
 use rand::RngExt as _;
 
 use super::{MemberId, PoaWorld};

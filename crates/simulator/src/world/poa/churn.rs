@@ -8,7 +8,7 @@ use quorate_ledger::proto::{
 };
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::view::Protocol;
-use quorate_replica::api::Command;
+use quorate_replica::blocks::api::Command;
 use rand::RngExt;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 

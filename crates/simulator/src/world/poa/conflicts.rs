@@ -11,7 +11,7 @@ use quorate_crypto::member::MemberKey;
 use quorate_ledger::ids::{TrxId, ViewNumber};
 use quorate_ledger::proto::{ActionType, ParallelAction, ParallelItem, TrxType};
 use quorate_ledger::result::TrxResult;
-use quorate_replica::api::{Command, GroupStatus};
+use quorate_replica::blocks::api::{Command, GroupStatus};
 use quorate_replica::executor::parallel::assets;
 use rand::RngExt;
 

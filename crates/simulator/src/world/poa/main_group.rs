@@ -5,7 +5,7 @@ use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::state::State;
 use quorate_ledger::trx;
-use quorate_replica::api::Command;
+use quorate_replica::blocks::api::Command;
 use quorate_replica::parallel::MainGroup;
 use rand_chacha::ChaCha20Rng;
 

@@ -7,7 +7,8 @@ use prost::Message as _;
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType, WritersItem};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::view::View;
-use quorate_replica::api::{Command, QueryError};
+use quorate_replica::api::QueryError;
+use quorate_replica::blocks::api::Command;
 use rand::RngExt;
 
 use super::conflicts::OWNER;

@@ -2,7 +2,7 @@
 //! restored snapshot of a virtual machine. The producer must not contradict its earlier messages
 //! (`one_voice`), and the group must neither fork nor stall.
 
-use quorate_replica::api::{Command, Silence};
+use quorate_replica::blocks::api::{Command, Silence};
 use rand::RngExt;
 
 use super::{MemberId, PoaEvent, PoaWorld};

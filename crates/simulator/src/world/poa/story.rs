@@ -7,7 +7,7 @@ use quorate_ledger::change::Contract;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proto::{ActionType, AnnounceType, CommitteeAction, CommitteeItem, TrxType};
 use quorate_ledger::view::Protocol;
-use quorate_replica::api::Command;
+use quorate_replica::blocks::api::Command;
 use rand::RngExt;
 
 use super::{MemberId, PoaEvent, PoaWorld};

@@ -8,10 +8,11 @@ use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
-use quorate_replica::api::{Command, GroupStatus, Notice, Output, QueryError, Ticket};
+use quorate_replica::api::{QueryError, Ticket};
+use quorate_replica::blocks::api::{Command, GroupStatus, Notice, Output};
+use quorate_replica::blocks::query::Certified;
+use quorate_replica::blocks::query::search::SearchCriteria;
 use quorate_replica::driver::TurnOutput;
-use quorate_replica::query::Certified;
-use quorate_replica::query::search::SearchCriteria;
 use rand::{Rng, RngExt};
 
 use super::{MemberId, PoaEvent, PoaWorld};

@@ -12,7 +12,7 @@ use quorate_ledger::ccf::signature::{Signature, tree_of};
 use quorate_ledger::ccf::{Tree, TxId};
 use quorate_ledger::proofs::Fork;
 use quorate_ledger::witness::{Head, signers};
-use quorate_replica::HistoryCheck;
+use quorate_replica::blocks::HistoryCheck;
 
 use super::source::Source;
 use crate::error::Result;

@@ -15,7 +15,7 @@ use quorate_node::archive::place::ArchiveStore;
 use quorate_node::config::{NodeConfig, Overrides};
 use quorate_node::keystore::Keystore;
 use quorate_node::node::{StoredGroup, stored_groups};
-use quorate_replica::HistoryCheck;
+use quorate_replica::blocks::HistoryCheck;
 use quorate_storage::check::StoredStates;
 use quorate_storage::disk::RealDisk;
 

@@ -1,0 +1,407 @@
+//! Inputs, outputs, commands and status of a replica. [`crate::blocks::query`] has the reads.
+
+use std::sync::Arc;
+
+use quorate_consensus::core::Leadership;
+use quorate_consensus::evidence::Evidence;
+use quorate_consensus::image::Image;
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_crypto::recipient::EncryptKey;
+use quorate_ledger::block::Block;
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::change::Contract;
+use quorate_ledger::format::Format;
+use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::proto;
+use quorate_ledger::view::{Protocol, View};
+
+use crate::api::{Address, PeerRef, Ticket, WaitingFor};
+use crate::blocks::dropped::Dropped;
+use crate::blocks::wire::{Inbound, Packet};
+use crate::executor::users::UserError;
+
+/// What a replica needs to open a group. Everything else comes from the journal.
+#[derive(Clone, Image)]
+pub struct GroupConfig {
+    /// The group's name, owner, ciphers and genesis block, from the seed or from the group's
+    /// creation.
+    pub descriptor: GroupDescriptor,
+    /// This node's member key in the group.
+    pub member: MemberKey,
+    /// This node's encryption key in the group.
+    pub encrypt: EncryptKey,
+    /// Whether the owner's node has just created the group. Then the replica makes the genesis
+    /// view.
+    pub create: bool,
+    /// The block format of that view. `None`: the first one of the protocol, which earlier releases know.
+    pub genesis_format: Option<Format>,
+    /// Whether a node without blocks takes a stored state of its peers, instead of executing all
+    /// blocks. The owner's node ignores this.
+    pub from_checkpoint: bool,
+    /// How many blocks lie at most between two snapshots of a small state. All nodes must have the same:
+    /// usually [`SNAPSHOT_BLOCKS`](crate::limits::SNAPSHOT_BLOCKS). The bytes between them scale with it.
+    pub snapshot_blocks: u64,
+}
+
+impl GroupConfig {
+    /// Whether this node's member owns the group.
+    pub(crate) fn is_owner(&self) -> bool {
+        self.member.public() == self.descriptor.owner
+    }
+}
+
+/// An event that a replica handles.
+#[derive(Debug, Image)]
+pub enum Input<M> {
+    /// A packet of a peer, checked by [`crate::blocks::wire::verify`].
+    Inbound(PeerRef, Inbound<M>),
+    /// A command of a caller.
+    Command(Ticket, Command),
+    /// A peer of this group connected (or reconnected).
+    Connected(PeerRef),
+    /// The time for a wake-up that the replica has asked for.
+    Wake,
+    /// Packets wait so many milliseconds on this node before they reach a turn, because its processors are
+    /// busy. The value holds until the next such input.
+    Lag(u64),
+}
+
+/// A command of a caller.
+#[derive(Clone, Debug, Image)]
+pub enum Command {
+    /// Make, sign and order a trx of this node's member.
+    Submit {
+        /// Its type.
+        kind: quorate_ledger::trx::TrxType,
+        /// Plain payload; the replica encrypts it with the group's cipher.
+        payload: Vec<u8>,
+    },
+    /// Order a trx that another thread has checked, or made with the group's [`Author`](crate::blocks::author::Author).
+    SubmitChecked(crate::executor::CheckedTrx),
+    /// Order a trx that was signed elsewhere, by a light client.
+    SubmitSigned(Box<proto::Trx>),
+    /// Announce this node's member as user or producer.
+    Announce {
+        /// ADD or REMOVE.
+        action: proto::ActionType,
+        /// As user or as producer.
+        kind: proto::AnnounceType,
+        /// Free text.
+        memo: String,
+    },
+    /// The owner changes the consensus.
+    ChangeConsensus {
+        /// The new committee, in order.
+        producers: Vec<MemberPublicKey>,
+        /// First epoch of the new view.
+        start_from_epoch: u64,
+        /// Epoch interval in milliseconds.
+        trx_epoch_tick: u64,
+        /// Length of one agreement round in milliseconds.
+        agreement_tick_length: u64,
+        /// Number of agreement rounds.
+        agreement_tick_count: u64,
+        /// Protocol and blocks of the new view.
+        contract: Contract,
+    },
+    /// The operator confirms that this member has no newer data than those that were restored, and that the
+    /// ledger is complete. A sole producer that waits for this confirmation goes on (REC-4).
+    Resume,
+    /// Remove the old blocks that this node can do without.
+    Prune {
+        /// Last block that may go. If the node can do without more, it removes nothing.
+        up_to: BlockId,
+    },
+    /// The node is about to leave the group or to stop.
+    Leave,
+}
+
+/// Answer to a [`Command`]. The caller receives it only after everything that it promises is
+/// durable.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Reply {
+    /// The trx is durable here. A block will have it, or the node will report [`Notice::Dropped`].
+    Accepted {
+        /// Its id.
+        trx_id: TrxId,
+    },
+    /// The announcement is durable here and will be ordered.
+    Announced {
+        /// The signed item.
+        item: Box<proto::AnnounceItem>,
+        /// Its trx.
+        trx_id: TrxId,
+    },
+    /// The agreement has begun, and that is durable.
+    ChangeStarted {
+        /// Id of the CONSENSUS trx that will exist if it succeeds.
+        trx_id: TrxId,
+        /// Request id.
+        req_id: String,
+    },
+    /// The blocks before this one are removed.
+    Pruned {
+        /// The first block that this node still has.
+        first: BlockId,
+    },
+    /// The command is done.
+    Left,
+}
+
+impl Reply {
+    /// The trx that the command leads to, if any.
+    #[must_use]
+    pub const fn trx_id(&self) -> Option<TrxId> {
+        match self {
+            Self::Accepted { trx_id }
+            | Self::Announced { trx_id, .. }
+            | Self::ChangeStarted { trx_id, .. } => Some(*trx_id),
+            Self::Pruned { .. } | Self::Left => None,
+        }
+    }
+}
+
+/// The block formats that a group can have, as text for an error.
+fn span(oldest: Format, newest: Format) -> String {
+    if oldest == newest { oldest.to_string() } else { format!("from {oldest} to {newest}") }
+}
+
+/// Why a command was refused. Nothing has changed.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum CommandError {
+    /// [`Command::Prune`] would remove more blocks than its caller permits.
+    #[error("the blocks up to {last} can only go together, and some of them are still needed")]
+    StillNeeded {
+        /// The last block that it would remove.
+        last: BlockId,
+    },
+    /// A field or trx is wrong. The text is the one that the API returns.
+    #[error("{0}")]
+    Invalid(String),
+    /// A change of the consensus cannot choose this protocol.
+    #[error("protocol must be one of [{eligible}], not {0:?}", eligible = eligible())]
+    Protocol(String),
+    /// The blocks of the next view cannot have this format.
+    #[error("block_format must be {}, not {format}", span(*oldest, *newest))]
+    Format {
+        /// What was asked for.
+        format: Format,
+        /// The format in force. Blocks never return to an older one.
+        oldest: Format,
+        /// The newest one that this release knows.
+        newest: Format,
+    },
+    /// The users of a private group cannot be changed like this.
+    #[error(transparent)]
+    User(#[from] UserError),
+    /// Only the owner may do this.
+    #[error("Only group owner can do this")]
+    NotOwner,
+    /// The lists of the group do not allow this key to send trxs of this type.
+    #[error("{0}")]
+    Forbidden(String),
+    /// A rule keeps the sender from writing a key. The text names the members that can change it.
+    #[error("{0}")]
+    NotAWriter(String),
+    /// Too many trxs wait already, or the group would take seconds to order them. Nothing was
+    /// accepted. The client can try again after `retry_ms`.
+    #[error("the pool of pending trxs is full; try again in {retry_ms} ms")]
+    PoolFull {
+        /// When to try again.
+        retry_ms: u64,
+    },
+    /// So many earlier consensus changes of this owner have no result on the ledger yet. A further
+    /// one is accepted when the ledger has taken some results.
+    #[error("{0} consensus changes wait for their result on the ledger")]
+    ChangesWait(usize),
+    /// The node cannot acknowledge anything now (for example its disk is full).
+    #[error("the node cannot accept writes now: {0}")]
+    Stalled(String),
+    /// The group's genesis documents have not been fetched yet.
+    #[error("the group is not synchronised yet")]
+    NotReady,
+    /// The node has carried the command out in memory, and the disk has refused the result. The command takes effect
+    /// if the disk accepts it before the node ends.
+    #[error("the node cannot write now: {reason}; the request may still take effect{}", as_trx(*trx_id))]
+    Unstored {
+        /// The error of the disk.
+        reason: String,
+        /// The trx of the command, if it has one.
+        trx_id: Option<TrxId>,
+    },
+}
+
+fn as_trx(id: Option<TrxId>) -> String {
+    id.map(|id| format!(" as transaction {id}")).unwrap_or_default()
+}
+
+fn eligible() -> String {
+    Protocol::ELIGIBLE.map(Protocol::name).join(" ")
+}
+
+/// What a replica wants done after its records are durable.
+#[derive(Debug)]
+pub enum Output {
+    /// Send a packet (made by [`crate::blocks::wire`]).
+    Send {
+        /// To whom.
+        to: Address,
+        /// The packet. It is signed when its bytes are needed.
+        packet: Packet,
+    },
+    /// Answer a command.
+    Reply(Ticket, Result<Reply, CommandError>),
+    /// Tell all watchers.
+    Notice(Notice),
+}
+
+/// What an epoch has included.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Decided {
+    /// The epoch.
+    pub epoch: Epoch,
+    /// The block that it made, if any.
+    pub block: Option<BlockId>,
+    /// The members whose proposals were included, with the number of trxs in each.
+    pub included: Vec<(MemberPublicKey, usize)>,
+}
+
+/// News for watchers. Blocks are reported only when they are certified.
+#[derive(Clone, Debug)]
+pub enum Notice {
+    /// A block is final on this node.
+    Committed {
+        /// The block.
+        block: Arc<Block>,
+        /// Its certificate.
+        certificate: Arc<Certificate>,
+    },
+    /// This node has dropped a trx of its clients.
+    Dropped(Arc<Dropped>),
+    /// The views whose frames can be verified have changed: the one in force and the one before.
+    Views(Vec<Arc<View>>),
+    /// A new view is in force.
+    ViewInstalled(Arc<View>),
+    /// An epoch ended (with or without a block).
+    EpochEnded(Epoch),
+    /// The committee has decided an epoch.
+    Decided(Decided),
+    /// The trxs with these leaf hashes have passed TRX-1. Copies that arrive later need no check.
+    Checked(Vec<Digest>),
+    /// A consensus change ended.
+    ChangeEnded {
+        /// Request id.
+        req_id: String,
+        /// SUCCESS, FAILED or TIMEOUT.
+        result: proto::ChangeConsensusResult,
+    },
+    /// The genesis documents have arrived, so the group can be used.
+    Ready,
+    /// The ledger of this node begins with the state after this block, which the producers have stored.
+    Began(BlockId),
+    /// A fault of another member.
+    Evidence(Evidence),
+}
+
+/// The status of a group on this node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GroupStatus {
+    /// First block in the ledger of this node.
+    pub first: BlockId,
+    /// Of how many earlier blocks this node still lacks the trx ids. It can order only if that is 0.
+    pub lacks_ids: u64,
+    /// Last certified block.
+    pub head: BlockId,
+    /// Its hash.
+    pub head_hash: Digest,
+    /// Epoch in progress, as far as this node knows.
+    pub epoch: Epoch,
+    /// Current view.
+    pub view: ViewNumber,
+    /// Whether this node is a producer of the current view.
+    pub producing: bool,
+    /// Whether this node is fetching blocks.
+    pub syncing: bool,
+    /// Whether this node has the genesis documents.
+    pub ready: bool,
+    /// When the head or the configuration last changed, in nanoseconds since the Unix epoch.
+    pub last_update: i64,
+    /// Number of trxs in the pool.
+    pub pool: usize,
+    /// The leader of the committee, as far as this node knows. `None` if this node is no producer
+    /// or the protocol has no leader.
+    pub leadership: Option<Leadership>,
+    /// Why this node, though a producer, sends no protocol messages in its view. `None` if it takes part.
+    pub silence: Option<Silence>,
+    /// What the group waits for, if it makes no progress.
+    pub waiting_for: Option<WaitingFor>,
+    /// On a producer: the other producers that have missed two statuses. The group may go on without them.
+    pub unheard: Vec<MemberPublicKey>,
+    /// Whether a peer has refused to send blocks that this node lacks, because the group's permissions deny them
+    /// to this member.
+    pub refused: bool,
+}
+
+/// What [`GroupStatus::refused`] means, for the operator.
+pub const REFUSED: &str = "the group's permissions do not let this member fetch blocks; its owner can change that \
+                           (REQ_BLOCK)";
+
+/// Why a producer that has the keys of its view sends no protocol messages in it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
+pub enum Silence {
+    /// The node has just started and checks with other members that its journal is not an old copy.
+    Listening,
+    /// The node has sent more than its journal holds: it waits until enough other producers have answered.
+    Forgotten,
+    /// The group's only producer lost its data: it waits until its ledger has reached this block again.
+    Returning(BlockId),
+    /// The group's only producer has older data than it had before: it waits for the operator's confirmation.
+    Unsure,
+}
+
+impl Silence {
+    /// The reason for a producer in a committee of `size` that may have sent more than its journal holds.
+    pub(crate) const fn forgotten(size: usize, last: Option<crate::blocks::LastWord>) -> Self {
+        match last {
+            _ if size > 1 => Self::Forgotten,
+            Some(last) => Self::Returning(last.block),
+            None => Self::Unsure,
+        }
+    }
+
+    /// What the producer waits for, as text for the operator. `None` if that takes only a moment.
+    #[must_use]
+    pub fn reason(self) -> Option<String> {
+        Some(match self {
+            Self::Listening => return None,
+            Self::Forgotten => {
+                "this node's data are older than what it has said as a producer; it \
+                                says nothing more until enough other producers have answered"
+                    .to_owned()
+            }
+            Self::Returning(last) => format!(
+                "this node is the group's only producer and lost its data; it goes on when it has \
+                 the ledger back up to block {last}"
+            ),
+            Self::Unsure => "this node is the group's only producer, and its data are older than \
+                             what it has said; it orders nothing until somebody confirms that \
+                             nothing newer exists: quorate restore --resume GROUP"
+                .to_owned(),
+        })
+    }
+}
+
+/// Current configuration (`consensus/` of the API).
+#[derive(Clone, PartialEq, Debug)]
+pub struct ConsensusInfo {
+    /// The view.
+    pub view: Arc<View>,
+    /// Request id of the last successful consensus change, from which the view descends.
+    pub proof_req_id: String,
+    /// Producer items in committee order, as the API shows them.
+    pub producers: Vec<proto::ProducerItem>,
+    /// Status.
+    pub status: GroupStatus,
+}

@@ -1,0 +1,36 @@
+//! One member of a `poa` or `bft` group: it orders trxs into certified blocks.
+//!
+//! [`Replica`] is deterministic: it takes the time, randomness and inputs, and returns a
+//! [`quorate_consensus::core::Step`]. [`Blocks`] makes it a machine for the driver.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | [`api`] | inputs, outputs, commands, status |
+//! | [`wire`] | packets between members, their signatures and the pure function that checks them |
+//! | [`pool`] | trxs waiting to be ordered; the outbox of own trxs |
+//! | [`dropped`] | own trxs that have left the pool without a block, with the reasons |
+//! | [`compact`] | proposals that name their trxs by hash |
+//! | [`block_maker`] | decision to block, votes to certificate |
+//! | [`change`] | consensus change: owner's and participants' side, key generation |
+//! | [`author`] | trxs of this node's member, made on any thread |
+//! | [`catchup`] | fetching, verifying and serving certified blocks; skipping blockless epochs |
+//! | [`query`] | reads of certified state and blocks |
+pub mod api;
+pub mod author;
+pub mod block_maker;
+pub mod catchup;
+pub mod change;
+pub mod compact;
+mod download;
+pub mod dropped;
+mod machine;
+pub mod pool;
+pub mod query;
+pub(crate) mod replica;
+pub mod wire;
+
+pub use machine::{BlockDriver, Blocks};
+pub use replica::{
+    Assumed, AuditError, HistoryCheck, HistoryError, LastWord, OpenError, Replay, Replica,
+    audit_state, genesis_note, genesis_of, returned,
+};

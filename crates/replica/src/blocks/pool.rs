@@ -1,0 +1,590 @@
+//! Trxs that wait to be ordered.
+//!
+//! The pool has two kinds of trxs, in one first-in-first-out order:
+//! - *Own* trxs come from this node's clients. The journal stores each one as a note before the
+//!   client hears that it is accepted, and the pool never evicts it. It stays until a certified
+//!   block has it, or until the replica drops it because the rules refuse it or it has expired.
+//!   Until then the node sends it again and again with growing pauses, alternating between
+//!   two [`SendRoute`]s, unless a backlog explains why it waits ([`pace`]).
+//! - *Gossiped* trxs come from other nodes. Only producers keep them, only in memory, and in at
+//!   most three quarters of the pool. They may be dropped at any time, because their senders send
+//!   them again.
+
+mod fairness;
+mod pace;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use quorate_consensus::core::Time;
+use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::trx::TrxType;
+use rand::RngExt;
+use rand_chacha::ChaCha20Rng;
+
+use crate::executor::CheckedTrx;
+use crate::limits::{
+    POOL_BYTES, POOL_GOSSIP_QUARTERS, POOL_TRXS, POOL_VOLATILE_MS, RESEND_MAX_MS, RESEND_MS,
+    WINDOW_BYTES, WINDOW_SMALL, WINDOW_TRXS,
+};
+use fairness::Fairness;
+use pace::{Arrival, Pace};
+
+/// The limits of a pool.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
+pub struct PoolLimits {
+    /// Largest number of trxs.
+    pub trxs: usize,
+    /// Largest sum of the lengths of their encodings, in bytes.
+    pub bytes: usize,
+}
+
+impl Default for PoolLimits {
+    fn default() -> Self {
+        Self { trxs: POOL_TRXS, bytes: POOL_BYTES }
+    }
+}
+
+impl PoolLimits {
+    /// The part of the pool that gossiped trxs may use.
+    const fn gossip(self) -> Self {
+        Self {
+            trxs: self.trxs / 4 * POOL_GOSSIP_QUARTERS,
+            bytes: self.bytes / 4 * POOL_GOSSIP_QUARTERS,
+        }
+    }
+}
+
+/// A producer also proposes one in so many of the trxs that are assigned to other producers.
+const EXTRA: u32 = 16;
+
+/// What determines which producer proposes which trx.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ProposerSlot {
+    /// This producer's position.
+    pub me: u16,
+    /// Number of producers.
+    pub n: u16,
+    /// The epoch. Each epoch assigns the trxs anew.
+    pub epoch: u64,
+}
+
+impl ProposerSlot {
+    /// Whether a trx is assigned to this producer. A simple 64-bit mixing function is enough: a
+    /// sender who picks an id that is assigned to a faulty producer in many epochs in a row delays
+    /// only its own trx.
+    fn falls_to(self, id: &TrxId) -> bool {
+        let (high, low) = id.0.as_u64_pair();
+        let mut mixed = high ^ low.rotate_left(32) ^ self.epoch.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        (mixed ^ (mixed >> 31)) % u64::from(self.n.max(1)) == u64::from(self.me)
+    }
+}
+
+/// The pool has no room. Nothing has changed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("the pool of pending trxs is full")]
+pub struct PoolFull;
+
+/// What the pool did with a trx.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Added {
+    /// The trx is new, or replaces a copy of the same trx with an older signature.
+    New,
+    /// The pool had the trx already.
+    Known,
+}
+
+/// How an own trx travels to the producers. The pool alternates between the ways, because gossip to some
+/// peers can fail for as long as a connection lasts, and some producers may be reachable only through other
+/// peers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
+pub enum SendRoute {
+    /// Gossip to the whole group.
+    Gossip,
+    /// A stream to some of the producers.
+    Producers,
+}
+
+impl SendRoute {
+    const fn other(self) -> Self {
+        match self {
+            Self::Gossip => Self::Producers,
+            Self::Producers => Self::Gossip,
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
+enum TrxOrigin {
+    Own {
+        came: Arrival,
+        /// The pause after the next transmission.
+        pause_ms: u64,
+        /// The way of the next transmission.
+        way: SendRoute,
+        /// How often this node has sent it again.
+        repeats: u32,
+    },
+    Gossiped,
+}
+
+#[derive(Clone, Debug, Image)]
+struct PoolEntry {
+    trx: CheckedTrx,
+    kind: TrxOrigin,
+    place: u64,
+    /// Own: when the trx is sent next. Gossiped: when it is dropped.
+    timer: Time,
+}
+
+/// What the caller has to do when a timer of the pool expires.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Due {
+    /// Send this own trx again, in this way (sign it again first if it expires soon).
+    Resend(CheckedTrx, SendRoute),
+    /// The pool dropped a gossiped trx, because no producer ordered it in time.
+    Dropped(TrxId),
+    /// Nothing: this own trx waits in a backlog, and sending it again would only add to the load.
+    Waits(TrxId),
+}
+
+/// The trxs that wait, within the limits of the pool.
+#[derive(Clone, Debug, Default, Image)]
+pub struct Pool {
+    limits: PoolLimits,
+    entries: BTreeMap<TrxId, PoolEntry>,
+    order: BTreeMap<u64, TrxId>,
+    timers: BTreeSet<(Time, TrxId)>,
+    next_place: u64,
+    bytes: usize,
+    gossiped: usize,
+    gossiped_bytes: usize,
+    /// How many of the trxs are results of consensus changes.
+    changes: usize,
+    pace: Pace,
+    fairness: Fairness,
+}
+
+impl Pool {
+    /// An empty pool.
+    #[must_use]
+    pub fn new(limits: PoolLimits) -> Self {
+        Self { limits, ..Self::default() }
+    }
+
+    /// Trxs waiting.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Whether nothing waits.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Bytes of the trxs waiting.
+    #[must_use]
+    pub const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Whether more trxs wait than the proposals of one epoch take.
+    #[must_use]
+    pub fn fills_block(&self) -> bool {
+        self.entries.len() > WINDOW_TRXS || self.bytes > WINDOW_BYTES
+    }
+
+    /// Reports how full the pool is.
+    pub fn footprint(&self, into: &mut Footprint) {
+        let gossip = self.limits.gossip();
+        into.add("pool_trxs", self.entries.len(), self.limits.trxs);
+        into.add("pool_bytes", self.bytes, self.limits.bytes);
+        into.add("pool_gossiped_trxs", self.gossiped, gossip.trxs);
+        into.add("pool_gossiped_bytes", self.gossiped_bytes, gossip.bytes);
+        // Each entry has one timer and one place. More of them would be leaks.
+        into.add("pool_timers", self.timers.len(), self.entries.len());
+        into.add("pool_places", self.order.len(), self.entries.len());
+    }
+
+    /// The trx of this id.
+    #[must_use]
+    pub fn get(&self, id: &TrxId) -> Option<&CheckedTrx> {
+        self.entries.get(id).map(|entry| &entry.trx)
+    }
+
+    /// Whether the pool has exactly these bytes, so that their signature has been checked.
+    #[must_use]
+    pub fn has_bytes(&self, id: &TrxId, bytes: &[u8]) -> bool {
+        self.entries.get(id).is_some_and(|entry| *entry.trx.bytes == *bytes)
+    }
+
+    /// Whether this trx waits here and was accepted from a client of this node.
+    #[must_use]
+    pub fn is_own(&self, id: &TrxId) -> bool {
+        self.entries.get(id).is_some_and(|entry| entry.kind != TrxOrigin::Gossiped)
+    }
+
+    /// Whether any own trx waits here.
+    #[must_use]
+    pub fn has_own(&self) -> bool {
+        self.entries.len() > self.gossiped
+    }
+
+    /// Ids of the own trxs, in order of arrival.
+    pub fn own(&self) -> impl Iterator<Item = &TrxId> {
+        self.order.values().filter(|id| self.is_own(id))
+    }
+
+    /// The own trxs in order of arrival, each with how often this node has sent it again.
+    pub fn waiting(&self) -> impl Iterator<Item = (&CheckedTrx, u32)> {
+        self.order.values().filter_map(|id| {
+            let entry = &self.entries[id];
+            match entry.kind {
+                TrxOrigin::Own { repeats, .. } => Some((&entry.trx, repeats)),
+                TrxOrigin::Gossiped => None,
+            }
+        })
+    }
+
+    /// Whether the result of a consensus change waits here.
+    #[must_use]
+    pub const fn has_change(&self) -> bool {
+        self.changes > 0
+    }
+
+    /// Adds a trx of a client of this node. Before the caller answers the client, it records the
+    /// trx, and it also sends it to the group.
+    ///
+    /// # Errors
+    /// [`PoolFull`].
+    pub fn add_own(&mut self, now: Time, id: TrxId, trx: CheckedTrx) -> Result<Added, PoolFull> {
+        let place = match self.entries.get(&id) {
+            Some(entry) if entry.kind != TrxOrigin::Gossiped => return Ok(Added::Known),
+            // This trx had come by gossip before, for example because the client was restarted.
+            // From now on it must not be lost.
+            Some(entry) => Some(entry.place),
+            None => None,
+        };
+        let freed = if place.is_some() { self.entries[&id].trx.bytes.len() } else { 0 };
+        let count = self.entries.len() + usize::from(place.is_none());
+        if count > self.limits.trxs || self.bytes - freed + trx.bytes.len() > self.limits.bytes {
+            return Err(PoolFull);
+        }
+        self.take(&id);
+        let came = self.pace.arrival(now);
+        let kind =
+            TrxOrigin::Own { came, pause_ms: RESEND_MS, way: SendRoute::Producers, repeats: 0 };
+        self.insert(id, trx, kind, now.after(RESEND_MS), place);
+        Ok(Added::New)
+    }
+
+    /// Adds an own trx from its note in the journal. It was accepted before a restart, so no limit
+    /// applies. It is due for gossip at once.
+    pub fn restore(&mut self, now: Time, id: TrxId, trx: CheckedTrx) {
+        self.take(&id);
+        let came = self.pace.arrival(now);
+        let kind = TrxOrigin::Own { came, pause_ms: RESEND_MS, way: SendRoute::Gossip, repeats: 0 };
+        self.insert(id, trx, kind, now, None);
+    }
+
+    /// Replaces an own trx by a copy with a new signature, in the same place of the order; it is due again at
+    /// `now`.
+    pub fn renew(&mut self, now: Time, id: TrxId, trx: CheckedTrx) {
+        let Some(entry) = self.entries.get(&id) else { return };
+        let (kind, place) = (entry.kind, entry.place);
+        self.take(&id);
+        self.insert(id, trx, kind, now, Some(place));
+    }
+
+    /// Adds a gossiped trx.
+    ///
+    /// # Errors
+    /// [`PoolFull`] if the pool is full, or if gossiped trxs have used up their part of it.
+    pub fn add_gossiped(
+        &mut self,
+        now: Time,
+        id: TrxId,
+        trx: CheckedTrx,
+    ) -> Result<Added, PoolFull> {
+        let mut place = None;
+        if let Some(entry) = self.entries.get(&id) {
+            let newer = trx.trx.sender_pubkey == entry.trx.trx.sender_pubkey
+                && trx.trx.time_stamp > entry.trx.trx.time_stamp;
+            if entry.kind != TrxOrigin::Gossiped || !newer {
+                return Ok(Added::Known);
+            }
+            // The sender has signed the trx again because it would expire.
+            place = Some(entry.place);
+        }
+        let freed = if place.is_some() { self.entries[&id].trx.bytes.len() } else { 0 };
+        let limits = self.limits.gossip();
+        let (count, size) = (usize::from(place.is_none()), trx.bytes.len());
+        if self.gossiped + count > limits.trxs
+            || self.gossiped_bytes - freed + size > limits.bytes
+            || self.entries.len() + count > self.limits.trxs
+            || self.bytes - freed + size > self.limits.bytes
+        {
+            return Err(PoolFull);
+        }
+        self.take(&id);
+        self.insert(id, trx, TrxOrigin::Gossiped, now.after(POOL_VOLATILE_MS), place);
+        Ok(Added::New)
+    }
+
+    fn insert(
+        &mut self,
+        id: TrxId,
+        trx: CheckedTrx,
+        kind: TrxOrigin,
+        timer: Time,
+        place: Option<u64>,
+    ) {
+        let place = place.unwrap_or_else(|| {
+            self.next_place += 1;
+            self.next_place
+        });
+        self.bytes += trx.bytes.len();
+        self.changes += usize::from(is_change(&trx));
+        match kind {
+            TrxOrigin::Own { came, .. } => self.pace.add(came, trx.bytes.len()),
+            TrxOrigin::Gossiped => {
+                self.gossiped += 1;
+                self.gossiped_bytes += trx.bytes.len();
+            }
+        }
+        self.order.insert(place, id);
+        self.timers.insert((timer, id));
+        let old = self.entries.insert(id, PoolEntry { trx, kind, place, timer });
+        assert!(old.is_none(), "a trx is removed before it is replaced");
+    }
+
+    fn take(&mut self, id: &TrxId) -> Option<PoolEntry> {
+        let entry = self.entries.remove(id)?;
+        self.order.remove(&entry.place);
+        self.timers.remove(&(entry.timer, *id));
+        let size = entry.trx.bytes.len();
+        self.bytes -= size;
+        self.changes -= usize::from(is_change(&entry.trx));
+        match entry.kind {
+            TrxOrigin::Own { came, .. } => self.pace.remove(came, size),
+            TrxOrigin::Gossiped => {
+                self.gossiped -= 1;
+                self.gossiped_bytes -= size;
+            }
+        }
+        Some(entry)
+    }
+
+    /// Takes a trx out that has been ordered. Returns whether it was an own one, whose note
+    /// the caller must remove.
+    pub fn remove(&mut self, id: &TrxId) -> bool {
+        let Some(entry) = self.take(id) else { return false };
+        self.fairness.take(entry.place);
+        let TrxOrigin::Own { came, .. } = entry.kind else { return false };
+        self.pace.ordered(came, entry.trx.bytes.len());
+        true
+    }
+
+    /// Takes a trx out that no block has. That says nothing about the group's speed or fairness.
+    pub fn discard(&mut self, id: &TrxId) -> Option<CheckedTrx> {
+        let entry = self.take(id)?;
+        self.fairness.discard(entry.place);
+        Some(entry.trx)
+    }
+
+    /// The own trxs, or else the gossiped ones, in the order of their ids.
+    pub fn of_kind(&self, own: bool) -> impl Iterator<Item = (&TrxId, &CheckedTrx)> {
+        let wanted = self
+            .entries
+            .iter()
+            .filter(move |(_, entry)| (entry.kind != TrxOrigin::Gossiped) == own);
+        wanted.map(|(id, entry)| (id, &entry.trx))
+    }
+
+    /// Notes that a block with this timestamp (nanoseconds) is final. The caller has removed its
+    /// trxs.
+    pub fn note_block(&mut self, now: Time, time_ns: i64) {
+        self.pace.note_block(now);
+        let mut waiting = self.order.iter();
+        let oldest = waiting.find(|(_, id)| !self.entries[id].trx.trx.is_expired(time_ns));
+        self.fairness.note_block(oldest.map(|(place, _)| *place));
+    }
+
+    /// Whether blocks leave a trx out, although they take many that came later.
+    #[must_use]
+    pub const fn leaves_out(&self) -> bool {
+        self.fairness.is_broken()
+    }
+
+    /// In how many milliseconds a client should try again, while the group orders less than this
+    /// node's clients send and would take seconds for what waits. Otherwise `None`: then the pool
+    /// accepts own trxs up to its limits, even while the group orders nothing at all.
+    #[must_use]
+    pub fn backlog(&self, now: Time) -> Option<u64> {
+        self.pace.full(now)
+    }
+
+    /// Whether a gossiped trx would find room.
+    #[must_use]
+    pub const fn has_room_for_gossip(&self) -> bool {
+        let limits = self.limits.gossip();
+        self.gossiped < limits.trxs && self.gossiped_bytes < limits.bytes
+    }
+
+    /// Drops all gossiped trxs, because this node is no longer a producer.
+    pub fn clear_gossiped(&mut self) {
+        let ids: Vec<_> = self
+            .entries
+            .iter()
+            .filter(|(_, entry)| entry.kind == TrxOrigin::Gossiped)
+            .map(|(id, _)| *id)
+            .collect();
+        for id in ids {
+            self.discard(&id);
+        }
+    }
+
+    /// The next timer that is due, at most once per call; `None` if none is.
+    pub fn due(&mut self, now: Time) -> Option<Due> {
+        let (time, id) = *self.timers.first()?;
+        if time > now {
+            return None;
+        }
+        if mutated(Mutant::OwnEvicted) {
+            self.discard(&id);
+            return Some(Due::Dropped(id));
+        }
+        let entry = self.entries.get_mut(&id).expect("a timer belongs to an entry");
+        let TrxOrigin::Own { came, pause_ms, way, repeats } = entry.kind else {
+            self.discard(&id);
+            return Some(Due::Dropped(id));
+        };
+        let waits = self.pace.explains(now, came);
+        let next = now.after(if waits { RESEND_MS } else { pause_ms });
+        self.timers.remove(&(time, id));
+        entry.timer = next;
+        self.timers.insert((next, id));
+        if waits {
+            return Some(Due::Waits(id));
+        }
+        let pause_ms = (pause_ms * 2).min(RESEND_MAX_MS);
+        let repeats = repeats.saturating_add(1);
+        entry.kind = TrxOrigin::Own { came, pause_ms, way: way.other(), repeats };
+        Some(Due::Resend(entry.trx.clone(), way))
+    }
+
+    /// Called when a peer connects: own trxs that would wait longer than the first pause are sent again after
+    /// that pause, because earlier transmissions may have reached no node.
+    pub fn hurry(&mut self, now: Time) {
+        let soon = now.after(RESEND_MS);
+        let later: Vec<(Time, TrxId)> =
+            self.timers.range((soon.after(1), TrxId(uuid::Uuid::nil()))..).copied().collect();
+        for (time, id) in later {
+            let entry = self.entries.get_mut(&id).expect("a timer belongs to an entry");
+            if let TrxOrigin::Own { pause_ms, .. } = &mut entry.kind {
+                *pause_ms = RESEND_MS;
+                entry.timer = soon;
+                self.timers.remove(&(time, id));
+                self.timers.insert((soon, id));
+            }
+        }
+    }
+
+    /// When [`Pool::due`] will next return something.
+    #[must_use]
+    pub fn wake(&self) -> Option<Time> {
+        self.timers.first().map(|(time, _)| *time)
+    }
+
+    /// The trxs that wait, in order of arrival.
+    pub fn oldest(&self) -> impl Iterator<Item = &CheckedTrx> {
+        self.order.values().map(|id| &self.entries[id].trx)
+    }
+
+    /// Chooses the trxs that a leader proposes for the whole committee: all that wait, if they fit in a block. If
+    /// not, the senders take turns, so that one that has sent many trxs does not hold up the others; within a turn
+    /// the first to come is first. Trxs that had expired at `time_ns`, the time of the last block, are left out.
+    #[must_use]
+    pub fn select_in_turn(&self, time_ns: i64) -> Vec<CheckedTrx> {
+        let mut waiting: Vec<(u32, &CheckedTrx)> =
+            self.oldest().filter(|trx| !trx.trx.is_expired(time_ns)).map(|trx| (0, trx)).collect();
+        if self.fills_block() {
+            let mut chosen: BTreeMap<&str, u32> = BTreeMap::new();
+            for (turn, trx) in &mut waiting {
+                let next = chosen.entry(&trx.trx.sender_pubkey).or_default();
+                *turn = *next;
+                *next += 1;
+            }
+            waiting.sort_by_key(|(turn, _)| *turn);
+        }
+        let mut bytes = 0;
+        let mut fits = |place: usize, trx: &CheckedTrx| {
+            bytes += trx.bytes.len();
+            place == 0 || (place < WINDOW_TRXS && bytes <= WINDOW_BYTES)
+        };
+        let waiting = waiting.into_iter().enumerate();
+        waiting
+            .take_while(|(place, (_, trx))| fits(*place, trx))
+            .map(|(_, (_, trx))| trx.clone())
+            .collect()
+    }
+
+    /// Chooses the trxs that this node proposes: the whole window if it is small. Otherwise a hash assigns
+    /// each trx of the window to one producer, so that together the producers propose each once; the
+    /// assignment changes with every epoch. Besides, this node proposes one in [`EXTRA`] of the trxs assigned
+    /// to others, at random, so that a faulty producer cannot suppress those assigned to it. Trxs that had
+    /// expired at `time_ns`, the time of the last block, are left out: no later block takes them.
+    #[must_use]
+    pub fn select(
+        &self,
+        rng: &mut ChaCha20Rng,
+        lot: ProposerSlot,
+        time_ns: i64,
+    ) -> Vec<CheckedTrx> {
+        let mut window = Vec::new();
+        let mut bytes = 0;
+        for id in self.order.values() {
+            let trx = &self.entries[id].trx;
+            if trx.trx.is_expired(time_ns) {
+                continue;
+            }
+            let full = window.len() == WINDOW_TRXS || bytes + trx.bytes.len() > WINDOW_BYTES;
+            if full && !window.is_empty() {
+                break;
+            }
+            bytes += trx.bytes.len();
+            window.push((id, trx));
+        }
+        let whole = bytes <= WINDOW_SMALL;
+        let mut mine = |id| whole || lot.falls_to(id) || rng.random_ratio(1, EXTRA);
+        let drawn: Vec<CheckedTrx> = window
+            .iter()
+            .filter(|(id, _)| mine(id))
+            .map(|(_, trx)| CheckedTrx::clone(trx))
+            .collect();
+        match window.first() {
+            Some((_, oldest)) if drawn.is_empty() => vec![CheckedTrx::clone(oldest)],
+            _ => drawn,
+        }
+    }
+}
+
+fn is_change(trx: &CheckedTrx) -> bool {
+    trx.kind == TrxType::Consensus
+}
+
+/// Reads an own trx from its note, which is the canonical encoding of the trx.
+#[must_use]
+pub fn read_note(key: &[u8], bytes: &Arc<[u8]>) -> Option<(TrxId, CheckedTrx)> {
+    CheckedTrx::stored(bytes).filter(|trx| trx.id.0.as_bytes() == key).map(|trx| (trx.id, trx))
+}
+
+#[cfg(test)]
+mod tests;

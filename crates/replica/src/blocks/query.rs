@@ -1,0 +1,435 @@
+//! Reads certified state and blocks. Each method of [`BlockLedger`] needs at most a few reads of the
+//! disk. A search can need many, so the group's thread only prepares it, and another thread carries
+//! it out ([`search`]).
+
+pub mod ledger;
+pub mod parallel;
+pub mod progress;
+pub mod search;
+mod witness;
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+
+use quorate_consensus::core::{Core, Journal};
+use quorate_crypto::view::ViewPublicKey;
+use quorate_ledger::announce::OWNER_PRODUCER_MEMO;
+use quorate_ledger::block::Block;
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::change::GENESIS_TICK_MS;
+use quorate_ledger::changes::BlockWrites;
+use quorate_ledger::checkpoint::{Checkpoint, StateProof};
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::format::Format;
+use quorate_ledger::group::GenesisDocuments;
+use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::proto::{
+    AnnounceItem, AnnounceType, AppConfigItem, ChangeConsensusResultBundle, ProducerItem, Trx,
+    UserItem,
+};
+use quorate_ledger::receipt::Receipt;
+use quorate_ledger::result::TrxResult;
+use quorate_ledger::state::{State, check_write};
+use quorate_ledger::value_proof::ValueProof;
+use quorate_ledger::view::{Link, Producer, Succession, View, ViewChain, ViewLink};
+use quorate_ledger::written::Written;
+
+use crate::api::QueryError;
+use crate::blocks::api::{ConsensusInfo, GroupStatus};
+use crate::blocks::dropped::Dropped;
+use crate::blocks::replica::{Chain, Replica};
+use crate::executor::committee::Roster;
+use crate::executor::{self, ChainConfig, CheckedTrx, ViewEntry};
+use crate::limits::MAX_CONTENT;
+use crate::packing::read_each;
+
+fn storage(error: impl Display) -> QueryError {
+    QueryError::Storage(error.to_string())
+}
+
+/// A block of a ledger that ends with `head`.
+fn block<J: Journal<Error: Display>>(
+    journal: &J,
+    head: BlockId,
+    id: BlockId,
+) -> Result<Block, QueryError> {
+    Block::from_bytes(&block_bytes(journal, head, id)?).map_err(storage)
+}
+
+fn block_bytes<J: Journal<Error: Display>>(
+    journal: &J,
+    head: BlockId,
+    id: BlockId,
+) -> Result<Arc<[u8]>, QueryError> {
+    if id > head {
+        return Err(QueryError::NotFound("block"));
+    }
+    journal.block(id).map_err(storage)?.ok_or(QueryError::NotFound("block"))
+}
+
+/// Like [`block`], with its certificate.
+fn certified<J: Journal<Error: Display>>(
+    journal: &J,
+    head: BlockId,
+    id: BlockId,
+) -> Result<(Block, Certificate), QueryError> {
+    Ok((block(journal, head, id)?, certificate(journal, id)?))
+}
+
+fn certificate<J: Journal<Error: Display>>(
+    journal: &J,
+    id: BlockId,
+) -> Result<Certificate, QueryError> {
+    let bytes = journal.certificate(id).map_err(storage)?;
+    let bytes = bytes.ok_or(QueryError::NotFound("certificate"))?;
+    Certificate::from_bytes(&bytes).map_err(storage)
+}
+
+/// A block with what proves it.
+#[derive(Clone, Debug)]
+pub struct Certified {
+    /// The block.
+    pub block: Block,
+    /// Its certificate.
+    pub certificate: Certificate,
+    /// The view whose producers have signed the certificate.
+    pub view: Arc<View>,
+}
+
+/// What callers can read of a `poa` or `bft` group: certified data that a crash cannot undo.
+///
+/// A read fails with [`QueryError::NotReady`] until the node has the genesis documents, and with
+/// [`QueryError::NotFound`] if the node lacks the block or trx. It fails with [`QueryError::Storage`]
+/// if the disk cannot be read. While the disk refuses a turn, reads show the group before that turn.
+pub struct BlockLedger<'a, C: Core, J> {
+    pub(crate) replica: &'a Replica<C>,
+    pub(crate) journal: &'a J,
+    /// The status after the last durable turn. Reads end at its head.
+    pub(crate) status: &'a GroupStatus,
+    /// The records of dropped trxs with lower numbers are durable.
+    pub(crate) drops: u64,
+    /// Whether the disk refuses the last turn. Then the replica is ahead of the disk.
+    pub(crate) stalled: bool,
+}
+
+impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
+    /// Head, views and state, as far as they are durable.
+    fn chain(&self) -> Result<&'a Chain, QueryError> {
+        let ledger = &self.replica.ledger;
+        let chain = if self.stalled { ledger.chain_before_turn() } else { ledger.chain() };
+        chain.ok_or(QueryError::NotReady)
+    }
+
+    /// The own trxs about which pool and journal differ, each with what the journal has.
+    fn unstored_trxs(&self) -> &'a BTreeMap<TrxId, Option<CheckedTrx>> {
+        static NONE: BTreeMap<TrxId, Option<CheckedTrx>> = BTreeMap::new();
+        if self.stalled { self.replica.pool.before_turn() } else { &NONE }
+    }
+
+    /// The view in force after [`Self::head`].
+    pub fn view(&self) -> Result<&'a Arc<View>, QueryError> {
+        self.chain().map(Chain::view)
+    }
+
+    /// The last block that is certified and durable.
+    pub fn head(&self) -> Result<BlockId, QueryError> {
+        self.chain().map(|_| self.status.head)
+    }
+
+    /// The state after [`Self::head`].
+    pub fn state(&self) -> Result<&'a State, QueryError> {
+        Ok(&self.chain()?.state)
+    }
+
+    /// The configuration in force. It does not need the genesis documents.
+    pub fn consensus(&self) -> Result<ConsensusInfo, QueryError> {
+        Ok(self.replica.consensus(self.chain().ok(), self.status.clone()))
+    }
+
+    /// The members that can be chosen to order a `bft` group, and the view in force.
+    pub fn committee(&self) -> Result<(Roster, Arc<View>), QueryError> {
+        let chain = self.chain()?;
+        Ok((Roster::of(&chain.state, chain.view()), Arc::clone(chain.view())))
+    }
+
+    /// All results of consensus changes, by nonce, beginning with the genesis proof.
+    pub fn proofs(&self) -> Result<Vec<ChangeConsensusResultBundle>, QueryError> {
+        Ok(executor::proofs(self.state()?).map(|(_, proof)| proof.bundle).collect())
+    }
+
+    /// The oldest trxs of this node's clients that wait for their block, each with how often this
+    /// node has sent it again.
+    pub fn waiting(&self) -> Result<Vec<(CheckedTrx, u32)>, QueryError> {
+        self.chain()?;
+        let unstored = self.unstored_trxs();
+        let pooled = self.replica.pool.waiting().filter(|(own, _)| !unstored.contains_key(&own.id));
+        let waiting = unstored.values().flatten().map(|own| (own, 0)).chain(pooled);
+        Ok(waiting.take(MAX_CONTENT).map(|(own, sent)| (own.clone(), sent)).collect())
+    }
+
+    /// The dropped trx of this id, or without an id the latest ones, newest first.
+    pub fn dropped(&self, id: Option<TrxId>) -> Result<Vec<Arc<Dropped>>, QueryError> {
+        self.chain()?;
+        let log = self.replica.pool.dropped();
+        let mut found: Vec<_> = match id {
+            Some(id) => log.get(&id).into_iter().cloned().collect(),
+            None => log.latest().take(MAX_CONTENT).cloned().collect(),
+        };
+        found.retain(|dropped| dropped.number < self.drops);
+        Ok(found)
+    }
+
+    /// The id of the block that has a trx, and the trx's place there.
+    fn place(&self, id: TrxId) -> Result<(BlockId, usize), QueryError> {
+        let head = self.head()?;
+        let found = self.journal.find_trx(id.0.as_bytes()).map_err(storage)?;
+        let found = found.filter(|(block, _)| *block <= head);
+        found.map(|(block, place)| (block, place as usize)).ok_or(QueryError::NotFound("trx"))
+    }
+
+    /// A trx and the block that has it.
+    pub fn trx(&self, id: TrxId) -> Result<(Trx, BlockId), QueryError> {
+        let (found, place) = self.place(id)?;
+        let trx = block(self.journal, self.head()?, found)?.trxs.into_iter().nth(place);
+        Ok((trx.ok_or(QueryError::NotFound("trx"))?, found))
+    }
+
+    /// A block with an id from 1. The group's descriptor has the genesis block.
+    pub fn block(&self, id: BlockId) -> Result<Certified, QueryError> {
+        let (block, certificate) = certified(self.journal, self.head()?, id)?;
+        Ok(Certified { block, certificate, view: Arc::clone(self.chain()?.view_of(id)) })
+    }
+
+    /// Reads a block like [`Self::block`], and returns the function that decodes it. That takes
+    /// milliseconds for a full block, which the group's thread need not spend.
+    pub fn block_later(
+        &self,
+        id: BlockId,
+    ) -> Result<impl FnOnce() -> Result<Certified, QueryError> + use<C, J>, QueryError> {
+        let bytes = block_bytes(self.journal, self.head()?, id)?;
+        let certificate = certificate(self.journal, id)?;
+        let view = Arc::clone(self.chain()?.view_of(id));
+        Ok(move || {
+            Ok(Certified { block: Block::from_bytes(&bytes).map_err(storage)?, certificate, view })
+        })
+    }
+
+    /// A trx and its result, which blocks of format 1 do not record.
+    pub fn trx_with_result(&self, id: TrxId) -> Result<(Trx, Option<TrxResult>), QueryError> {
+        let (found, place) = self.place(id)?;
+        let block = block(self.journal, self.head()?, found)?;
+        let trx = block.trxs.into_iter().nth(place).ok_or(QueryError::NotFound("trx"))?;
+        Ok((trx, block.results.get(place).copied()))
+    }
+
+    /// The receipt of a trx.
+    pub fn receipt(&self, id: TrxId) -> Result<Receipt, QueryError> {
+        let Certified { block, certificate, .. } = self.block(self.trx(id)?.1)?;
+        Receipt::new(&block, &certificate, id).ok_or(QueryError::NotFound("trx"))
+    }
+
+    /// The head, if the view's format has state roots and no block has one yet.
+    pub fn head_before_first_root(&self) -> Result<Option<BlockId>, QueryError> {
+        let (chain, head) = (self.chain()?, self.head()?);
+        let has_root = chain.header.is_some() && chain.tree.is_some();
+        Ok((chain.view().format.has_state_root() && !has_root).then_some(head))
+    }
+
+    /// Proves the value of a key after [`Self::head`], or that it has none. Fails with
+    /// [`QueryError::NoStateRoot`] if that block has a format before 4, and with
+    /// [`QueryError::NotFound`] if the map's name or the key is longer than a state allows.
+    pub fn prove(&self, map: &str, key: &[u8]) -> Result<ValueProof, QueryError> {
+        let (chain, head) = (self.chain()?, self.head()?);
+        check_write(map, key, &[]).map_err(|error| QueryError::NotFound(error.what))?;
+        let Some((header, tree)) = chain.header.as_ref().zip(chain.tree.as_ref()) else {
+            return Err(QueryError::NoStateRoot { format: chain.view().format });
+        };
+        let header = header.clone();
+        let (certificate, path) =
+            (certificate(self.journal, head)?, tree.path(&chain.state, map, key));
+        Ok(ValueProof { header, certificate, map: map.to_owned(), key: key.to_vec(), path })
+    }
+
+    /// What a block has written, with proof.
+    pub fn written(&self, id: BlockId) -> Result<Written, QueryError> {
+        let Certified { block, certificate, .. } = self.block(id)?;
+        let writes = self.journal.writes(id).map_err(storage)?;
+        let writes = writes.ok_or(QueryError::NotFound("write set"))?;
+        let writes = BlockWrites::from_bytes(&writes).map_err(storage)?.writes;
+        Ok(Written { header: block.header, certificate, writes })
+    }
+
+    /// Blocks as they are stored, from `first` on: some of them, or none at the end of the ledger.
+    pub fn stored(&self, first: BlockId) -> Result<Vec<ledger::Stored>, QueryError> {
+        ledger::read(self.journal, first, self.head()?)
+    }
+
+    /// One block as it is stored; `None` after the end of the ledger.
+    pub fn stored_block(&self, id: BlockId) -> Result<Option<ledger::Stored>, QueryError> {
+        Ok(ledger::read(self.journal, id, self.head()?.min(id))?.pop())
+    }
+
+    /// The encoded [`BlockWrites`] of the first of these blocks, as many as fit in one answer. `None`
+    /// for a block whose writes this node lacks.
+    pub fn stored_writes(&self, ids: &[u64]) -> Result<Vec<Option<Arc<[u8]>>>, QueryError> {
+        let head = self.head()?.0;
+        read_each(ids, |id| {
+            if id > head { Ok(None) } else { self.journal.writes(BlockId(id)).map_err(storage) }
+        })
+    }
+
+    /// Announced producers or users.
+    pub fn announced(&self, kind: AnnounceType) -> Result<Vec<AnnounceItem>, QueryError> {
+        Ok(executor::announced(self.state()?, kind).collect())
+    }
+
+    /// Approved users of a private group.
+    pub fn users(&self) -> Result<Vec<UserItem>, QueryError> {
+        Ok(executor::users::approved(self.state()?).collect())
+    }
+
+    /// Encryption keys of the members who can read new posts of a private group, the owner's first.
+    pub fn readers(&self) -> Result<Vec<String>, QueryError> {
+        Ok(executor::users::readers(&self.chain()?.documents, self.state()?))
+    }
+
+    /// The permissions of the group.
+    pub fn chain_config(&self) -> Result<ChainConfig, QueryError> {
+        Ok(executor::chain_config(self.state()?))
+    }
+
+    /// The settings of the group's application.
+    pub fn app_config(&self) -> Result<Vec<AppConfigItem>, QueryError> {
+        Ok(executor::app_config(self.state()?).collect())
+    }
+
+    /// The proof of all views.
+    pub fn view_chain(&self) -> Result<ViewChain, QueryError> {
+        let chain = self.chain()?;
+        let links = self.replica.view_links(self.journal, chain, ViewNumber(0));
+        let links = links.collect::<Result<_, _>>()?;
+        let cipher_key = self.replica.config.descriptor.cipher_key.clone();
+        Ok(ViewChain { genesis: chain.documents.link(), cipher_key, links })
+    }
+
+    /// The genesis documents.
+    pub fn genesis(&self) -> Result<Arc<GenesisDocuments>, QueryError> {
+        Ok(Arc::clone(&self.chain()?.documents))
+    }
+
+    /// The stored states that other nodes can take over, oldest first.
+    pub fn checkpoints(&self) -> Result<Vec<Checkpoint>, QueryError> {
+        self.chain()?;
+        Replica::<C>::stored_states(self.journal).map_err(storage)
+    }
+
+    /// The proof of the latest stored state up to block `last`; `None` if no such state has a root in its block.
+    pub fn state_proof(&self, last: BlockId) -> Result<Option<StateProof>, QueryError> {
+        let states = Replica::<C>::certified_states(self.journal).map_err(storage)?;
+        let Some(checkpoint) = states.into_iter().rfind(|state| state.header.id <= last) else {
+            return Ok(None);
+        };
+        let ViewChain { genesis, links, .. } = self.view_chain()?;
+        Ok(Some(StateProof { checkpoint, genesis, links }))
+    }
+
+    /// A segment of the stored state after a block. `None` if a later state has replaced it.
+    pub fn segment(&self, id: BlockId, index: usize) -> Result<Option<Arc<[u8]>>, QueryError> {
+        self.chain()?;
+        Ok(self.journal.segment(id, index).map_err(storage)?.filter(|bytes| !bytes.is_empty()))
+    }
+}
+
+impl<C: Core> Replica<C> {
+    fn consensus(&self, chain: Option<&Chain>, status: GroupStatus) -> ConsensusInfo {
+        let descriptor = &self.config.descriptor;
+        let view = match chain {
+            Some(chain) => Arc::clone(chain.view()),
+            // Until the genesis documents have arrived: the view with which every group begins.
+            None => Arc::new(View {
+                group: descriptor.id,
+                number: ViewNumber(0),
+                protocol: descriptor.consensus,
+                format: Format::FIRST,
+                producers: vec![Producer {
+                    member: descriptor.owner,
+                    view_key: ViewPublicKey([0; 32]),
+                }],
+                key_material: Vec::new(),
+                interval_ms: GENESIS_TICK_MS,
+                start_epoch: Epoch(0),
+                parent: (BlockId(0), descriptor.genesis.hash()),
+                req_id: String::new(),
+                nonce: 0,
+                proof_trx_id: String::new(),
+            }),
+        };
+        // A view that a committee has chosen has no proof of its own.
+        let mut views = chain.into_iter().flat_map(|chain| &chain.views);
+        let proven = views.rfind(|view| !view.req_id.is_empty()).unwrap_or(&view);
+        let memo = if view.number == ViewNumber(0) { OWNER_PRODUCER_MEMO } else { "" };
+        let items = view.producers.iter().map(|producer| ProducerItem {
+            group_id: descriptor.id.to_string(),
+            producer_pubkey: producer.member.to_string(),
+            proof_trx_id: proven.proof_trx_id.clone(),
+            blk_cnt: 0,
+            memo: memo.to_owned(),
+        });
+        ConsensusInfo {
+            proof_req_id: proven.req_id.clone(),
+            producers: items.collect(),
+            view: Arc::clone(&view),
+            status,
+        }
+    }
+
+    /// The links from a view on to later ones.
+    pub(crate) fn view_links<'a, J: Journal<Error: Display>>(
+        &'a self,
+        journal: &'a J,
+        chain: &'a Chain,
+        after: ViewNumber,
+    ) -> impl Iterator<Item = Result<Link, QueryError>> + 'a {
+        let later = executor::views(&chain.state).filter(move |entry| entry.number > after);
+        later.map(move |entry| self.view_link(journal, chain, &entry))
+    }
+
+    /// The link that makes a view.
+    fn view_link<J: Journal<Error: Display>>(
+        &self,
+        journal: &J,
+        chain: &Chain,
+        entry: &ViewEntry,
+    ) -> Result<Link, QueryError> {
+        if let Some(link) = self.ledger.kept_link(entry.number) {
+            return Ok(link);
+        }
+        let (block, certificate) = certified(journal, chain.head.id, entry.block)?;
+        link_in(&chain.state, entry, block, certificate)
+    }
+}
+
+/// The link that makes the view of an entry of `state`, from the entry's block.
+pub(crate) fn link_in(
+    state: &State,
+    entry: &ViewEntry,
+    block: Block,
+    certificate: Certificate,
+) -> Result<Link, QueryError> {
+    if let Some(view) = executor::committee::succession(state, entry.number) {
+        let view = View { parent: (entry.block, block.hash()), ..view };
+        return Ok(Link::Succession(Box::new(Succession {
+            header: block.header,
+            certificate,
+            view,
+        })));
+    }
+    let bundle = executor::proof(state, entry.nonce).ok_or(QueryError::NotFound("proof"))?.bundle;
+    let id = TrxId::from_canonical(&entry.trx_id).ok_or(QueryError::NotFound("trx"))?;
+    let receipt = Receipt::new(&block, &certificate, id).ok_or(QueryError::NotFound("trx"))?;
+    Ok(Link::Change(Box::new(ViewLink { bundle, receipt })))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,243 @@
+//! Makes blocks of decisions, certificates of votes, and state of certified blocks. A block may end
+//! the view.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use quorate_consensus::core::{Core, Decision, Env, Journal, Record, Topic};
+use quorate_consensus::trace::Trace;
+use quorate_crypto::threshold::NodeIndex;
+use quorate_crypto::view::ViewKey;
+use quorate_ledger::block::Block;
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::ids::ViewNumber;
+use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::view::View;
+
+use super::ordering::{JointKey, RecoveredProducer};
+use super::{Out, Replica, nanoseconds};
+use crate::blocks::api::{Decided, Notice, Output};
+use crate::blocks::block_maker::{self, Pending};
+use crate::executor::{self, Planned};
+
+/// First part of the name of a secret with the keys of a view. The number of the view follows.
+pub(super) const VIEW_SECRET: &str = "view-";
+
+/// Name of the secret with the keys of a view.
+pub(super) fn view_secret(number: ViewNumber) -> String {
+    format!("{VIEW_SECRET}{number}")
+}
+
+impl<C: Core> Replica<C> {
+    /// Takes every step of the ledger that has become possible: a recorded block gets its
+    /// certificate, the core moves on to the epoch in progress, or the next decision becomes a
+    /// block. The functions that handle inputs only change what these steps depend on.
+    pub(super) fn advance_chain<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        out: &mut Out,
+    ) {
+        while self.certify_pending(env, out)
+            || self.ordering.end_forgotten_epochs(env.now, self.ledger.head_id(), out)
+            || self.ordering.bring_core_forward(env, out)
+            || self.plan_next_decision(env, journal, out)
+        {}
+    }
+
+    /// BLK-4: the recorded block becomes final if enough producers have voted for it.
+    fn certify_pending(&mut self, env: &mut Env, out: &mut Out) -> bool {
+        let Some(chain) = self.ledger.chain() else { return false };
+        let Some((pending, certificate)) = self.ordering.take_certified(chain.view(), out) else {
+            return false;
+        };
+        self.certified(env, pending, certificate, out);
+        true
+    }
+
+    /// BLK-5: executes the decision of the epoch in progress, unless a block waits for its certificate.
+    fn plan_next_decision<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        out: &mut Out,
+    ) -> bool {
+        // IDS-4: a producer that was restored from a backup has its seat before it has the ids.
+        if self.ledger.missing_ids().is_some() {
+            return false;
+        }
+        let Some(decision) = self.ordering.take_decision() else { return false };
+        match self.plan(journal, &decision) {
+            Ok(planned) => {
+                self.decide(env, &decision, planned, out);
+                true
+            }
+            Err(error) => {
+                // The decision stays valid. This member tries again when the journal may be
+                // readable.
+                out.trace(Trace::said("BLK-1", format!("the journal cannot be read: {error}")));
+                self.ordering.postpone(env.now, decision);
+                false
+            }
+        }
+    }
+
+    pub(super) fn plan<J: Journal>(
+        &self,
+        journal: &J,
+        decision: &Decision,
+    ) -> Result<Planned, J::Error> {
+        let chain = self.ledger.chain().expect("a producer has a chain");
+        let block = chain.head.id.next();
+        executor::plan::<C::Generation, _>(
+            &Self::ground(&self.config, chain),
+            chain.view(),
+            chain.head.parent(),
+            decision.epoch,
+            &decision.batches,
+            &executor::LedgerLookup {
+                pooled: &|id| self.pool.get(id).cloned(),
+                packaged: &|id| self.ledger.packaged(journal, id, block),
+            },
+        )
+    }
+
+    /// BLK-1: makes a planned decision a block that waits for votes, or only ends its epoch if it
+    /// has no trxs.
+    pub(super) fn decide(
+        &mut self,
+        env: &Env,
+        decision: &Decision,
+        mut planned: Planned,
+        out: &mut Out,
+    ) {
+        for evidence in planned.evidence.drain(..) {
+            out.accuse(evidence);
+        }
+        let barren = planned.trxs.is_empty();
+        if let Some(chain) = self.ledger.chain() {
+            let producers = &chain.view().producers;
+            let member =
+                |(index, trxs): (&NodeIndex, &usize)| (producers[index.get()].member, *trxs);
+            let included = planned.included.iter().map(member).collect();
+            let block = (!barren).then(|| chain.head.id.next());
+            let decided = Decided { epoch: decision.epoch, block, included };
+            out.output(Output::Notice(Notice::Decided(decided)));
+        }
+        if barren {
+            self.sweep_after_epoch(planned.timestamp);
+            self.ordering.made_no_block(env.now, self.ledger.head_id(), out);
+            return;
+        }
+        let chain = self.ledger.chain().expect("a producer has a chain");
+        if mutated(Mutant::OwnTimestamp) {
+            planned.timestamp = planned.timestamp.max(nanoseconds(env.now));
+        }
+        let foreign = planned.checked.iter().filter(|trx| self.pool.get(&trx.id).is_none());
+        out.output(Output::Notice(Notice::Checked(foreign.map(|trx| trx.leaf).collect())));
+        let tree = chain.tree_after(&planned.writes);
+        let log = std::mem::take(&mut planned.log);
+        let pending = block_maker::build(chain.view(), &chain.head, decision.epoch, planned, tree);
+        let text = format!("block {} of epoch {}", pending.id(), decision.epoch);
+        out.trace(Trace::said("BLK-1", text));
+        self.ledger.record_block(&pending, log, out);
+        self.ordering.made_block(self.ledger.head_id(), pending, out);
+    }
+
+    /// Applies a block that has its certificate and is therefore final.
+    pub(super) fn certified(
+        &mut self,
+        env: &mut Env,
+        pending: Pending,
+        certificate: Certificate,
+        out: &mut Out,
+    ) {
+        let head = self.ledger.certify(&self.config, &pending, &certificate, out);
+        let Pending { block, writes, next_view, .. } = pending;
+        self.sync.progress(env.now, head.id);
+        self.pool.remove_ordered(env.now, &block, out);
+        let certificate = Arc::new(certificate);
+        out.output(Output::Notice(Notice::Committed { block: Arc::clone(&block), certificate }));
+        if next_view.is_some() {
+            self.end_view(env, &block, out);
+        } else {
+            self.settle_results(env, &block, out);
+            self.ordering.follow_head(env.now, &head, out);
+        }
+        self.sweep_after_block(&block.trxs, &writes);
+    }
+
+    /// Ends the view after its last block: its producers stop, and those of the next view begin.
+    fn end_view(&mut self, env: &mut Env, block: &Block, out: &mut Out) {
+        let view = Arc::clone(self.view().expect("the block has made a view"));
+        let was_producing = self.ordering.is_producer();
+        self.ordering.end_view(&view, out);
+        if self.unreached.is_none() {
+            out.record(Record::Forget { topic: Topic::Vote, prefix: Vec::new() });
+        }
+        out.record(Record::Secret { name: view_secret(block.header.view), bytes: None });
+        let text = format!("view {} begins with epoch {}", view.number, view.start_epoch);
+        out.trace(Trace::said("VIEW", text));
+        self.ledger.announce_views(out);
+        out.output(Output::Notice(Notice::ViewInstalled(Arc::clone(&view))));
+        self.settle_results(env, block, out);
+        let keys = self.take_keys(&view, out);
+        match keys {
+            Some(keys) => {
+                out.record(Self::keep_keys(&view, &keys));
+                // The next step of the consensus change erases what the keys were made from.
+                self.wake_change(env, out);
+                self.open_core(env, keys, RecoveredProducer::fresh(view.start_epoch), out);
+            }
+            None if self.regain(env, &view, out) => {}
+            None => self.without_keys(&view, out),
+        }
+        if was_producing && !self.ordering.is_producer() {
+            self.pool.clear_gossiped();
+        }
+    }
+
+    /// Becomes a producer of the view in force, with these keys.
+    pub(super) fn open_core(
+        &mut self,
+        env: &mut Env,
+        keys: (ViewKey, JointKey<C>),
+        memory: RecoveredProducer,
+        out: &mut Out,
+    ) {
+        let chain = self.ledger.chain().expect("a view has a chain");
+        self.ordering.open_core(env, chain, keys, memory, out);
+    }
+
+    /// This member's keys of a view that has just begun, if it has made any.
+    pub(super) fn take_keys(
+        &mut self,
+        view: &View,
+        out: &mut Out,
+    ) -> Option<(ViewKey, JointKey<C>)> {
+        if let Some(key) = self.take_next_key(view, out) {
+            return Some((key, None));
+        }
+        let (key, joint) = self.change()?.0.take_keys(view)?;
+        Some((key, Some(joint)))
+    }
+
+    /// The record that stores the keys of a view as a secret.
+    pub(super) fn keep_keys(view: &View, keys: &(ViewKey, JointKey<C>)) -> Record {
+        Record::Secret { name: view_secret(view.number), bytes: Some(Self::encode_secret(keys)) }
+    }
+
+    /// Logs an error if this member is a producer of the view but has lost its keys. It then only
+    /// follows the group.
+    pub(super) fn without_keys(&self, view: &View, out: &mut Out) {
+        if view.index_of(&self.config.member.public()).is_some() {
+            tracing::error!(
+                group = %self.group(), view = %view.number,
+                "this node is a producer but has lost its keys: it only follows the group; \
+                 `quorate consensus renew` on the owner's node gives it new ones"
+            );
+            let text = format!("listed in view {} without its keys: follows", view.number);
+            out.trace(Trace::said("VIEW", text));
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Takes trxs that the rules refuse out of the pool. From block format 4 on, a trx that only the
+//! state refuses stays, because the next block takes it with the reason (EXE-9).
+//!
+//! | line | rule |
+//! |---|---|
+//! | DRP-1 | Every node judges by its own certified state and its own clock. No message says that a trx is refused, so no peer can make a node believe it. |
+//! | DRP-2 | After each block, and after each epoch without one, a producer drops the gossiped trxs that the rules refuse. So it neither proposes them nor expects its leader to. |
+//! | DRP-3 | A node drops the trxs of its clients in the same way, records the reason, and tells its watchers. While it knows that it lacks blocks it waits, because one of them may have the trx. |
+//! | DRP-4 | A gossiped trx that is refused on arrival may be *early*: its sender has a block that this producer lacks. The producer keeps it outside the pool until the sender would repeat it, and judges it again after each block that is not younger than the trx. A sender never stamps a trx earlier than its last block, so a younger block cannot be the one that it relied on. |
+
+use std::collections::BTreeSet;
+
+use quorate_consensus::core::{Core, Time};
+use quorate_consensus::image::Image;
+use quorate_ledger::ids::TrxId;
+use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::state::WriteSet;
+
+use super::ledger::Chain;
+use super::{Out, Replica};
+use crate::executor::{self, Admitted, CheckedTrx, Refusal};
+use crate::limits::DROP_DELAY_MS;
+
+/// Which trxs a change can have made impossible. Each scope includes those before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Image)]
+pub(super) enum Scope {
+    /// Time has passed: expired trxs.
+    Time,
+    /// Maps of the system have changed: trxs whose payload the rules compare with them.
+    System,
+    /// Permissions have changed: any trx.
+    All,
+}
+
+impl Scope {
+    fn of(writes: &WriteSet) -> Self {
+        let system = writes.iter().filter(|(map, ..)| map.starts_with(executor::SYSTEM));
+        let scope = |map| if executor::holds_permissions(map) { Self::All } else { Self::System };
+        system.map(|(map, ..)| scope(map)).max().unwrap_or(Self::Time)
+    }
+}
+
+impl<C: Core> Replica<C> {
+    /// Applies the rules that compare the payload of a trx with the certified state.
+    pub(super) fn admit_payload(
+        &self,
+        chain: &Chain,
+        trx: &Trx,
+        admitted: &Admitted,
+    ) -> Result<(), Refusal> {
+        executor::admit_signature(trx, chain.view().format)?;
+        executor::admit_id(
+            chain.view().format,
+            &admitted.id,
+            self.pool.expiry_time(self.now, &self.ledger),
+        )?;
+        // With the trx's own time all nodes judge alike, and a vote that came too late does not
+        // become a call for a new election by waiting.
+        let time = trx.time_stamp.clamp(chain.head.timestamp, self.time(self.now));
+        executor::admit_payload(&Self::ground(&self.config, chain), chain.view(), time, admitted)
+    }
+
+    /// Whether the next block could take a trx that has passed TRX-1 and is not in the ledger.
+    pub(super) fn judge(&self, chain: &Chain, trx: &CheckedTrx) -> Result<(), Refusal> {
+        let ground = Self::ground(&self.config, chain);
+        let admitted =
+            executor::admit(&ground, trx, self.pool.expiry_time(self.now, &self.ledger))?;
+        self.admit_payload(chain, &trx.trx, &admitted)
+            .or_else(|refusal| refusal.unless_recorded_in(chain.view().format))
+    }
+
+    /// The own or the gossiped trxs of a scope that the rules refuse.
+    fn refused_trxs(&self, scope: Scope, own: bool) -> Vec<(TrxId, Refusal)> {
+        let Some(chain) = self.ledger.chain() else { return Vec::new() };
+        let (ground, time) =
+            (Self::ground(&self.config, chain), self.pool.expiry_time(self.now, &self.ledger));
+        let refusal = |checked: &CheckedTrx| {
+            let trx = &checked.trx;
+            // This node signs expired trxs of its own member again.
+            if trx.is_expired(time) && !(own && self.can_sign(trx)) {
+                return Some(Refusal::Expired);
+            }
+            match checked.kind {
+                TrxType::Committee | TrxType::Parallel | TrxType::Consensus | TrxType::Writers
+                    if scope > Scope::Time =>
+                {
+                    let admitted = executor::admit(&ground, checked, i64::MIN);
+                    admitted
+                        .and_then(|admitted| self.admit_payload(chain, trx, &admitted))
+                        .or_else(|refusal| refusal.unless_recorded_in(chain.view().format))
+                        .err()
+                }
+                kind if scope == Scope::All => {
+                    executor::permit(&ground, &checked.sender, kind).err()
+                }
+                _ => None,
+            }
+        };
+        let expired = |id| executor::admit_id(chain.view().format, id, time).err();
+        self.pool
+            .of_kind(own)
+            .filter_map(|(id, trx)| Some((*id, expired(id).or_else(|| refusal(trx))?)))
+            .collect()
+    }
+
+    /// DRP-2: drops gossiped trxs, and notes that own ones are due.
+    fn sweep(&mut self, scope: Scope) {
+        let Some(chain) = self.ledger.chain() else { return };
+        self.pool.judge_later(self.now, chain.head.id, scope);
+        if mutated(Mutant::ProducerKeepsRefused) {
+            return;
+        }
+        for (id, _) in self.refused_trxs(scope, false) {
+            self.pool.drop_gossiped(&id);
+        }
+    }
+
+    /// DRP-2: an epoch with this time (nanoseconds) has made no block.
+    pub(super) fn sweep_after_epoch(&mut self, time_ns: i64) {
+        self.pool.note_barren_epoch(self.now, time_ns);
+        self.sweep(Scope::Time);
+    }
+
+    /// DRP-2, DRP-4: a block with these trxs and writes has become the head.
+    pub(super) fn sweep_after_block(&mut self, trxs: &[Trx], writes: &WriteSet) {
+        self.sweep(Scope::of(writes));
+        let early = self.pool.take_early(self.now);
+        if early.is_empty() {
+            return;
+        }
+        let ordered: BTreeSet<TrxId> = trxs.iter().filter_map(Trx::id).collect();
+        for (came, id, trx) in early {
+            if trx.trx.time_stamp >= self.ledger.block_time() && !ordered.contains(&id) {
+                self.offer(came, id, trx);
+            }
+        }
+    }
+
+    /// DRP-4: puts a gossiped trx that is not in the ledger into the pool if the rules allow it.
+    /// Without room the producer ignores it, and its sender sends it again.
+    pub(super) fn offer(&mut self, came: Time, id: TrxId, trx: CheckedTrx) {
+        let (true, Some(chain)) = (self.ordering.is_producer(), self.ledger.chain()) else {
+            return;
+        };
+        match self.judge(chain, &trx) {
+            Ok(()) => self.pool.keep_gossiped(self.now, id, trx),
+            Err(
+                Refusal::Forbidden(_)
+                | Refusal::Committee(_)
+                | Refusal::Parallel(..)
+                | Refusal::Writers(..),
+            ) => {
+                self.pool.keep_early(self.now, (came, id, trx));
+            }
+            Err(_) => {}
+        }
+    }
+
+    /// DRP-3: drops the own trxs that the rules refuse, unless this node lacks blocks.
+    pub(super) fn drop_refused(&mut self, out: &mut Out) {
+        let head = self.ledger.head_id();
+        let waits = |since: Time| {
+            let behind = if self.ordering.is_producer() {
+                self.ordering.is_behind(head)
+            } else {
+                self.sync.is_behind() && self.now < since.after(DROP_DELAY_MS)
+            };
+            behind || mutated(Mutant::SenderKeepsRefused)
+        };
+        let Some(scope) = self.pool.take_unjudged(head, waits) else { return };
+        for (id, refusal) in self.refused_trxs(scope, true) {
+            self.pool.drop_own(self.now, head, id, &refusal, out);
+        }
+    }
+}

@@ -1,0 +1,399 @@
+//! The certified blocks of a member: head, views and state.
+//!
+//! [`Ledger`] changes them only together with the records from which [`Ledger::recover`] derives the
+//! same values after a restart.
+
+pub(super) mod audit;
+mod before;
+pub(super) mod history;
+mod rebuild;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use prost::Message as _;
+use quorate_consensus::core::{BlockTrxIds, Journal, Record};
+use quorate_consensus::image::Image;
+use quorate_consensus::trace::Trace;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::block::{Block, BlockHeader};
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::changes::{BlockWrites, WriteLog};
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::group::GenesisDocuments;
+use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::state::{State, StateTree, WriteSet, WrongState};
+use quorate_ledger::view::{Link, View};
+
+use super::Out;
+use super::genesis::genesis_note;
+use crate::backlog::{Backlog, period};
+use crate::blocks::api::{GroupConfig, Notice, Output};
+use crate::blocks::block_maker::{Head, Pending};
+use crate::limits::{SNAPSHOT_BACKLOG, SNAPSHOT_BLOCKS};
+use before::LedgerPrefix;
+
+/// The certified ledger, as far as the replica keeps it in memory. [`Ledger`] lends it for
+/// reading only.
+#[derive(Clone, Image)]
+pub(crate) struct Chain {
+    pub(crate) documents: Arc<GenesisDocuments>,
+    pub(crate) state: State,
+    /// All views in order. The last one is in force.
+    pub(crate) views: Vec<Arc<View>>,
+    pub(crate) head: Head,
+    /// The header of the head; `None` before the first block.
+    pub(crate) header: Option<BlockHeader>,
+    /// The tree of the state, if that header has its root.
+    #[unsaved]
+    pub(crate) tree: Option<StateTree>,
+    /// The blocks since the last one after which all members store their state.
+    backlog: Backlog,
+}
+
+impl Chain {
+    /// The view in force.
+    pub(crate) fn view(&self) -> &Arc<View> {
+        self.views.last().expect("a chain has its genesis view")
+    }
+
+    /// The first epoch whose outcome is not in the ledger.
+    pub(crate) fn next_epoch(&self) -> Epoch {
+        let (head, view) = (&self.head, self.view());
+        let in_view = head.view == view.number && head.id > view.parent.0;
+        if in_view { head.epoch.next() } else { view.start_epoch }
+    }
+
+    /// The tree of the state after the next block, if the view's format has state roots. The first
+    /// such block builds the whole tree.
+    pub(super) fn tree_after(&self, writes: &WriteSet) -> Option<StateTree> {
+        self.view().format.has_state_root().then(|| match &self.tree {
+            _ if mutated(Mutant::StateRootBeforeBlock) => StateTree::of(&self.state),
+            Some(tree) => tree.after(writes),
+            None => StateTree::of(&self.state).after(writes),
+        })
+    }
+
+    /// [`Self::tree_after`] for a block that has its header already. Fails if that has another root.
+    pub(super) fn checked_tree_after(
+        &self,
+        header: &BlockHeader,
+        writes: &WriteSet,
+    ) -> Result<Option<StateTree>, WrongState> {
+        let tree = self.tree_after(writes);
+        let fits = tree.as_ref().map(StateTree::root) == header.state_root();
+        if fits { Ok(tree) } else { Err(WrongState(header.id)) }
+    }
+
+    /// Applies the next block. State, tree, head and views always move together.
+    fn extend(
+        &mut self,
+        header: &BlockHeader,
+        hash: Digest,
+        writes: &WriteSet,
+        next_view: Option<View>,
+        tree: Option<StateTree>,
+    ) {
+        self.state.apply(writes);
+        self.tree = tree;
+        self.header = Some(header.clone());
+        self.head = Head::after(header, hash, next_view.is_some());
+        self.views
+            .extend(next_view.map(|view| Arc::new(View { parent: (header.id, hash), ..view })));
+    }
+
+    /// Counts the block that has just become the head. Returns the record of the state, if members store it there.
+    ///
+    /// A node that joins needs the same state from several producers. So the rule depends only on the ledger since the
+    /// last stored state, from which every start executes. Earlier releases store at the multiples of the period alone.
+    fn count(&mut self, config: &GroupConfig, block: &Block) -> Option<Record> {
+        let (id, blocks) = (block.header.id, config.snapshot_blocks);
+        self.backlog.add(block.trxs.iter().map(|trx| trx.encoded_len()).sum());
+        let least = SNAPSHOT_BACKLOG / SNAPSHOT_BLOCKS * blocks.max(1);
+        if !id.0.is_multiple_of(period(blocks, &self.state))
+            && !self.backlog.is_due(&self.state, least)
+        {
+            return None;
+        }
+        self.backlog = Backlog::after(&self.state);
+        Some(Record::Snapshot { id, state: self.state.clone() })
+    }
+
+    /// Continues after `block`, with the state and the views that it has led to.
+    fn jump_to(
+        &mut self,
+        block: &Block,
+        state: State,
+        tree: Option<StateTree>,
+        views: Vec<Arc<View>>,
+    ) {
+        let ends_view = views.last().is_some_and(|view| view.parent.0 == block.header.id);
+        self.head = Head::after(&block.header, block.hash(), ends_view);
+        self.views = views;
+        self.backlog = Backlog::after(&state);
+        self.state = state;
+        self.tree = tree;
+        self.header = Some(block.header.clone());
+    }
+
+    /// What the next block changes by these writes.
+    fn changes(&self, writes: WriteSet, log: WriteLog) -> BlockWrites {
+        BlockWrites::new(writes, log, |map, key| self.state.get(map, key).into())
+    }
+
+    /// The view that made a block.
+    pub(crate) fn view_of(&self, id: BlockId) -> &Arc<View> {
+        let later = self.views.iter().rev().find(|view| view.parent.0 < id);
+        later.unwrap_or(&self.views[0])
+    }
+}
+
+/// A state that this node has downloaded and checked, with its last block (BST-4).
+pub(super) struct Downloaded {
+    pub(super) state: State,
+    /// Its tree, if the block's header has a state root.
+    pub(super) tree: Option<StateTree>,
+    /// The size of the encoded state, in bytes.
+    pub(super) bytes: usize,
+    pub(super) block: Arc<Block>,
+    pub(super) certificate: Certificate,
+    /// All views up to the one in force after the block.
+    pub(super) views: Vec<Arc<View>>,
+    /// The encoded links that make these views.
+    pub(super) links: BTreeMap<ViewNumber, Arc<[u8]>>,
+}
+
+/// The chain before the present turn.
+#[derive(Default)]
+enum ChainBefore {
+    /// The turn has not changed it.
+    #[default]
+    Same,
+    /// The turn has begun the ledger.
+    Absent,
+    Other(Box<Chain>),
+}
+
+/// The certified ledger of a member, and how much of it the journal has.
+#[derive(Default, Image)]
+pub(crate) struct Ledger {
+    /// `None` until the genesis documents are known.
+    chain: Option<Chain>,
+    before: LedgerPrefix,
+    missing_ids: Option<(BlockId, BlockId)>,
+    unstored_ids: bool,
+    /// Trxs of blocks that this turn has recorded. The journal does not know them yet.
+    fresh: BTreeSet<TrxId>,
+    /// The last block that the journal has durably with its certificate.
+    durable: BlockId,
+    /// Callers read this while the disk refuses the turn.
+    #[unsaved]
+    chain_before: ChainBefore,
+}
+
+impl Ledger {
+    /// Head, views and state; `None` until the genesis documents are known.
+    pub(crate) const fn chain(&self) -> Option<&Chain> {
+        self.chain.as_ref()
+    }
+
+    /// The chain that the journal has until the records of the last turn are durable.
+    pub(crate) fn chain_before_turn(&self) -> Option<&Chain> {
+        match &self.chain_before {
+            ChainBefore::Same => self.chain(),
+            ChainBefore::Absent => None,
+            ChainBefore::Other(chain) => Some(chain),
+        }
+    }
+
+    /// Lends the chain for a change that this turn records. The copy shares the entries of the state.
+    fn change_chain(&mut self) -> &mut Chain {
+        let chain = self.chain.as_mut().expect("blocks and states follow the genesis documents");
+        if matches!(self.chain_before, ChainBefore::Same) {
+            self.chain_before = ChainBefore::Other(Box::new(chain.clone()));
+        }
+        chain
+    }
+
+    /// Records the genesis documents of the chain, which the journal lacks.
+    pub(super) fn record_genesis(&mut self, out: &mut Out) {
+        let chain = self.chain.as_ref().expect("the caller has made it");
+        out.record(genesis_note(&chain.documents.to_bytes()));
+        self.chain_before = ChainBefore::Absent;
+    }
+
+    /// Builds the tree of the state, which an image leaves out.
+    pub(super) fn rebuild_tree(&mut self) {
+        if let Some(chain) = &mut self.chain {
+            let root = chain.header.as_ref().and_then(BlockHeader::state_root);
+            chain.tree = root.map(|_| StateTree::of(&chain.state));
+        }
+    }
+
+    /// The last certified block; 0 if there is none.
+    pub(super) fn head_id(&self) -> BlockId {
+        self.chain().map_or(BlockId(0), |chain| chain.head.id)
+    }
+
+    /// The first block in the ledger of this node.
+    pub(crate) fn first(&self) -> BlockId {
+        self.before.first.max(BlockId(1))
+    }
+
+    /// The time of the last block, in nanoseconds. No later block takes a trx that has expired by then.
+    pub(super) fn block_time(&self) -> i64 {
+        self.chain.as_ref().map_or(0, |chain| chain.head.timestamp)
+    }
+
+    /// The first and last of the next blocks whose trx ids this node lacks, because it has begun with a state.
+    pub(super) const fn missing_ids(&self) -> Option<(BlockId, BlockId)> {
+        self.missing_ids
+    }
+
+    /// Whether this turn has recorded something that changes [`Self::missing_ids`].
+    pub(super) const fn has_unstored_ids(&self) -> bool {
+        self.unstored_ids
+    }
+
+    /// Asks the journal which ids are missing, if the last turn has changed that.
+    pub(super) fn update_missing_ids<J: Journal>(&mut self, journal: &J) {
+        if std::mem::take(&mut self.unstored_ids) {
+            self.missing_ids = journal.missing_ids();
+        }
+    }
+
+    /// IDS-3: records the trx ids of the blocks from `first` on.
+    pub(super) fn add_earlier_ids(&mut self, first: BlockId, ids: BlockTrxIds, out: &mut Out) {
+        out.record(Record::EarlierIds { first, ids });
+        self.unstored_ids = true;
+    }
+
+    /// The link that makes a view, if this node keeps it in place of its block.
+    pub(crate) fn kept_link(&self, view: ViewNumber) -> Option<Link> {
+        self.before.link(view)
+    }
+
+    /// Whether the journal has this block and its certificate, so that other nodes can fetch them.
+    pub(super) fn is_durable(&self, id: BlockId) -> bool {
+        id <= self.durable
+    }
+
+    /// Whether a trx of this id is in the ledger up to the block before `block`, or in a block
+    /// recorded in this turn.
+    pub(super) fn packaged<J: Journal>(
+        &self,
+        journal: &J,
+        id: &TrxId,
+        block: BlockId,
+    ) -> Result<bool, J::Error> {
+        if mutated(Mutant::DuplicateTrx) {
+            return Ok(false);
+        }
+        if self.fresh.contains(id) {
+            return Ok(true);
+        }
+        Ok(journal.find_trx(id.0.as_bytes())?.is_some_and(|(found, _)| found < block))
+    }
+
+    /// Notes that all earlier records are durable. The driver begins a turn only then.
+    pub(super) fn begin_turn(&mut self) {
+        self.fresh.clear();
+        self.durable = self.head_id();
+        self.chain_before = ChainBefore::Same;
+    }
+
+    /// Begins an empty ledger with verified genesis documents, and records them.
+    pub(super) fn begin(&mut self, chain: Chain, out: &mut Out) {
+        assert!(self.chain.is_none(), "a ledger begins once");
+        self.chain = Some(chain);
+        self.record_genesis(out);
+    }
+
+    /// Records the block after the head in the ledger files.
+    pub(super) fn record_block(&mut self, pending: &Pending, log: WriteLog, out: &mut Out) {
+        let ids: Vec<TrxId> = pending.block.trxs.iter().filter_map(|trx| trx.id()).collect();
+        assert_eq!(ids.len(), pending.block.trxs.len(), "the rules checked the ids");
+        out.record(Record::Block {
+            id: pending.id(),
+            bytes: pending.bytes(),
+            trx_ids: ids.iter().map(|id| *id.0.as_bytes()).collect(),
+        });
+        let chain = self.chain.as_ref().expect("a block follows a chain");
+        let bytes = chain.changes(pending.writes.clone(), log).to_record();
+        out.record(Record::Writes { id: pending.id(), bytes });
+        self.fresh.extend(ids);
+    }
+
+    /// BLK-4: makes a recorded block the head, and the view that it makes the one in force. Returns
+    /// the new head.
+    pub(super) fn certify(
+        &mut self,
+        config: &GroupConfig,
+        pending: &Pending,
+        certificate: &Certificate,
+        out: &mut Out,
+    ) -> Head {
+        let chain = self.change_chain();
+        let id = pending.id();
+        out.record(Record::Certificate { id, bytes: certificate.to_bytes().into() });
+        out.trace(Trace::said("BLK-4", format!("block {id} is certified")));
+        let late = u64::from(mutated(Mutant::WrongHandover) && !config.is_owner());
+        let next_view = pending
+            .next_view
+            .clone()
+            .map(|view| View { start_epoch: Epoch(view.start_epoch.0 + late), ..view });
+        chain.extend(
+            &pending.block.header,
+            pending.hash,
+            &pending.writes,
+            next_view,
+            pending.tree.clone(),
+        );
+        if let Some(snapshot) = chain.count(config, &pending.block) {
+            out.record(snapshot);
+        }
+        chain.head
+    }
+
+    /// BST-4: continues after a downloaded state, and records block, state and links in one step.
+    pub(super) fn take_over(&mut self, downloaded: Downloaded, out: &mut Out) {
+        let Downloaded { state, tree, bytes, block, certificate, views, links } = downloaded;
+        let (group, id) = (block.header.group, block.header.id);
+        let ids = block.trxs.iter().filter_map(|trx| trx.id());
+        let trx_ids = ids.map(|id| *id.0.as_bytes()).collect();
+        (self.missing_ids, self.unstored_ids) = (Some((BlockId(1), BlockId(id.0 - 1))), true);
+        out.record(Record::Skip { to: id });
+        out.record(Record::Block { id, bytes: block.to_bytes().into(), trx_ids });
+        out.record(Record::Certificate { id, bytes: certificate.to_bytes().into() });
+        out.record(Record::Snapshot { id, state: state.clone() });
+        self.before = LedgerPrefix { begins: id, first: id, links };
+        for record in self.before.records() {
+            out.record(record);
+        }
+        self.change_chain().jump_to(&block, state, tree, views);
+        let text = format!("begins with the state after block {id}, {bytes} bytes");
+        out.trace(Trace::said("BST-4", text));
+        tracing::info!(%group, block = id.0, bytes, "begins with a stored state");
+        out.output(Output::Notice(Notice::Began(id)));
+    }
+
+    /// Removes the blocks before `first`, and keeps the `links` between views that are in them.
+    pub(super) fn prune(&mut self, first: BlockId, links: &[Link], out: &mut Out) {
+        let links = links.iter().map(|link| (link.header().view.next(), link.to_bytes().into()));
+        self.before.links.extend(links);
+        self.before.first = first;
+        for record in self.before.records() {
+            out.record(record);
+        }
+        out.record(Record::Prune { before: first });
+        out.trace(Trace::said("PRUNE", format!("removes the blocks before {first}")));
+    }
+
+    /// Reports the views whose frames can be verified: the one in force and the one before.
+    pub(super) fn announce_views(&self, out: &mut Out) {
+        let Some(Chain { views, .. }) = &self.chain else { return };
+        let recent = views[views.len().saturating_sub(2)..].to_vec();
+        out.output(Output::Notice(Notice::Views(recent)));
+    }
+}

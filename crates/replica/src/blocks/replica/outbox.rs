@@ -1,0 +1,85 @@
+//! Sends this member's own trxs to the producers until they are in a block.
+
+use quorate_consensus::committee::Committee;
+use quorate_consensus::core::{Core, Env, Time};
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::trx::MAX_CLOCK_ERROR_NS;
+use rand::RngExt as _;
+
+use super::{Out, Replica, send};
+use crate::api::Address;
+use crate::blocks::pool::{Due, SendRoute};
+use crate::blocks::wire;
+use crate::executor::{CheckedTrx, Refusal};
+use crate::limits::{BUNDLE_BYTES, MAX_BUNDLE_TRXS, RESEND_TRXS};
+use crate::packing::Capacity;
+
+impl<C: Core> Replica<C> {
+    /// Sends own trxs again when their pause is over and they may have been lost. Signs them again
+    /// if they have expired or expire soon.
+    pub(super) fn resend(&mut self, env: &mut Env, out: &mut Out) {
+        for _ in 0..RESEND_TRXS {
+            match self.pool.due(env.now) {
+                None => return,
+                Some(Due::Dropped(_) | Due::Waits(_)) => {}
+                Some(Due::Resend(trx, way)) => self.resend_trx(env.now, trx, way, out),
+            }
+        }
+    }
+
+    fn resend_trx(&mut self, now: Time, trx: CheckedTrx, way: SendRoute, out: &mut Out) {
+        let time = self.time(now);
+        let ours = self.can_sign(&trx.trx);
+        // The trx may have expired by the time of the blocks, although it has not by this machine's clock.
+        let margin = if ours { MAX_CLOCK_ERROR_NS } else { 0 };
+        if !trx.trx.is_expired(time.saturating_add(margin)) {
+            self.pool.resend(&trx, way);
+            return;
+        }
+        let Some(id) = trx.trx.id() else { return };
+        if !ours {
+            // The client that signed this trx limited its life, and this node has no key to sign it again.
+            self.pool.drop_own(now, self.ledger.head_id(), id, &Refusal::Expired, out);
+            return;
+        }
+        let renewed = self.sign_again(&trx.trx, time);
+        self.pool.renew(now, id, renewed, way, out);
+    }
+
+    /// Sends the own trxs collected in this turn.
+    pub(super) fn flush_trxs(&mut self, env: &mut Env, out: &mut Out) {
+        let gossip = self.pool.take_gossip(env.now);
+        self.send_trxs(gossip, &[Address::Everybody], out);
+        let resent = self.pool.take_resent();
+        if !resent.is_empty() {
+            self.send_trxs(resent, &self.some_producers(env), out);
+        }
+    }
+
+    /// Some other producers, chosen at random each time, enough to include a correct one (`f + 1`).
+    /// Empty if this member is the only producer.
+    fn some_producers(&self, env: &mut Env) -> Vec<Address> {
+        let Some(chain) = self.ledger.chain() else { return Vec::new() };
+        let producers = &chain.view().producers;
+        let own = self.config.member.public();
+        let others: Vec<MemberPublicKey> =
+            producers.iter().map(|producer| producer.member).filter(|key| *key != own).collect();
+        if others.is_empty() {
+            return Vec::new();
+        }
+        let first = env.rng.random_range(0..others.len());
+        let count = Committee::new(producers.len()).one_correct().min(others.len());
+        others.iter().cycle().skip(first).take(count).map(|key| Address::Member(*key)).collect()
+    }
+
+    /// Sends trxs to each of these addresses, in bundles.
+    fn send_trxs(&self, trxs: Vec<CheckedTrx>, to: &[Address], out: &mut Out) {
+        let capacity = Capacity { items: MAX_BUNDLE_TRXS, bytes: BUNDLE_BYTES };
+        for bundle in capacity.split(trxs, |trx| trx.bytes.len()) {
+            let packet = wire::encode_checked(&self.group(), &bundle);
+            for to in to {
+                send(to.clone(), packet.clone(), out);
+            }
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! What a member does as a producer: it proposes trxs of its pool, and handles frames.
+//!
+//! | line | rule |
+//! |---|---|
+//! | RHY-1 | A producer proposes when its core is ready and an interval has passed since its last proposal. If others have begun the epoch, it proposes at once. BLK-5 must permit it in both cases. |
+//! | RHY-2 | While the result of a consensus change waits, the interval is at most [`crate::blocks::change::limits::MIN_EPOCH_TICK`], the shortest that a group can have. The change may correct an interval that is far too long, and must not wait for the end of it. |
+//! | RHY-3 | While a full block waits, a producer does not wait for the interval, unless the last two epochs have made no block. |
+//! | LAG-1 | While packets wait on its own node, a producer gives the others [`crate::limits::LAGS_PER_EPOCH`] such waits for an epoch, at most [`crate::limits::MAX_LAG_GRACE_MS`], before it asks for another leader or for repeated messages (STA-1). Both would add to its load, and what it misses may be among the waiting packets. |
+//! | LED-1 | Where only a leader proposes, a member votes for no batch that does not decode, has no trxs, or has a time more than [`MAX_AHEAD_MS`] ahead of the member's clock. The block would get that time, and trxs would expire by it. If the clocks of more than `f` members are slow, they replace the leader until one leads whose clock is slow enough. |
+//! | LED-2 | After two epochs in a row that made no block a leader waits an interval. A leader whose epochs make no blocks although trxs wait is replaced like one that leaves a trx out. |
+//!
+//! [`super::ordering`] has the producer's state, its statuses and what it does after a restart.
+
+use std::fmt::Display;
+
+use quorate_consensus::core::{Backlog, Core, Env, Journal, Message, Time};
+use quorate_consensus::evidence::{Evidence, Fault};
+use quorate_crypto::threshold::NodeIndex;
+use quorate_ledger::mutants::{Mutant, mutated};
+
+use super::ordering::producer::Selection;
+use super::{Out, Replica, nanoseconds};
+use crate::api::PeerRef;
+use crate::blocks::wire::{CommitteeFrame, CommitteeMessage, Status};
+use crate::executor::proposal::Proposal;
+use crate::limits::{BARREN_EPOCHS, JUDGED_TRXS, MAX_AHEAD_MS};
+
+impl<C: Core> Replica<C> {
+    /// Whether trxs wait to be ordered, and whether they wait too long.
+    pub(super) fn backlog(&self) -> Backlog {
+        if self.pool.is_empty() && !(mutated(Mutant::BftAwaitsRefused) && self.pool.has_early()) {
+            Backlog::Empty
+        } else if self.pool.leaves_out() || self.proposals_are_barren() {
+            Backlog::Overdue
+        } else {
+            Backlog::Waiting
+        }
+    }
+
+    /// LED-2: whether epochs make no blocks although the pool has a trx that the rules allow.
+    fn proposals_are_barren(&self) -> bool {
+        let barren = self.ordering.barren_epochs();
+        let Some(chain) = self.ledger.chain().filter(|_| barren >= BARREN_EPOCHS) else {
+            return false;
+        };
+        let mut oldest = self.pool.oldest().take(JUDGED_TRXS);
+        oldest.any(|trx| self.judge(chain, trx).is_ok())
+    }
+}
+
+/// LED-1: why this member does not vote for the batch that a leader proposes for an epoch.
+fn unacceptable(now: Time, message: &impl Message) -> Option<String> {
+    match Proposal::decode(message.fresh_batch()?) {
+        Err(error) => Some(error.to_string()),
+        Ok(proposal) if proposal.trxs.is_empty() => Some("a proposal without trxs".to_owned()),
+        Ok(proposal) if proposal.time_ns > nanoseconds(now.after(MAX_AHEAD_MS)) => {
+            Some("a proposal from the future".to_owned())
+        }
+        Ok(_) => None,
+    }
+}
+
+impl<C: Core> Replica<C> {
+    /// RHY-1: proposes a batch if that is due.
+    pub(super) fn propose(&mut self, env: &mut Env, out: &mut Out) {
+        let Some(selection) = self.ordering.wants_batch(env.now, &self.pool, self.backlog()) else {
+            return;
+        };
+        let time_ns = nanoseconds(env.now);
+        // The pool compares expiry times with the last block's time and not with this machine's
+        // clock, which may be ahead of the time that the next block will get.
+        let over = self.ledger.block_time();
+        let trxs = match selection {
+            Selection::Leader => self.pool.select_in_turn(over),
+            Selection::Share(lot) => self.pool.select(&mut env.rng, lot, over),
+        };
+        self.pool.end_gossip_pause();
+        self.ordering.propose(env, &Proposal { time_ns, trxs }, out);
+    }
+
+    /// LED-1: gives the core a message, unless it has a batch for which this member does not vote.
+    fn core_message(&mut self, env: &mut Env, from: NodeIndex, message: C::Message, out: &mut Out) {
+        match unacceptable(env.now, &message) {
+            Some(why) => {
+                out.accuse(Evidence::new(from, Fault::BadProposal, why));
+            }
+            None => self.ordering.receive(env, from, message, out),
+        }
+    }
+
+    /// CMP-2: gives the core the compact proposals whose trxs have all arrived.
+    pub(super) fn complete_proposals(&mut self, env: &mut Env, out: &mut Out) {
+        for (from, message) in self.ordering.complete_proposals(env.now, &self.pool, out) {
+            self.core_message(env, from, message, out);
+        }
+    }
+
+    /// Handles a frame of a producer. Its signature was checked.
+    pub(super) fn committee<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        peer: &PeerRef,
+        frame: CommitteeFrame<C::Message>,
+        out: &mut Out,
+    ) {
+        self.heard(frame.view, frame.sender);
+        for (fault, detail) in frame.faults {
+            out.accuse(Evidence::new(frame.sender, fault, detail));
+        }
+        for payload in frame.payloads {
+            // Each payload may end the view or this member's part in it.
+            let stale = mutated(Mutant::StaleView);
+            let seat = self.ordering.seat().filter(|(view, _)| view.number == frame.view || stale);
+            let place = seat.map(|(_, me)| me);
+            let other = place.is_some_and(|me| me != frame.sender);
+            match payload {
+                CommitteeMessage::Core(message) if other => {
+                    self.core_message(env, frame.sender, message, out);
+                }
+                CommitteeMessage::Compact(message) if other => {
+                    self.ordering.receive_compact(env.now, frame.sender, message);
+                }
+                CommitteeMessage::Vote(vote) if other => {
+                    self.ordering.vote(self.ledger.head_id(), *vote, out);
+                }
+                CommitteeMessage::Status(status) if place != Some(frame.sender) => {
+                    self.status_of(peer, &status, out);
+                    if other {
+                        self.committee_status(env, journal, frame.sender, status, out);
+                    }
+                }
+                _ => {}
+            }
+            self.advance_chain(env, journal, out);
+        }
+    }
+
+    /// STA-2 and STA-3: handles a status of a producer of the view in force.
+    fn committee_status<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        sender: NodeIndex,
+        status: Status,
+        out: &mut Out,
+    ) {
+        let Some(chain) = self.ledger.chain() else { return };
+        self.ordering.receive_status(env, &chain.head, sender, status, out);
+        self.advance_chain(env, journal, out);
+        self.recall(env, out);
+        self.advance_chain(env, journal, out);
+        self.ordering.skip(env.now, self.ledger.head_id(), out);
+    }
+
+    /// REC-1: starts the core of a silent producer if it may send protocol messages again.
+    pub(super) fn recall(&mut self, env: &mut Env, out: &mut Out) {
+        if let Some(chain) = self.ledger.chain()
+            && self.ordering.silence(chain.head.id).is_some()
+        {
+            let alone = self.handover_due().is_some_and(|at| at <= env.now);
+            self.ordering.recall(env, &chain.head, self.sync.is_behind(), alone, out);
+        }
+    }
+
+    /// Learns a head from a status. Every node does this, also for a status of the view before.
+    fn status_of(&mut self, peer: &PeerRef, status: &Status, out: &mut Out) {
+        let Some(chain) = self.ledger.chain() else { return };
+        let head = chain.head.id;
+        if status.head > head {
+            self.sync.claim(peer, status.head, head);
+        } else if status.head < head {
+            self.send_head(peer, out);
+        }
+    }
+}

@@ -1,0 +1,362 @@
+//! Opens a group: a new one, or from what the journal has recovered.
+//!
+//! The ledger files are the source of truth. The state is derived from them: the replica takes the
+//! last snapshot, executes every later certified block again, and checks its link and write set. It
+//! compares the resulting state with the root in the last header. If an uncertified block follows, the
+//! replica keeps it and votes for it again.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+
+use quorate_consensus::core::{Core, Env, Journal, Recovered, Step, Time, Topic};
+use quorate_consensus::image::Image;
+use quorate_consensus::trace::Trace;
+use quorate_crypto::keygen::KeyGeneration;
+use quorate_crypto::view::ViewKey;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::group::GenesisDocuments;
+use quorate_ledger::ids::{Epoch, ViewNumber};
+use quorate_ledger::view::View;
+
+use super::blocks::{VIEW_SECRET, view_secret};
+use super::changing::Changing;
+use super::dropping::Scope;
+use super::earlier_ids::IdFetch;
+use super::genesis::{self, GENESIS_NOTE};
+use super::ledger::{Chain, Ledger};
+use super::mempool::Mempool;
+use super::ordering::recall::{self, Past};
+use super::ordering::{EPOCH_NOTE, JointKey, Noted, Ordering, RecoveredProducer};
+use super::succession::Succession;
+use super::sync::Syncer;
+use super::waiting::Watch;
+use super::{Out, Replica};
+use crate::blocks::api::{GroupConfig, Notice, Output};
+use crate::blocks::author::Author;
+use crate::blocks::block_maker::Pending;
+use crate::blocks::wire::Spoken;
+
+/// Keys and contents of the notes of one topic.
+pub(super) type Notes = Vec<(Vec<u8>, Arc<[u8]>)>;
+
+/// Why a group could not be opened.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum OpenError {
+    /// The journal could not be read.
+    #[error("local data could not be read: {0}")]
+    Journal(String),
+    /// The recovered data are not a ledger of this group.
+    #[error("local data is damaged: {0}")]
+    Damaged(String),
+    /// The genesis documents could not be made, or do not verify.
+    #[error("genesis documents: {0}")]
+    Documents(String),
+    /// Only the owner's node can create the group.
+    #[error("only the owner's key can create the group")]
+    NotOwner,
+}
+
+/// A view in which a group is opened although nobody has decided on it. Only predictions use this:
+/// they ask how a committee orders, not how it is formed. A node never does.
+#[derive(Clone, Debug)]
+pub struct Assumed<K> {
+    /// The view that follows the genesis view. Its parent is set to the genesis block.
+    pub view: View,
+    /// This member's keys in the view, if it is a producer.
+    pub keys: Option<(ViewKey, K)>,
+}
+
+pub(super) fn damaged(what: impl Into<String>) -> OpenError {
+    OpenError::Damaged(what.into())
+}
+
+/// What the journal has recovered beside the ledger, sorted by the part of the replica that needs
+/// it.
+#[derive(Default)]
+struct Sorted {
+    secrets: BTreeMap<String, Vec<u8>>,
+    amnesia: bool,
+    votes: Notes,
+    pool: Notes,
+    change: Notes,
+    genesis: Option<Arc<[u8]>>,
+    epoch: Option<Arc<[u8]>>,
+    forgot: Option<Arc<[u8]>>,
+    anew: Option<Arc<[u8]>>,
+    /// The other notes of [`Topic::Group`], for ledger and pool.
+    group: Notes,
+    /// Whether the member cannot have sent anything, because the group is being created or its view
+    /// is assumed.
+    begins: bool,
+}
+
+impl Sorted {
+    fn new(notes: Vec<(Topic, Vec<u8>, Arc<[u8]>)>) -> Self {
+        let mut sorted = Self::default();
+        for (topic, key, bytes) in notes {
+            match topic {
+                Topic::Vote => sorted.votes.push((key, bytes)),
+                Topic::Pool => sorted.pool.push((key, bytes)),
+                Topic::Change => sorted.change.push((key, bytes)),
+                Topic::Group if key == GENESIS_NOTE => sorted.genesis = Some(bytes),
+                Topic::Group if key == EPOCH_NOTE => sorted.epoch = Some(bytes),
+                Topic::Group if key == recall::FORGOT_NOTE => sorted.forgot = Some(bytes),
+                Topic::Group if key == recall::ANEW_NOTE => sorted.anew = Some(bytes),
+                Topic::Group => sorted.group.push((key, bytes)),
+            }
+        }
+        sorted
+    }
+
+    /// How far this member was in this view, if the note is about it.
+    fn epochs(&self, view: ViewNumber) -> Option<Noted> {
+        Noted::read(self.epoch.as_deref()?, view)
+    }
+
+    /// What this member may have sent in a view with `producers` producers.
+    fn past(&self, view: ViewNumber, producers: usize) -> Past {
+        if let Some(last) = recall::read_forgot(self.forgot.as_deref(), view) {
+            return Past::Forgotten(last);
+        }
+        // A sole producer has no other producer to ask, so it relies on its ledger.
+        if self.amnesia && producers > 1 {
+            return Past::Forgotten(None);
+        }
+        if self.begins {
+            return Past::Nothing;
+        }
+        let entered = self.epochs(view).map(|noted| Spoken { epoch: noted.core, words: 0 });
+        Past::Noted(entered.max(recall::spoken(&self.votes)).unwrap_or(recall::UNKNOWN))
+    }
+
+    /// The first epoch of a view in which this member may take part. It may have sent messages in
+    /// earlier ones that its journal no longer holds.
+    fn floor(&self, view: ViewNumber) -> Epoch {
+        recall::read_anew(self.anew.as_deref(), view).unwrap_or_default()
+    }
+}
+
+/// What this member has stored of its latest view, while a ledger that has lost its end has only
+/// reached an earlier one. The member must lose neither its keys nor its votes until the ledger
+/// reaches the view again.
+#[derive(Image)]
+pub(super) struct Unreached {
+    view: ViewNumber,
+    secret: Vec<u8>,
+    votes: Notes,
+    noted: Option<Noted>,
+    floor: Epoch,
+    /// What the member may have sent in that view: first if the view has several producers, then if
+    /// it has one.
+    past: [Past; 2],
+}
+
+impl Unreached {
+    /// Finds the latest view after `reached` whose keys the journal has. If `reached` is `None`,
+    /// any view counts.
+    fn find(sorted: &Sorted, reached: Option<ViewNumber>) -> Option<Self> {
+        let number = |name: &str| name.strip_prefix(VIEW_SECRET)?.parse().ok().map(ViewNumber);
+        let views = sorted.secrets.iter().filter_map(|(name, bytes)| Some((number(name)?, bytes)));
+        let (view, secret) =
+            views.max_by_key(|(view, _)| *view).filter(|(view, _)| Some(*view) > reached)?;
+        Some(Self {
+            view,
+            secret: secret.clone(),
+            votes: sorted.votes.clone(),
+            noted: sorted.epochs(view),
+            floor: sorted.floor(view),
+            past: [sorted.past(view, 2), sorted.past(view, 1)],
+        })
+    }
+}
+
+impl<C: Core> Replica<C> {
+    /// Takes part again in the unreached view, if `view` is that one. Returns whether it is.
+    pub(super) fn regain(&mut self, env: &mut Env, view: &View, out: &mut Out) -> bool {
+        let Some(unreached) = self.unreached.take_if(|unreached| unreached.view <= view.number)
+        else {
+            return false;
+        };
+        let keys = Self::decode_secret(&unreached.secret);
+        let (Some(keys), true) = (keys, unreached.view == view.number) else { return false };
+        let head = self.ledger.head_id();
+        let epoch = self.ordering.restore(head, unreached.noted).max(unreached.floor);
+        let past = unreached.past[usize::from(view.producers.len() == 1)];
+        let memory = RecoveredProducer { epoch, votes: unreached.votes, past };
+        out.trace(Trace::said("VIEW", format!("takes part in view {} again", view.number)));
+        self.open_core(env, keys, memory, out);
+        true
+    }
+
+    /// Opens a group, in the view that its ledger has reached or in an assumed one. The returned
+    /// step repeats what this member has sent before, and must be persisted like every other step.
+    ///
+    /// # Errors
+    /// [`OpenError`].
+    pub fn open<J: Journal<Error: Display>>(
+        env: &mut Env,
+        config: GroupConfig,
+        recovered: Recovered,
+        journal: &J,
+        assumed: Option<Assumed<<C::Generation as KeyGeneration>::Keys>>,
+    ) -> Result<(Self, Out), OpenError> {
+        let mut out = Step::new();
+        let Recovered { snapshot, last_block, last_certificate, notes, secrets, amnesia } =
+            recovered;
+        let mut sorted = Sorted { secrets, amnesia, ..Sorted::new(notes) };
+        let mut created = None;
+        let documents = match &sorted.genesis {
+            Some(bytes) => Some(
+                GenesisDocuments::from_bytes(bytes)
+                    .map_err(|error| damaged(format!("genesis documents: {error}")))?,
+            ),
+            None if config.create => {
+                let (documents, (key, joint)) = genesis::create::<C::Generation>(env, &config)?;
+                created = Some((key, Some(joint)));
+                Some(documents)
+            }
+            None => None,
+        };
+        let (mut ledger, mut pool) = (Ledger::default(), Mempool::default());
+        for (key, bytes) in &sorted.group {
+            ledger.restore_note(key, bytes);
+            pool.restore_note(key, bytes);
+        }
+        let Some(documents) = documents else {
+            // If there are blocks, damage has destroyed the note with the documents. Then the node
+            // fetches the documents from peers like a new node, and also the blocks; the journal
+            // skips those that it has. It may still have the keys of a view, which came from a
+            // backup.
+            let mut this = Self::new(env.now, config, ledger, pool, None);
+            this.unreached = Unreached::find(&sorted, None);
+            this.sync.fetch_genesis(env.now, &mut out);
+            return Ok((this, out));
+        };
+        let descriptor = &config.descriptor;
+        let chain = Chain::new::<C::Generation>(descriptor, documents)
+            .map_err(|error| OpenError::Documents(error.to_string()))?;
+        let due = ledger.recover::<C::Generation, J>(
+            &config,
+            journal,
+            chain,
+            snapshot,
+            last_certificate,
+        )?;
+        if let Some(snapshot) = due {
+            out.record(snapshot);
+        }
+        let assumes = assumed.is_some();
+        if let Some(Assumed { view, keys }) = assumed {
+            let secret = keys.map(|(key, joint)| {
+                (view_secret(view.number), Self::encode_secret(&(key, Some(joint))))
+            });
+            ledger.assume(view);
+            sorted.secrets.extend(secret);
+        }
+        sorted.begins = created.is_some() || assumes;
+        let pending = ledger.uncertified::<C::Generation, J>(
+            descriptor,
+            journal,
+            last_block,
+            last_certificate,
+        )?;
+        let mut this = Self::new(env.now, config, ledger, pool, pending);
+        if let Some(keys) = created {
+            this.ledger.record_genesis(&mut out);
+            let chain = this.ledger.chain().expect("just recovered");
+            out.record(Self::keep_keys(chain.view(), &keys));
+            sorted.secrets.insert(view_secret(chain.view().number), Self::encode_secret(&keys));
+        }
+        this.resume(env, journal, sorted, &mut out)?;
+        this.author.note_block(this.ledger.block_time());
+        Ok((this, out))
+    }
+
+    fn new(
+        now: Time,
+        config: GroupConfig,
+        ledger: Ledger,
+        pool: Mempool,
+        pending: Option<Pending>,
+    ) -> Self {
+        Self {
+            ordering: Ordering::new(&config, pending),
+            sync: Syncer::new(now, &config, ledger.chain()),
+            author: Arc::new(Author::new(&config)),
+            id_fetch: IdFetch::default(),
+            changing: Changing::new(),
+            succession: Succession::default(),
+            unreached: None,
+            watch: Watch::new(now),
+            config,
+            ledger,
+            pool,
+            now,
+        }
+    }
+
+    /// Encodes the view key, then the share of the joint key if there is one.
+    pub(super) fn encode_secret((key, joint): &(ViewKey, JointKey<C>)) -> Vec<u8> {
+        let mut bytes = key.to_bytes().to_vec();
+        bytes.extend(joint.iter().flat_map(C::Generation::encode_keys));
+        bytes
+    }
+
+    fn decode_secret(bytes: &[u8]) -> Option<(ViewKey, JointKey<C>)> {
+        let (seed, joint) = bytes.split_first_chunk::<32>()?;
+        let key = ViewKey::from_seed(seed);
+        if joint.is_empty() {
+            return Some((key, None));
+        }
+        Some((key, Some(C::Generation::decode_keys(joint)?)))
+    }
+
+    /// Restores pool, consensus change and core on the recovered ledger.
+    fn resume<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        sorted: Sorted,
+        out: &mut Out,
+    ) -> Result<(), OpenError> {
+        let chain = self.ledger.chain().expect("called with a chain");
+        let (head, view) = (chain.head, Arc::clone(chain.view()));
+        self.ordering.follow(chain);
+        let remembered = self.ordering.restore(head.id, sorted.epochs(view.number));
+        self.unreached = Unreached::find(&sorted, Some(view.number));
+        let epoch = remembered.max(sorted.floor(view.number));
+        let past = sorted.past(view.number, view.producers.len());
+        out.output(Output::Notice(Notice::Ready));
+        self.ledger.announce_views(out);
+        self.pool.restore(env.now, &self.ledger, journal, sorted.pool, out)?;
+        self.succession = Succession::restore(&sorted.secrets, &self.pool);
+        let step = self.restore_change(env, sorted.change, &sorted.secrets);
+        self.changed(env, step, out);
+        self.pool.judge_later(env.now, head.id, Scope::All);
+        let keys = match sorted.secrets.get(&view_secret(view.number)) {
+            Some(bytes) => Self::decode_secret(bytes),
+            None => {
+                let taken = self.take_keys(&view, out);
+                if let Some(keys) = &taken {
+                    out.record(Self::keep_keys(&view, keys));
+                    self.wake_change(env, out);
+                }
+                taken
+            }
+        };
+        match keys {
+            Some(keys) => {
+                let memory = RecoveredProducer { epoch, votes: sorted.votes, past };
+                self.open_core(env, keys, memory, out);
+                self.ordering.vote_for_pending(head.id, out);
+            }
+            None => self.without_keys(&view, out),
+        }
+        self.advance_chain(env, journal, out);
+        let text = format!("opened at block {}, view {}", head.id, view.number);
+        out.trace(Trace::said("OPEN", text));
+        self.drive(env, journal, out);
+        Ok(())
+    }
+}

@@ -1,0 +1,262 @@
+//! Nodes that begin with a state of the producers instead of all blocks.
+
+use quorate_consensus::core::{Durable as _, Record};
+use quorate_crypto::hash::Digest;
+use quorate_crypto::view::ViewKey;
+use quorate_ledger::checkpoint::{Checkpoint, Segments};
+use quorate_ledger::ids::ViewNumber;
+use quorate_ledger::proto::ActionType;
+use quorate_ledger::state::WriteSet;
+
+use super::*;
+use crate::blocks::wire::Offer;
+
+/// Four producers that store their state every four blocks, and have made some more blocks.
+pub(super) fn group(seed: u64) -> Net {
+    with_states(Net::with_committee(4, 4, seed))
+}
+
+/// Lets all nodes store their state every four blocks, and makes ten blocks.
+pub(super) fn with_states(mut net: Net) -> Net {
+    for index in 0..net.nodes.len() {
+        net.nodes[index].config.snapshot_blocks = 4;
+        net.kill(index);
+        net.start(index);
+    }
+    for number in 0..10 {
+        let posts = post_all(&mut net, 1, number..number + 1);
+        ordered(&mut net, &posts);
+    }
+    net
+}
+
+fn has(net: &Net, index: usize, id: BlockId) -> bool {
+    net.nodes[index].ledger().block(id).is_ok()
+}
+
+/// Waits until the node has what the first one has.
+pub(super) fn follows(net: &mut Net, late: usize) {
+    net.run_until("it follows", |net| {
+        let (first, status) = (net.nodes[0].driver().status(), net.nodes[late].driver().status());
+        !status.syncing && status.head_hash == first.head_hash
+    });
+    let state = |index: usize| net.nodes[index].driver().replica().state().cloned();
+    assert_eq!(state(late), state(0));
+}
+
+#[test]
+fn a_late_node_takes_the_state_and_follows_from_there() {
+    let mut net = group(61);
+    let late = net.join_late();
+    follows(&mut net, late);
+    let first = net.nodes[late].driver().status().first;
+    assert!(first > BlockId(4), "it begins with block {first}");
+    assert!(has(&net, late, first) && !has(&net, late, BlockId(first.0 - 1)));
+    let posts = post_all(&mut net, late, 100..103);
+    ordered(&mut net, &posts);
+    net.kill(late);
+    let missed = post_all(&mut net, 2, 200..203);
+    net.run_until("ordered", |net| missed.iter().all(|id| net.nodes[0].has(id)));
+    net.start(late);
+    follows(&mut net, late);
+    assert_eq!(net.nodes[late].driver().status().first, first);
+    let chain = net.nodes[late].ledger().view_chain().expect("readable");
+    assert_eq!(chain.verify::<BlsGeneration>().expect("the chain holds").len(), 2);
+}
+
+#[test]
+fn a_late_node_becomes_a_producer_only_from_format_4_on() {
+    let mut net = with_states(Net::with_committee(2, 1, 62));
+    let late = net.join_late();
+    follows(&mut net, late);
+    let announce = Command::Announce {
+        action: ActionType::Add,
+        kind: AnnounceType::AsProducer,
+        memo: String::new(),
+    };
+    let ticket = net.command(late, announce);
+    let refused = net.nodes[late].replies[&ticket].clone().expect_err("it is refused");
+    assert!(refused.to_string().contains("begins with block"), "{refused}");
+    net.change(vec![0], 1);
+    net.run_until("it has the ids", |net| net.nodes[late].driver().status().lacks_ids == 0);
+    super::earlier_ids::make_only_producer(&mut net, late);
+}
+
+#[test]
+fn a_state_that_only_one_of_four_producers_names_is_not_taken() {
+    let mut net = group(63);
+    let late = net.join_late();
+    let secret = net.nodes[3].journal.secret("view-1").expect("it is a producer");
+    let key = ViewKey::from_seed(secret.first_chunk().expect("a seed"));
+    let forged = Checkpoint {
+        block: BlockId(1_000),
+        hash: Digest([7; 32]),
+        segments: Segments::of(b"another state"),
+    };
+    let offer = Offer {
+        view: ViewNumber(1),
+        sender: quorate_crypto::threshold::NodeIndex(3),
+        checkpoints: vec![forged],
+    };
+    let group = net.nodes[0].config.descriptor.id;
+    let packet = wire::encode_offer(&group, &offer, &key);
+    for _ in 0..200 {
+        net.deliver(3, late, packet.bytes());
+        net.run_for(10);
+    }
+    follows(&mut net, late);
+}
+
+#[test]
+fn a_late_node_begins_with_the_first_block_if_no_state_is_stored() {
+    let mut net = Net::with_committee(4, 4, 64);
+    let posts = post_all(&mut net, 1, 0..3);
+    ordered(&mut net, &posts);
+    let late = net.join_late();
+    follows(&mut net, late);
+    assert_eq!(net.nodes[late].driver().status().first, BlockId(1));
+    assert!(has(&net, late, BlockId(1)));
+}
+
+#[test]
+fn a_producer_removes_old_blocks_and_still_proves_views_and_refuses_old_trxs() {
+    let mut net = group(65);
+    let old = net.nodes[1].committed[0].1.trxs[0].clone();
+    let refused = net.command(1, Command::Prune { up_to: BlockId(1) });
+    assert!(net.nodes[1].replies[&refused].is_err(), "the archive lacks some of the blocks");
+    assert!(has(&net, 1, BlockId(1)));
+    let up_to = BlockId(u64::MAX);
+    let ticket = net.command(1, Command::Prune { up_to });
+    let Ok(Reply::Pruned { first }) = net.nodes[1].replies[&ticket] else { panic!("it prunes") };
+    assert!(first > BlockId(4) && !has(&net, 1, BlockId(first.0 - 1)) && has(&net, 1, first));
+    let again = net.command(1, Command::Prune { up_to });
+    assert!(net.nodes[1].replies[&again].is_err(), "there is nothing more to remove");
+    net.kill(1);
+    net.start(1);
+    assert_eq!(net.nodes[1].driver().status().first, first);
+    let chain = net.nodes[1].ledger().view_chain().expect("readable");
+    assert_eq!(chain.verify::<BlsGeneration>().expect("the chain holds").len(), 2);
+    let head = net.nodes[0].driver().status().head;
+    net.command(1, Command::SubmitSigned(Box::new(old)));
+    net.run_for(5_000);
+    assert_eq!(net.nodes[0].driver().status().head, head, "the trx is not ordered again");
+    let posts = post_all(&mut net, 1, 300..302);
+    net.run_until("ordered", |net| posts.iter().all(|id| net.nodes[0].has(id)));
+    let late = net.join_late();
+    follows(&mut net, late);
+}
+
+#[test]
+fn one_follower_is_enough_also_beside_a_peer_that_sends_a_false_state() {
+    let mut net = with_states(Net::with_committee(4, 2, 66));
+    let posts = post_all(&mut net, 0, 10..11);
+    ordered(&mut net, &posts);
+    // Node 3 offers the latest state of all, with a true header and one more key.
+    let id = net.nodes[3].driver().status().head;
+    let honest = net.nodes[2].ledger().checkpoints().expect("readable")[1].block;
+    assert!(honest < id);
+    let mut state = net.nodes[3].ledger().state().expect("readable").clone();
+    let mut writes = WriteSet::new();
+    writes.put("m", b"forged", b"1".to_vec()).expect("small");
+    state.apply(&writes);
+    net.nodes[3].journal.append(&[Record::Snapshot { id, state }]).expect("stored");
+    for index in 0..3 {
+        net.kill(index);
+    }
+    let late = net.join_late();
+    net.run_until("it finds the lie", |net| {
+        net.nodes[late].trace.iter().any(|line| line.contains("not sent the certified state"))
+    });
+    net.start(2);
+    net.run_until("it follows", |net| net.nodes[late].driver().status().head == id);
+    assert_eq!(net.nodes[late].driver().status().first, honest);
+    assert_eq!(net.nodes[late].ledger().state(), net.nodes[2].ledger().state());
+}
+
+#[test]
+fn a_node_that_took_an_old_state_takes_a_later_one_if_no_peer_has_the_blocks_between() {
+    let mut net = with_states(Net::with_committee(3, 2, 67));
+    let old = net.nodes[2].driver().status().head;
+    net.kill(2);
+    for number in 10..22 {
+        let posts = post_all(&mut net, 0, number..number + 1);
+        ordered(&mut net, &posts);
+    }
+    for index in 0..2 {
+        net.command(index, Command::Prune { up_to: BlockId(u64::MAX) });
+        net.kill(index);
+    }
+    net.start(2);
+    let late = net.join_late();
+    net.run_until("it has the old state", |net| net.nodes[late].driver().status().head == old);
+    net.nodes[late].committed.clear();
+    net.start(0);
+    follows(&mut net, late);
+    assert!(net.nodes[late].driver().status().first > old);
+    net.run_until("it has the ids", |net| net.nodes[late].driver().status().lacks_ids == 0);
+    assert_eq!(net.nodes[2].driver().status().head, old, "a node with all blocks keeps them");
+}
+
+#[test]
+fn a_state_replaces_a_first_block_without_a_certificate() {
+    let mut net = with_states(Net::with_committee(2, 2, 68));
+    let late = net.join_late();
+    net.run_until("ready", |net| net.nodes[late].driver().status().ready);
+    net.kill(late);
+    let bytes = net.nodes[0].committed[0].1.to_bytes().into();
+    let block = Record::Block { id: BlockId(1), bytes, trx_ids: Vec::new() };
+    net.nodes[late].journal.append(&[block]).expect("stored");
+    net.start(late);
+    follows(&mut net, late);
+    assert!(net.nodes[late].driver().status().first > BlockId(1));
+    let posts = post_all(&mut net, late, 10..11);
+    ordered(&mut net, &posts);
+}
+
+/// The blocks after which a node has stored its state.
+fn stored_at(net: &Net, index: usize) -> Vec<BlockId> {
+    let stored = net.nodes[index].ledger().checkpoints().expect("readable");
+    stored.iter().map(|state| state.block).collect()
+}
+
+/// Nodes that store a small state after 16 blocks or 4 MiB.
+fn with_large_blocks(mut net: Net, blocks: u32, mut between: impl FnMut(&mut Net, u32)) -> Net {
+    for index in 0..net.nodes.len() {
+        net.nodes[index].config.snapshot_blocks = 16;
+        net.kill(index);
+        net.start(index);
+    }
+    let text = format!("{{\"text\":\"{}\"}}", "x".repeat(250_000));
+    for number in 0..blocks {
+        let posts = [(); 5].map(|()| net.post(0, &text));
+        ordered(&mut net, &posts);
+        between(&mut net, number);
+    }
+    net
+}
+
+#[test]
+fn producers_store_the_same_state_after_many_bytes_whenever_they_have_started() {
+    let mut net = with_large_blocks(Net::with_committee(2, 2, 67), 4, |net, number| {
+        if number == 1 {
+            net.kill(1);
+            net.start(1);
+        }
+    });
+    let stored = stored_at(&net, 0);
+    assert!(matches!(stored[..], [block] if block.0 < 16), "{stored:?}");
+    assert_eq!(stored_at(&net, 1), stored);
+    let late = net.join_late();
+    follows(&mut net, late);
+    assert_eq!(net.nodes[late].driver().status().first, stored[0]);
+}
+
+#[test]
+fn a_start_stores_the_state_that_the_last_run_has_missed() {
+    let mut net = with_large_blocks(Net::new(1, 68), 5, |_, _| {});
+    let stored = stored_at(&net, 0);
+    net.kill(0);
+    net.nodes[0].journal.drop_snapshot();
+    net.start(0);
+    assert_eq!((stored.len(), stored_at(&net, 0)), (1, stored));
+}

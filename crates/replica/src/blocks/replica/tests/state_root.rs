@@ -1,0 +1,143 @@
+//! The root of the state in headers, and the proofs of values.
+
+use quorate_consensus::core::{Durable as _, Record};
+use quorate_ledger::block::Block;
+use quorate_ledger::format::Format;
+use quorate_ledger::state::{StateTree, WriteSet};
+
+use super::committee::led_in;
+use super::*;
+use crate::blocks::replica::Replay;
+
+const MAP: &str = "public:m";
+
+fn put(net: &mut Net, key: &str, value: &str) {
+    let write = MapWrite {
+        map: MAP.to_owned(),
+        key: key.into(),
+        value: value.into(),
+        ..MapWrite::default()
+    };
+    let payload = MapWriteBatch { entries: vec![write] }.encode_to_vec();
+    let ticket = net.command(0, Command::Submit { kind: TrxType::MapWrite, payload });
+    let Ok(Reply::Accepted { trx_id }) = net.reply(0, ticket) else { panic!("refused") };
+    ordered(net, &[trx_id]);
+}
+
+/// The value that a node proves at its durable head.
+fn proven(net: &Net, index: usize, key: &str) -> Option<String> {
+    let ledger = net.nodes[index].ledger();
+    let proof = ledger.prove(MAP, key.as_bytes()).expect("a proof");
+    let views = ledger.view_chain().expect("readable").verify::<BlsGeneration>().expect("holds");
+    assert_eq!(proof.verify_among(&views), Ok(()));
+    assert_eq!(Ok(proof.header.id), ledger.head());
+    proof.value().map(|value| String::from_utf8_lossy(value).into_owned())
+}
+
+/// The last block of node 0, with another state root.
+fn with_wrong_root(net: &Net) -> Block {
+    let mut block = Block::clone(&net.nodes[0].committed.last().expect("a block").1);
+    block.header.roots.as_mut().expect("format 4").checkpoint_root.0[0] ^= 1;
+    block
+}
+
+#[test]
+fn a_group_has_no_tree_before_format_4_and_then_proves_older_values_too() {
+    let mut net = led_in(Format(3), 2, 1, 1);
+    put(&mut net, "old", "1");
+    assert!(net.nodes[0].driver().replica().ledger.chain().expect("a chain").tree.is_none());
+    let lacks_root = |net: &Net, format| {
+        net.nodes[0].ledger().prove(MAP, b"old") == Err(QueryError::NoStateRoot { format })
+    };
+    assert!(lacks_root(&net, Format(3)));
+    net.format = None;
+    net.change(vec![0], 1);
+    net.run_until("format 4 is in force", |net| !lacks_root(net, Format(3)));
+    put(&mut net, "new", "2");
+    for index in 0..2 {
+        assert_eq!(proven(&net, index, "old").as_deref(), Some("1"));
+        net.kill(index);
+        net.start(index);
+        assert_eq!(proven(&net, index, "new").as_deref(), Some("2"));
+        assert_eq!(proven(&net, index, "other"), None);
+    }
+    let ledger = net.nodes[1].ledger();
+    assert_eq!(ledger.prove(MAP, &[0; 1025]), Err(QueryError::NotFound("key")));
+    let system = ledger.prove(crate::executor::VIEWS, &1_u64.to_be_bytes()).expect("a proof");
+    assert!(system.value().is_some());
+    assert_eq!(system.path.root(&system.map, &system.key), system.header.state_root());
+    assert!(StateTree::checked(ledger.state().expect("readable"), &system.header).is_ok());
+}
+
+#[test]
+fn a_certified_block_with_a_wrong_root_is_refused_when_fetched_or_replayed() {
+    let mut net = Net::with_committee(5, 4, 2);
+    put(&mut net, "k", "1");
+    net.kill(4);
+    put(&mut net, "k", "2");
+    let block = with_wrong_root(&net);
+    let view = net.nodes[0].driver().replica().view().expect("a view");
+    let certificate = certified_by_three(&net, view, &block);
+    let pair = (block.to_bytes().into(), certificate.to_bytes().into());
+    net.try_start(4).expect("opens");
+    net.deliver(0, 4, wire::encode_blocks(&block.header.group, &[pair]).bytes());
+    assert_eq!(proven(&net, 4, "k").as_deref(), Some("1"));
+    let node = &net.nodes[4];
+    assert_eq!(node.evidence.iter().filter(|fault| fault.detail.contains("root")).count(), 3);
+
+    let documents = Arc::unwrap_or_clone(node.ledger().genesis().expect("known"));
+    let replay = Replay::<crate::testing::Core>::new(node.config.descriptor.clone(), documents);
+    let mut replay = replay.expect("the documents hold");
+    for (_, earlier) in &node.committed {
+        replay.execute(earlier).expect("a good block");
+    }
+    assert!(replay.execute(&block).is_err_and(|error| error.to_string().contains("root")));
+}
+
+#[test]
+fn a_start_refuses_a_stored_block_with_a_wrong_root() {
+    let mut net = led_in(Format::NEWEST, 1, 1, 3);
+    put(&mut net, "k", "1");
+    let block = with_wrong_root(&net);
+    let id = block.header.id;
+    let certificate = net.nodes[0].ledger().block(id).expect("stored").certificate;
+    net.kill(0);
+    net.nodes[0].journal.drop_last_block();
+    // The block is first uncertified, and then the head.
+    for record in [
+        Record::Block { id, bytes: block.to_bytes().into(), trx_ids: Vec::new() },
+        Record::Certificate { id, bytes: certificate.to_bytes().into() },
+    ] {
+        assert!(net.nodes[0].journal.append(&[record]).is_ok());
+        assert!(net.try_start(0).is_err_and(|error| error.to_string().contains("root")));
+    }
+}
+
+#[test]
+fn a_start_ignores_a_snapshot_that_its_header_refutes() {
+    let mut net = led_in(Format::NEWEST, 1, 1, 4);
+    put(&mut net, "k", "true");
+    let id = net.nodes[0].driver().status().head;
+    let mut state = net.nodes[0].ledger().state().expect("readable").clone();
+    let mut writes = WriteSet::new();
+    writes.put(MAP, "k", *b"false").expect("small");
+    state.apply(&writes);
+    put(&mut net, "later", "1");
+    net.kill(0);
+    let mut recovered = net.nodes[0].journal.recover();
+    recovered.snapshot = Some((id, state.to_bytes().into()));
+    net.try_start_with(0, recovered).expect("opens from its blocks");
+    assert_eq!(proven(&net, 0, "k").as_deref(), Some("true"));
+}
+
+#[test]
+fn a_node_with_a_full_disk_proves_values_at_its_durable_head() {
+    let mut net = led_in(Format::NEWEST, 2, 1, 5);
+    put(&mut net, "k", "1");
+    net.nodes[1].journal.set_full(true);
+    net.post(0, "{}");
+    net.run_until("stalled", |net| net.nodes[1].stalled.is_some());
+    let driver = net.nodes[1].driver();
+    assert!(driver.replica().status().head > driver.status().head);
+    assert_eq!(proven(&net, 1, "k").as_deref(), Some("1"));
+}
