@@ -6,7 +6,7 @@
 //!
 //! A type that is part of a replica's memory or of its inputs has `#[derive(Image)]`.
 
-mod ccf;
+mod cft;
 mod foreign;
 mod standard;
 

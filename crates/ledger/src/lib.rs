@@ -13,7 +13,8 @@
 //! | [`certificate`] | block votes and certificates |
 //! | [`checkpoint`] | a group's state in segments, for nodes that join late |
 //! | [`merkle`] | RFC 6962 trees: trx roots, shards, inclusion paths |
-//! | [`ccf`] | the ledger of signed Raft, byte for byte CCF's: entries, Merkle tree, signatures, receipts |
+//! | [`ccf`] | CCF's formats, which `cft` groups use: entries, Merkle tree, signatures, receipts |
+//! | [`cft`] | what `cft` groups add to them: stamps, and signed roots outside the ledger |
 //! | [`change`] | consensus-change requests, responses, result bundles |
 //! | [`announce`] | announcements of members |
 //! | [`view`] | views, links and the view chain |
@@ -41,6 +42,7 @@ pub mod batch;
 pub mod block;
 pub mod ccf;
 pub mod certificate;
+pub mod cft;
 pub mod change;
 pub mod changes;
 pub mod checkpoint;

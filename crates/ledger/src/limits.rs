@@ -45,7 +45,7 @@ pub const MAX_TREE_PATH: usize = 64;
 /// Maximum number of levels, since a tree has fewer than 2^63 leaves.
 pub const MAX_TREE_LEVELS: usize = 63;
 
-/// Highest view of an entry. The field has 32 bits, and the top bit marks snapshots. `[7.1]`
+/// Highest view of an entry. The field has 32 bits, and the top bit marks snapshots.
 pub const MAX_VIEW: u64 = (1 << 31) - 1;
 
 /// Highest seqno of an entry. The format allows 2^63, but the Raft log has this lower limit.

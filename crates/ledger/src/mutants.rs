@@ -132,29 +132,29 @@ pub enum Mutant {
     RaftAckUnwritten,
     /// Raft: the commit that ends a configuration is not written before anybody hears of it.
     RaftEndUnwritten,
-    /// A member of signed Raft: it acknowledges entries while its disk still writes them.
+    /// A `cft` member: it acknowledges entries while its disk still writes them.
     CftAckAhead,
-    /// A member of signed Raft: its log does not sync what it appends.
+    /// A `cft` member: its log does not sync what it appends.
     CftAppendUnsynced,
-    /// A member of signed Raft: what its log could not write counts as written.
+    /// A `cft` member: what its log could not write counts as written.
     CftAppendFailed,
-    /// A member of signed Raft: a restarted node does not know whom it voted for.
+    /// A `cft` member: a restarted node does not know whom it voted for.
     CftVoteForgotten,
-    /// A member of signed Raft: a leader answers linearizable reads without asking anybody.
+    /// A `cft` member: a leader answers linearizable reads without asking anybody.
     CftReadUnconfirmed,
-    /// A member of signed Raft: linearizable reads see what is not committed.
+    /// A `cft` member: linearizable reads see what is not committed.
     CftReadUncommitted,
-    /// A member of signed Raft: idempotency keys of earlier leaders are not looked at.
+    /// A `cft` member: idempotency keys of earlier leaders are not looked at.
     CftKeysOfOwnView,
-    /// A member of signed Raft: a forwarded write has no key of its own.
+    /// A `cft` member: a forwarded write has no key of its own.
     CftForwardUnkeyed,
-    /// A member of signed Raft: a session may go on after a rollback.
+    /// A `cft` member: a session may go on after a rollback.
     CftSessionUnchecked,
-    /// A member of signed Raft: who waits for the commit is answered at once.
+    /// A `cft` member: who waits for the commit is answered at once.
     CftCommittedAtOnce,
-    /// A member of signed Raft: what is rolled back stays in the state.
+    /// A `cft` member: what is rolled back stays in the state.
     CftRollbackKeepsState,
-    /// A member of signed Raft: recovery drops what follows the last signature but one.
+    /// A `cft` member: recovery drops what follows the last signature but one.
     CftRecoversTooLittle,
     /// Parallel chains: what one member has committed becomes final, not what most have.
     ParFinalOfOne,
@@ -226,7 +226,7 @@ impl Mutant {
         Self::RaftEndUnwritten,
     ];
 
-    /// Those of members of signed Raft, around its core.
+    /// Those of `cft` members, around its core.
     pub const CFT: [Self; 12] = [
         Self::CftAckAhead,
         Self::CftAppendUnsynced,

@@ -9,8 +9,8 @@ use quorate_crypto::member::MemberPublicKey;
 use serde::{Deserialize, Serialize};
 
 use crate::block::BlockInfo;
-use crate::ccf::root::{Lineage, SignedRoot};
 use crate::certificate::CertificateError;
+use crate::cft::root::{Lineage, SignedRoot};
 use crate::group::GroupDescriptor;
 use crate::ids::{GroupId, ViewNumber};
 pub use crate::limits::{MAX_RECORD, MAX_RECORDED_BLOCKS};

@@ -1,4 +1,4 @@
-//! The golden values of `vectors/quorum.json`: literal values of seed 001 and their recomputation.
+//! The golden values of `vectors/quorum.json`: values that quorum has made, and their recomputation.
 
 use prost::Message as _;
 use quorate_crypto::cipher::SymmetricKey;
@@ -299,7 +299,7 @@ fn producer_items_are_the_references() {
 }
 
 #[test]
-fn as_many_producers_may_fail_as_the_reference_says() {
+fn as_many_producers_may_fail_as_in_quorum() {
     for vector in vectors()["failable_producers"].as_array().unwrap() {
         let producers = usize::try_from(vector["producers"].as_u64().unwrap()).unwrap();
         let failable = (view::certificate_quorum(producers) - 1) / 2;

@@ -3,7 +3,7 @@
 //!
 //! `cargo run --release -p quorate-simulator --example knobs -- NODES FAULTY FIRST SEEDS [KNOB...]`
 //!
-//! `PROTOCOL=cft` in the environment selects signed Raft.
+//! `PROTOCOL=cft` in the environment selects `cft` groups.
 
 #![expect(clippy::print_stdout, reason = "a program that prints a table")]
 

@@ -11,7 +11,7 @@
 //! | [`conduct`] | checks on the messages of correct members |
 //! | [`keyed`] | threshold cryptography and signatures by keyed hashes, for speed |
 //! | [`shrink`] | minimises a failing seed |
-//! | [`cft`] | the properties of signed Raft and their checkers |
+//! | [`cft`] | the properties of `cft` groups and their checkers |
 //! | [`store`] | the real store on the simulated disk |
 //! | [`whatif`] | capacity planning: predicts the performance of a committee |
 //! | [`scenario`] | scenarios of signed Raft: text, run step by step in memory |
@@ -71,7 +71,7 @@ pub enum Protocol {
     Poa,
     /// Mod-SMaRt and changes between it and HoneyBadgerBFT, with Byzantine members.
     Bft,
-    /// Signed Raft: members may crash and lose their disks.
+    /// `cft`: members may crash and lose their disks.
     Cft,
 }
 

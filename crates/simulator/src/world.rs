@@ -10,7 +10,7 @@
 //! | `fate` | injects the scheduled faults, and ends all faults |
 //! | `nodes` | starts and crashes machines, and runs their turns |
 //! | [`poa`] | `poa` and `bft` groups: producers, traitors, consensus changes |
-//! | [`cft`] | signed Raft: membership changes, clients that retry |
+//! | [`cft`] | `cft` groups: membership changes, clients that retry |
 //! | [`chains`] | a parallel chain over a group of any protocol |
 
 pub mod cft;

@@ -1,4 +1,4 @@
-//! Runs signed Raft under machine, disk and network faults.
+//! Runs `cft` groups under machine, disk and network faults.
 
 use quorate_simulator::faults::{Faults, KINDS};
 use quorate_simulator::{Crypto, Options, Protocol, Report, run, run_knob};

@@ -339,7 +339,7 @@ pub fn check<D: Disk>(disk: &D) -> Result<Report, DiskError> {
     check_with(disk, Vec::new())
 }
 
-/// As [`check`]; a signed log may have committed chunks in these read-only directories instead.
+/// As [`check`]; a `cft` log may have committed chunks in these read-only directories instead.
 ///
 /// # Errors
 /// As [`check`].
@@ -385,7 +385,7 @@ pub fn check_with<D: Disk>(disk: &D, read_only: Vec<D>) -> Result<Report, DiskEr
     Ok(report)
 }
 
-/// Checks what the entries of a signed log say, and the signatures over them, after [`check_with`] has found no
+/// Checks what the entries of a `cft` log say, and the signatures over them, after [`check_with`] has found no
 /// damage. Returns the first damage; `None` also for other directories.
 ///
 /// # Errors

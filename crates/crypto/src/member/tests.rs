@@ -116,7 +116,7 @@ fn malformed_keys_are_refused() {
 }
 
 #[test]
-fn reference_signatures_verify() {
+fn signatures_of_quorum_verify() {
     for (what, digest, signature) in signed() {
         assert!(owner().verify(&digest, &signature), "{what}");
         assert!(owner().verify(&digest, &signature[..64]), "{what}");

@@ -5,12 +5,12 @@ use std::sync::LazyLock;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::receipt::{self, Proven};
 use quorate_ledger::ccf::signature::{self, Signature};
-use quorate_ledger::ccf::stamp::Stamp;
 use quorate_ledger::ccf::validate::EcVerifier;
 use quorate_ledger::ccf::{
     Covering, Flags, Head, Notary as _, Receipt, Snapshot, Transaction, Tree, TxId, Validator,
     entry, files, maps, snapshot,
 };
+use quorate_ledger::cft::stamp::Stamp;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::state::WriteSet;
 

@@ -12,7 +12,7 @@ use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::state::{State, WriteSet};
 use quorate_simulator::disk::FaultyDisk;
-use quorate_storage::cft::{self, SignedLog};
+use quorate_storage::cft::{self, CftLog};
 use quorate_storage::check::{self, StoredStates};
 use quorate_storage::disk::Disk as _;
 use quorate_storage::error::OpenError;
@@ -171,7 +171,7 @@ pub fn signed_log(input: &[u8]) {
         let _ = restored.remove(journal);
     }
     for (disk, adopt) in [(disk, false), (restored, true)] {
-        let Ok((log, found)) = SignedLog::open(disk, cft::Options { adopt, ..service::options() })
+        let Ok((log, found)) = CftLog::open(disk, cft::Options { adopt, ..service::options() })
         else {
             continue;
         };

@@ -1,4 +1,4 @@
-//! The encoding of transactions as ledger entries. `[7.1]` `[7.2]`
+//! The encoding of transactions as ledger entries.
 //!
 //! Numbers are little endian.
 //! * An entry is `[u8 version 1][u8 flags][u48 size of the rest]`
@@ -154,7 +154,7 @@ impl Head {
 }
 
 /// The first `N` bytes. The caller has checked the length.
-pub(super) fn array<const N: usize>(bytes: &[u8]) -> [u8; N] {
+pub(crate) fn array<const N: usize>(bytes: &[u8]) -> [u8; N] {
     *bytes.first_chunk().expect("a field of fixed size stands in a head of fixed size")
 }
 
@@ -163,7 +163,7 @@ fn u64_at(bytes: &[u8], at: usize) -> u64 {
 }
 
 /// The leaf of an entry in the Merkle tree:
-/// `SHA-256(SHA-256(entry) || SHA-256(commit evidence) || claims digest)`. `[7.2]`
+/// `SHA-256(SHA-256(entry) || SHA-256(commit evidence) || claims digest)`.
 #[must_use]
 pub fn leaf(entry: &[u8], evidence: &Digest, claims: &Digest) -> Digest {
     sha256_concat(&[&sha256(entry).0, &evidence.0, &claims.0])

@@ -1,4 +1,4 @@
-//! Names and layout of the files of a ledger: pure functions, no I/O. `[7.5]`
+//! Names and layout of the files of a ledger: pure functions, no I/O.
 //!
 //! A chunk file is `[u64 offset of the position table; 0 while
 //! open][entries]`. A complete chunk ends with `[u32 position of each entry]`. An open chunk may

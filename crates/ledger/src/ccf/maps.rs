@@ -1,4 +1,4 @@
-//! Names of the built-in maps, and their rows. `[7.3]` `[8.1]`
+//! Names of the built-in maps, and their rows.
 //!
 //! The rows of CCF's maps are JSON with CCF's field names. CCF's tools ignore the fields that
 //! quorate adds.
@@ -54,7 +54,7 @@ pub fn is_reserved(map: &str) -> bool {
     RESERVED.iter().any(|prefix| map.starts_with(prefix))
 }
 
-/// A node's id: SHA-256 of its public key (SPKI DER), written as hex. `[7.3]`
+/// A node's id: SHA-256 of its public key (SPKI DER), written as hex.
 pub type NodeId = Digest;
 
 /// The key of a node's rows.
@@ -70,7 +70,7 @@ pub fn node_of_key(key: &[u8]) -> Option<NodeId> {
     (node_key(&node) == key).then_some(node)
 }
 
-/// A node's membership status. `[R11]`
+/// A node's membership status.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum NodeStatus {
     /// It has asked to join.
@@ -96,7 +96,7 @@ impl fmt::Display for NodeStatus {
 pub struct NodeInfo {
     /// The node's membership status.
     pub status: NodeStatus,
-    /// Whether the leader has recorded that the node's retirement is committed. `[R12]`
+    /// Whether the leader has recorded that the node's retirement is committed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retired_committed: bool,
     /// The node's peer id in the network. Not in CCF.
@@ -128,7 +128,7 @@ impl NodeInfo {
     }
 }
 
-/// The stage of the service's life cycle. `[7.6]`
+/// The stage of the service's life cycle.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum ServiceStatus {
     /// The service is being created.
@@ -173,7 +173,7 @@ pub struct ServiceInfo {
     pub current_service_create_txid: Option<TxId>,
 }
 
-/// The row of [`SNAPSHOT_EVIDENCE`]. `[7.5]`
+/// The row of [`SNAPSHOT_EVIDENCE`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SnapshotEvidence {
     /// SHA-256 of the snapshot.

@@ -1,6 +1,5 @@
-//! The ledger of signed Raft (`cft` groups). Its format is CCF's, byte for byte, so that
-//! third-party tools can read it. Numbers in brackets are sections of the project's reference for
-//! signed Raft.
+//! CCF's formats, byte for byte. `cft` groups keep their ledgers in them, so that third-party tools
+//! can read those. `docs/reference/ledger-format-cft.md` describes them.
 //!
 //! | module | what it holds |
 //! |---|---|
@@ -12,9 +11,7 @@
 //! | [`signature`] | signature transactions, and the signing interface [`signature::Notary`] |
 //! | [`notary`] | the notary of a real node: EC keys and certificates |
 //! | [`receipt`] | builds and verifies receipts, as JSON and as COSE |
-//! | [`root`] | signed roots outside the ledger, and when two of them contradict each other |
 //! | [`snapshot`] | the state after a signature, as a file that can be verified offline |
-//! | [`stamp`] | when a transaction was appended, and for whom |
 //! | [`files`] | names and layout of ledger and snapshot files |
 //! | [`validate`] | checks a whole ledger, entry by entry |
 //!
@@ -25,11 +22,9 @@ pub mod files;
 pub mod maps;
 pub mod notary;
 pub mod receipt;
-pub mod root;
 pub mod secret;
 pub mod signature;
 pub mod snapshot;
-pub mod stamp;
 pub mod tree;
 pub mod txid;
 pub mod validate;

@@ -54,7 +54,7 @@ impl NodeNotary {
 
     /// Links an earlier service identity to the current one. `earlier` is its private key (PKCS
     /// #8). Returns a certificate (PEM) that the current key issues for the earlier key, and the
-    /// earlier key's signature over SHA-256 of the current certificate. `[7.6]`
+    /// earlier key's signature over SHA-256 of the current certificate.
     ///
     /// # Errors
     /// [`NotaryError`] if the key is malformed or the node has not joined a service.

@@ -1,5 +1,5 @@
 //! Receipts: proof that a transaction is in the ledger, checkable offline with the service
-//! certificate alone. `[7.4]`
+//! certificate alone.
 //!
 //! A node builds a receipt from the transaction's entry and the next signature transaction, whose
 //! tree contains the Merkle path. Neither changes, so every node builds the same receipt at any

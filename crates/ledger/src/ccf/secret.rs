@@ -38,13 +38,13 @@ impl LedgerSecret {
     }
 
     /// The commit evidence of a transaction: `ce:<view>.<seqno>:<64 hex digits>`. It proves that
-    /// the transaction is committed, so a node must not reveal it before the commit. `[7.2]`
+    /// the transaction is committed, so a node must not reveal it before the commit.
     #[must_use]
     pub fn commit_evidence(&self, id: TxId) -> String {
         String::from_utf8_lossy(self.evidence_text(id).as_bytes()).into_owned()
     }
 
-    /// SHA-256 of the commit evidence of a transaction, which its entry carries. `[7.2]`
+    /// SHA-256 of the commit evidence of a transaction, which its entry carries.
     #[must_use]
     pub fn evidence_digest(&self, id: TxId) -> Digest {
         sha256(self.evidence_text(id).as_bytes())
@@ -107,7 +107,7 @@ impl fmt::Debug for LedgerSecret {
 }
 
 /// The nonce `[u64 seqno][u32 view]`, as encoded in the entry. It is never reused, because a view
-/// has one leader, which assigns each seqno once. `[7.1]`
+/// has one leader, which assigns each seqno once.
 fn nonce(id: TxId) -> [u8; NONCE] {
     let mut nonce = [0; NONCE];
     nonce[..8].copy_from_slice(&id.seqno.to_le_bytes());

@@ -1,5 +1,4 @@
 //! Signature transactions, in which the leader signs the Merkle root of all earlier entries.
-//! `[7.3]`
 //!
 //! Such a transaction writes three rows: the node's signature (for JSON receipts), the service's
 //! signature (for COSE receipts), and the Merkle tree, flushed up to the previous signature.

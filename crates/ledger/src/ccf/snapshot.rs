@@ -1,4 +1,4 @@
-//! Snapshots: the state after a signature, as a file that can be verified offline. `[7.5]`
+//! Snapshots: the state after a signature, as a file that can be verified offline.
 //!
 //! A snapshot is an entry of type 1 whose view has its highest bit set. Its public part is
 //! `[u8 1][i64 seqno][i64 0]`, `[u64 32][leaf of the signature]`, `[u64 length][u64 first seqno of each

@@ -1,4 +1,4 @@
-//! The Merkle tree over all entries of a ledger. `[7.2]` `[7.3]`
+//! The Merkle tree over all entries of a ledger.
 //!
 //! Leaf 0 is 32 zero bytes; leaf i is the digest of transaction i. `node = SHA-256(left || right)`;
 //! a level with an odd number of nodes promotes its last one unchanged. So a tree's size is the
@@ -252,7 +252,7 @@ impl Tree {
 
     /// The serialised tree of the first `size` leaves, flushed up to `from`: big endian
     /// `[u64 leaves kept][u64 leaves flushed]`, leaves, then a root for each set bit of `from`, low
-    /// bit first. `[7.3]`
+    /// bit first.
     ///
     /// # Errors
     /// [`TreeError`] if the tree lacks these leaves, or they are too many.

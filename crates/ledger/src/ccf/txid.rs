@@ -1,4 +1,4 @@
-//! Transaction ids: view and seqno, written `view.seqno`. `[6]`
+//! Transaction ids: view and seqno, written `view.seqno`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -49,7 +49,7 @@ pub struct TxIdError;
 impl FromStr for TxId {
     type Err = TxIdError;
 
-    /// `^[0-9]+\.[0-9]+$`. Leading zeros are allowed, as in the reference.
+    /// `^[0-9]+\.[0-9]+$`. Leading zeros are allowed, as in CCF.
     fn from_str(text: &str) -> Result<Self, TxIdError> {
         let (view, seqno) = text.split_once('.').ok_or(TxIdError)?;
         Ok(Self { view: number(view)?, seqno: number(seqno)? })

@@ -1,4 +1,4 @@
-//! Validates a whole ledger, entry by entry, with the checks of CCF's tools and some more. `[8.1]`
+//! Validates a whole ledger, entry by entry, with the checks of CCF's tools and some more.
 //!
 //! | check | applies to |
 //! |---|---|

@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 
 use super::Vector;
 use super::blocks::{claim, final_row};
-use crate::ccf::root::{Lineage, SignedRoot};
 use crate::ccf::signature::Identities;
-use crate::ccf::stamp::{Caller, Stamp};
 use crate::ccf::test_support::{Service, puts};
 use crate::ccf::{Flags, Notary as _, TxId};
+use crate::cft::root::{Lineage, SignedRoot};
+use crate::cft::stamp::{Caller, Stamp};
 use crate::codec::Canonical as _;
 use crate::group::GroupDescriptor;
 use crate::parallel::FINAL_MAP;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::Trust;
 use crate::block::BlockInfo;
 use crate::ccf::Tree;
-use crate::ccf::root::{Lineage, PrefixPath, RootError, SignedRoot, contradicts};
+use crate::cft::root::{Lineage, PrefixPath, RootError, SignedRoot, contradicts};
 use crate::codec::Canonical;
 use crate::group::GroupDescriptor;
 use crate::ids::GroupId;

@@ -23,8 +23,8 @@ struct LaterForm {
 }
 
 impl ChangeConsensusResultBundle {
-    /// Reads the bytes in the form of quorum (S: field 4 is the epoch, a number) or in the
-    /// reference's later form (J: field 4 lists the producers). Field 4's wire type tells which.
+    /// Reads the bytes in quorum's earlier form (field 4 is the epoch, a number) or in its
+    /// later form (field 4 lists the producers). Field 4's wire type tells which.
     ///
     /// # Errors
     /// [`BundleError`] if the bytes are neither.

@@ -11,7 +11,7 @@ use std::io;
 use std::path::Path;
 
 use quorate_ledger::ids::GroupId;
-use quorate_storage::cft::{Options, SignedLog};
+use quorate_storage::cft::{CftLog, Options};
 use quorate_storage::disk::RealDisk;
 use serde_json::Value;
 
@@ -85,7 +85,7 @@ pub fn adopt(dir: &Path, keystore: &Keystore, group: GroupId) -> Result<(), Back
     let wrong = |why: String| BackupError::Group { group: group.to_string(), why };
     let disk = RealDisk::open(dir).map_err(|error| wrong(error.to_string()))?;
     let options = Options { adopt: true, ..Options::new(keystore.storage_key(group), rng()) };
-    SignedLog::open(disk, options).map_err(|error| wrong(error.to_string()))?;
+    CftLog::open(disk, options).map_err(|error| wrong(error.to_string()))?;
     // This marks the group as in recovery. The recovery makes the keys later.
     let begun = ServiceKeys { node_key: Vec::new(), membership: None };
     Ok(keystore.set_recovering_keys(group, &begun)?)

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::block::Block;
-use quorate_ledger::ccf::stamp::Stamp;
+use quorate_ledger::cft::stamp::Stamp;
 use quorate_ledger::changes::{Author, Before, BlockWrites, KeyChange};
 use quorate_ledger::sealed;
 use quorate_ledger::state::{Key, MapName, Value, WriteSet};

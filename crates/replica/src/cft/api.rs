@@ -13,8 +13,8 @@ use quorate_crypto::recipient::EncryptKey;
 pub use quorate_ledger::ccf::maps::{NodeStatus, ServiceStatus};
 pub use quorate_ledger::ccf::signature::ServiceSecrets;
 use quorate_ledger::ccf::snapshot::Snapshot;
-pub use quorate_ledger::ccf::stamp::Caller;
 pub use quorate_ledger::ccf::{LedgerSecret, TxId};
+pub use quorate_ledger::cft::stamp::Caller;
 use quorate_ledger::ids::GroupId;
 
 use super::history::{Examined, History};

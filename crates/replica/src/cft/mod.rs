@@ -1,4 +1,4 @@
-//! One member of one `cft` group (signed Raft), without threads, network and disk.
+//! One member of one `cft` group, without threads, network and disk.
 //!
 //! The leader executes each transaction against its state, makes one entry of the ledger of its
 //! writes, and appends it. Followers receive entries, decode them and apply the writes.

@@ -1,4 +1,4 @@
-//! The properties of signed Raft and their checkers, which observe the members' durable writes,
+//! The properties of `cft` groups and their checkers, which observe the members' durable writes,
 //! their messages, and their answers to clients.
 //!
 //! | module | job | checks at |
@@ -25,7 +25,7 @@ pub use checker::Checker;
 
 use crate::properties::Property;
 
-/// The properties specific to signed Raft. [`crate::properties`] has the others.
+/// The properties specific to `cft` groups. [`crate::properties`] has the others.
 pub const PROPERTIES: &[Property] = &[
     Property {
         name: "one_leader",

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_consensus::raft::{LogRecord, Seqno, durable};
 use quorate_replica::cft::history::{Examined, History};
-use quorate_storage::cft::{LogObserver, MemberLog, Options, SignedLog};
+use quorate_storage::cft::{CftLog, LogObserver, MemberLog, Options};
 use quorate_storage::disk::Disk;
 use quorate_storage::error::{OpenError, StoreError};
 
@@ -76,7 +76,7 @@ pub fn open<D: Disk>(
 const READS: u32 = 20;
 
 /// Examines the entries that a member has not executed. It retries failed reads, as a node does.
-pub fn examine<D: Disk>(history: &History, log: &SignedLog<D>) -> Examined {
+pub fn examine<D: Disk>(history: &History, log: &CftLog<D>) -> Examined {
     history.examine(|from| {
         let read = || log.entries(from..=log.last(), usize::MAX);
         let mut reads = (0..READS).map(|_| read());
@@ -89,7 +89,7 @@ pub fn examine<D: Disk>(history: &History, log: &SignedLog<D>) -> Examined {
 ///
 /// # Errors
 /// If the disk fails or the log is corrupt.
-pub fn entries<D: Disk>(log: &SignedLog<D>) -> Result<Vec<Arc<[u8]>>, StoreError> {
+pub fn entries<D: Disk>(log: &CftLog<D>) -> Result<Vec<Arc<[u8]>>, StoreError> {
     let (mut entries, first) = (Vec::new(), log.base() + 1);
     loop {
         let next = first + entries.len() as Seqno;

@@ -41,7 +41,7 @@ pub struct Property {
     pub checker: &'static str,
 }
 
-/// All properties but those of signed Raft ([`crate::cft`]) and of [`crate::world::chains`].
+/// All properties but those of `cft` groups ([`crate::cft`]) and of [`crate::world::chains`].
 pub const PROPERTIES: &[Property] = &[
     Property {
         name: "agreement",
@@ -261,7 +261,7 @@ pub const PROPERTIES: &[Property] = &[
 ];
 
 impl Property {
-    /// All properties, those of signed Raft alone included.
+    /// All properties, those of `cft` groups alone included.
     pub fn all() -> impl Iterator<Item = &'static Self> + Clone {
         PROPERTIES.iter().chain(crate::cft::PROPERTIES).chain(crate::world::chains::PROPERTIES)
     }

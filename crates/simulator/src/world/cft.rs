@@ -1,4 +1,4 @@
-//! Simulates signed Raft: real members over real ledger files, an operator that changes the
+//! Simulates `cft` groups: real members over real ledger files, an operator that changes the
 //! membership, and clients that retry on other nodes. No member is Byzantine.
 //!
 //! | module | job |
@@ -53,10 +53,10 @@ use crate::cft::watched::Watched;
 use crate::disk::FaultyDisk;
 use crate::faults::DiskDamage;
 
-/// A world of signed Raft.
+/// The world of a `cft` group.
 pub type CftWorld = World<Cft>;
 
-/// The simulator's state for a signed-Raft group.
+/// The simulator's state for a `cft` group.
 pub struct Cft {
     group: GroupId,
     config: Config,
@@ -96,7 +96,7 @@ enum Asker {
     Chain,
 }
 
-/// The events specific to signed Raft.
+/// The events specific to `cft` groups.
 pub enum CftEvent {
     /// A client begins or retries an operation.
     Client {

@@ -1,4 +1,4 @@
-//! Mutation tests of signed Raft. The simulator must catch each deliberate bug of a member, and
+//! Mutation tests of `cft` groups. The simulator must catch each deliberate bug of a member, and
 //! those of its core that a whole member exposes. The catching seed must pass without the bug.
 //!
 //! `cargo nextest run --workspace --test simulation mutants::cft --no-capture`

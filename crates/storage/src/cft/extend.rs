@@ -6,14 +6,14 @@ use quorate_consensus::raft::{Entry, EntryKind, LogRecord};
 use quorate_ledger::ccf::Head;
 
 use super::files::read_whole;
-use super::{Recovered, SignedLog};
+use super::{CftLog, Recovered};
 use crate::disk::Disk;
 use crate::error::{Corruption, StoreError};
 
 /// Bytes of entries appended at once.
 const PART: usize = 1 << 20;
 
-impl<D: Disk> SignedLog<D> {
+impl<D: Disk> CftLog<D> {
     /// Appends the committed entries that follow this log in the read-only directories, file by
     /// file, up to the first gap. They replace entries of this log that were never committed.
     /// Updates `found` to the new end of the log.

@@ -6,7 +6,7 @@ use quorate_consensus::core::Durable;
 use quorate_consensus::raft::durable::{self, Log, SnapshotFile};
 use quorate_consensus::raft::{LogRecord, Seqno};
 
-use super::{Options, Recovered, SignedLog, SnapshotName, snapshots};
+use super::{CftLog, Options, Recovered, SnapshotName, snapshots};
 use crate::background;
 use crate::disk::Disk;
 use crate::error::{OpenError, StoreError};
@@ -33,7 +33,7 @@ struct SnapshotWriter(std::sync::mpsc::Sender<(Arc<SnapshotFile>, u64)>);
 /// The log of one member on its disk.
 #[derive(Debug)]
 pub struct MemberLog<D, W> {
-    log: SignedLog<D>,
+    log: CftLog<D>,
     /// Writes snapshots on another thread, on a handle of its own for the same directory.
     writer: Option<SnapshotWriter>,
     kept_snapshots: usize,
@@ -53,7 +53,7 @@ impl<D: Disk, W: LogObserver> MemberLog<D, W> {
         options: Options,
         watch: W,
     ) -> Result<(Self, Recovered), OpenError> {
-        let (log, recovered) = SignedLog::open_with(disk, read_only, options)?;
+        let (log, recovered) = CftLog::open_with(disk, read_only, options)?;
         Ok((Self { log, writer: None, kept_snapshots, watch }, recovered))
     }
 
@@ -130,7 +130,7 @@ impl<D: Disk, W: LogObserver> MemberLog<D, W> {
 
     /// The log itself.
     #[must_use]
-    pub const fn inner(&self) -> &SignedLog<D> {
+    pub const fn inner(&self) -> &CftLog<D> {
         &self.log
     }
 

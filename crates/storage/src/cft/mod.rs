@@ -125,8 +125,8 @@ impl Options {
     }
 }
 
-/// What a node that resumes has kept. The entries are read with [`SignedLog::entries`], the
-/// snapshots with [`SignedLog::read_snapshot`].
+/// What a node that resumes has kept. The entries are read with [`CftLog::entries`], the
+/// snapshots with [`CftLog::read_snapshot`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Recovered {
     /// Nothing has ever been appended: the node is new.
@@ -200,7 +200,7 @@ pub struct ChunkInfo {
 
 /// The durable log of one node.
 #[derive(Debug)]
-pub struct SignedLog<D> {
+pub struct CftLog<D> {
     disk: D,
     archive: Archive<D>,
     options: Options,
@@ -209,7 +209,7 @@ pub struct SignedLog<D> {
     /// The chunk files may differ from `files`. They must be brought back to `stable` before
     /// anything else.
     suspect: bool,
-    /// The last [`SignedLog::settle`] has failed.
+    /// The last [`CftLog::settle`] has failed.
     is_behind: bool,
     base: u64,
     last: u64,
@@ -234,13 +234,13 @@ pub struct SignedLog<D> {
     corrupt_reads: AtomicU64,
 }
 
-impl<D: Disk> Durable<LogRecord> for SignedLog<D> {
+impl<D: Disk> Durable<LogRecord> for CftLog<D> {
     type Error = StoreError;
 
     /// All steps of an append.
     ///
     /// # Panics
-    /// As [`SignedLog::write_ahead`].
+    /// As [`CftLog::write_ahead`].
     fn append(&mut self, records: &[LogRecord]) -> Result<(), StoreError> {
         self.write_ahead(records)?;
         if !records.is_empty() {
@@ -250,9 +250,9 @@ impl<D: Disk> Durable<LogRecord> for SignedLog<D> {
     }
 }
 
-impl<D: Disk> SignedLog<D> {
+impl<D: Disk> CftLog<D> {
     /// Step 1 of an append: the records are durable, and count. Whoever waits for that can be told
-    /// before [`SignedLog::settle`].
+    /// before [`CftLog::settle`].
     ///
     /// # Errors
     /// The disk's; nothing has changed.
@@ -487,10 +487,10 @@ impl<D: Disk> SignedLog<D> {
     /// that is there.
     ///
     /// # Errors
-    /// As [`SignedLog::begin_after`].
+    /// As [`CftLog::begin_after`].
     ///
     /// # Panics
-    /// As [`SignedLog::begin_after`].
+    /// As [`CftLog::begin_after`].
     pub fn install(&mut self, name: SnapshotName, bytes: &[u8]) -> Result<(), StoreError> {
         let fresh = SnapshotName { committed: false, ..name };
         snapshots::write(&mut self.disk, fresh, bytes)?;
@@ -688,7 +688,7 @@ impl<D: Disk> SignedLog<D> {
     /// The disk's; then either one counts after a restart.
     ///
     /// # Panics
-    /// As [`SignedLog::secret`].
+    /// As [`CftLog::secret`].
     pub fn set_secret(&mut self, name: &str, secret: &[u8]) -> Result<(), StoreError> {
         let (key, rng) = (&self.options.sealing_key, &mut self.options.rng);
         secrets::write(&mut self.disk, key, rng, name, secret)
@@ -700,7 +700,7 @@ impl<D: Disk> SignedLog<D> {
     /// The disk's; it may still be there.
     ///
     /// # Panics
-    /// As [`SignedLog::secret`].
+    /// As [`CftLog::secret`].
     pub fn remove_secret(&mut self, name: &str) -> Result<(), StoreError> {
         secrets::remove(&mut self.disk, name)
     }

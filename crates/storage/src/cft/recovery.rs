@@ -14,7 +14,7 @@ use super::archive::Archive;
 use super::files::{self, Survey};
 use super::journal::{Checkpoint, Generation, Journal, Op};
 use super::names::FileName as _;
-use super::{DIRS, Options, Recovered, SignedLog, SnapshotName, mark, secrets, snapshots};
+use super::{CftLog, DIRS, Options, Recovered, SnapshotName, mark, secrets, snapshots};
 
 /// What the journal says.
 #[derive(Debug)]
@@ -101,7 +101,7 @@ impl Replayed {
     }
 }
 
-impl<D: Disk> SignedLog<D> {
+impl<D: Disk> CftLog<D> {
     /// Opens a log's directory, new or not.
     ///
     /// What is left of appends that never finished is removed.
@@ -112,11 +112,11 @@ impl<D: Disk> SignedLog<D> {
         Self::open_with(disk, Vec::new(), options)
     }
 
-    /// As [`SignedLog::open`], with read-only directories of committed chunks: what the log lacks
+    /// As [`CftLog::open`], with read-only directories of committed chunks: what the log lacks
     /// is read from them.
     ///
     /// # Errors
-    /// As [`SignedLog::open`].
+    /// As [`CftLog::open`].
     pub fn open_with(
         mut disk: D,
         read_only: Vec<D>,
@@ -200,7 +200,7 @@ impl<D: Disk> SignedLog<D> {
     }
 }
 
-impl<D: Disk> SignedLog<D> {
+impl<D: Disk> CftLog<D> {
     /// The snapshot that the log begins after has the name of a committed one, even if its install
     /// was interrupted; the snapshots there are.
     fn finish_install(&mut self) -> Result<Vec<SnapshotName>, StoreError> {

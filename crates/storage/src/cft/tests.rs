@@ -11,7 +11,7 @@ use quorate_ledger::ccf::files::ChunkName;
 use rand_chacha::ChaCha20Rng;
 
 use super::names::FileName;
-use super::{LogObserver, MemberLog, Options, Recovered, SignedLog, SnapshotName, journal};
+use super::{CftLog, LogObserver, MemberLog, Options, Recovered, SnapshotName, journal};
 use crate::error::{OpenError, StoreError};
 use crate::testing::{Fault, MemDisk, below, rng};
 
@@ -39,8 +39,8 @@ fn vote(view: u64, node: &str) -> LogRecord {
     LogRecord::Vote { view, voted_for: NodeId::named(node) }
 }
 
-fn open(disk: &MemDisk, seed: u64) -> Result<(SignedLog<MemDisk>, Recovered), OpenError> {
-    SignedLog::open(disk.clone(), options(seed))
+fn open(disk: &MemDisk, seed: u64) -> Result<(CftLog<MemDisk>, Recovered), OpenError> {
+    CftLog::open(disk.clone(), options(seed))
 }
 
 /// What a log must hold.
@@ -78,7 +78,7 @@ impl Model {
     }
 
     /// Whether a log recovered holds exactly this; the commit index may be lower.
-    fn is(&self, log: &SignedLog<MemDisk>, recovered: &Recovered) -> bool {
+    fn is(&self, log: &CftLog<MemDisk>, recovered: &Recovered) -> bool {
         recovered.last == self.last()
             && recovered.base == self.base
             && (recovered.view, recovered.voted_for) == (self.view, self.voted_for)
@@ -86,7 +86,7 @@ impl Model {
             && self.reads_as(log)
     }
 
-    fn reads_as(&self, log: &SignedLog<MemDisk>) -> bool {
+    fn reads_as(&self, log: &CftLog<MemDisk>) -> bool {
         let entries = match log.entries(self.base + 1..=self.last() + 5, usize::MAX) {
             // While the files cannot be brought to order, reading may fail as writing does.
             Err(StoreError::Disk(_)) if log.suspect => return true,
@@ -206,7 +206,7 @@ fn an_append_syncs_once() {
     let disk = MemDisk::default();
     let mut options = options(1);
     options.journal_size = 1 << 20;
-    let (mut log, _) = SignedLog::open(disk.clone(), options).expect("opens");
+    let (mut log, _) = CftLog::open(disk.clone(), options).expect("opens");
     let mut next = 1;
     for _ in 0..20 {
         let before = disk.syncs();
@@ -587,7 +587,7 @@ fn secrets_are_sealed_replaced_and_erased() {
     assert_eq!(versions, 1, "earlier ones are erased");
     let mut other = options(9);
     other.sealing_key = SymmetricKey([8; 32]);
-    let (stranger, _) = SignedLog::open(disk.clone(), other).expect("the log itself is not sealed");
+    let (stranger, _) = CftLog::open(disk.clone(), other).expect("the log itself is not sealed");
     assert_eq!(stranger.secret("node-key"), Err(OpenError::WrongKey { name: "node-key".into() }));
     log.remove_secret("node-key").expect("removes");
     assert_eq!(log.secret("node-key"), Ok(None));

@@ -2,11 +2,11 @@ use quorate_crypto::hash::sha256;
 use quorate_crypto::view::ViewKey;
 
 use super::*;
-use crate::ccf::root::Statement;
 use crate::ccf::signature::Identities;
 use crate::ccf::test_support::{Service, ec_key, puts};
 use crate::ccf::{Covering, Flags, NodeNotary, Notary as _, Transaction};
 use crate::certificate::Certificate;
+use crate::cft::root::Statement;
 use crate::ids::ViewNumber;
 use crate::proto::TrxType;
 use crate::test_support::{GroupFixture, member, mutations};

@@ -2,7 +2,7 @@
 
 use prost::Message as _;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::stamp::Caller;
+use quorate_ledger::cft::stamp::Caller;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::MainBlock;

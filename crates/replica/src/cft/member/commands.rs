@@ -5,7 +5,7 @@ use quorate_consensus::raft::{Event, Refusal};
 use quorate_crypto::hash::sha256;
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::maps::IDEMPOTENCY;
-use quorate_ledger::ccf::stamp::{Caller, Stamp};
+use quorate_ledger::cft::stamp::{Caller, Stamp};
 use quorate_ledger::codec::Writer;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::WriteSet;

@@ -2,7 +2,7 @@
 
 use quorate_consensus::raft::Role;
 use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::stamp::Caller;
+use quorate_ledger::cft::stamp::Caller;
 
 use super::world::{World, committed, put, write};
 use crate::cft::api::{Command, Reply, TxStatus};

@@ -4,7 +4,7 @@
 use quorate_consensus::core::Time;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
-use quorate_ledger::ccf::stamp::Caller;
+use quorate_ledger::cft::stamp::Caller;
 use quorate_ledger::ids::{GroupId, TrxId};
 use quorate_ledger::parallel::derive::{MainBlock, Rules};
 use quorate_ledger::parallel::{Outcome, Title};

@@ -232,7 +232,7 @@ fn trx_7_settings_are_signed_by_the_owner() {
     sign_chain_config(&owner, &mut item);
     item.time_stamp = 9;
     let trx = world.trx(&owner, TrxType::ChainConfig, &item.encode_to_vec());
-    assert!(world.admit(&trx).is_ok(), "the reference sets the time after signing");
+    assert!(world.admit(&trx).is_ok(), "quorum sets the time after signing");
     item.data = mode(TrxType::Announce).encode_to_vec();
     let trx = world.trx(&owner, TrxType::ChainConfig, &item.encode_to_vec());
     assert!(payload_refused(world.admit(&trx)).contains("signature"));

@@ -1,7 +1,7 @@
 //! A `cft` group as the main group of a parallel chain.
 
 use prost::Message as _;
-use quorate_ledger::ccf::stamp::Caller;
+use quorate_ledger::cft::stamp::Caller;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::state::State;

@@ -52,7 +52,7 @@ fn archived() -> (MemDisk, Vec<Arc<[u8]>>) {
 }
 
 /// A log that began with a snapshot of entry 8.
-fn after_8(archive: &MemDisk) -> SignedLog<MemDisk> {
+fn after_8(archive: &MemDisk) -> CftLog<MemDisk> {
     let mut log = open_with(&MemDisk::default(), archive).expect("opens");
     log.begin_after(8).expect("begins");
     log.append(&ledger()[8..9]).expect("appended");
@@ -77,13 +77,13 @@ fn written() -> (MemDisk, MemDisk) {
     (disk, archive)
 }
 
-fn open_with(disk: &MemDisk, archive: &MemDisk) -> Result<SignedLog<MemDisk>, OpenError> {
+fn open_with(disk: &MemDisk, archive: &MemDisk) -> Result<CftLog<MemDisk>, OpenError> {
     // What is in memory would hide what is in the files.
     let options = Options { cache_size: 0, ..options(2) };
-    Ok(SignedLog::open_with(disk.clone(), vec![archive.clone()], options)?.0)
+    Ok(CftLog::open_with(disk.clone(), vec![archive.clone()], options)?.0)
 }
 
-fn expect_entries(log: &SignedLog<MemDisk>, from: u64, to: u64) {
+fn expect_entries(log: &CftLog<MemDisk>, from: u64, to: u64) {
     let mut next = from;
     while next <= to {
         let read = log.entries(next..=to, usize::MAX).expect("reads");
@@ -128,7 +128,7 @@ fn chunks_removed_here_are_read_from_the_archive() {
 }
 
 /// All entries of a range, however many reads it takes.
-fn read_all(log: &SignedLog<MemDisk>, from: u64, to: u64) -> Result<Vec<Arc<[u8]>>, StoreError> {
+fn read_all(log: &CftLog<MemDisk>, from: u64, to: u64) -> Result<Vec<Arc<[u8]>>, StoreError> {
     let mut found = Vec::new();
     while from + (found.len() as u64) <= to {
         let part = log.entries(from + found.len() as u64..=to, usize::MAX)?;
@@ -225,7 +225,7 @@ fn a_damaged_file_of_the_archive_is_not_believed() {
 fn a_log_that_is_shorter_than_the_archive_is_told_so() {
     let (archive, _) = archived();
     let beyond = |disk: &MemDisk, archive: &MemDisk| {
-        let opened = SignedLog::open_with(disk.clone(), vec![archive.clone()], options(2));
+        let opened = CftLog::open_with(disk.clone(), vec![archive.clone()], options(2));
         opened.expect("opens").1.beyond
     };
     assert_eq!(beyond(&MemDisk::default(), &archive), Some((1, 8)));
@@ -251,7 +251,7 @@ fn a_log_that_is_shorter_than_the_archive_is_told_so() {
 fn a_recovery_takes_what_the_archive_has_more() {
     let (archive, _) = archived();
     let disk = MemDisk::default();
-    let opened = SignedLog::open_with(disk.clone(), vec![archive.clone()], options(2));
+    let opened = CftLog::open_with(disk.clone(), vec![archive.clone()], options(2));
     let (mut log, mut found) = opened.expect("opens");
     log.append(&ledger()[..6]).expect("appended");
     log.note_commit(6);
@@ -272,7 +272,7 @@ fn a_recovery_takes_what_the_archive_has_more() {
     );
     // A committed entry is never replaced.
     let (mut log, mut found) =
-        SignedLog::open_with(MemDisk::default(), vec![archive], options(2)).expect("opens");
+        CftLog::open_with(MemDisk::default(), vec![archive], options(2)).expect("opens");
     log.append(&[framed(1, 1, 0, SIZE)]).expect("appended");
     log.note_commit(1);
     let refused = log.take_archived(&mut found).expect_err("it is another ledger");

@@ -52,7 +52,7 @@ fn finished() -> (Model, u64) {
 }
 
 /// Runs the history from act `from` on; the first act that failed.
-fn run(log: &mut SignedLog<MemDisk>, model: &mut Model, from: usize) -> Option<usize> {
+fn run(log: &mut CftLog<MemDisk>, model: &mut Model, from: usize) -> Option<usize> {
     for (at, act) in history().into_iter().enumerate().skip(from) {
         match act {
             Act::Append(records) => {
@@ -84,7 +84,7 @@ fn reopen(
     disk: &MemDisk,
     rng: &mut ChaCha20Rng,
     again: Option<u64>,
-) -> (SignedLog<MemDisk>, Recovered) {
+) -> (CftLog<MemDisk>, Recovered) {
     disk.crash(rng);
     if let Some(again) = again {
         disk.fault(again, Fault::Crash);

@@ -10,7 +10,7 @@ fn filled() -> (MemDisk, Model) {
     let disk = MemDisk::default();
     let (mut log, _) = open(&disk, 1).expect("opens");
     let mut model = Model::default();
-    let mut append = |log: &mut SignedLog<MemDisk>, records: &[LogRecord]| {
+    let mut append = |log: &mut CftLog<MemDisk>, records: &[LogRecord]| {
         log.append(records).expect("appends");
         model = model.after(records);
     };
@@ -114,7 +114,7 @@ fn a_lost_journal_is_refused_and_the_ledger_can_be_adopted() {
     assert!(damage.what.contains("no journal"), "{damage}");
     let mut options = options(3);
     options.adopt = true;
-    let (log, recovered) = SignedLog::open(disk.clone(), options).expect("adopts");
+    let (log, recovered) = CftLog::open(disk.clone(), options).expect("adopts");
     assert!(model.reads_as(&log));
     assert_eq!((recovered.view, recovered.commit_idx, recovered.is_new), (0, 10, false));
     drop(log);
@@ -210,7 +210,7 @@ fn a_flipped_flag_of_the_last_entry_before_a_checkpoint_is_refused() {
 }
 
 /// A log with chunks that are committed, complete and open, of which little is in memory.
-fn in_files() -> (MemDisk, Model, SignedLog<MemDisk>) {
+fn in_files() -> (MemDisk, Model, CftLog<MemDisk>) {
     let disk = MemDisk::default();
     let (mut log, _) = open(&disk, 1).expect("opens");
     let mut model = Model::default();
@@ -230,7 +230,7 @@ fn in_files() -> (MemDisk, Model, SignedLog<MemDisk>) {
 
 /// Each entry alone and many at once: what is read is what was written, or damage. Which entry alone
 /// is damage.
-fn reads_the_truth(log: &SignedLog<MemDisk>, model: &Model) -> Vec<u64> {
+fn reads_the_truth(log: &CftLog<MemDisk>, model: &Model) -> Vec<u64> {
     let mut refused = Vec::new();
     let ranges = (1..=model.last()).map(|at| at..=at);
     for range in ranges.chain([1..=model.last(), 3..=40]) {

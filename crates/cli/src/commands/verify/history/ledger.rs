@@ -7,7 +7,6 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::block::BlockInfo;
 use quorate_ledger::ccf::entry::leaf_of;
 use quorate_ledger::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
-use quorate_ledger::ccf::root::{Lineage, SignedRoot};
 use quorate_ledger::ccf::signature::{Signature, tree_of};
 use quorate_ledger::ccf::{Tree, TxId};
 use quorate_ledger::proofs::Fork;

@@ -8,9 +8,9 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::maps::{NodeInfo, ServiceInfo, read_row, row};
 use quorate_ledger::ccf::notary::NodeNotary;
 use quorate_ledger::ccf::signature::{NotaryError, ServiceSecrets, Signed};
-use quorate_ledger::ccf::stamp::Caller;
 use quorate_ledger::ccf::tree::Tree;
 use quorate_ledger::ccf::{LedgerSecret, Notary as _, TxId};
+use quorate_ledger::cft::stamp::Caller;
 
 use super::foreign::{encoded, fields};
 use super::{Image, ImageError, Loader, Saver};

@@ -1,6 +1,6 @@
 //! What the ledger of a `cft` group costs, on one core:
 //!
-//! `cargo run --release -p quorate-ledger --example ccf_cost`
+//! `cargo run --release -p quorate-ledger --example cft_cost`
 
 // A measurement needs a clock; the crate itself has none.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, clippy::print_stdout)]

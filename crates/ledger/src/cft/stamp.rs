@@ -15,8 +15,8 @@ use std::sync::Arc;
 
 use quorate_crypto::hash::Digest;
 
-use super::entry::array;
-use super::maps::SINGLE;
+use crate::ccf::entry::array;
+use crate::ccf::maps::SINGLE;
 use crate::state::{WriteError, WriteSet};
 
 /// One row: the name of the transaction's token, if it does not fit into the stamp. Not in CCF.

@@ -12,11 +12,11 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::x509::Certificate;
 use serde::{Deserialize, Serialize};
 
-use super::maps::NodeId;
-use super::notary::{self, hands_over, is_endorsed};
-use super::signature::{Identities, Signature, Signed};
-use super::tree::{PathStep, fold};
-use super::txid::TxId;
+use crate::ccf::maps::NodeId;
+use crate::ccf::notary::{self, hands_over, is_endorsed};
+use crate::ccf::signature::{Identities, Signature, Signed};
+use crate::ccf::tree::{PathStep, fold};
+use crate::ccf::txid::TxId;
 use crate::ids::GroupId;
 use crate::limits::MAX_ENDORSEMENTS;
 

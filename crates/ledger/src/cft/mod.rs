@@ -1,0 +1,8 @@
+//! What `cft` groups add to CCF's formats, which are in [`crate::ccf`].
+//!
+//! | module | what it holds |
+//! |---|---|
+//! | [`root`] | signed roots outside the ledger, and when two of them contradict each other |
+//! | [`stamp`] | when a transaction was appended, and for whom |
+pub mod root;
+pub mod stamp;
