@@ -62,14 +62,12 @@ deb: program ## Make a Debian package with a systemd service, in target/.
 
 lab: program ## Build quorate-lab, which `quorate sim`, `scenario` and `bench` start.
 
-# Each program has its own command, so that `quorate` gets no feature of the simulator.
 # `sudo make install` has no cargo: it takes what the user has built before.
 program:
 ifeq ($(origin PROGRAM),file)
 	@if command -v cargo >/dev/null || [ ! -x $(PROGRAM) ]; then \
 	    .ci/setup build; \
-	    cargo build --release --locked --bin quorate; \
-	    cargo build --release --locked -p quorate-lab; \
+	    cargo build --release --locked --bins; \
 	fi
 endif
 
@@ -246,7 +244,7 @@ $(LINTERS)/.installed: .ci/linters.txt
 	touch $@
 
 # mypy takes the two folders separately, because each has a module `node`. The second clippy
-# sees the code as `quorate` has it, without the features of simulator and tests.
+# sees the code as the two programs have it, without the deliberate bugs.
 lint: $(LINTERS)/.installed ## Format and lints of Rust and Python, warnings are errors.
 	.ci/setup build
 	$(LINTERS)/bin/ruff format --check
@@ -255,7 +253,7 @@ lint: $(LINTERS)/.installed ## Format and lints of Rust and Python, warnings are
 	$(LINTERS)/bin/mypy tests/compat
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
-	cargo clippy --locked -p quorate-cli -- -D warnings
+	cargo clippy --locked -- -D warnings
 
 fmt: $(LINTERS)/.installed ## Format the code.
 	$(LINTERS)/bin/ruff format

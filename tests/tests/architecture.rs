@@ -254,41 +254,36 @@ fn compiled(selection: &[&str]) -> BTreeSet<String> {
     lines.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
 }
 
-/// The features of our own crates that are on in such a build.
-fn our_features(selection: &[&str]) -> Vec<String> {
-    let lines = compiled(selection);
-    let lists = lines.iter().filter_map(|line| short(line)?.strip_suffix(']')?.rsplit_once('['));
-    lists.flat_map(|(_, list)| list.split_terminator(',')).map(str::to_owned).collect()
-}
-
 #[test]
 fn the_product_has_no_simulator_and_cannot_replace_signatures() {
-    let product = compiled(&[]);
-    let has = |name: &str| product.iter().any(|line| line.starts_with(name));
-    assert!(has("quorate-cli "));
-    assert!(!has("quorate-simulator ") && !has("quorate-testbed ") && !has("quorate-lab "));
-    assert_eq!(our_features(&[]), [""; 0]);
+    let product = compiled(&["-p", "quorate-cli"]);
+    let linked: BTreeSet<_> =
+        product.iter().filter_map(|line| short(line)?.split(' ').next()).collect();
+    assert!(linked.contains("cli"));
+    assert!(linked.is_disjoint(&["testbed", "simulator", "lab", "fuzz", "tests"].into()));
+    for (path, text) in linked.into_iter().chain(["lab"]).flat_map(sources) {
+        // The one line that is allowed defines the function.
+        let allowed = usize::from(path == "crypto/src/hook.rs");
+        let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
+        assert_eq!(code.filter(|line| line.contains("install_hook")).count(), allowed, "{path}");
+    }
 }
 
 #[test]
 fn only_tests_are_built_with_deliberate_bugs() {
-    assert_eq!(our_features(&["--workspace"]), ["simulation"]);
+    for line in compiled(&["--workspace"]) {
+        assert!(short(&line).is_none() || line.ends_with("[]"), "a feature is on: {line}");
+    }
 }
 
+/// Another selection of packages can have other features, for which cargo compiles them again.
 #[test]
-fn make_builds_the_product_in_a_command_of_its_own() {
+fn make_selects_both_programs_in_every_release_build() {
+    assert_eq!(compiled(&[]), compiled(&["-p", "quorate-cli", "-p", "quorate-lab"]));
     let makefile = std::fs::read_to_string(root().join("Makefile")).expect("there is a Makefile");
-    let builds = makefile.lines().filter_map(|line| line.split_once("--release --locked "));
-    let selections: BTreeSet<_> = builds.filter_map(|(_, rest)| rest.split(';').next()).collect();
-    assert_eq!(selections, ["--bin quorate", "-p quorate-lab"].into());
-}
-
-/// A feature that differs makes cargo compile that package again, with all that depend on it.
-#[test]
-fn both_programs_share_their_compiled_dependencies() {
-    let (product, lab) = (compiled(&[]), compiled(&["-p", "quorate-lab"]));
-    let twice: Vec<_> = product.difference(&lab).filter(|line| short(line).is_none()).collect();
-    assert!(twice.is_empty(), "quorate-lab needs other features of {twice:#?}");
+    for line in makefile.lines().filter(|line| line.contains("--release")) {
+        assert!(!line.contains(" -p ") && !line.contains("--workspace"), "{line}");
+    }
 }
 
 #[test]

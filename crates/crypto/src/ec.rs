@@ -5,7 +5,7 @@
 //! Merkle tree), in DER, or over a message, as R and S side by side (COSE) or in DER (X.509).
 //!
 //! A signature draws randomness of its own, unless the key was made in a thread that wants the same
-//! signatures every time (`made::repeat`): then its nonces are those of RFC 6979, at ten
+//! signatures every time ([`crate::hook`]): then its nonces are those of RFC 6979, at ten
 //! times the cost.
 
 use std::fmt;
@@ -24,7 +24,7 @@ use rand_core::CryptoRng;
 use zeroize::Zeroizing;
 
 use crate::hash::{Digest, sha256};
-use crate::made;
+use crate::hook::hook;
 
 /// SubjectPublicKeyInfo of a key on P-256, up to the point: ecPublicKey, prime256v1, 66 bits string.
 const SPKI_P256: [u8; 26] = [
@@ -101,7 +101,7 @@ impl EcKey {
 
     fn from_pairs((der, fixed): (EcdsaKeyPair, EcdsaKeyPair)) -> Option<Self> {
         let public = EcPublic::from_point(Curve::P256, der.public_key().as_ref()).ok()?;
-        let repeating = if made::repeats() {
+        let repeating = if hook().is_some_and(|hook| hook.repeats()) {
             let number = der.private_key().as_be_bytes().ok()?;
             Some(SigningKey::from_slice(number.as_ref()).ok()?)
         } else {

@@ -7,7 +7,7 @@
 //! | [`member`] | secp256k1 keys of group members: signatures of trxs, requests, announces; Ethereum addresses |
 //! | [`ethereum`] | Ethereum transactions signed with these keys |
 //! | [`key_file`] | reads such keys from Ethereum key files |
-//! | `made` | cheap stand-ins for signatures; only with the feature `simulation` |
+//! | [`hook`] | where a simulator replaces the signatures of its thread |
 //! | [`ec`] | ECDSA keys of the nodes and services of `cft` groups |
 //! | [`x509`] | their certificates |
 //! | [`cose`] | COSE signatures of their ledgers' roots, and receipts |
@@ -25,15 +25,11 @@ pub mod ec;
 pub mod erasure;
 pub mod ethereum;
 pub mod hash;
+pub mod hook;
 pub mod key_file;
 pub mod keygen;
 pub mod limits;
 pub mod mac;
-#[cfg(any(test, feature = "simulation"))]
-pub mod made;
-#[cfg(not(any(test, feature = "simulation")))]
-#[path = "made/absent.rs"]
-mod made;
 pub mod member;
 pub mod recipient;
 pub mod threshold;

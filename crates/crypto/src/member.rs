@@ -21,7 +21,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::Zeroizing;
 
 use crate::hash::{Digest, keccak256};
-use crate::made;
+use crate::hook::hook;
 
 /// Length of the text form of a member's public key.
 pub const KEY_TEXT: usize = 44;
@@ -80,7 +80,7 @@ impl MemberKey {
     #[must_use]
     pub fn sign(&self, digest: &Digest) -> MemberSignature {
         let mut bytes = [0; 65];
-        if let Some(rs) = made::instead(&self.public.0, DOMAIN, digest) {
+        if let Some(rs) = hook().and_then(|hook| hook.instead(&self.public.0, DOMAIN, digest)) {
             bytes[..64].copy_from_slice(&rs);
             bytes[64] = self.public.0[0] & 1;
             return MemberSignature(bytes);
@@ -90,7 +90,9 @@ impl MemberKey {
         bytes[..64].copy_from_slice(&rs);
         // The recovery id would be 2 or 3 for an R above the group order: one nonce in 2^127.
         bytes[64] = recovery.to_u8();
-        made::note(&self.public.0, DOMAIN, digest, &rs);
+        if let Some(hook) = hook() {
+            hook.note(&self.public.0, DOMAIN, digest, &rs);
+        }
         MemberSignature(bytes)
     }
 }
@@ -113,7 +115,7 @@ fn verify_with(key: &[u8; 33], digest: &Digest, signature: &[u8]) -> bool {
     if signature.len() != 64 && signature.len() != 65 {
         return false;
     }
-    if let Some(known) = made::known(key, DOMAIN, digest, &signature[..64]) {
+    if let Some(known) = hook().and_then(|hook| hook.known(key, DOMAIN, digest, &signature[..64])) {
         return known;
     }
     let Some(point) = points::find(key) else { return false };
@@ -254,7 +256,7 @@ pub fn recover_eth_address(digest: &Digest, signature: &[u8]) -> Option<String> 
     }
     // What stands in for a signature tells whose it is.
     let signer: [u8; 33] = [&[2 + v], &rs[32..]].concat().try_into().ok()?;
-    if let Some(known) = made::instead(&signer, DOMAIN, digest) {
+    if let Some(known) = hook().and_then(|hook| hook.instead(&signer, DOMAIN, digest)) {
         return points::find(&signer).filter(|_| rs == known).map(|key| address_of(&key));
     }
     let parsed = Signature::from_compact(rs).ok()?;

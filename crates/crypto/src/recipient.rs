@@ -24,8 +24,8 @@ use zeroize::Zeroizing;
 
 use crate::cipher::{self, SymmetricKey};
 use crate::hash::Hasher;
+use crate::hook::hook;
 pub use crate::limits::{MAX_RECIPIENTS, MAX_WORK_FACTOR};
-use crate::made;
 
 const PUBLIC_PREFIX: Hrp = Hrp::parse_unchecked("age");
 const SECRET_PREFIX: Hrp = Hrp::parse_unchecked("AGE-SECRET-KEY-");
@@ -258,7 +258,7 @@ pub fn seal_to(
 ) -> Vec<u8> {
     let mut drawn = Zeroizing::new([0; 32]);
     rng.fill_bytes(drawn.as_mut());
-    let (sender, shared) = match made::exchange(&drawn, &recipient.0) {
+    let (sender, shared) = match hook().and_then(|hook| hook.exchange(&drawn, &recipient.0)) {
         Some(shared) => (EncryptPublicKey(*drawn), shared),
         None => {
             let ephemeral = EncryptKey::from_bytes(&drawn);
@@ -283,7 +283,9 @@ pub fn open_sealed(
 ) -> Result<Vec<u8>, cipher::OpenError> {
     let (sender, text) = sealed.split_first_chunk::<32>().ok_or(cipher::OpenError)?;
     let sender = EncryptPublicKey(*sender);
-    let shared = made::exchange(&sender.0, &key.public.0).or_else(|| key.exchange(&sender));
+    let shared = hook()
+        .and_then(|hook| hook.exchange(&sender.0, &key.public.0))
+        .or_else(|| key.exchange(&sender));
     let key = exchange_key(&sender, &key.public, &shared.ok_or(cipher::OpenError)?);
     cipher::open(&key, aad, text)
 }

@@ -20,7 +20,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::Zeroizing;
 
 use crate::hash::{Digest, Hasher, HexError, from_hex, hex_text};
-use crate::made;
+use crate::hook::hook;
 
 /// Encodings of the points of small order, without the sign bit: order 4, 1, 8, 8, and the
 /// non-canonical p - 1, p, p + 1 (order 2, 4, 1).
@@ -89,13 +89,15 @@ impl ViewKey {
     #[must_use]
     pub fn sign(&self, domain: &str, digest: &Digest) -> ViewSignature {
         let public = self.public().0;
-        if let Some(bytes) = made::instead(&public, domain, digest) {
+        if let Some(bytes) = hook().and_then(|hook| hook.instead(&public, domain, digest)) {
             return ViewSignature(bytes);
         }
         let signature = self.0.sign(domain.as_bytes(), &digest.0);
         let mut bytes = [0; 64];
         bytes.copy_from_slice(signature.as_ref());
-        made::note(&public, domain, digest, &bytes);
+        if let Some(hook) = hook() {
+            hook.note(&public, domain, digest, &bytes);
+        }
         ViewSignature(bytes)
     }
 
@@ -129,7 +131,8 @@ impl ViewPublicKey {
         let check = |key: ed25519::PublicKey| {
             key.verify(domain.as_bytes(), &digest.0, &signature.to_commonware())
         };
-        made::known(&self.0, domain, digest, &signature.0)
+        hook()
+            .and_then(|hook| hook.known(&self.0, domain, digest, &signature.0))
             .unwrap_or_else(|| self.as_commonware().is_some_and(check))
     }
 
@@ -180,7 +183,7 @@ impl ViewSignature {
 #[must_use]
 pub fn verify_batch(items: &[(ViewPublicKey, &str, Digest, ViewSignature)]) -> bool {
     let known = |(key, domain, of, sign): &(ViewPublicKey, &str, Digest, ViewSignature)| {
-        made::known(&key.0, domain, of, &sign.0)
+        hook().and_then(|hook| hook.known(&key.0, domain, of, &sign.0))
     };
     if let Some(all) = items.iter().map(known).try_fold(true, |all, one| Some(all && one?)) {
         return all;

@@ -31,6 +31,7 @@ use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::ledger::Stored;
 use quorate_replica::cft::api as cft;
 use quorate_replica::executor::infer_log;
+use quorate_replica::kv;
 use quorate_replica::limits::MAX_STREAMED_BLOCKS;
 use quorate_replica::parallel::block::Block as ChainBlock;
 
@@ -204,7 +205,7 @@ async fn first_after(ledger: &StreamedLedger, missing: u64) -> Result<u64, AskEr
 pub fn is_missing(error: &AskError) -> bool {
     match error {
         AskError::Query(QueryError::NotFound(_)) => true,
-        AskError::Service(error) => error.code == cft::Code::ResourceNotFound,
+        AskError::Service(error) => error.code == kv::Code::ResourceNotFound,
         _ => false,
     }
 }
@@ -282,7 +283,7 @@ fn decode_transaction<E>(
 /// Repeats a read until the member has examined the entries that it needs.
 async fn examined<T: Send + 'static>(
     service: &Service,
-    read: impl FnOnce(&Ledger<'_>) -> Result<Option<T>, cft::Error> + Clone + Send + 'static,
+    read: impl FnOnce(&Ledger<'_>) -> Result<Option<T>, kv::Error> + Clone + Send + 'static,
 ) -> Result<T, AskError> {
     loop {
         match service.read(read.clone()).await? {

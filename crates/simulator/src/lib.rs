@@ -33,8 +33,8 @@ use std::panic::AssertUnwindSafe;
 
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::hash::{Digest, Hasher};
-use quorate_crypto::made;
-use quorate_testbed::keyed::{self, KeyedGeneration};
+use quorate_testbed::keyed::KeyedGeneration;
+use quorate_testbed::signatures;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
@@ -285,7 +285,7 @@ fn run_plan(options: &Options, seed: u64, plan: Plan) -> SeedResult {
             )
         }),
         (Protocol::Poa, false) => {
-            let _memory = made::stand_in(keyed::signature);
+            let _memory = signatures::stand_in();
             guarded(|| {
                 run_world(
                     options,
@@ -304,7 +304,7 @@ fn run_plan(options: &Options, seed: u64, plan: Plan) -> SeedResult {
             )
         }),
         (Protocol::Bft, false) => {
-            let _memory = made::stand_in(keyed::signature);
+            let _memory = signatures::stand_in();
             guarded(|| {
                 run_world(
                     options,
@@ -315,13 +315,13 @@ fn run_plan(options: &Options, seed: u64, plan: Plan) -> SeedResult {
             })
         }
         (Protocol::Cft, true) => {
-            let _memory = made::repeat();
+            let _memory = signatures::repeat();
             guarded(|| {
                 run_world(options, seed, CftWorld::new(seed, plan, KeyScheme::Real), CftWorld::run)
             })
         }
         (Protocol::Cft, false) => {
-            let _memory = options.chains.then(|| made::stand_in(keyed::signature));
+            let _memory = options.chains.then(|| signatures::stand_in());
             guarded(|| {
                 run_world(
                     options,

@@ -1,6 +1,5 @@
 //! Scenarios of parallel chains: six of ordinary operation (`t`), the failures (`f`), and lost leaders.
 
-use quorate_crypto::made::{self, Memory};
 use quorate_replica::parallel::member::Reason;
 use quorate_simulator::cft::keys::KeyScheme;
 use quorate_simulator::disk::DiskFaults;
@@ -11,7 +10,8 @@ use quorate_simulator::world::chains::{ChainWorld, MainProtocol};
 use quorate_simulator::world::poa::Poa;
 use quorate_simulator::world::{CftWorld, Plan, PoaWorld};
 use quorate_simulator::{Crypto, Options, Protocol, conduct, plan};
-use quorate_testbed::keyed::{self, KeyedGeneration};
+use quorate_testbed::keyed::KeyedGeneration;
+use quorate_testbed::signatures::{self, Memory};
 
 const MINUTE: u64 = 60_000;
 
@@ -32,7 +32,7 @@ fn over_bft(
     seed: u64,
     intervals: &[u32],
 ) -> (Memory, ChainWorld<Poa<BlockTraitor<KeyedGeneration>>>) {
-    let signatures = made::stand_in(keyed::signature);
+    let signatures = signatures::stand_in();
     conduct::begin();
     let main = PoaWorld::new(seed, without_faults(Protocol::Bft, 1));
     let mut world = ChainWorld::new(seed, main, intervals);
@@ -42,7 +42,7 @@ fn over_bft(
 
 /// A chain over a `cft` group of five nodes, whose clients use it every second.
 fn over_cft(seed: u64, intervals: &[u32]) -> (Memory, ChainWorld<Cft>) {
-    let signatures = made::stand_in(keyed::signature);
+    let signatures = signatures::stand_in();
     let main = CftWorld::new(seed, without_faults(Protocol::Cft, 5), KeyScheme::Hashed);
     let mut world = ChainWorld::new(seed, main, intervals);
     (world.round_ms, world.busy) = (Some(1_000), 1.0);

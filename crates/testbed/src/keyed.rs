@@ -57,13 +57,6 @@ pub fn take_work() -> Work {
     WORK.with(Cell::take)
 }
 
-/// The keyed hash that forms half of a stand-in signature ([`quorate_crypto::made::stand_in`]).
-#[must_use]
-pub fn signature(key: &[u8], domain: &str, digest: &Digest) -> [u8; 32] {
-    let hasher = Hasher::new("quorate.simulated-signature.v1").field(key);
-    *hasher.field(domain.as_bytes()).field(digest.as_bytes()).finish().as_bytes()
-}
-
 /// Keys of one member (or an observer) of one view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyedKeys {

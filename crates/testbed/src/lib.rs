@@ -11,6 +11,7 @@ pub mod network;
 pub mod notary;
 pub mod queue;
 pub mod raft;
+pub mod signatures;
 
 use quorate_consensus::core::{Env, Time};
 use rand_chacha::ChaCha20Rng;

@@ -2,6 +2,15 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
 use super::*;
+use crate::hook::{Hook, install_hook};
+
+struct Repeating;
+
+impl Hook for Repeating {
+    fn repeats(&self) -> bool {
+        true
+    }
+}
 
 fn key(seed: u64) -> EcKey {
     EcKey::generate(&mut ChaCha20Rng::seed_from_u64(seed))
@@ -22,7 +31,7 @@ fn a_key_and_signature_of_the_rfc() {
     assert!(key.public().verify_fixed(b"sample", &signature));
     assert!(!key.public().verify_fixed(b"simple", &signature));
     assert_ne!(key.sign_fixed(b"sample"), signature, "it draws randomness");
-    let _memory = made::repeat();
+    install_hook(Some(&Repeating));
     let repeating = EcKey::from_pkcs8(&key.to_pkcs8()).expect("its own key");
     assert_eq!(repeating.sign_fixed(b"sample"), signature);
     let der = repeating.sign(b"sample");

@@ -28,6 +28,7 @@ use quorate_replica::executor::committee::Roster;
 use quorate_replica::executor::parallel::Founded;
 use quorate_replica::executor::proposal::Proposal;
 use quorate_replica::parallel::block::Block as ChainBlock;
+use quorate_testbed::signatures;
 
 use crate::fixtures::{golden, group};
 use crate::input::{Case, choose, tagged};
@@ -109,7 +110,7 @@ fn proposal(bytes: &[u8]) {
 }
 
 pub fn value_seeds() -> Vec<Vec<u8>> {
-    let _signatures = group::fast_signatures();
+    let _signatures = signatures::stand_in();
     let net = group::scenes()[1].end();
     let (ledger, view) = (net.members[0].driver.ledger(), net.members[0].view());
     let (state, head) = (ledger.state().expect("a state"), ledger.head().expect("a head"));
@@ -185,7 +186,7 @@ pub fn messages(input: &[u8]) {
 }
 
 pub fn message_seeds() -> Vec<Vec<u8>> {
-    let _signatures = group::fast_signatures();
+    let _signatures = signatures::stand_in();
     let raft = super::service::raft_messages();
     let mut seeds: Vec<_> = raft.iter().map(|message| tagged(3, message.encode())).collect();
     for scene in group::scenes().iter() {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use quorate_consensus::core::{Time, Topic};
 use quorate_replica::blocks::api::Input;
 use quorate_testbed::journal::MemoryJournal;
+use quorate_testbed::signatures;
 
 use crate::fixtures::group::{self, Member};
 use crate::input::parts;
@@ -18,7 +19,7 @@ const STEPS_AFTER: usize = 60;
 /// The input has the scene, the number of events before the packets, the receiver, and the packets.
 pub fn faulty_member(input: &[u8]) {
     let Some((&[scene, high, low, to], packets)) = input.split_first_chunk() else { return };
-    let _signatures = group::fast_signatures();
+    let _signatures = signatures::stand_in();
     let scenes = group::scenes();
     let Some(scene) = scenes.get(usize::from(scene)) else { return };
     let (before, to) = (u16::from_be_bytes([high, low]), usize::from(to));
@@ -34,7 +35,7 @@ pub fn faulty_member(input: &[u8]) {
 }
 
 pub fn faulty_member_seeds() -> Vec<Vec<u8>> {
-    let _signatures = group::fast_signatures();
+    let _signatures = signatures::stand_in();
     let mut seeds = Vec::new();
     for (number, scene) in (0..).zip(group::scenes().iter()) {
         for (delivery, text) in scene.forgeable() {
@@ -75,7 +76,7 @@ fn is_vote(topic: Topic, key: &[u8]) -> bool {
 /// The input has the journal, the number of the note, and its bytes.
 pub fn notes(input: &[u8]) {
     let Some((&[moment, note], bytes)) = input.split_first_chunk() else { return };
-    let _signatures = group::fast_signatures();
+    let _signatures = signatures::stand_in();
     MOMENTS.with(|moments| {
         let Some((index, now, journal)) = moments.get(usize::from(moment)) else { return };
         let (mut recovered, note) = (journal.recover(), usize::from(note));
@@ -101,7 +102,7 @@ pub fn notes(input: &[u8]) {
 }
 
 pub fn note_seeds() -> Vec<Vec<u8>> {
-    let _signatures = group::fast_signatures();
+    let _signatures = signatures::stand_in();
     let (mut seeds, mut kinds) = (Vec::new(), BTreeSet::new());
     MOMENTS.with(|moments| {
         for (moment, (_, _, journal)) in (0..).zip(moments) {

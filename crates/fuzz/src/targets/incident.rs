@@ -6,7 +6,6 @@ use quorate_cli::args::{Format, ReplayArgs};
 use quorate_cli::commands::incident::replay;
 use quorate_consensus::image::{Image, Loader, Saver};
 use quorate_consensus::ordering::{Ordering, OrderingMessage};
-use quorate_crypto::made;
 use quorate_node::groups::cft::keys::NodeKeys;
 use quorate_node::incident::OUTLINE_HEADER;
 use quorate_replica::api::Ticket;
@@ -15,14 +14,15 @@ use quorate_replica::blocks::api::Input;
 use quorate_replica::incident::{Entry, Kind, SegmentLimits, Sink, write_entry};
 use quorate_replica::{cft, parallel};
 use quorate_testbed::keyed::KeyedGeneration;
+use quorate_testbed::signatures;
 
-use crate::fixtures::group::{fast_signatures, scenes};
+use crate::fixtures::group::scenes;
 use crate::fixtures::service::{self, Leader};
 use crate::fixtures::{scratch, write};
 use crate::input::{choose, join, parts, tagged};
 
 pub fn check(input: &[u8]) {
-    let _hashes = fast_signatures();
+    let _hashes = signatures::stand_in();
     choose(
         &[
             file,
@@ -98,7 +98,7 @@ impl Recording {
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {
-    let (_hashes, _same_signatures) = (fast_signatures(), made::repeat());
+    let (_hashes, _same_signatures) = (signatures::stand_in(), signatures::repeat());
     let (mut seeds, mut recordings) = (Vec::new(), Vec::new());
     for scene in &scenes()[..2] {
         let (mut net, recording) = (scene.begin(), Recording::default());

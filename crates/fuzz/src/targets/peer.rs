@@ -6,6 +6,7 @@ use quorate_ledger::ids::BlockId;
 use quorate_p2p::frame::{self, Frame, FrameKind};
 use quorate_p2p::presence::{self, Presence};
 use quorate_replica::cft::wire::Packet as CftPacket;
+use quorate_testbed::signatures;
 
 use crate::fixtures::START_MS;
 use crate::fixtures::group::{self, GROUP};
@@ -18,7 +19,7 @@ pub fn packets(input: &[u8]) {
 /// The fuzzer writes the packet, and a producer signs it. With one more changed bit it is refused.
 fn group_packet(text: &[u8]) {
     thread_local!(static CONTEXT: VerifyContext = group::scenes()[0].begin().members[0].context());
-    let _signatures = group::fast_signatures();
+    let _signatures = signatures::stand_in();
     let mut packet = group::scenes()[0].sign(text);
     CONTEXT.with(|context| {
         let Ok(inbound) = wire::verify::<OrderingMessage>(&packet, context) else { return };
@@ -85,7 +86,7 @@ pub fn packet_seeds() -> Vec<Vec<u8>> {
         Frame { kind, group: GROUP, payload: [1, 2, 3].into() }.encode(&mut stream);
     }
     seeds.push(tagged(2, stream));
-    let _signatures = group::fast_signatures();
+    let _signatures = signatures::stand_in();
     for scene in group::scenes().iter() {
         seeds.extend(scene.forgeable().iter().map(|(_, text)| tagged(0, text)));
     }

@@ -25,6 +25,7 @@ use quorate_replica::executor::parallel::{self, Founded};
 use quorate_replica::executor::proposal::Proposal;
 use quorate_replica::executor::{self, LedgerLookup, Parent, RuleContext};
 use quorate_testbed::keyed::KeyedGeneration;
+use quorate_testbed::signatures;
 
 use crate::fixtures::group::{self, GROUP, member_key};
 use crate::fixtures::{START_MS, rng};
@@ -43,7 +44,7 @@ thread_local! {
 
 /// The input has a byte for the kind of group, and transactions: sender, type and payload.
 pub fn execute(input: &[u8]) {
-    let _signatures = group::fast_signatures();
+    let _signatures = signatures::stand_in();
     state_after(input);
 }
 
@@ -263,7 +264,7 @@ fn settings() -> Vec<Vec<u8>> {
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {
-    let _signatures = group::fast_signatures();
+    let _signatures = signatures::stand_in();
     let items: Vec<_> =
         parallel_items().iter().map(|item| part(0, TrxType::Parallel, item)).collect();
     let proofs = group::scenes()[0].begin().members[0].driver.ledger().proofs().expect("proofs");

@@ -5,7 +5,6 @@ use std::sync::LazyLock;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::hash::sha256;
-use quorate_crypto::made;
 use quorate_ledger::block::{Block, BlockInfo};
 use quorate_ledger::ccf::signature::Identities;
 use quorate_ledger::ccf::{Covering, Notary as _, Transaction};
@@ -16,6 +15,7 @@ use quorate_ledger::proofs::{Fork, ForkError, Trust};
 use quorate_ledger::seed::Seed;
 use quorate_ledger::view::Protocol;
 use quorate_ledger::witness::{Head, Record, signers};
+use quorate_testbed::signatures;
 use serde_json::{Value, json};
 
 use super::proofs::BLOCK;
@@ -96,7 +96,7 @@ fn unsigned_roots(bytes: &[u8]) {
 
 pub fn seeds() -> Vec<Vec<u8>> {
     let Heads { bft, header, lineage, signatures, .. } = &*HEADS;
-    let _same_signatures = made::repeat();
+    let _same_signatures = signatures::repeat();
     let [.., earlier, later] = &signatures[..] else { panic!("the history has two signatures") };
     let by = Identities { node: NOTARY.certificate(), service: NOTARY.service_certificate() };
     let committed = |of: &Covering| {

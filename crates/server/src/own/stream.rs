@@ -32,7 +32,7 @@ use quorate_node::stream::{FinalEntry, StreamedLedger, entry, is_missing, state}
 use quorate_p2p::budget::Purpose;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::query::search::Opener;
-use quorate_replica::cft::api as cft;
+use quorate_replica::kv;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, interval_at};
@@ -162,7 +162,7 @@ const fn next_entry(offset: Offset) -> u64 {
 fn may_pass(error: &AskError) -> bool {
     match error {
         AskError::Query(QueryError::Storage(_)) | AskError::Command(_) => false,
-        AskError::Service(error) => error.code != cft::Code::InternalError,
+        AskError::Service(error) => error.code != kv::Code::InternalError,
         _ => true,
     }
 }

@@ -1,7 +1,7 @@
 //! Keys of nodes and services: keyed hashes in most seeds, real ones in a fixed share of them.
 //!
 //! Real keys are the production ones: ECDSA on P-256, X.509 certificates, COSE. They must be made
-//! in a thread that signs deterministically ([`quorate_crypto::made::repeat`]).
+//! in a thread that signs deterministically ([`quorate_testbed::signatures::repeat`]).
 
 use quorate_consensus::image::Image;
 use quorate_crypto::ec::{EcKey, EcPublic};
@@ -203,10 +203,10 @@ impl Keys for NodeKeys {
 #[cfg(test)]
 mod tests {
     use quorate_crypto::hash::sha256;
-    use quorate_crypto::made;
     use quorate_ledger::ccf::signature::Identities;
     use quorate_ledger::ccf::{Notary as _, TxId};
     use quorate_replica::cft::keys::Keys as _;
+    use quorate_testbed::signatures;
 
     use super::{KeyScheme, NodeKeys};
 
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn both_kinds_sign_the_same_way_every_time_and_refuse_the_same() {
-        let _memory = made::repeat();
+        let _memory = signatures::repeat();
         for kind in [KeyScheme::Hashed, KeyScheme::Real] {
             let (one, again) = (founder(kind, b"service"), founder(kind, b"service"));
             let (root, other, id) = (sha256(b"root"), sha256(b"other"), TxId::new(2, 7));

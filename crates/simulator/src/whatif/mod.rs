@@ -39,7 +39,6 @@ use quorate_consensus::core::{Recovered, Time};
 use quorate_consensus::honeybadger::HoneyBadger;
 use quorate_consensus::honeybadger::message::HoneyBadgerMessage;
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_crypto::made;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::genesis::GenesisBlock;
@@ -48,6 +47,7 @@ use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
 use quorate_storage::store::{GroupStore, Options};
 use quorate_testbed::keyed::KeyedGeneration;
+use quorate_testbed::signatures;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha20Rng;
 use serde::Serialize;
@@ -288,7 +288,7 @@ pub fn predict(
     scenario.check()?;
     // All members run in this thread, so they need not verify each other's signatures. The table
     // charges for that.
-    let _memory = made::remember();
+    let _memory = signatures::remember();
     let mut engine = scenario.engine();
     for node in 0..scenario.nodes {
         engine.start(node);

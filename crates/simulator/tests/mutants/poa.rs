@@ -11,7 +11,7 @@ use quorate_simulator::faults::{self, Faults};
 use quorate_simulator::traitor::{Attack, BlockTraitor, ObservedCore, PoaTraitor};
 use quorate_simulator::world::{Plan, PoaWorld, SeedResult};
 use quorate_simulator::{Crypto, Options, Protocol, guarded, plan};
-use quorate_testbed::keyed::{self, KeyedGeneration};
+use quorate_testbed::keyed::KeyedGeneration;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
@@ -120,7 +120,7 @@ impl MutantTest {
     }
 
     fn run(&self, seed: u64) -> SeedResult {
-        let _memory = quorate_crypto::made::stand_in(keyed::signature);
+        let _memory = quorate_testbed::signatures::stand_in();
         match self.protocol {
             Protocol::Bft => guarded(|| self.play::<BlockTraitor<KeyedGeneration>>(seed)),
             _ => guarded(|| self.play::<PoaTraitor<KeyedGeneration>>(seed)),

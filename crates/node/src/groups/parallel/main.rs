@@ -11,6 +11,7 @@ use quorate_ledger::trx;
 use quorate_replica::api::QueryError;
 use quorate_replica::cft::api as cft;
 use quorate_replica::executor::parallel::final_height;
+use quorate_replica::kv;
 use quorate_replica::limits::MAX_BLOCKS;
 use quorate_replica::parallel::{ChainRecord, MainGroup, MainHeights, MainLedger, falsify};
 use tokio::runtime::Handle;
@@ -65,15 +66,15 @@ async fn order(group: &Hosted, id: TrxId, payload: Vec<u8>) -> Result<(), AskErr
     let trx = trx::build(key, group.id(), TrxType::Parallel, payload, id, now, expires);
     let command = cft::Command::Write {
         caller: Caller::Unknown,
-        ops: vec![cft::Op::Parallel(trx.encode_to_vec().into())],
+        ops: vec![kv::Op::Parallel(trx.encode_to_vec().into())],
         idempotency: Some(id.0.as_bytes().to_vec()),
-        wait: cft::Wait::Committed { timeout_ms: COMMIT_MS },
+        wait: kv::Wait::Committed { timeout_ms: COMMIT_MS },
         session: None,
     };
     let Written { tx, status, .. } = service.write(command).await?;
     if status != cft::TxStatus::Committed {
         let message = format!("transaction {tx} is not committed: its leader may be lost");
-        return Err(cft::Error::new(cft::Code::TransactionPendingOrUnknown, message).into());
+        return Err(kv::Error::new(kv::Code::TransactionPendingOrUnknown, message).into());
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! What the reads of a `cft` group return.
 
 use quorate_consensus::image::Image;
+use quorate_ledger::state::Value;
 
 use super::*;
 

@@ -4,7 +4,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate_consensus::core::Env;
-use quorate_crypto::made;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
@@ -16,6 +15,7 @@ use quorate_replica::blocks::wire::{
 };
 use quorate_replica::driver::TurnOutput;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
+use quorate_testbed::signatures;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha20Rng;
 
@@ -61,7 +61,7 @@ fn verified<C: ObservedCore>(
         return before.found.clone();
     }
     let context = VerifyContext { group, views: views.to_vec(), known: None };
-    let mut found = if made::remembers() {
+    let mut found = if signatures::remembers() {
         wire::verify_held(packet.content(), &context)
     } else {
         wire::verify(packet.bytes(), &context)

@@ -1,12 +1,14 @@
 //! What is remembered changes no answer.
 
+use quorate_crypto::hash::{Digest, sha256};
+use quorate_crypto::hook::Hook as _;
+use quorate_crypto::member::{MemberKey, verify_sender};
+use quorate_crypto::recipient::{EncryptKey, SEAL_TO_OVERHEAD, open_sealed, seal_to};
+use quorate_crypto::view::{ViewKey, ViewSignature, verify_batch};
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
-use super::{REMEMBERED, known, note, remember, stand_in};
-use crate::hash::{Digest, Hasher, sha256};
-use crate::member::{MemberKey, verify_sender};
-use crate::view::{ViewKey, ViewSignature, verify_batch};
+use super::{REMEMBERED, Simulated, remember, stand_in};
 
 const DOMAIN: &str = "quorate.test";
 
@@ -69,17 +71,13 @@ fn the_answers_are_the_same_with_and_without() {
     assert!(without.contains(&true) && without.contains(&false));
 }
 
-fn half(key: &[u8], domain: &str, digest: &Digest) -> [u8; 32] {
-    Hasher::new("quorate.test.v1").field(key).field(domain.as_bytes()).field(&digest.0).finish().0
-}
-
 #[test]
 fn what_stands_in_for_signatures_is_accepted_as_they_are_and_nowhere_else() {
     let without = answers();
     let (view, _, member, _) = keys();
     let digest = sha256(b"one");
     let (by_view, by_member) = {
-        let _memory = stand_in(half);
+        let _memory = stand_in();
         assert_eq!(answers(), without);
         (view.sign(DOMAIN, &digest), member.sign(&digest))
     };
@@ -88,7 +86,7 @@ fn what_stands_in_for_signatures_is_accepted_as_they_are_and_nowhere_else() {
     assert!(!verify_sender(&member.public().eth_address(), &digest, by_member.as_ref()));
     // Nor is a signature accepted where something else stands in for it.
     let (real_view, real_member) = (view.sign(DOMAIN, &digest), member.sign(&digest));
-    let _memory = stand_in(half);
+    let _memory = stand_in();
     assert!(!view.public().verify(DOMAIN, &digest, &real_view));
     assert!(!member.public().verify(&digest, real_member.as_ref()));
 }
@@ -96,14 +94,14 @@ fn what_stands_in_for_signatures_is_accepted_as_they_are_and_nowhere_else() {
 #[test]
 fn nothing_is_remembered_unless_asked_for_nor_afterwards() {
     let digest = Digest([7; 32]);
-    note(b"key", DOMAIN, &digest, &[1; 64]);
-    assert_eq!(known(b"key", DOMAIN, &digest, &[1; 64]), None);
+    Simulated.note(b"key", DOMAIN, &digest, &[1; 64]);
+    assert_eq!(Simulated.known(b"key", DOMAIN, &digest, &[1; 64]), None);
     {
         let _memory = remember();
-        note(b"key", DOMAIN, &digest, &[1; 64]);
-        assert_eq!(known(b"key", DOMAIN, &digest, &[1; 64]), Some(true));
+        Simulated.note(b"key", DOMAIN, &digest, &[1; 64]);
+        assert_eq!(Simulated.known(b"key", DOMAIN, &digest, &[1; 64]), Some(true));
     }
-    assert_eq!(known(b"key", DOMAIN, &digest, &[1; 64]), None);
+    assert_eq!(Simulated.known(b"key", DOMAIN, &digest, &[1; 64]), None);
 }
 
 #[test]
@@ -116,9 +114,26 @@ fn the_memory_is_bounded_and_keeps_the_last() {
     };
     let digest = Digest::default();
     let count = 3 * REMEMBERED;
-    (0..count).for_each(|number| note(b"key", DOMAIN, &digest, &signature(number)));
-    let kept = (0..count).filter(|n| known(b"key", DOMAIN, &digest, &signature(*n)).is_some());
+    (0..count).for_each(|number| Simulated.note(b"key", DOMAIN, &digest, &signature(number)));
+    let kept =
+        (0..count).filter(|n| Simulated.known(b"key", DOMAIN, &digest, &signature(*n)).is_some());
     let kept: Vec<usize> = kept.collect();
     assert!(kept.len() >= REMEMBERED && kept.len() <= 2 * REMEMBERED, "{}", kept.len());
     assert_eq!(kept, (count - kept.len()..count).collect::<Vec<_>>(), "the last ones");
+}
+
+#[test]
+fn what_stands_in_for_an_exchange_opens_alike_and_nowhere_else() {
+    let mut rng = ChaCha20Rng::seed_from_u64(5);
+    let (key, other) = (EncryptKey::generate(&mut rng), EncryptKey::generate(&mut rng));
+    let sealed = {
+        let _memory = stand_in();
+        let sealed = seal_to(&mut rng, &key.public(), b"aad", b"dealing");
+        assert_eq!(sealed.len(), b"dealing".len() + SEAL_TO_OVERHEAD);
+        assert_eq!(open_sealed(&key, b"aad", &sealed), Ok(b"dealing".to_vec()));
+        assert!(open_sealed(&other, b"aad", &sealed).is_err());
+        assert!(open_sealed(&key, b"other", &sealed).is_err());
+        sealed
+    };
+    assert!(open_sealed(&key, b"aad", &sealed).is_err());
 }
