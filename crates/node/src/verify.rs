@@ -16,8 +16,9 @@ use std::time::Instant;
 use parking_lot::{Condvar, Mutex};
 use quorate_ledger::ids::BlockId;
 use quorate_p2p::{Incoming, Network, PacketSource, Verdict};
-use quorate_replica::api::{Input, PeerRef};
-use quorate_replica::wire::{self, Inbound, InboundBlock, PacketError};
+use quorate_replica::api::PeerRef;
+use quorate_replica::blocks::api::Input;
+use quorate_replica::blocks::wire::{self, Inbound, InboundBlock, PacketError};
 
 use crate::groups::blocks::{Message, Port};
 use queue::{NextWork, Queue};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_client::Api;
 use quorate_client::answers::quorum::ConsensusInfo;
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
-use quorate_replica::change::limits::MAX_ATTEMPT_TICKS;
+use quorate_replica::blocks::change::limits::MAX_ATTEMPT_TICKS;
 use serde_json::Value;
 
 use super::NodeProcess;

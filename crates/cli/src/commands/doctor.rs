@@ -10,7 +10,7 @@ use quorate_node::config::{NodeConfig, Overrides};
 use quorate_node::keystore::{KeystoreError, password_of};
 use quorate_node::node::{StoredGroup, lock, stored_groups};
 use quorate_p2p::clocks::{self, Comparison};
-use quorate_replica::{AuditError, audit_state};
+use quorate_replica::blocks::{AuditError, audit_state};
 use quorate_storage::check::{
     Problem, StoredStates, check_entries, check_with, put_state_aside, repair,
 };

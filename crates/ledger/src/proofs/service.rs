@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::{Content, ProofError, Trust};
 use crate::ccf::receipt::{Proven, verify_cose};
-use crate::ccf::stamp::Stamp;
 use crate::ccf::{NodeId, Receipt, Transaction};
+use crate::cft::stamp::Stamp;
 use crate::state::WriteSet;
 
 /// A transaction in the ledger of a service.

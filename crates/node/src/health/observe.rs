@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
-use quorate_p2p::clocks;
-use quorate_p2p::{Network, Reachability, Report, Said, Unreachable};
-use quorate_replica::api::Silence;
+use quorate_p2p::{Network, Reachability, Report, Said, Unreachable, clocks};
+use quorate_replica::blocks::api::Silence;
 use quorate_replica::cft::api::NodeStatus;
 use quorate_replica::parallel::member::Reason;
 

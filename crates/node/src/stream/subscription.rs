@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_crypto::hash::Digest;
 use quorate_p2p::budget::Purpose;
 use quorate_p2p::limits::MIN_ROOM;
-use quorate_replica::cft::api::{Code, Error};
+use quorate_replica::kv::{Code, Error};
 use tokio::time::{Instant, sleep};
 
 use super::events::Filter;

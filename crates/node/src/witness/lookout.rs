@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::block::BlockInfo;
 use quorate_ledger::ccf::Tree;
-use quorate_ledger::ccf::root::SignedRoot;
+use quorate_ledger::cft::root::SignedRoot;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::proofs::{Finding, Fork};
 use quorate_ledger::witness::{Head, signers};

@@ -11,7 +11,8 @@ use quorate_client::answers::error::Cause;
 use quorate_consensus::raft::NodeId;
 use quorate_ledger::ccf::maps::SINGLE;
 use quorate_node::groups::cft::{RequestedChange, Service, member_change};
-use quorate_replica::cft::api::{Code, Command, ConsensusInfo, Error, NodeInfo, NodeStatus};
+use quorate_replica::cft::api::{Command, ConsensusInfo, NodeInfo, NodeStatus};
+use quorate_replica::kv::{Code, Error};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

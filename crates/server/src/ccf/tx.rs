@@ -9,7 +9,8 @@ use axum::response::{IntoResponse as _, Response};
 use quorate_client::answers::error::Cause;
 use quorate_node::node::Hosted;
 use quorate_node::stream::index::first_after;
-use quorate_replica::cft::api::{Code, Command, Error, TxId, TxStatus, View, Wait};
+use quorate_replica::cft::api::{Command, TxId, TxStatus, View};
+use quorate_replica::kv::{Code, Error, Wait};
 use serde_json::json;
 
 use crate::http::input::Params;

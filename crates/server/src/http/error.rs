@@ -12,7 +12,7 @@ use serde_json::json;
 
 use quorate_node::groups::AskError;
 use quorate_node::tokens::{Grant, TokenError};
-use quorate_replica::cft::api::Code;
+use quorate_replica::kv::Code;
 
 use quorate_node::node::NodeError;
 use quorate_p2p::NetworkError;

@@ -11,7 +11,6 @@ use quorate_ledger::sealed::is_encrypted;
 use quorate_node::config::text;
 use quorate_node::groups::cft::unexpected;
 use quorate_node::node::Hosted;
-use quorate_replica::cft::api::{Consistency, Op};
 use quorate_replica::cft::read_state;
 use quorate_replica::kv::{Consistency, Op};
 use serde::Deserialize;

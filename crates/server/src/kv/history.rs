@@ -21,7 +21,8 @@ use quorate_node::stream::events::{EventKind, Filter, Offset, is_hidden};
 use quorate_node::stream::history::{Page, Query, entries_of, page};
 use quorate_node::stream::index::first_after;
 use quorate_node::stream::{FinalEntry, StreamedLedger, entry};
-use quorate_replica::cft::api::{Code, Error, TxId};
+use quorate_replica::cft::api::TxId;
+use quorate_replica::kv::{Code, Error};
 use serde_json::{Value, json};
 
 use super::names::{bytes_of, map_of};

@@ -18,7 +18,8 @@ use percent_encoding::percent_decode_str;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::state;
 use quorate_node::groups::cft::unexpected;
-use quorate_replica::cft::api::{Op, TxStatus};
+use quorate_replica::cft::api::TxStatus;
+use quorate_replica::kv::Op;
 
 use super::names::{bytes_of, map_of};
 use super::store::{Answer, Content, Found, Store};

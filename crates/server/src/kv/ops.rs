@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_node::groups::cft::unexpected;
-use quorate_replica::cft::api::Op;
+use quorate_replica::kv::Op;
 use serde::{Deserialize, Serialize};
 
 use super::Refusal;

@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use quorate_client::answers::error::Cause;
 use quorate_ledger::ids::TrxId;
 use quorate_node::groups::AskError;
-use quorate_replica::api::CommandError;
+use quorate_replica::blocks::api::CommandError;
 use quorate_replica::kv::{Code, Error};
 use serde_json::{Value, json};
 

@@ -14,9 +14,8 @@ use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::state::Value;
 use quorate_node::groups::cft::{Service, unanswered, unexpected};
 use quorate_node::node::Hosted;
-use quorate_replica::cft::api::{
-    Code, Command, Consistency, Error, Op, OpResult, Reply, TxId, TxStatus, Wait,
-};
+use quorate_replica::cft::api::{Command, Reply, TxId, TxStatus};
+use quorate_replica::kv::{Code, Consistency, Error, Op, OpResult, Wait};
 use serde_json::json;
 
 use super::target::hosted;

@@ -4,7 +4,7 @@ use axum::http::{HeaderName, HeaderValue};
 use axum::response::Response;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_node::groups::blocks::Group;
-use quorate_replica::query::progress::Progress;
+use quorate_replica::blocks::query::progress::Progress;
 
 use crate::ApiError;
 use crate::quorum::pubqueue::why_dropped;

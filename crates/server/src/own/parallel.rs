@@ -22,7 +22,7 @@ use quorate_node::groups::AskError;
 use quorate_node::groups::parallel::{self, FollowError, Follower, chains_of, read_main};
 use quorate_node::node::{Hosted, NodeError};
 use quorate_node::stream::{StreamedLedger, final_height};
-use quorate_replica::api::CommandError;
+use quorate_replica::blocks::api::CommandError;
 use quorate_replica::executor::parallel::assets::{self, ASSETS};
 use quorate_replica::executor::parallel::{self as records, Founded, commits, proposals};
 use quorate_replica::kv::Code;

@@ -8,7 +8,7 @@ use quorate_ledger::group::Encryption;
 use quorate_ledger::proto::{ActionType, UpdGroupUserItem};
 use quorate_ledger::trx::TrxType;
 use quorate_node::groups::blocks::Group;
-use quorate_replica::api::Command;
+use quorate_replica::blocks::api::Command;
 use quorate_replica::executor::users::{UserError, member};
 use serde_json::{Value, json};
 

@@ -10,7 +10,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::format::Format;
 use quorate_ledger::proto::{TrxType, WritersItem};
 use quorate_node::groups::AskError;
-use quorate_replica::api::{Command, CommandError};
+use quorate_replica::blocks::api::{Command, CommandError};
 use quorate_replica::executor::writers::{authority, rules, votes, votes_needed};
 use serde_json::{Value, json};
 

@@ -11,8 +11,8 @@ use quorate_ledger::format::Format;
 use quorate_ledger::proto::{AnnounceType, ChangeConsensusResult, ChangeConsensusResultBundle};
 use quorate_ledger::view::Protocol;
 use quorate_node::groups::blocks::Group;
-use quorate_replica::api::{Command, CommandError};
-use quorate_replica::change::answers::{Answers, answers};
+use quorate_replica::blocks::api::{Command, CommandError};
+use quorate_replica::blocks::change::answers::{Answers, answers};
 use quorate_replica::executor;
 use serde_json::{Value, json};
 

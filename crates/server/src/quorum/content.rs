@@ -12,8 +12,8 @@ use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::result::TrxResult;
 use quorate_node::groups::AskError;
 use quorate_node::groups::blocks::Group;
-use quorate_replica::query::progress::Progress;
-use quorate_replica::query::search::{FoundPost, Opener, SearchCriteria};
+use quorate_replica::blocks::query::progress::Progress;
+use quorate_replica::blocks::query::search::{FoundPost, Opener, SearchCriteria};
 use serde_json::{Value, json};
 
 use crate::http::access::{Authorization, members};

@@ -16,8 +16,9 @@ use quorate_node::groups::cft::Live;
 use quorate_node::node::Hosted;
 use quorate_node::waiting::{self, Standstill};
 use quorate_p2p::clocks;
-use quorate_replica::api::{QueryError, REFUSED, Silence};
-use quorate_replica::query::Certified;
+use quorate_replica::api::QueryError;
+use quorate_replica::blocks::api::{REFUSED, Silence};
+use quorate_replica::blocks::query::Certified;
 use serde_json::{Value, json};
 
 use super::content::{ordered_json, to_json};

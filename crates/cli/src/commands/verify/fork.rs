@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_ledger::ccf::root::RootError;
+use quorate_ledger::cft::root::RootError;
 use quorate_ledger::proofs::{Fork, ForkError, Side, Trust};
 use quorate_node::config::text;
 use serde_json::json;

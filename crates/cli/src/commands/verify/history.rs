@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ccf::signature::is_signature;
-use quorate_ledger::ccf::stamp::Stamp;
+use quorate_ledger::cft::stamp::Stamp;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::proofs::Fork;
 use quorate_ledger::proto::TrxType;

@@ -14,7 +14,7 @@ use quorate_consensus::core::Time;
 use quorate_consensus::raft::Role;
 use quorate_ledger::ids::GroupId;
 use quorate_p2p::Network;
-use quorate_replica::cft::api::{Admission, Command, Error, Input, Notice, Output, Reply};
+use quorate_replica::cft::api::{Admission, Command, Input, Notice, Output, Reply};
 use quorate_replica::cft::{CftDriver, CftLedger, CftTurnOutput, DeferredWork};
 use quorate_replica::kv::Error;
 use quorate_storage::background;

@@ -10,7 +10,7 @@ use quorate_node::audit::AuditRecord;
 use quorate_node::groups::blocks::Group;
 use quorate_node::node::{Hosted, Node};
 use quorate_node::tokens::{Holder, Membership, Revoke, TokenError};
-use quorate_replica::api::CommandError;
+use quorate_replica::blocks::api::CommandError;
 use quorate_replica::cft::api::NodeStatus;
 use serde_json::json;
 

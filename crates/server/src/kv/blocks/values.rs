@@ -15,7 +15,7 @@ use quorate_ledger::state::{State, Value};
 use quorate_ledger::trx::{Limits, MAX_MAP_WRITES, decrypt_payload, read_map_writes};
 use quorate_node::groups::AskError;
 use quorate_node::groups::blocks::Group;
-use quorate_replica::cft::api::{Code, Error, Op, OpResult};
+use quorate_replica::kv::{Code, Error, Op, OpResult};
 
 use super::is_system;
 use crate::kv::Refusal;

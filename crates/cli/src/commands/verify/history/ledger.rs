@@ -9,6 +9,7 @@ use quorate_ledger::ccf::entry::leaf_of;
 use quorate_ledger::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
 use quorate_ledger::ccf::signature::{Signature, tree_of};
 use quorate_ledger::ccf::{Tree, TxId};
+use quorate_ledger::cft::root::{Lineage, SignedRoot};
 use quorate_ledger::proofs::Fork;
 use quorate_ledger::witness::{Head, signers};
 use quorate_replica::blocks::HistoryCheck;
