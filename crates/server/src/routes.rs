@@ -7,6 +7,7 @@ use quorate_node::node::NodeKind;
 
 use super::access::Access;
 use crate::Context;
+use crate::http::openapi::answers::Describe;
 use crate::own::{
     backup, checkpoint, committee, health, incident, parallel, peers, stream, tokens, users,
     witnesses, writers,
@@ -58,6 +59,8 @@ pub struct Endpoint {
     pub fields: &'static [Field],
     /// What the answer contains, in one line.
     pub answer: &'static str,
+    /// The schema of the answer, if its handler returns JSON of a type.
+    pub schema: Option<Describe>,
     /// The function that handles requests.
     pub handler: MethodRouter<Context>,
 }
@@ -93,6 +96,11 @@ macro_rules! endpoint {
             summary: $summary,
             fields: $fields,
             answer: $answer,
+            schema: {
+                #[allow(unused_imports, reason = "lists do without it")]
+                use $crate::http::openapi::answers::Plain as _;
+                $crate::http::openapi::answers::of(&$handler).describe()
+            },
             handler: ::axum::routing::$route($crate::http::boxed::BoxedHandler::new($handler)),
         }
     };

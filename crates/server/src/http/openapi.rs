@@ -1,5 +1,6 @@
 //! Makes `/openapi.json` from the list of paths.
 
+pub mod answers;
 mod bodies;
 mod statuses;
 mod tags;
@@ -15,6 +16,7 @@ use utoipa::openapi::{
     ResponseBuilder,
 };
 
+use self::answers::Shared;
 use self::bodies::{Body, Schema};
 use self::statuses::BodyKind;
 use super::access::Access;
@@ -92,14 +94,14 @@ fn response(description: &str, bodies: Vec<Body>) -> ResponseBuilder {
     })
 }
 
-fn item(endpoint: &Endpoint) -> PathItem {
+fn item(endpoint: &Endpoint, shared: &mut Shared) -> PathItem {
     let mut operation = OperationBuilder::new()
         .operation_id(Some(operation_id(endpoint.method, &endpoint.path)))
         .tag(tags::of(endpoint))
         .summary(Some(endpoint.summary));
     for (status, body) in statuses::of(endpoint) {
         let response = match body {
-            BodyKind::Answer => response(endpoint.answer, bodies::answer(endpoint)),
+            BodyKind::Answer => response(endpoint.answer, bodies::answer(endpoint, shared)),
             BodyKind::Refusal => response("message, code, hint", vec![bodies::refusal(endpoint)]),
             BodyKind::Text => response("what is wrong", vec![bodies::plain_text()]),
             BodyKind::Nothing => response("no body", Vec::new()),
@@ -171,9 +173,10 @@ pub fn document<'a>(endpoints: impl Iterator<Item = &'a Endpoint>) -> Value {
              need no token unless api.require_token is set; proxies and pages of other origins do.",
         ))
         .build();
+    let mut of_types = Shared::new();
     let paths = endpoints
         .fold(PathsBuilder::new(), |paths, endpoint| {
-            paths.path(endpoint.path.as_ref(), item(endpoint))
+            paths.path(endpoint.path.as_ref(), item(endpoint, &mut of_types))
         })
         .build();
     let token = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
@@ -181,7 +184,10 @@ pub fn document<'a>(endpoints: impl Iterator<Item = &'a Endpoint>) -> Value {
     let document =
         OpenApiBuilder::new().info(info).paths(paths).components(Some(components)).build();
     let mut document = serde_json::to_value(document).expect("an OpenAPI document is JSON");
-    let shared = bodies::shared();
+    let mut shared = bodies::shared();
+    for (name, schema) in of_types {
+        shared[name] = json!(schema);
+    }
     spell_out(&mut document["paths"], &shared);
     document["components"]["schemas"] = shared;
     document["tags"] = tags::ALL

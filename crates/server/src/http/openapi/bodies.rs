@@ -2,11 +2,13 @@
 //! `AnyObject`, and the description names their members.
 
 use serde_json::Value;
+use utoipa::PartialSchema as _;
 use utoipa::openapi::schema::{
     self, ArrayBuilder, KnownFormat, ObjectBuilder, OneOfBuilder, SchemaFormat, SchemaType, Type,
 };
 use utoipa::openapi::{Ref, RefOr};
 
+use super::answers::Shared;
 use super::statuses::is_of_service;
 use crate::routes::{Endpoint, Field, Method};
 
@@ -181,7 +183,11 @@ fn answer_name(endpoint: &Endpoint) -> &'static str {
 }
 
 /// The bodies that an answer can have.
-pub fn answer(endpoint: &Endpoint) -> Vec<Body> {
+pub fn answer(endpoint: &Endpoint, shared: &mut Shared) -> Vec<Body> {
+    let typed = endpoint.schema.map(|describe| describe(shared));
+    if let Some(schema) = typed.filter(|schema| *schema != Value::schema()) {
+        return vec![(JSON, schema)];
+    }
     match (endpoint.method, path_in_group(endpoint)) {
         (Method::Get, "/app/kv/{map}/{key}") => vec![(BYTES, bytes())],
         (Method::Get, "/app/kv") => {
