@@ -5,6 +5,7 @@ use quorate_consensus::ordering::OrderingMessage;
 use quorate_ledger::ids::BlockId;
 use quorate_p2p::frame::{self, Frame, FrameKind};
 use quorate_p2p::presence::{self, Presence};
+use quorate_replica::blocks::wire::{self, Inbound, VerifyContext};
 use quorate_replica::cft::wire::Packet as CftPacket;
 use quorate_testbed::signatures;
 
