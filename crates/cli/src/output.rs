@@ -143,12 +143,24 @@ pub fn text<'a>(value: &'a Value, key: &str) -> &'a str {
     value.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
+/// Untrusted text without any control character, so that it cannot add lines of its own.
+#[must_use]
+pub fn inline(text: &str) -> String {
+    text.replace(char::is_control, "\u{fffd}")
+}
+
+/// A value that may be missing, for a table or a sentence.
+#[must_use]
+pub fn or_blank(value: Option<impl ToString>) -> String {
+    value.map(|value| inline(&value.to_string())).unwrap_or_default()
+}
+
 /// Formats a field of an object as one line of text.
 #[must_use]
 pub fn show(value: &Value, key: &str) -> String {
     match value.get(key) {
         None | Some(Value::Null) => String::new(),
-        Some(Value::String(text)) => text.replace(char::is_control, "\u{fffd}"),
+        Some(Value::String(text)) => inline(text),
         Some(other) => other.to_string(),
     }
 }

@@ -5,8 +5,8 @@
 //! |---|---|
 //! | `observe` | collects [`Facts`] from a group and the network, and tells peers this node's own state |
 //! | `lag` | decides whether the heads that peers claim show that this node is behind |
-//! | `judge` | turns [`Facts`] into [`Health`] |
-//! | `gauges` | writes [`Health`] as metrics |
+//! | `judge` | turns [`Facts`] into the answer `Health` |
+//! | `gauges` | writes that as metrics |
 //!
 //! A *voter* is a producer of a `poa` or `bft` group, a trusted node of a `cft` group, or a member of a parallel
 //! chain.
@@ -17,80 +17,7 @@ mod judge;
 mod lag;
 mod observe;
 
-use std::collections::BTreeMap;
-
-use serde::Serialize;
-
 pub use facts::{Absence, Behind, Facts, Kind, Voter, Wait};
 pub use gauges::gauges;
 pub use judge::judge;
 pub use observe::{of, report, report_regularly};
-
-/// How much a finding matters.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Level {
-    /// The group works, and the operator should act.
-    Warning,
-    /// The group does not work as it should, but callers gain nothing by asking another node.
-    Fault,
-    /// The group does not work on this node, and callers should ask another one.
-    Unready,
-}
-
-/// One thing that is wrong.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Finding {
-    /// An identifier for programs.
-    pub code: &'static str,
-    /// How much it matters.
-    pub level: Level,
-    /// What is wrong.
-    pub message: String,
-    /// What to do, if the message does not say it.
-    pub remedy: Option<String>,
-    /// The voter that it is about.
-    pub member: Option<String>,
-    /// A few words that follow "the group". They name no member, path or address.
-    #[serde(skip)]
-    pub summary: &'static str,
-}
-
-/// The count of a group's voters.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
-pub struct Voters {
-    /// All of them.
-    pub total: usize,
-    /// Those of which this node knows nothing that keeps them from voting.
-    pub available: usize,
-    /// Those among the available ones to which this node has no connection, and needs none.
-    pub unknown: usize,
-    /// How many the group needs to make progress.
-    pub needed: usize,
-    /// How many more may fail. Negative if the group lacks some.
-    pub spare: i64,
-}
-
-/// The judgement of a group or parallel chain.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Health {
-    /// The code of the first finding; `at_risk` if that is about a voter, `ok` without findings.
-    pub state: &'static str,
-    /// The same in a few words that follow "the group".
-    pub summary: &'static str,
-    /// Whether all findings are warnings.
-    pub works: bool,
-    /// Whether callers should use this node for the group.
-    pub ready: bool,
-    /// Whether a voter cannot vote.
-    pub at_risk: bool,
-    /// How many blocks or transactions this node lacks while it counts as behind, else 0.
-    pub behind: u64,
-    /// `None` while this node does not know the voters.
-    pub voters: Option<Voters>,
-    /// What is wrong. The first finding gives the state.
-    pub findings: Vec<Finding>,
-    /// The group's parallel chains that this node follows, by title.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub chains: BTreeMap<String, Self>,
-}

@@ -4,133 +4,72 @@
 use std::fmt::Display;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use quorate_client::answers::own::{AwaitedMember, Standstill};
 use quorate_consensus::raft::NodeId;
 use quorate_ledger::ids::GroupId;
 use quorate_p2p::{Network, Reachability};
 use quorate_replica::api::{Awaited, MissingMember, WaitingFor};
-use serde_json::{Value, json};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use crate::node::Hosted;
 
-/// A member whose part is missing.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Missing {
-    /// Its key; for a node of a `cft` group the node's id.
-    pub key: String,
-    /// The peer that has the member, if known.
-    pub peer: Option<String>,
-    /// The address at which this node has tried to reach it, if any.
-    pub address: Option<String>,
-    /// For a node of a `cft` group: the address of its API, as the ledger has it.
-    pub api_address: Option<String>,
-    /// When it was last heard, milliseconds since the Unix epoch.
-    pub since_ms: u64,
-    /// Why it cannot be reached, if known: an identifier for programs, and a text.
-    pub reason: Option<(&'static str, String)>,
+/// What a group waits for; `None` while it makes progress.
+#[must_use]
+pub fn of(group: &Hosted, network: &Network) -> Option<Standstill> {
+    match group {
+        Hosted::Group(group) => {
+            let find = |member: &_| (network.reachability(group.id(), member), None);
+            Some(standstill(group.live().status.waiting_for.as_ref()?, find))
+        }
+        Hosted::Service(service) => {
+            let live = service.live();
+            let find = |id: &NodeId| {
+                let node = live.nodes.iter().find(|node| node.node_id == *id);
+                let found = node.map(|node| network.reachability_of(&node.peer));
+                let address = node.map(|node| node.rpc_address.clone());
+                (found.unwrap_or_default(), address.filter(|address| !address.is_empty()))
+            };
+            Some(standstill(live.status.waiting_for.as_ref()?, find))
+        }
+    }
 }
 
-impl Missing {
-    fn new(
-        key: &impl Display,
-        api_address: Option<String>,
-        since_ms: u64,
-        found: Reachability,
-    ) -> Self {
+/// `find` gives the way to a member's node, and the address of its API.
+fn standstill<M: Display>(
+    waiting: &WaitingFor<M>,
+    find: impl Fn(&M) -> (Reachability, Option<String>),
+) -> Standstill {
+    let members = waiting.members.iter().map(|MissingMember { member, since }| {
+        let (found, api_address) = find(member);
         let silent = || ("connected", "it is connected, but its part does not come".to_owned());
         let reason = found.reason.map(|reason| (reason.code(), reason.to_string()));
-        Self {
-            key: key.to_string(),
+        let (code, reason) = reason.or_else(|| found.connected.then(silent)).unzip();
+        AwaitedMember {
+            key: member.to_string(),
             peer: found.peer.map(|peer| peer.to_string()),
             address: found.address.as_ref().map(ToString::to_string),
             api_address,
-            since_ms,
-            reason: reason.or_else(|| found.connected.then(silent)),
+            since: utc(since.0),
+            seconds: seconds_since(since.0),
+            reason,
+            reason_code: code.map(str::to_owned),
         }
+    });
+    Standstill {
+        what: waiting.what.name().to_owned(),
+        since: utc(waiting.since.0),
+        seconds: seconds_since(waiting.since.0),
+        members: members.collect(),
+        there: waiting.there,
+        needed: waiting.needed,
     }
 }
 
-/// What a group waits for while it makes no progress.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Standstill {
-    /// What makes no progress.
-    pub what: Awaited,
-    /// When this node last saw progress, milliseconds since the Unix epoch.
-    pub since_ms: u64,
-    /// The missing members; empty if this node cannot tell.
-    pub members: Vec<Missing>,
-    /// How many members have done their part, if this node can tell.
-    pub there: Option<usize>,
-    /// How many members have to do their part.
-    pub needed: usize,
-}
-
-impl Standstill {
-    /// What a group waits for; `None` while it makes progress.
-    #[must_use]
-    pub fn of(group: &Hosted, network: &Network) -> Option<Self> {
-        match group {
-            Hosted::Group(group) => {
-                let live = group.live();
-                let waiting = live.status.waiting_for.as_ref()?;
-                let missing = |member: &MissingMember| {
-                    let found = network.reachability(group.id(), &member.member);
-                    Missing::new(&member.member, None, member.since.0, found)
-                };
-                Some(Self::new(waiting, missing))
-            }
-            Hosted::Service(service) => {
-                let live = service.live();
-                let waiting = live.status.waiting_for.as_ref()?;
-                let missing = |member: &MissingMember<NodeId>| {
-                    let node = live.nodes.iter().find(|node| node.node_id == member.member);
-                    let found = node.map(|node| network.reachability_of(&node.peer));
-                    let address = node.map(|node| node.rpc_address.clone());
-                    let address = address.filter(|address| !address.is_empty());
-                    let found = found.unwrap_or_default();
-                    Missing::new(&member.member, address, member.since.0, found)
-                };
-                Some(Self::new(waiting, missing))
-            }
-        }
-    }
-
-    fn new<M>(waiting: &WaitingFor<M>, missing: impl Fn(&MissingMember<M>) -> Missing) -> Self {
-        Self {
-            what: waiting.what,
-            since_ms: waiting.since.0,
-            members: waiting.members.iter().map(missing).collect(),
-            there: waiting.there,
-            needed: waiting.needed,
-        }
-    }
-
-    /// The JSON that the API shows at `now_ms`.
-    #[must_use]
-    pub fn to_json(&self, now_ms: u64) -> Value {
-        let seconds = |since_ms: u64| now_ms.saturating_sub(since_ms) / 1000;
-        let members = self.members.iter().map(|member| {
-            json!({
-                "key": member.key,
-                "peer": member.peer,
-                "address": member.address,
-                "api_address": member.api_address,
-                "since": utc(member.since_ms),
-                "seconds": seconds(member.since_ms),
-                "reason": member.reason.as_ref().map(|(_, text)| text),
-                "reason_code": member.reason.as_ref().map(|(code, _)| code),
-            })
-        });
-        json!({
-            "what": self.what.name(),
-            "since": utc(self.since_ms),
-            "seconds": seconds(self.since_ms),
-            "members": members.collect::<Vec<_>>(),
-            "there": self.there,
-            "needed": self.needed,
-        })
-    }
+/// The age of a time in milliseconds since the Unix epoch.
+#[must_use]
+pub fn seconds_since(ms: u64) -> u64 {
+    now_ms().saturating_sub(ms) / 1000
 }
 
 /// The wall clock, milliseconds since the Unix epoch.

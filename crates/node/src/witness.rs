@@ -20,12 +20,12 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use parking_lot::Mutex;
+use quorate_client::answers::own::{Witness, WitnessFailure, WitnessRecord};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::GroupId;
 use quorate_storage::private_file;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tokio::task::AbortHandle;
 
 pub use self::forks::Forks;
@@ -33,7 +33,7 @@ use self::poster::{Failure, Reason};
 pub(crate) use self::sightings::Sightings;
 use crate::limits::{MAX_WITNESS_INTERVAL_MS, MAX_WITNESSES, MIN_WITNESS_INTERVAL_MS};
 use crate::node::{Hosted, Node, NodeError};
-use crate::waiting::{now_ms, utc};
+use crate::waiting::{seconds_since, utc};
 
 const FILE: &str = "witnesses.json";
 const VERSION: u32 = 1;
@@ -97,27 +97,27 @@ struct Entry {
 
 impl Entry {
     fn age_seconds(&self) -> Option<u64> {
-        self.stored.last.as_ref().map(|last| now_ms().saturating_sub(last.time_ms) / 1000)
+        self.stored.last.as_ref().map(|last| seconds_since(last.time_ms))
     }
 
-    fn to_json(&self) -> Value {
+    fn shown(&self) -> Witness {
         let Stored { pair, every_ms, last } = &self.stored;
-        json!({
-            "group_id": pair.group_id,
-            "witness_id": pair.witness_id,
-            "every_ms": every_ms,
-            "last": last.as_ref().map(|last| json!({
-                "height": last.height,
-                "hash": last.hash,
-                "trx_id": last.trx_id,
-                "time": utc(last.time_ms),
-                "age_seconds": self.age_seconds(),
-            })),
-            "failure": self.failure.as_ref().map(|failure| json!({
-                "reason": failure.reason.name(),
-                "message": failure.message,
-            })),
-        })
+        Witness {
+            group_id: pair.group_id.to_string(),
+            witness_id: pair.witness_id.to_string(),
+            every_ms: *every_ms,
+            last: last.as_ref().map(|last| WitnessRecord {
+                height: last.height,
+                hash: last.hash.to_string(),
+                trx_id: last.trx_id.clone(),
+                time: utc(last.time_ms),
+                age_seconds: seconds_since(last.time_ms),
+            }),
+            failure: self.failure.as_ref().map(|failure| WitnessFailure {
+                reason: failure.reason.name().to_owned(),
+                message: failure.message.clone(),
+            }),
+        }
     }
 }
 
@@ -168,9 +168,9 @@ impl Witnesses {
     }
 
     /// The witnesses that `wanted` selects, as the API shows them.
-    pub fn list(&self, wanted: impl Fn(Pair) -> bool) -> Vec<Value> {
+    pub fn list(&self, wanted: impl Fn(Pair) -> bool) -> Vec<Witness> {
         let entries = self.entries.lock();
-        entries.values().filter(|entry| wanted(entry.stored.pair)).map(Entry::to_json).collect()
+        entries.values().filter(|entry| wanted(entry.stored.pair)).map(Entry::shown).collect()
     }
 
     fn stored(&self) -> BTreeMap<Pair, Stored> {
@@ -241,7 +241,7 @@ pub fn add(
     group: &Hosted,
     witness: &Hosted,
     every_ms: u64,
-) -> Result<Value, WitnessError> {
+) -> Result<Witness, WitnessError> {
     let pair = Pair { group_id: group.id(), witness_id: witness.id() };
     if pair.group_id == pair.witness_id {
         return Err(WitnessError::Itself);
@@ -264,7 +264,7 @@ pub fn add(
     let mut entries = witnesses.entries.lock();
     let task = Some(spawn(node, poster::run(node.clone(), stored.clone())));
     let entry = Entry { stored, failure: None, task };
-    let shown = entry.to_json();
+    let shown = entry.shown();
     if let Some(task) = entries.insert(pair, entry).and_then(|old| old.task) {
         task.abort();
     }
@@ -272,7 +272,7 @@ pub fn add(
 }
 
 /// Stops recording. The records stay in the witness. Blocks until that is durable.
-pub fn remove(node: &Node, pair: Pair) -> Result<Value, WitnessError> {
+pub fn remove(node: &Node, pair: Pair) -> Result<Witness, WitnessError> {
     let witnesses = &node.inner().witnesses;
     let _writing = witnesses.writing.lock();
     let mut all = witnesses.stored();
@@ -281,7 +281,7 @@ pub fn remove(node: &Node, pair: Pair) -> Result<Value, WitnessError> {
     let entry = witnesses.entries.lock().remove(&pair).ok_or(WitnessError::Unknown)?;
     entry.task.iter().for_each(AbortHandle::abort);
     publish(pair, None, None);
-    Ok(entry.to_json())
+    Ok(entry.shown())
 }
 
 /// The last final block or seqno of a group on this node.

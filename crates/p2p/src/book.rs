@@ -36,6 +36,18 @@ pub enum PeerKind {
     Added,
 }
 
+impl PeerKind {
+    /// Its name in the API.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Member => "member",
+            Self::Bootstrap => "bootstrap",
+            Self::Added => "added",
+        }
+    }
+}
+
 /// A peer in the book.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerEntry {

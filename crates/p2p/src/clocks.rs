@@ -16,7 +16,6 @@ use quorate_ledger::ids::GroupId;
 use quorate_ledger::trx::MAX_CLOCK_ERROR_NS;
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::limits::MAX_PEER_CLOCKS;
 
@@ -279,18 +278,6 @@ pub fn check_block(group: GroupId, last_block: i64) {
 pub fn wrong(last_block: i64) -> Option<String> {
     let found = compare().filter(Comparison::is_wrong);
     found.map(|found| found.to_string()).or_else(|| odd_block(last_block, wall_ms()))
-}
-
-/// The field `clock` of a group's status.
-pub fn status(last_block: i64) -> Value {
-    let found = compare();
-    let own_ms = wall_ms();
-    json!({
-        "ahead_of_peers_ms": found.map(|found| found.ahead_ms),
-        "compared_with": found.map_or(0, |found| found.peers),
-        "behind_last_block_ms": (last_block / 1_000_000 - own_ms.cast_signed()).max(0),
-        "wrong": wrong(last_block),
-    })
 }
 
 /// Why producers would refuse a trx made now: by the clocks of all peers, it has expired already.

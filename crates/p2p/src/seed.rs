@@ -45,7 +45,7 @@ pub struct Introduction {
 }
 
 /// The result of asking a URL.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SeedLookup {
     /// The URL, without its token.
     pub url: String,

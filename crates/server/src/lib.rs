@@ -86,6 +86,13 @@ struct Context {
 /// What every handler returns.
 type HandlerResult = Result<Json<Value>, ApiError>;
 
+/// Runs work that waits for the disk on another thread.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, ApiError> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| ApiError::internal(error.to_string()))
+}
+
 impl Context {
     /// A group of any kind by the text of its id.
     fn hosted(&self, id: &str) -> Result<Hosted, ApiError> {

@@ -9,8 +9,14 @@ pub mod incident;
 pub mod missing;
 pub mod parallel;
 pub mod peers;
+pub mod status;
 pub mod stream;
 pub mod tokens;
 pub mod users;
 pub mod witnesses;
 pub mod writers;
+
+/// Keys, ids or addresses as answers have them.
+pub fn strings(items: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
+    items.into_iter().map(|item| item.to_string()).collect()
+}

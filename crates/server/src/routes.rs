@@ -9,8 +9,8 @@ use super::access::Access;
 use crate::Context;
 use crate::http::openapi::answers::Describe;
 use crate::own::{
-    backup, checkpoint, committee, health, incident, parallel, peers, stream, tokens, users,
-    witnesses, writers,
+    backup, checkpoint, committee, health, incident, parallel, peers, status, stream, tokens,
+    users, witnesses, writers,
 };
 use crate::quorum::{
     announce, config, consensus, content, groups, keystore, ledger, light, network, older_light,
@@ -226,7 +226,7 @@ fn of_ledgers() -> Vec<Endpoint> {
             "Proof that a trx is on the ledger", [], "encoded (base64), receipt"),
         endpoint!(GET "/api/v1/group/{gid}/genesis", Read, ledger::genesis,
             "The genesis documents", [], "encoded (base64), genesis_block, announce, proof"),
-        endpoint!(GET "/api/v1/group/{gid}/status", Status, ledger::status,
+        endpoint!(GET "/api/v1/group/{gid}/status", Status, status::status,
             "Where the group stands on this node", [],
             "head, head_hash, epoch, view, protocol, leader, regency, block_format, producing, syncing, ready, pool, peers, \
              stalled, refused, waiting_for, health, witnesses, forks"),

@@ -103,9 +103,8 @@ impl Group {
     /// # Errors
     /// If the owner's node does not answer.
     pub async fn leader(&self) -> Result<Option<&GroupNode>> {
-        let status = self.owner().api.own(&self.id, "status").await?;
-        let leader = text(&status, "leader");
-        Ok(self.members.iter().find(|member| member.key == leader))
+        let leader = self.owner().api.status(&self.id).await?.answer.leader;
+        Ok(self.members.iter().find(|member| Some(&member.key) == leader.as_ref()))
     }
 
     /// Lets a node join, and waits until it has the group's genesis.
@@ -121,7 +120,7 @@ impl Group {
         let api = node.api();
         let what = format!("{} knowing who orders the group", node.name());
         until(&what, LIMIT, || async {
-            look(api.is_ready(&self.id).await.map(|ready| ready.then_some(())))
+            look(api.status(&self.id).await.map(|status| status.ready.then_some(())))
         })
         .await?;
         let key = api.group(&self.id).await?.user_pubkey;

@@ -51,5 +51,5 @@ pub async fn block_file(api: &Api, group: &str, block: u64) -> Result<BlockFile>
 /// The first block in the node's ledger; 0 if the node does not report it. It is above 1 if the
 /// node has pruned the group or has joined with a state.
 pub async fn first_block(api: &Api, group: &str) -> u64 {
-    api.own(group, "status").await.unwrap_or_default()["first"].as_u64().unwrap_or_default()
+    api.status(group).await.ok().and_then(|status| Some(status.blocks()?.first)).unwrap_or_default()
 }

@@ -16,7 +16,7 @@ use super::standing;
 use super::trx::write_json;
 use crate::args::{ChangeArgs, ConsensusCommand};
 use crate::error::{CliError, Result};
-use crate::output::{Report, plain, print_note, show, spinner, table, text};
+use crate::output::{Report, or_blank, plain, print_note, show, spinner, table, text};
 use crate::wait::{Polled, TimedOut, until};
 
 /// How long the command retries a change whose producer "is not announced". The announcement's
@@ -49,7 +49,7 @@ pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
 
 async fn show_current(api: &Api, group: &str) -> Result<Report> {
     let mut value = api.consensus_value(group).await?;
-    let status = api.own(group, "status").await?;
+    let status = api.status(group).await?;
     let last = api.proof(group, "last").await?;
     let mut rows = table(["#", "producer", "made by trx"]).with_ids(&["producer", "made by trx"]);
     let producers = value.get("producers").and_then(Value::as_array);
@@ -66,22 +66,24 @@ async fn show_current(api: &Api, group: &str) -> Result<Report> {
         show(&value, "proof_req_id"),
     );
     // Nodes of earlier releases do not report the protocol.
-    if let Some(protocol) = status["protocol"].as_str() {
-        human.push_str(&format!(
-            "\nprotocol {protocol}, blocks of format {}",
-            status["block_format"]
-        ));
-    }
-    if let Some(leader) = status["leader"].as_str() {
-        human.push_str(&format!("\nled by {leader}, regency {}", status["regency"]));
+    if let Some(blocks) = status.blocks() {
+        let (format, regency) = (or_blank(blocks.block_format), or_blank(blocks.regency));
+        let protocol = blocks.protocol.as_ref();
+        human.extend(protocol.map(|name| format!("\nprotocol {name}, blocks of format {format}")));
+        human
+            .extend(status.leader.as_ref().map(|key| format!("\nled by {key}, regency {regency}")));
     }
     if text(&last, "result") != "SUCCESS" {
         human.push_str(&format!("\nthe last change ended with {}", show(&last, "result")));
         human.push_str(&unanswered(&last));
     }
-    human.push_str(&standing::findings(&standing::health(&status), &status["waiting_for"], &[]));
+    human.push_str(&standing::findings(
+        Some(&standing::health(&status)),
+        status.waiting_for.as_ref(),
+        &[],
+    ));
     for field in ["protocol", "block_format", "leader", "regency", "waiting_for", "health"] {
-        value[field] = status[field].clone();
+        value[field] = status.json[field].clone();
     }
     value["last_change"] = last;
     Ok(Report::new(value, human))

@@ -64,17 +64,19 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
 }
 
 async fn status(api: &Api, group: &str, check: bool, strict: bool) -> Result<Report> {
-    let mut status = api.own(group, "status").await?;
+    let status = api.status(group).await?;
     let health = standing::health(&status);
     let mut absent = peer::absent(api).await;
     if let Some(absent) = &mut absent {
-        absent.retain(|member| member["group_id"] == status["group_id"]);
+        absent.retain(|member| member.group_id == status.group_id);
     }
     let human = standing::status(&status, &health, absent.as_deref().unwrap_or_default());
-    let fails = (check && health["works"] != true) || (strict && health["state"] != "ok");
-    status["works"] = health["works"].clone();
-    status["unreachable"] = json!(absent);
-    status["health"] = health;
+    let fails = (check && !health.works) || (strict && health.state != "ok");
+    let mut status = status.json;
+    (status["works"], status["unreachable"]) = (json!(health.works), json!(absent));
+    if status["health"].is_null() {
+        status["health"] = json!(health);
+    }
     if fails {
         return Err(CliError::failed(human).with(status));
     }

@@ -36,8 +36,8 @@ pub async fn complete(api: &Api, command: &mut Command) -> Result<()> {
     if let Command::Peer(PeerCommand::Remove { peer }) = command
         && (SHORTEST..PEER).contains(&peer.len())
     {
-        let peers: Value = api.get("/api/v1/peers").await?;
-        return one_of("peers", peer, texts(&peers["peers"], "peer_id"));
+        let peers = api.peers().await?.answer.peers;
+        return one_of("peers", peer, peers.iter().filter_map(|one| one.reach.peer_id.as_deref()));
     }
     let mut named = groups_of(command);
     if named.iter().any(|group| is_beginning_of_uuid(group)) {
@@ -117,10 +117,8 @@ async fn members(api: &Api, group: &str) -> Result<BTreeSet<String>> {
     known.extend(api.announced_producers(group).await.unwrap_or_default());
     known.extend(api.announced_users(group).await.unwrap_or_default());
     known.extend(api.consensus(group).await.map(|now| now.keys()).unwrap_or_default());
-    let peers: Value = api.get("/api/v1/peers").await?;
-    let members = peers["members"].as_array().into_iter().flatten();
-    let of_group = members.filter(|member| member["group_id"] == group);
-    known.extend(of_group.filter_map(|member| member["member"].as_str().map(str::to_owned)));
+    let members = api.peers().await?.answer.members.into_iter();
+    known.extend(members.filter(|one| one.group_id == group).map(|one| one.member));
     Ok(known)
 }
 

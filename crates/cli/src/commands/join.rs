@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use quorate_client::Api;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::commands::peer;
 use crate::error::Result;
@@ -39,23 +39,17 @@ pub async fn run(api: &Api, seed: &str, from_checkpoint: bool) -> Result<Report>
         human.push_str("\n\n");
         human.push_str(HINT);
         // Older releases do not have this path.
-        if let Ok(found) = api.get::<Value>("/api/v1/peers").await {
-            for asked in found["seeds"].as_array().into_iter().flatten() {
-                if text(asked, "group_id") == group && !text(asked, "error").is_empty() {
-                    let line = format!("\n{}: {}", text(asked, "url"), text(asked, "error"));
-                    human.push_str(&line);
-                }
+        if let Ok(mut found) = api.peers().await.map(|found| found.answer) {
+            found.members.retain(|known| known.group_id == group);
+            found.seeds.retain(|asked| asked.group_id == group);
+            for asked in &found.seeds {
+                human.extend(asked.error.as_ref().map(|error| format!("\n{}: {error}", asked.url)));
             }
-            if let Some(missing) = peer::unreachable(&found, Some(&group)) {
+            if let Some(missing) = peer::unreachable(&found) {
                 human.push('\n');
                 human.push_str(&missing);
             }
-            let of_group = |name: &str| -> Vec<Value> {
-                let all = found[name].as_array().into_iter().flatten();
-                all.filter(|shown| text(shown, "group_id") == group).cloned().collect()
-            };
-            joined["members"] = json!(of_group("members"));
-            joined["seeds"] = json!(of_group("seeds"));
+            (joined["members"], joined["seeds"]) = (json!(found.members), json!(found.seeds));
         }
     } else if peers > 0 {
         human.push_str(&format!("; {peers} of its nodes connected"));
@@ -65,13 +59,13 @@ pub async fn run(api: &Api, seed: &str, from_checkpoint: bool) -> Result<Report>
 
 /// Waits up to [`LIMIT`] until the group has a peer and is usable. Returns the number of connected
 /// peers.
-async fn reached(api: &Api, group: &str) -> u64 {
+async fn reached(api: &Api, group: &str) -> usize {
     let peers = Cell::new(0);
     let look = || async {
-        let status = api.own(group, "status").await.unwrap_or_default();
-        peers.set(status["peers"].as_u64().unwrap_or(0));
+        let status = api.status(group).await.ok();
+        peers.set(status.as_ref().map_or(0, |status| status.peers));
         // A new `cft` node is not ready until an operator adds it, so do not wait for that.
-        let usable = status["ready"] == true || status.get("role").is_some();
+        let usable = status.is_some_and(|status| status.ready || status.cft().is_some());
         if peers.get() > 0 && usable { Polled::Done(()) } else { Polled::NotYet(String::new()) }
     };
     let _ = until("a peer of the group", LIMIT, look).await;

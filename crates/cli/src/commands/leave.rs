@@ -3,13 +3,13 @@
 use std::io::IsTerminal as _;
 
 use quorate_client::{Api, KvApi};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::member::confirm;
 use super::standing::tolerated;
 use crate::args::Format;
 use crate::error::Result;
-use crate::output::{Report, print_note, text};
+use crate::output::{Report, print_note};
 
 pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Report> {
     if let Some(warning) = consequence(api, group, clear).await {
@@ -31,9 +31,8 @@ pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Repor
 
 /// The warning for a group that depends on this node; `None` if it does not, or if a request fails.
 async fn consequence(api: &Api, group: &str, clear: bool) -> Option<String> {
-    let status = api.own(group, "status").await.ok()?;
-    if status.get("role").is_some() {
-        return service_loses(api, group, &status).await;
+    if let Some(cft) = api.status(group).await.ok()?.cft() {
+        return service_loses(api, group, &cft.node_id).await;
     }
     let own = api.group(group).await.ok()?.user_pubkey;
     let producers = api.consensus(group).await.ok()?.keys();
@@ -79,9 +78,8 @@ const fn clear_loses(n: u64) -> &'static str {
     }
 }
 
-async fn service_loses(api: &Api, group: &str, status: &Value) -> Option<String> {
+async fn service_loses(api: &Api, group: &str, own: &str) -> Option<String> {
     let members = KvApi::new(api.clone(), Some(group)).members().await.ok()?;
-    let own = text(status, "node_id");
     members.of("Trusted").find(|node| node.node_id == own)?;
     let after = match (members.of("Trusted").count(), members.tolerates) {
         (1, _) => "the only one: the service ends".to_owned(),

@@ -74,8 +74,9 @@ async fn list(service: &KvApi) -> Result<Report> {
         count(members.tolerates, "node"),
     );
     let mut absent = peer::absent(service.api()).await.unwrap_or_default();
-    absent.retain(|one| members.of("Trusted").any(|node| node.node_id == text(one, "member")));
-    human.push_str(&standing::findings(&value["health"], &Value::Null, &absent));
+    absent.retain(|one| members.of("Trusted").any(|node| node.node_id == one.member));
+    let health = serde_json::from_value(value["health"].clone()).ok();
+    human.push_str(&standing::findings(health.as_ref(), None, &absent));
     if let Some(change) = members.change.as_ref().filter(|c| !c.is_null()) {
         human.push_str(&format!("\nlast change: {}", change_text(change)));
     }

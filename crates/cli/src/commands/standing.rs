@@ -1,13 +1,11 @@
 //! Prints the node's judgement of a group's health, in `group status`, `consensus show` and `member list`.
 
-use std::fmt::Write as _;
-
+use quorate_client::answers::operations::KnownMember;
+use quorate_client::answers::own::{GroupStatus, Health, KindStatus, Level, Standstill, Voters};
 use quorate_node::health::{Facts, Kind, Wait, judge};
-use quorate_replica::api::Awaited;
-use serde_json::{Value, json};
 
 use super::peer;
-use crate::output::{plain, show, text};
+use crate::output::{or_blank, plain};
 
 /// A number of seconds in units that people read easily.
 pub fn duration(seconds: u64) -> String {
@@ -19,135 +17,109 @@ pub fn duration(seconds: u64) -> String {
     }
 }
 
-fn since(value: &Value) -> String {
-    let seconds = value["seconds"].as_u64().unwrap_or_default();
-    format!("since {} ({})", show(value, "since"), duration(seconds))
-}
-
 /// How many producers may fail in a committee of `n`.
 pub const fn tolerated(n: u64) -> u64 {
     n.saturating_sub(1) / 3
 }
 
-fn items<'a>(value: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
-    value[key].as_array().into_iter().flatten()
-}
-
 /// The `health` of a status. A node of an earlier release sends none; then this program judges what the status
 /// has.
-pub fn health(status: &Value) -> Value {
-    if status["health"].is_object() {
-        return status["health"].clone();
-    }
-    let said = |value: &Value| value.as_str().map(str::to_owned);
-    let count = |value: &Value| value.as_u64().and_then(|count| usize::try_from(count).ok());
-    let waiting = &status["waiting_for"];
-    let what = Awaited::ALL.into_iter().find(|what| what.name() == text(waiting, "what"));
-    json!(judge(&Facts {
-        group: show(status, "group_id"),
-        kind: if status.get("node_id").is_some() { Kind::Service } else { Kind::Blocks },
-        forked: items(status, "forks").next().is_some(),
-        stopped: said(&status["stopped"]),
-        stalled: said(&status["stalled"]),
-        joining: status["ready"] == false || status["syncing"] == true,
-        refused: status["refused"].is_string(),
-        silent: said(&status["silent"]),
-        clock: said(&status["clock"]["wrong"]),
-        waiting: what.map(|what| Wait {
-            what,
-            since: show(waiting, "since"),
-            there: count(&waiting["there"]),
-            needed: count(&waiting["needed"]).unwrap_or_default(),
-            missing: items(waiting, "members").map(|member| show(member, "key")).collect(),
-        }),
-        ..Facts::default()
-    }))
+pub fn health(status: &GroupStatus) -> Health {
+    status.health.clone().unwrap_or_else(|| {
+        judge(&Facts {
+            group: status.group_id.clone(),
+            kind: if status.cft().is_some() { Kind::Service } else { Kind::Blocks },
+            forked: !status.forks.is_empty(),
+            stopped: status.cft().and_then(|cft| cft.stopped.clone()),
+            stalled: status.stalled.clone(),
+            joining: !status.ready || status.syncing,
+            refused: status.blocks().is_some_and(|blocks| blocks.refused.is_some()),
+            silent: status.blocks().and_then(|blocks| blocks.silent.clone()),
+            clock: status.clock.as_ref().and_then(|clock| clock.wrong.clone()),
+            waiting: status.waiting_for.as_ref().and_then(Wait::of),
+            ..Facts::default()
+        })
+    })
 }
 
 /// The members for which the group waits. Each line begins with a line break.
-fn missing(waiting: &Value) -> String {
+fn missing(waiting: &Standstill) -> String {
     let mut lines = String::new();
-    for member in items(waiting, "members") {
-        write!(lines, "\n  missing: {}", plain(text(member, "key"))).expect("a text");
-        write!(lines, "\n    not heard {}", since(member)).expect("a text");
-        for field in ["reason", "address", "peer"] {
-            let value = text(member, field);
-            if !value.is_empty() {
-                write!(lines, "\n    {field}: {}", plain(value)).expect("a text");
-            }
+    for member in &waiting.members {
+        let (key, since, long) = (&member.key, &member.since, duration(member.seconds));
+        lines += &format!("\n  missing: {key}\n    not heard since {since} ({long})");
+        let fields = [&member.reason, &member.address, &member.peer];
+        for (name, value) in ["reason", "address", "peer"].into_iter().zip(fields) {
+            lines.extend(value.as_ref().map(|value| format!("\n    {name}: {value}")));
         }
     }
     lines
 }
 
-/// The count of the voters and all findings with their remedies. Each line begins with a line break. `waiting` is
-/// the `waiting_for` of the status, and `absent` what [`peer::absent`] knows about the group's voters.
-pub fn findings(health: &Value, waiting: &Value, absent: &[Value]) -> String {
-    let voters = &health["voters"];
+/// The count of the voters and all findings with their remedies. Each line begins with a line break. `absent` is
+/// what [`peer::absent`] knows about the group's voters.
+pub fn findings(
+    health: Option<&Health>,
+    waiting: Option<&Standstill>,
+    absent: &[KnownMember],
+) -> String {
     let mut lines = String::new();
-    if let Some(spare) = voters["spare"].as_i64() {
-        let [available, total, needed] = ["available", "total", "needed"].map(|n| show(voters, n));
-        write!(lines, "\ncan vote now: {available} of {total}, needed: {needed}").expect("a text");
+    if let Some(Voters { total, available, unknown, needed, spare }) =
+        health.and_then(|of| of.voters)
+    {
+        lines += &format!("\ncan vote now: {available} of {total}, needed: {needed}");
         if spare >= 0 {
-            write!(lines, "; {spare} more may fail").expect("a text");
+            lines += &format!("; {spare} more may fail");
         }
-        if let Some(unknown @ 1..) = voters["unknown"].as_u64() {
-            write!(lines, " (this node is not connected to {unknown} of them)").expect("a text");
+        if unknown > 0 {
+            lines += &format!(" (this node is not connected to {unknown} of them)");
         }
-    } else if !waiting.is_object() {
+    } else if waiting.is_none() {
         // A node of an earlier release counts no voters.
         lines.extend(absent.iter().map(peer::warning));
     }
-    for finding in items(health, "findings") {
-        let label = if finding["level"] == "warning" { "warning" } else { "fault" };
-        write!(lines, "\n\n{label}: {}", plain(text(finding, "message"))).expect("a text");
-        if matches!(text(finding, "code"), "stands_still" | "waits_to_join" | "change_waits") {
-            lines += &missing(waiting);
+    for finding in health.iter().flat_map(|health| &health.findings) {
+        let label = if finding.level == Level::Warning { "warning" } else { "fault" };
+        lines += &format!("\n\n{label}: {}", finding.message);
+        if matches!(&*finding.code, "stands_still" | "waits_to_join" | "change_waits") {
+            lines.extend(waiting.map(missing));
         }
-        let member = absent.iter().find(|member| member["member"] == finding["member"]);
+        let member = absent.iter().find(|known| Some(&known.member) == finding.member.as_ref());
         lines.extend(member.map(peer::last_contact));
-        if let Some(remedy) = finding["remedy"].as_str() {
-            write!(lines, "\n  what to do: {}", plain(remedy)).expect("a text");
-        }
+        lines.extend(finding.remedy.as_ref().map(|remedy| format!("\n  what to do: {remedy}")));
     }
-    lines
+    plain(&lines)
 }
 
 /// The text of `group status`.
-pub fn status(status: &Value, health: &Value, absent: &[Value]) -> String {
-    let head = format!("group {} {}", show(status, "group_id"), plain(text(health, "summary")));
-    let role = match status.get("role") {
-        Some(_) => {
+pub fn status(status: &GroupStatus, health: &Health, absent: &[KnownMember]) -> String {
+    let GroupStatus { group_id, head, view, peers, .. } = status;
+    let place = match &status.kind {
+        KindStatus::Cft(cft) => {
             format!(
                 "transaction {}, role {}",
-                show(status, "committed_transaction_id"),
-                show(status, "role")
+                cft.committed_transaction_id,
+                or_blank(cft.role.as_ref())
             )
         }
-        None => format!(
-            "block {}, epoch {}, view {}; this node {}",
-            show(status, "head"),
-            show(status, "epoch"),
-            show(status, "view"),
-            if status["producing"] == true { "is a producer" } else { "follows" },
-        ),
+        KindStatus::Blocks(blocks) => {
+            let role = if status.producing { "is a producer" } else { "follows" };
+            format!("block {head}, epoch {}, view {view}; this node {role}", blocks.epoch)
+        }
     };
-    let peers = show(status, "peers");
-    let mut lines = format!("{head}\n{role}; peers: {peers}");
-    if let Some(blocks @ 1..) = status["lacks_ids"].as_u64() {
-        lines.push_str(&format!(
+    let mut lines = format!("group {group_id} {}\n{place}; peers: {peers}", health.summary);
+    if let Some(blocks @ 1..) = status.blocks().map(|blocks| blocks.lacks_ids) {
+        lines += &format!(
             "\nthis node cannot order until the producers have sent it the trx ids of {blocks} earlier blocks, \
              which they do from block format 4 on"
-        ));
+        );
     }
-    let leader = text(status, "leader");
     // Only `bft` needs this line: the role of a `cft` node already names the leader.
-    if !leader.is_empty() && status.get("regency").is_some() {
-        write!(lines, "\nleader: {}, regency {}", plain(leader), status["regency"])
-            .expect("a text");
+    if let Some((leader, blocks)) = status.leader.as_ref().zip(status.blocks()) {
+        lines += &format!("\nleader: {leader}, regency {}", or_blank(blocks.regency));
     }
     lines
-        + &findings(health, &status["waiting_for"], absent)
+        + &findings(Some(health), status.waiting_for.as_ref(), absent)
         + &super::witness::status_lines(status)
 }
 
@@ -155,8 +127,21 @@ pub fn status(status: &Value, health: &Value, absent: &[Value]) -> String {
 mod tests {
     use serde_json::{Value, json};
 
-    fn shown(status: &Value) -> String {
-        super::status(status, &super::health(status), &[])
+    /// A status of release 0.1.0 with these further fields.
+    fn read(more: &Value) -> super::GroupStatus {
+        let mut status = json!({ "group_id": "G", "owner": true, "peers": 0, "head": 3, "head_hash": "00",
+            "epoch": 9, "view": 1, "producing": true, "syncing": false, "ready": true, "last_update": 1,
+            "pool": 0, "stalled": null });
+        more.as_object()
+            .into_iter()
+            .flatten()
+            .for_each(|(name, value)| status[name] = value.clone());
+        serde_json::from_value(status).expect("a status")
+    }
+
+    fn shown(more: &Value) -> String {
+        let status = read(more);
+        super::status(&status, &super::health(&status), &[])
     }
 
     #[test]
@@ -165,9 +150,7 @@ mod tests {
             json!({ "key": "Aq\u{1b}[2J", "since": "2026-12-18T17:00:00Z", "seconds": 3725 });
         let waiting = json!({ "what": "epoch", "since": "2026-12-18T17:00:01Z", "seconds": 75,
             "there": 1, "needed": 2, "members": [member] });
-        let status = json!({ "group_id": "G", "head": 3, "epoch": 9, "view": 1, "producing": true,
-            "ready": true, "syncing": false, "peers": 0, "stalled": null, "waiting_for": waiting });
-        let text = shown(&status);
+        let text = shown(&json!({ "waiting_for": waiting }));
         for part in [
             "group G stands still",
             "since 2026-12-18T17:00:01Z",
@@ -178,23 +161,22 @@ mod tests {
         ] {
             assert!(text.contains(part), "{part} is not in\n{text}");
         }
-        let status = json!({ "group_id": "G", "ready": true, "waiting_for": null });
-        assert!(shown(&status).starts_with("group G works\n"));
+        assert!(shown(&json!({ "waiting_for": null })).starts_with("group G works\n"));
     }
 
     #[test]
     fn the_status_of_an_earlier_release_is_judged_here() {
-        let mut status = json!({ "group_id": "G", "ready": true, "producing": true,
-            "silent": "it waits for its operator", "clock": { "wrong": null } });
+        let mut status = json!({ "silent": "it waits for its operator",
+            "clock": { "compared_with": 0, "behind_last_block_ms": 0, "wrong": null } });
         let text = shown(&status);
         assert!(text.starts_with("group G orders nothing on this node\n"), "{text}");
         assert!(text.ends_with("\nfault: it waits for its operator"), "{text}");
         status["silent"] = json!(null);
         status["refused"] = json!("the owner allows nothing");
-        assert_eq!(super::health(&status)["works"], false);
+        assert!(!super::health(&read(&status)).works);
         status["refused"] = json!(null);
         status["clock"]["wrong"] = json!("this machine's clock is 3 h behind");
-        assert_eq!(super::health(&status)["works"], true);
+        assert!(super::health(&read(&status)).works);
         assert!(shown(&status).ends_with("\nwarning: this machine's clock is 3 h behind"));
     }
 }

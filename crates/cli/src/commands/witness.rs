@@ -1,12 +1,14 @@
 //! `quorate witness`: which groups a node records in which others, and the forks that it has found.
 
 use quorate_client::Api;
-use serde_json::{Value, json};
+use quorate_client::answers::Received;
+use quorate_client::answers::own::{ForkProof, FoundFork, GroupStatus, WitnessList};
+use serde_json::json;
 
 use super::standing::duration;
 use crate::args::{WitnessCommand, WitnessPair};
 use crate::error::{CliError, Result};
-use crate::output::{Report, pretty, show, table};
+use crate::output::{Report, inline, or_blank, pretty, table};
 
 const PATH: &str = "/api/v1/witnesses";
 
@@ -30,14 +32,16 @@ pub async fn run(api: &Api, command: WitnessCommand) -> Result<Report> {
             Ok(Report::new(api.post(&format!("{PATH}/remove"), &body).await?, human))
         }
         WitnessCommand::Fork { group, number, out } => {
-            let proof = api.own(&group, &format!("forks/{number}")).await?;
-            std::fs::write(&out, pretty(&proof)).map_err(|e| CliError::file("write", &out, &e))?;
+            let proof: Received<ForkProof> =
+                api.get(&format!("/api/v1/group/{group}/forks/{number}")).await?;
+            std::fs::write(&out, pretty(&proof.json))
+                .map_err(|e| CliError::file("write", &out, &e))?;
             let human = format!(
                 "wrote {0}; check it with `quorate verify fork {0} --seed SEED`",
                 out.display()
             );
             Ok(Report::new(
-                json!({ "file": out.display().to_string(), "finding": proof["finding"] }),
+                json!({ "file": out.display().to_string(), "finding": proof.finding }),
                 human,
             ))
         }
@@ -52,59 +56,49 @@ fn interval(ms: u64) -> String {
     format!("{} {name}", ms / unit)
 }
 
-fn items<'a>(object: &'a Value, field: &str) -> &'a [Value] {
-    object[field].as_array().map_or(&[], Vec::as_slice)
-}
-
-fn age(witness: &Value) -> String {
-    witness["last"]["age_seconds"].as_u64().map(duration).unwrap_or_default()
-}
-
-fn list(value: Value) -> Report {
+fn list(list: Received<WitnessList>) -> Report {
     let mut rows = table(["group", "witness", "every", "recorded height", "age", "state"])
         .with_ids(&["group", "witness"]);
     let mut failures = String::new();
-    for witness in items(&value, "witnesses") {
-        let (group, other) = (show(witness, "group_id"), show(witness, "witness_id"));
-        let state = match &witness["failure"] {
-            Value::Null => "works".to_owned(),
-            failure => {
-                failures += &format!("\n{group} in {other}: {}", show(failure, "message"));
-                show(failure, "reason")
-            }
-        };
-        let every = interval(witness["every_ms"].as_u64().unwrap_or_default());
-        rows.add_row([group, other, every, show(&witness["last"], "height"), age(witness), state]);
+    for witness in &list.witnesses {
+        let (group, other, last) = (&witness.group_id, &witness.witness_id, witness.last.as_ref());
+        let state = witness.failure.as_ref().map_or("works", |failure| {
+            failures += &format!("\n{group} in {other}: {}", inline(&failure.message));
+            &failure.reason
+        });
+        let height = or_blank(last.map(|last| last.height));
+        let age = or_blank(last.map(|last| duration(last.age_seconds)));
+        rows.add_row([group.as_str(), other, &interval(witness.every_ms), &height, &age, state]);
     }
     let human = if rows.is_empty() {
         "this node records no group; `quorate witness add GROUP --in OTHER` begins".to_owned()
     } else {
         format!("{rows}{failures}")
     };
-    Report::new(value, human)
+    Report::new(list.json, human)
 }
 
 /// The lines of `group status` about the group's witnesses and forks. Each begins with a line break.
-pub fn status_lines(status: &Value) -> String {
-    let mut lines = String::new();
-    for witness in items(status, "witnesses") {
-        lines += &format!("\nwitness {}: ", show(witness, "witness_id"));
-        lines += &match &witness["last"] {
-            Value::Null => "no record yet".to_owned(),
-            last => format!("height {} recorded {} ago", show(last, "height"), age(witness)),
+pub fn status_lines(status: &GroupStatus) -> String {
+    let (mut lines, group) = (String::new(), &status.group_id);
+    for witness in &status.witnesses {
+        lines += &format!("\nwitness {}: ", witness.witness_id);
+        lines += &match &witness.last {
+            None => "no record yet".to_owned(),
+            Some(last) => {
+                format!("height {} recorded {} ago", last.height, duration(last.age_seconds))
+            }
         };
-        if witness["failure"].is_object() {
-            lines += &format!("\n  fails: {}", show(&witness["failure"], "message"));
+        if let Some(failure) = &witness.failure {
+            lines += &format!("\n  fails: {}", inline(&failure.message));
         }
     }
-    for fork in items(status, "forks") {
-        let (height, found) = (show(fork, "height"), show(fork, "found"));
+    for FoundFork { number, found, height, signed_both, .. } in &status.forks {
         lines +=
             &format!("\n\nFORK: the group has two histories at height {height}, found at {found}");
-        for signer in items(fork, "signed_both").iter().filter_map(Value::as_str) {
+        for signer in signed_both {
             lines += &format!("\n  signed both: {}", signer.escape_debug());
         }
-        let (group, number) = (show(status, "group_id"), show(fork, "number"));
         lines += &format!(
             "\n  save the proof: quorate witness fork {group} --number {number} --out fork.json"
         );

@@ -7,3 +7,31 @@ pub mod kv;
 pub mod operations;
 pub mod own;
 pub mod quorum;
+
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
+
+/// An answer, with the JSON from which it was read. A program that passes the answer on takes the JSON, because
+/// a node of another release may send more or fewer fields than the type has.
+#[derive(Debug)]
+pub struct Received<T> {
+    /// The answer.
+    pub answer: T,
+    /// What the node has sent.
+    pub json: Value,
+}
+
+impl<T> std::ops::Deref for Received<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.answer
+    }
+}
+
+impl<'de, T: serde::de::DeserializeOwned> Deserialize<'de> for Received<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let json = Value::deserialize(deserializer)?;
+        Ok(Self { answer: T::deserialize(&json).map_err(serde::de::Error::custom)?, json })
+    }
+}

@@ -6,6 +6,8 @@ use serde_json::{Value, json};
 
 use quorate_ledger::parallel::Title;
 
+use crate::answers::Received;
+use crate::answers::operations::PeerList;
 use crate::{Api, ApiError};
 
 /// Idle timeout of a backup download. The node opens all ledgers before it sends the first part,
@@ -19,6 +21,14 @@ impl Api {
     /// [`ApiError`].
     pub async fn node(&self) -> Result<Value, ApiError> {
         self.get("/api/v1/node").await
+    }
+
+    /// The node's peers, and the members of its groups.
+    ///
+    /// # Errors
+    /// [`ApiError`].
+    pub async fn peers(&self) -> Result<Received<PeerList>, ApiError> {
+        self.get("/api/v1/peers").await
     }
 
     /// A backup of the node, to be read part by part.

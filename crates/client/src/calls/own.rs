@@ -2,16 +2,17 @@
 
 use serde_json::{Value, json};
 
+use crate::answers::Received;
+use crate::answers::own::GroupStatus;
 use crate::{Api, ApiError};
 
 impl Api {
-    /// Whether a group can be used on this node: its genesis is known and checked.
+    /// How far a group is on this node, and what is wrong with it.
     ///
     /// # Errors
     /// [`ApiError`].
-    pub async fn is_ready(&self, group: &str) -> Result<bool, ApiError> {
-        let status = self.own(group, "status").await?;
-        Ok(status["ready"] == true)
+    pub async fn status(&self, group: &str) -> Result<Received<GroupStatus>, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/status")).await
     }
 
     /// Removes the old blocks that the node no longer needs. Returns `{first}`, the first remaining

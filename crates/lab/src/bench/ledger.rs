@@ -282,7 +282,7 @@ async fn large(binary: &Path, args: &LedgerArgs) -> Result<LargeState> {
         sleep(LOOK).await;
     }
     let join_ms = millis(began.elapsed());
-    let first = new.own(&group.id, "status").await?["first"].as_u64().unwrap_or_default();
+    let first = new.status(&group.id).await?.blocks().map_or(0, |blocks| blocks.first);
     bar.finish_and_clear();
     poster.finish().await?;
     cluster.stop().await?;
@@ -369,8 +369,7 @@ async fn longest_pause(api: &Api, group: &str, within: std::ops::Range<u64>) -> 
 }
 
 async fn head(api: &Api, group: &str) -> u64 {
-    let status = api.own(group, "status").await.unwrap_or_default();
-    status["head"].as_u64().unwrap_or_default()
+    api.status(group).await.map_or(0, |status| status.head)
 }
 
 fn now_ns() -> u64 {

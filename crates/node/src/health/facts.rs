@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_client::answers::own::Standstill;
 use quorate_consensus::committee::Committee;
 use quorate_replica::api::Awaited;
 
@@ -117,6 +118,17 @@ pub struct Wait {
     pub needed: usize,
     /// The keys of the missing members.
     pub missing: Vec<String>,
+}
+
+impl Wait {
+    /// `None` if a later release waits for something that this one does not know.
+    #[must_use]
+    pub fn of(waiting: &Standstill) -> Option<Self> {
+        let what = Awaited::ALL.into_iter().find(|what| what.name() == waiting.what)?;
+        let missing = waiting.members.iter().map(|member| member.key.clone()).collect();
+        let Standstill { there, needed, .. } = *waiting;
+        Some(Self { what, since: waiting.since.clone(), there, needed, missing })
+    }
 }
 
 /// The input of [`judge`](super::judge()). The default is a group without any trouble.

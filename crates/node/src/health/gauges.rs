@@ -2,7 +2,9 @@
 
 use std::fmt::Write as _;
 
-use super::{Health, of};
+use quorate_client::answers::own::Health;
+
+use super::of;
 use crate::node::Node;
 
 /// Reads a gauge's value; `None` if there is none.

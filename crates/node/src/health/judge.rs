@@ -5,24 +5,20 @@
 
 use std::collections::BTreeMap;
 
+use quorate_client::answers::own::Level::{self, Fault, Unready, Warning};
+use quorate_client::answers::own::{Finding, Health, Voters};
 use quorate_replica::api::Awaited;
 use quorate_replica::blocks::api::REFUSED;
 
-use super::Level::{Fault, Unready, Warning};
-use super::{Absence, Behind, Facts, Finding, Health, Kind, Level, Voter, Voters, Wait};
+use super::{Absence, Behind, Facts, Kind, Voter, Wait};
 
 const AT_RISK: &str = "works, but is at risk";
 const NEEDS_ATTENTION: &str = "works, but needs attention";
 const START_THEM: &str = "start the missing nodes, or mend the way to them";
 
-impl Finding {
-    fn new(code: &'static str, level: Level, summary: &'static str, message: &str) -> Self {
-        Self { code, level, message: message.to_owned(), remedy: None, member: None, summary }
-    }
-
-    fn remedy(self, remedy: impl Into<String>) -> Self {
-        Self { remedy: Some(remedy.into()), ..self }
-    }
+fn finding(code: &str, level: Level, summary: &'static str, message: &str) -> Finding {
+    let (code, message) = (code.to_owned(), message.to_owned());
+    Finding { code, level, message, remedy: None, member: None, summary }
 }
 
 /// The health of a group or parallel chain.
@@ -40,11 +36,11 @@ pub fn judge(facts: &Facts) -> Health {
     let (state, summary) = match findings.first() {
         None => ("ok", "works"),
         Some(first) if first.member.is_some() => ("at_risk", first.summary),
-        Some(first) => (first.code, first.summary),
+        Some(first) => (first.code.as_str(), first.summary),
     };
     Health {
-        state,
-        summary,
+        state: state.to_owned(),
+        summary: summary.to_owned(),
         works: worst < Some(Fault),
         ready: worst < Some(Unready),
         at_risk: voters.is_some_and(|voters| voters.available < voters.total),
@@ -72,26 +68,26 @@ fn standstill(facts: &Facts) -> Option<&Wait> {
 fn of_this_node(facts: &Facts) -> Vec<Finding> {
     let group = &facts.group;
     let forked = || {
-        Finding::new("forked", Fault, "has forked", "this node has a proof of two histories").remedy(
+        finding("forked", Fault, "has forked", "this node has a proof of two histories").remedy(
             format!("save the proof with `quorate witness fork {group}`; the members must decide which history counts"),
         )
     };
-    let stopped = |why| Finding::new("stopped", Unready, "has stopped on this node", why);
+    let stopped = |why| finding("stopped", Unready, "has stopped on this node", why);
     let stalled = |why| {
-        Finding::new("stalled", Unready, "cannot write on this node", why)
+        finding("stalled", Unready, "cannot write on this node", why)
             .remedy("make room on the disk, or repair it; the node goes on by itself")
     };
     let retired = || {
-        Finding::new("retired", Fault, "has removed this node", "this node gets no more writes")
+        finding("retired", Fault, "has removed this node", "this node gets no more writes")
             .remedy(format!("`quorate group leave {group}`"))
     };
     // Any peer can refuse, so a refusal alone must not take the node out of service.
-    let refused = || Finding::new("refused", Fault, "lacks blocks on this node", REFUSED);
+    let refused = || finding("refused", Fault, "lacks blocks on this node", REFUSED);
     let joining = || {
         let message = "this node waits for the group's first documents, or for its admission";
-        Finding::new("joining", Unready, "is being fetched", message)
+        finding("joining", Unready, "is being fetched", message)
     };
-    let silent = |why| Finding::new("held_back", Unready, "orders nothing on this node", why);
+    let silent = |why| finding("held_back", Unready, "orders nothing on this node", why);
     let waiting = standstill(facts).map(|wait| of_wait(facts, wait));
     let joins = facts.joining && waiting.is_none();
     let all = [
@@ -123,10 +119,10 @@ fn of_lag(facts: &Facts, Behind { own, head, pruned_to }: Behind) -> Finding {
     );
     if let Some(first) = pruned_to {
         let message = format!("{has}, and its peers have removed the blocks before {first}");
-        return Finding::new("pruned", Unready, "cannot catch up on this node", &message)
+        return finding("pruned", Unready, "cannot catch up on this node", &message)
             .remedy(find_blocks);
     }
-    let behind = Finding::new("behind", Unready, "is behind on this node", &has);
+    let behind = finding("behind", Unready, "is behind on this node", &has);
     match facts.kind {
         Kind::Blocks => behind.remedy(format!(
             "wait: the node fetches what it lacks. If it makes no progress, {find_blocks}"
@@ -187,7 +183,7 @@ fn of_wait(facts: &Facts, wait: &Wait) -> Finding {
         _ => ("stands_still", Unready, "stands still"),
     };
     let message = format!("waiting for {what} since {}{missing}", wait.since);
-    Finding::new(code, level, summary, &message).remedy(remedy)
+    finding(code, level, summary, &message).remedy(remedy)
 }
 
 /// An idle group, or one that has just lost its voters, does not wait yet, but could order nothing.
@@ -196,7 +192,7 @@ fn no_quorum(facts: &Facts, voters: Voters) -> Option<Finding> {
     (spare < 0 && !facts.relayed && standstill(facts).is_none()).then(|| {
         let voter = facts.kind.voter();
         let message = format!("{available} of {total} {voter}s can vote, needed: {needed}");
-        Finding::new("no_quorum", Fault, "has no quorum", &message)
+        finding("no_quorum", Fault, "has no quorum", &message)
     })
 }
 
@@ -242,14 +238,14 @@ fn of_voter(facts: &Facts, voter: &Voter) -> Option<Finding> {
     let own = if voter.own { " (this node)" } else { "" };
     let reason = voter.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
     let message = format!("{} {key}{own} {what}{reason}", facts.kind.voter());
-    let finding = Finding::new(code, Warning, AT_RISK, &message).remedy(remedy);
-    Some(Finding { member: Some(key.clone()), ..finding })
+    let found = finding(code, Warning, AT_RISK, &message).remedy(remedy);
+    Some(Finding { member: Some(key.clone()), ..found })
 }
 
 /// The warnings that are about no voter.
 fn notes(facts: &Facts) -> impl Iterator<Item = Finding> {
     let change = facts.waiting.as_ref().filter(|wait| !wait.what.stops_group());
-    let clock = |what| Finding::new("wrong_clock", Warning, NEEDS_ATTENTION, what);
+    let clock = |what| finding("wrong_clock", Warning, NEEDS_ATTENTION, what);
     change.map(|wait| of_wait(facts, wait)).into_iter().chain(facts.clock.as_deref().map(clock))
 }
 
@@ -257,8 +253,8 @@ fn notes(facts: &Facts) -> impl Iterator<Item = Finding> {
 fn of_chain(title: &str, chain: &Health) -> Option<Finding> {
     let first = chain.findings.first()?;
     let message = format!("parallel chain {title} {}: {}", chain.summary, first.message);
-    let finding = Finding::new("parallel_chain", Warning, NEEDS_ATTENTION, &message);
-    Some(Finding { remedy: first.remedy.clone(), ..finding })
+    let found = finding("parallel_chain", Warning, NEEDS_ATTENTION, &message);
+    Some(Finding { remedy: first.remedy.clone(), ..found })
 }
 
 #[cfg(test)]

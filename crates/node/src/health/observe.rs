@@ -5,19 +5,20 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
+use quorate_client::answers::own::Health;
 use quorate_p2p::{Network, Reachability, Report, Said, Unreachable, clocks};
 use quorate_replica::blocks::api::Silence;
 use quorate_replica::cft::api::NodeStatus;
 use quorate_replica::parallel::member::Reason;
 
 use super::lag::{self, Claim, Own};
-use super::{Absence, Behind, Facts, Health, Kind, Voter, Wait, judge};
+use super::{Absence, Behind, Facts, Kind, Voter, Wait, judge};
 use crate::groups::blocks::Group;
 use crate::groups::cft::Service;
 use crate::groups::parallel::Followed;
 use crate::limits::MAX_LAG_BLOCKS;
 use crate::node::{Hosted, Node};
-use crate::waiting::{Standstill, utc};
+use crate::waiting;
 
 /// How often the node updates its reports. Its peers learn of trouble that much later.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
@@ -123,7 +124,7 @@ fn observe(node: &Node, group: &Hosted) -> (Facts, Report) {
     let has_seat = is_at(&seats, peers.own);
     facts.group = id.to_string();
     facts.forked = !inner.forks.list(id).is_empty();
-    facts.waiting = Standstill::of(group, network).map(wait_of);
+    facts.waiting = waiting::of(group, network).as_ref().and_then(Wait::of);
     if !facts.retired {
         let own = Own { kind: facts.kind, head: report.head, voters: seats.len(), votes };
         facts.behind = lag::behind(own, &peers.claims(&seats, report.head));
@@ -155,11 +156,6 @@ fn observe(node: &Node, group: &Hosted) -> (Facts, Report) {
     facts.relayed = !has_seat && peers.has_others(&seats);
     facts.voters = peers.voters(&seats, facts.relayed, &report, absence_in_group);
     (facts, report)
-}
-
-fn wait_of(Standstill { what, since_ms, members, there, needed }: Standstill) -> Wait {
-    let missing = members.into_iter().map(|member| member.key).collect();
-    Wait { what, since: utc(since_ms), there, needed, missing }
 }
 
 /// What keeps this node from voting even if it has its keys.

@@ -9,10 +9,10 @@ use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
 use parking_lot::Mutex;
+use quorate_client::answers::own::FoundFork;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proofs::{Finding, Fork};
 use quorate_storage::private_file;
-use serde_json::{Value, json};
 
 use crate::limits::MAX_FORKS;
 use crate::node::make_private;
@@ -133,13 +133,12 @@ impl Forks {
     }
 
     /// The proofs of a group, as the API shows them.
-    pub fn list(&self, group: GroupId) -> Vec<Value> {
+    pub fn list(&self, group: GroupId) -> Vec<FoundFork> {
         let proofs = self.proofs.lock();
         let known = proofs.get(&group).into_iter().flatten();
         let shown = known.map(|(number, proof)| {
-            let mut shown = json!(proof.finding);
-            (shown["number"], shown["found"]) = (json!(number), json!(utc(proof.found_ms)));
-            shown
+            let Finding { height, sides, signed_both } = proof.finding.clone();
+            FoundFork { number: *number, found: utc(proof.found_ms), height, sides, signed_both }
         });
         shown.collect()
     }
@@ -156,6 +155,8 @@ impl Forks {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     const GROUP: GroupId = GroupId(uuid::Uuid::from_u128(7));

@@ -91,7 +91,7 @@ impl FromRequestParts<Context> for ServiceTarget {
 
 impl ServiceTarget {
     /// The service's health on this node.
-    pub fn health(&self) -> quorate_node::health::Health {
+    pub fn health(&self) -> quorate_client::answers::own::Health {
         quorate_node::health::of(&self.node, &Hosted::Service(Arc::clone(&self.service)))
     }
 

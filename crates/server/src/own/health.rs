@@ -11,8 +11,9 @@ use axum::extract::{ConnectInfo, State};
 use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
+use quorate_client::answers::own::{Finding, Health, Level};
 use quorate_ledger::ids::GroupId;
-use quorate_node::health::{self, Finding, Health, Level};
+use quorate_node::health;
 
 use crate::Context;
 use crate::http::access::{Access, allowed};
@@ -127,7 +128,7 @@ fn check(name: &str, health: &Health) -> HealthCheck {
     // The check `disk` reports a stall, so that `exclude=disk` keeps the node in service for reads.
     let mut findings = health.findings.iter().filter(|finding| !is_stall(finding));
     if let Some(finding) = findings.find(|finding| finding.level == Level::Unready) {
-        let says = match finding.code {
+        let says = match finding.code.as_str() {
             "stands_still" | "waits_to_join" | "behind" | "pruned" => finding.message.clone(),
             _ => format!("{}: see its status", finding.summary),
         };

@@ -6,17 +6,21 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Path, State};
 use libp2p::{Multiaddr, PeerId};
+use quorate_client::answers::operations::{
+    AddedPeer, AddedPeers, AskedSeed, Introduction, KnownMember, Peer, PeerList, Reach,
+    RemovedPeer, UnreachableMember,
+};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_node::node::Hosted;
-use quorate_p2p::{Added, Reachability};
-use serde_json::{Value, json};
+use quorate_p2p::{Added, Reachability, SeedLookup};
 use tokio::time::timeout;
 
+use super::strings;
 use crate::http::access::Authorization;
 use crate::http::input::JsonInput;
 use crate::limits::MAX_ADDED_ADDRESSES;
 use crate::routes::{Endpoint, endpoint, must};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// Longest wait for a peer that is added.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -42,32 +46,31 @@ pub fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
-/// Adds to a peer or member when it was last connected, and why it is not connected now.
-fn with_reach(mut shown: Value, reach: &Reachability) -> Value {
-    shown["connected"] = json!(reach.connected);
-    shown["peer_id"] = json!(reach.peer.map(|peer| peer.to_string()));
-    shown["last_seen"] = json!(reach.last_seen);
-    shown["reason"] = json!(reach.reason.as_ref().map(|reason| reason.code()));
-    shown["message"] = json!(reach.reason.as_ref().map(ToString::to_string));
-    shown
+fn reach(found: &Reachability) -> Reach {
+    Reach {
+        connected: found.connected,
+        peer_id: found.peer.map(|peer| peer.to_string()),
+        last_seen: found.last_seen,
+        reason: found.reason.as_ref().map(|reason| reason.code().to_owned()),
+        message: found.reason.as_ref().map(ToString::to_string),
+    }
 }
 
-/// As [`with_reach`], with the address that this node has tried in vain. Only operators get that.
-fn with_address(mut shown: Value, reach: &Reachability) -> Value {
-    shown["tried"] = json!(reach.address.as_ref().filter(|_| !reach.connected));
-    with_reach(shown, reach)
+/// The address that this node has tried in vain. Only operators get that.
+fn tried(found: &Reachability) -> Option<String> {
+    found.address.as_ref().filter(|_| !found.connected).map(ToString::to_string)
 }
 
 /// The members that this node knows and cannot reach. Asks no group, so it answers at once.
-pub fn unreachable(ctx: &Context, pass: &Authorization) -> Vec<Value> {
+pub fn unreachable(ctx: &Context, pass: &Authorization) -> Vec<UnreachableMember> {
     let network = &ctx.node.network();
     let mut missing = Vec::new();
     for group in ctx.node.groups().into_iter().filter(|group| pass.sees(group.id())) {
         for member in network.known_members(group.id()) {
-            let reach = network.reachability(group.id(), &member);
+            let reach = reach(&network.reachability(group.id(), &member));
             if !reach.connected {
-                let shown = json!({ "group_id": group.id(), "member": member });
-                missing.push(with_reach(shown, &reach));
+                let (group_id, member) = (group.id().to_string(), member.to_string());
+                missing.push(UnreachableMember { group_id, member, reach });
             }
         }
     }
@@ -75,11 +78,18 @@ pub fn unreachable(ctx: &Context, pass: &Authorization) -> Vec<Value> {
 }
 
 /// The members of all groups but this node's own, with whether they can be reached.
-async fn members(ctx: &Context) -> Vec<Value> {
+async fn members(ctx: &Context) -> Vec<KnownMember> {
     let network = &ctx.node.network();
     let mut all = Vec::new();
     for group in ctx.node.groups() {
         let id = group.id();
+        let known = |member: String, role: &str, found: &Reachability| KnownMember {
+            group_id: id.to_string(),
+            member,
+            role: role.to_owned(),
+            tried: tried(found),
+            reach: reach(found),
+        };
         let own = group.keys().member.public();
         let mut roles: BTreeMap<MemberPublicKey, &str> =
             network.known_members(id).into_iter().map(|member| (member, "member")).collect();
@@ -94,11 +104,9 @@ async fn members(ctx: &Context) -> Vec<Value> {
             }
             Hosted::Service(service) if !service.live().nodes.is_empty() => {
                 for node in service.live().nodes.iter().filter(|node| !node.retired_committed) {
-                    let reach = network.reachability_of(&node.peer);
-                    if reach.peer != Some(network.peer_id()) {
-                        let member = node.node_id.to_string();
-                        let shown = json!({ "group_id": id, "member": member, "role": "node" });
-                        all.push(with_address(shown, &reach));
+                    let found = network.reachability_of(&node.peer);
+                    if found.peer != Some(network.peer_id()) {
+                        all.push(known(node.node_id.to_string(), "node", &found));
                     }
                 }
                 // Nodes of a service are listed by their peers; listing their keys, too, would name them
@@ -109,15 +117,14 @@ async fn members(ctx: &Context) -> Vec<Value> {
         }
         roles.remove(&own);
         all.extend(roles.into_iter().map(|(member, role)| {
-            let shown = json!({ "group_id": id, "member": member, "role": role });
-            with_address(shown, &network.reachability(id, &member))
+            known(member.to_string(), role, &network.reachability(id, &member))
         }));
     }
     all
 }
 
 /// `GET /api/v1/peers`
-async fn list(State(ctx): State<Context>) -> HandlerResult {
+async fn list(State(ctx): State<Context>) -> Result<Json<PeerList>, ApiError> {
     let network = &ctx.node.network();
     let connected = network.peers();
     let kept = network.kept_peers();
@@ -127,30 +134,29 @@ async fn list(State(ctx): State<Context>) -> HandlerResult {
     let peers = ids.into_iter().map(|peer| {
         let info = connected.get(&peer);
         let common = groups.iter().filter(|(_, peers)| peers.contains(&peer)).map(|(id, _)| id);
-        let entry = kept.get(&peer);
-        let shown = json!({
-            "address": info.and_then(|info| info.address.as_ref()),
-            "addresses": entry.map(|entry| &entry.addresses),
-            "agent": info.map(|info| &info.agent),
-            "kept": entry.map(|entry| entry.kind),
-            "groups": common.collect::<Vec<_>>(),
-        });
-        with_address(shown, &network.peer_reachability(peer))
+        let (entry, found) = (kept.get(&peer), network.peer_reachability(peer));
+        Peer {
+            address: info.and_then(|info| info.address.as_ref()).map(ToString::to_string),
+            addresses: entry.map(|entry| strings(&entry.addresses)),
+            agent: info.map(|info| info.agent.clone()),
+            kept: entry.map(|entry| entry.kind.name().to_owned()),
+            groups: strings(common),
+            tried: tried(&found),
+            reach: reach(&found),
+        }
     });
-    let peers: Vec<Value> = peers.collect();
+    let peers = peers.collect();
     let mut seeds = Vec::new();
-    for group in ctx.node.groups() {
-        for asked in network.asked(group.id()) {
-            let mut shown = json!(asked);
-            shown["group_id"] = json!(group.id());
-            seeds.push(shown);
+    for (group, _) in &groups {
+        for SeedLookup { url, time_ms, members, error } in network.asked(*group) {
+            seeds.push(AskedSeed { group_id: group.to_string(), url, time_ms, members, error });
         }
     }
-    Ok(Json(json!({ "peers": peers, "members": members(&ctx).await, "seeds": seeds })))
+    Ok(Json(PeerList { peers, members: members(&ctx).await, seeds }))
 }
 
 /// `POST /api/v1/peers`
-async fn add(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+async fn add(State(ctx): State<Context>, input: JsonInput) -> Result<Json<AddedPeers>, ApiError> {
     let texts = input.required_texts("addresses")?;
     if texts.is_empty() || texts.len() > MAX_ADDED_ADDRESSES {
         return Err(ApiError::invalid(format!("addresses: 1 to {MAX_ADDED_ADDRESSES} multiaddrs")));
@@ -167,29 +173,32 @@ async fn add(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let network = &ctx.node.network();
     let dials = addresses.into_iter().map(|address| async move {
         let Added { peer, kept, error } = network.add_peer(address.clone(), DIAL_TIMEOUT).await;
-        json!({
-            "address": address,
-            "peer_id": peer.map(|peer| peer.to_string()),
-            "kept": kept,
-            "connected": error.is_none(),
-            "error": error,
-        })
+        let (address, peer_id) = (address.to_string(), peer.map(|peer| peer.to_string()));
+        AddedPeer { address, peer_id, kept, connected: error.is_none(), error }
     });
-    Ok(Json(json!({ "added": futures::future::join_all(dials).await })))
+    Ok(Json(AddedPeers { added: futures::future::join_all(dials).await }))
 }
 
 /// `POST /api/v1/peers/remove`
-async fn remove(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+async fn remove(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<RemovedPeer>, ApiError> {
     let text = input.required_text("peer_id")?;
     let peer: PeerId = text.parse().map_err(|_| {
         ApiError::invalid("peer_id: expected an id like 16Uiu2HA..., as GET /api/v1/peers shows it")
     })?;
     let known = ctx.node.network().remove_peer(peer).await;
-    Ok(Json(json!({ "peer_id": peer.to_string(), "known": known })))
+    Ok(Json(RemovedPeer { peer_id: peer.to_string(), known }))
 }
 
 /// `GET /api/v1/node/:gid/peers`
-async fn introduce(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+async fn introduce(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+) -> Result<Json<Introduction>, ApiError> {
     let group = ctx.hosted(&gid)?;
-    Ok(Json(json!(ctx.node.network().introduction(group.id()))))
+    let quorate_p2p::Introduction { network, peer_id, addresses, members } =
+        ctx.node.network().introduction(group.id());
+    Ok(Json(Introduction { network, peer_id, addresses: strings(addresses), members }))
 }

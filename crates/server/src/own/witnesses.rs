@@ -2,13 +2,13 @@
 
 use axum::Json;
 use axum::extract::{Path, State};
+use quorate_client::answers::own::{ForkProof, Witness, WitnessList};
 use quorate_ledger::ids::GroupId;
 use quorate_node::witness::{self, DEFAULT_INTERVAL_MS, Pair, WitnessError};
-use serde_json::json;
 
 use crate::http::input::JsonInput;
 use crate::routes::{Endpoint, endpoint, may, must};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context, blocking};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -52,20 +52,13 @@ fn pair_of(input: &JsonInput) -> Result<Pair, ApiError> {
     Ok(Pair { group_id, witness_id })
 }
 
-/// Runs work that waits for the disk.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, ApiError> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| ApiError::internal(error.to_string()))
-}
-
 /// `GET /api/v1/witnesses`
-async fn list(State(ctx): State<Context>) -> HandlerResult {
-    Ok(Json(json!({ "witnesses": ctx.node.witnesses().list(|_| true) })))
+async fn list(State(ctx): State<Context>) -> Result<Json<WitnessList>, ApiError> {
+    Ok(Json(WitnessList { witnesses: ctx.node.witnesses().list(|_| true) }))
 }
 
 /// `POST /api/v1/witnesses`
-async fn add(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+async fn add(State(ctx): State<Context>, input: JsonInput) -> Result<Json<Witness>, ApiError> {
     let (pair, every_ms) =
         (pair_of(&input)?, input.number("every_ms")?.unwrap_or(DEFAULT_INTERVAL_MS));
     let group = ctx.hosted(&pair.group_id.to_string())?;
@@ -74,7 +67,7 @@ async fn add(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
 }
 
 /// `POST /api/v1/witnesses/remove`
-async fn remove(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+async fn remove(State(ctx): State<Context>, input: JsonInput) -> Result<Json<Witness>, ApiError> {
     let pair = pair_of(&input)?;
     Ok(Json(blocking(move || witness::remove(&ctx.node, pair)).await??))
 }
@@ -83,7 +76,7 @@ async fn remove(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
 async fn fork(
     State(ctx): State<Context>,
     Path((gid, number)): Path<(String, String)>,
-) -> HandlerResult {
+) -> Result<Json<ForkProof>, ApiError> {
     let missing = || {
         ApiError::missing("this node has no such proof of a fork")
             .hint("`forks` in GET /api/v1/group/{group_id}/status lists the proofs")

@@ -4,7 +4,6 @@ use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_consensus::core::Leadership;
 use quorate_ledger::block::BlockInfo;
 use quorate_ledger::codec::Canonical;
 use quorate_ledger::ids::{BlockId, TrxId};
@@ -12,12 +11,7 @@ use quorate_ledger::proto::ProtoBlock;
 use quorate_ledger::view::View;
 use quorate_node::groups::AskError;
 use quorate_node::groups::blocks::Group;
-use quorate_node::groups::cft::Live;
-use quorate_node::node::Hosted;
-use quorate_node::waiting::{self, Standstill};
-use quorate_p2p::clocks;
 use quorate_replica::api::QueryError;
-use quorate_replica::blocks::api::{REFUSED, Silence};
 use quorate_replica::blocks::query::Certified;
 use serde_json::{Value, json};
 
@@ -191,80 +185,4 @@ pub async fn genesis(State(ctx): State<Context>, Path(gid): Path<String>) -> Han
         "announce": to_json(&documents.announce)?,
         "proof": to_json(&documents.bundle)?,
     })))
-}
-
-/// `GET /api/v1/group/:gid/status`
-pub async fn status(
-    State(ctx): State<Context>,
-    Extension(pass): Extension<Authorization>,
-    Path(gid): Path<String>,
-) -> HandlerResult {
-    let group = ctx.hosted(&gid)?;
-    let peers = ctx.node.network().group_peers(group.id()).len();
-    let mut shown = match &group {
-        Hosted::Group(group) => {
-            let live = group.live();
-            let status = &live.status;
-            let context = group.port().context();
-            let view = context.views.last();
-            let leader = |of: Leadership| view?.producer(of.leader).map(|producer| producer.member);
-            json!({
-                "protocol": view.map(|view| view.protocol.name()),
-                "leader": status.leadership.and_then(leader).map(|key| key.to_string()),
-                "regency": status.leadership.map(|leadership| leadership.regency),
-                "block_format": view.map(|view| view.format),
-                "clock": clocks::status(status.last_update),
-                "first": status.first,
-                "lacks_ids": status.lacks_ids,
-                "head": status.head,
-                "head_hash": status.head_hash,
-                "epoch": status.epoch,
-                "view": status.view,
-                "producing": status.producing,
-                "syncing": status.syncing,
-                "ready": status.ready,
-                "last_update": status.last_update,
-                "pool": status.pool,
-                "stalled": live.stalled,
-                "silent": status.silence.and_then(Silence::reason),
-                "refused": status.refused.then_some(REFUSED),
-            })
-        }
-        Hosted::Service(service) => service_status(&service.live()),
-    };
-    let waiting = Standstill::of(&group, &ctx.node.network());
-    shown["waiting_for"] = json!(waiting.map(|waiting| waiting.to_json(waiting::now_ms())));
-    shown["health"] = json!(quorate_node::health::of(&ctx.node, &group));
-    shown["group_id"] = json!(group.id());
-    shown["peers"] = json!(peers);
-    shown["owner"] = json!(group.is_owner());
-    let witnesses = &ctx.node.witnesses();
-    shown["witnesses"] =
-        witnesses.list(|pair| pair.group_id == group.id() && pass.sees(pair.witness_id)).into();
-    shown["forks"] = ctx.node.forks().list(group.id()).into();
-    Ok(Json(shown))
-}
-
-/// The status of a member of a `cft` group. The head is the last committed transaction, which is
-/// always a signature.
-fn service_status(live: &Live) -> Value {
-    let status = &live.status;
-    json!({
-        "head": status.committed.seqno,
-        "head_hash": null,
-        "clock": clocks::status(live.updated_ns),
-        "view": status.view,
-        "committed_transaction_id": status.committed.to_string(),
-        "last_transaction_id": status.last.to_string(),
-        "node_id": status.node_id.to_string(),
-        "leader": status.leader.map(|id| id.to_string()),
-        "role": live.role(),
-        "producing": live.leads(),
-        "syncing": status.joining,
-        "ready": !status.joining && status.stopped.is_none(),
-        "last_update": live.updated_ns,
-        "pool": 0,
-        "stalled": live.stalled,
-        "stopped": status.stopped,
-    })
 }

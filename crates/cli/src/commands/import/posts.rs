@@ -34,9 +34,9 @@ struct Importer<'a> {
 }
 
 pub async fn run(api: &Api, args: &ImportPostsArgs) -> Result<Report> {
-    let status = api.own(&args.group, "status").await?;
+    let status = api.status(&args.group).await?;
     let group = args.group.parse().map_err(|_| CliError::usage("the group's id is no UUID"))?;
-    if status["protocol"] == "poa" {
+    if status.blocks().is_some_and(|blocks| blocks.protocol.as_deref() == Some("poa")) {
         print_note(&format!(
             "a poa group takes an epoch for each change of author; for many posts, first run\n  \
              quorate consensus change {group} --protocol bft --wait"

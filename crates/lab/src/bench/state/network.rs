@@ -159,8 +159,8 @@ impl Network {
         while began.elapsed() < PATIENCE {
             let mut heads = Vec::new();
             for member in &self.group.members {
-                let status = member.api.own(&self.group.id, "status").await.unwrap_or_default();
-                heads.push(status["head"].as_u64().filter(|_| status["pool"] == 0));
+                let status = member.api.status(&self.group.id).await.ok();
+                heads.push(status.filter(|status| status.pool == 0).map(|status| status.head));
             }
             heads.dedup();
             if let [Some(head)] = heads[..] {

@@ -79,7 +79,7 @@ fn each_situation_has_its_verdict() {
     for (facts, expected) in cases {
         let health = judge(&facts);
         let spare = health.voters.expect("there are voters").spare;
-        assert_eq!((health.state, health.works, health.ready, spare), expected, "{facts:?}");
+        assert_eq!((&*health.state, health.works, health.ready, spare), expected, "{facts:?}");
         assert_eq!(health.at_risk, facts.voters.iter().any(|voter| voter.absence.is_some()));
     }
     assert_eq!(judge(&Facts::default()).voters, None);

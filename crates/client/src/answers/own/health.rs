@@ -1,0 +1,84 @@
+//! A node's judgement of a group. A *voter* is a producer, a trusted node of a `cft` group, or a member of a
+//! parallel chain.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// How much a finding matters.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Level {
+    /// The group works, and the operator should act.
+    Warning,
+    /// The group does not work as it should, but callers gain nothing by asking another node.
+    Fault,
+    /// The group does not work on this node, and callers should ask another one.
+    // A level of a later release counts as the worst.
+    #[serde(other)]
+    Unready,
+}
+
+/// One thing that is wrong.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Finding {
+    /// An identifier for programs.
+    pub code: String,
+    pub level: Level,
+    pub message: String,
+    /// What to do, if the message does not say it.
+    pub remedy: Option<String>,
+    /// The voter that it is about.
+    pub member: Option<String>,
+    /// A few words that follow "the group". They name no member, path or address.
+    #[serde(skip)]
+    pub summary: &'static str,
+}
+
+impl Finding {
+    /// The same finding with this remedy.
+    #[must_use]
+    pub fn remedy(self, remedy: impl Into<String>) -> Self {
+        Self { remedy: Some(remedy.into()), ..self }
+    }
+}
+
+/// The count of a group's voters.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Voters {
+    pub total: usize,
+    /// Those of which this node knows nothing that keeps them from voting.
+    pub available: usize,
+    /// Those among the available ones to which this node has no connection, and needs none.
+    pub unknown: usize,
+    /// How many the group needs to make progress.
+    pub needed: usize,
+    /// How many more may fail. Negative if the group lacks some.
+    pub spare: i64,
+}
+
+/// The judgement of a group or parallel chain.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Health {
+    /// The code of the first finding; `at_risk` if that is about a voter, `ok` without findings.
+    pub state: String,
+    /// The same in a few words that follow "the group".
+    pub summary: String,
+    /// Whether all findings are warnings.
+    pub works: bool,
+    /// Whether callers should use this node for the group.
+    pub ready: bool,
+    /// Whether a voter cannot vote.
+    pub at_risk: bool,
+    /// How many blocks or transactions this node lacks while it counts as behind, else 0.
+    pub behind: u64,
+    /// Null while this node does not know the voters.
+    pub voters: Option<Voters>,
+    /// What is wrong. The first finding gives the state.
+    pub findings: Vec<Finding>,
+    /// The group's parallel chains that this node follows, by title.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(no_recursion)]
+    pub chains: BTreeMap<String, Health>,
+}

@@ -1,0 +1,148 @@
+//! The status of a group on one node.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{FoundFork, Health, Witness};
+
+/// How far a group is on this node, and what is wrong with it.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct GroupStatus {
+    pub group_id: String,
+    /// Whether this node's member owns the group.
+    pub owner: bool,
+    /// The number of the group's connected peers.
+    pub peers: usize,
+    /// The last block; in a `cft` group the seqno of the last committed transaction.
+    pub head: u64,
+    /// Null in a `cft` group.
+    pub head_hash: Option<String>,
+    pub view: u64,
+    /// The leader's key or node id; null if there is none.
+    pub leader: Option<String>,
+    /// Whether this node is a producer; in a `cft` group, whether it leads.
+    pub producing: bool,
+    pub syncing: bool,
+    /// Whether the group can be used on this node: its genesis is known and checked.
+    pub ready: bool,
+    /// The time of the head, in nanoseconds since the Unix epoch.
+    pub last_update: i64,
+    /// How many trxs wait to be ordered.
+    pub pool: usize,
+    /// Why this node cannot write to its disk.
+    pub stalled: Option<String>,
+    /// Null while the group makes progress.
+    pub waiting_for: Option<Standstill>,
+    /// Absent before release 0.2.0.
+    pub clock: Option<Clock>,
+    /// Absent before release 0.3.0.
+    pub health: Option<Health>,
+    #[serde(default)]
+    pub witnesses: Vec<Witness>,
+    #[serde(default)]
+    pub forks: Vec<FoundFork>,
+    #[serde(flatten)]
+    pub kind: KindStatus,
+}
+
+impl GroupStatus {
+    /// The fields that only a `poa` or `bft` group has.
+    #[must_use]
+    pub const fn blocks(&self) -> Option<&BlocksStatus> {
+        if let KindStatus::Blocks(blocks) = &self.kind { Some(blocks) } else { None }
+    }
+
+    /// The fields that only a `cft` group has.
+    #[must_use]
+    pub const fn cft(&self) -> Option<&CftStatus> {
+        if let KindStatus::Cft(cft) = &self.kind { Some(cft) } else { None }
+    }
+}
+
+/// The fields of a status that depend on the kind of the group.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[serde(untagged)]
+pub enum KindStatus {
+    Blocks(BlocksStatus),
+    Cft(CftStatus),
+}
+
+/// The status of a `poa` or `bft` group.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct BlocksStatus {
+    pub epoch: u64,
+    /// The protocol in force; null until the genesis is known.
+    pub protocol: Option<String>,
+    pub block_format: Option<u8>,
+    /// How many leaders the view has had before the present one.
+    pub regency: Option<u64>,
+    /// The first block that this node has.
+    #[serde(default)]
+    pub first: u64,
+    /// Of how many earlier blocks this node lacks the trx ids, without which it cannot order.
+    #[serde(default)]
+    pub lacks_ids: u64,
+    /// Why this producer sends no protocol messages.
+    pub silent: Option<String>,
+    /// Why peers refuse this node the blocks.
+    pub refused: Option<String>,
+}
+
+/// The status of a `cft` group.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct CftStatus {
+    pub node_id: String,
+    pub role: Option<String>,
+    pub committed_transaction_id: String,
+    pub last_transaction_id: String,
+    /// Why the group has stopped on this node.
+    pub stopped: Option<String>,
+}
+
+/// This machine's clock against those of its peers and the time of the last block.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Clock {
+    /// Negative if it is behind their median; null if no peer has told its time.
+    pub ahead_of_peers_ms: Option<i64>,
+    /// The number of those peers.
+    pub compared_with: usize,
+    pub behind_last_block_ms: i64,
+    /// What is wrong with the clock.
+    pub wrong: Option<String>,
+}
+
+/// What a group waits for while it makes no progress.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Standstill {
+    /// What makes no progress, such as `epoch` or `election`.
+    pub what: String,
+    /// When this node last saw progress (RFC 3339).
+    pub since: String,
+    pub seconds: u64,
+    /// Empty if this node cannot tell who is missing.
+    pub members: Vec<AwaitedMember>,
+    /// How many members have done their part, if this node can tell.
+    pub there: Option<usize>,
+    /// How many members have to do their part.
+    pub needed: usize,
+}
+
+/// A member whose part is missing.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct AwaitedMember {
+    /// Its key; for a node of a `cft` group the node's id.
+    pub key: String,
+    /// The peer that has the member, if known.
+    pub peer: Option<String>,
+    /// The address at which this node has tried to reach it, if any.
+    pub address: Option<String>,
+    /// For a node of a `cft` group: the address of its API, as the ledger has it.
+    pub api_address: Option<String>,
+    /// When it was last heard (RFC 3339).
+    pub since: String,
+    pub seconds: u64,
+    /// Why it cannot be reached, if known.
+    pub reason: Option<String>,
+    /// The same as an identifier for programs.
+    pub reason_code: Option<String>,
+}

@@ -1,0 +1,109 @@
+//! The status of a group of any kind.
+
+use axum::extract::{Path, State};
+use axum::{Extension, Json};
+use quorate_client::answers::own::{BlocksStatus, CftStatus, Clock, GroupStatus, KindStatus};
+use quorate_node::node::Hosted;
+use quorate_node::{health, waiting};
+use quorate_p2p::clocks;
+use quorate_replica::blocks::api::{REFUSED, Silence};
+
+use crate::http::access::Authorization;
+use crate::{ApiError, Context};
+
+/// `GET /api/v1/group/:gid/status`
+pub async fn status(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+) -> Result<Json<GroupStatus>, ApiError> {
+    let (group, node) = (ctx.hosted(&gid)?, &ctx.node);
+    let id = group.id();
+    let (group_id, owner) = (id.to_string(), group.is_owner());
+    let peers = node.network().group_peers(id).len();
+    let waiting_for = waiting::of(&group, node.network());
+    let health = Some(health::of(node, &group));
+    let witnesses = node.witnesses().list(|pair| pair.group_id == id && pass.sees(pair.witness_id));
+    let forks = node.forks().list(id);
+    Ok(Json(match &group {
+        Hosted::Group(group) => {
+            let (live, context) = (group.live(), group.port().context());
+            let (status, view) = (&live.status, context.views.last());
+            let leader = status.leadership.and_then(|of| view?.producer(of.leader));
+            let kind = KindStatus::Blocks(BlocksStatus {
+                epoch: status.epoch.0,
+                protocol: view.map(|view| view.protocol.name().to_owned()),
+                block_format: view.map(|view| view.format.0),
+                regency: status.leadership.map(|leadership| leadership.regency),
+                first: status.first.0,
+                lacks_ids: status.lacks_ids,
+                silent: status.silence.and_then(Silence::reason),
+                refused: status.refused.then(|| REFUSED.to_owned()),
+            });
+            GroupStatus {
+                head: status.head.0,
+                head_hash: Some(status.head_hash.to_string()),
+                view: status.view.0,
+                leader: leader.map(|producer| producer.member.to_string()),
+                producing: status.producing,
+                syncing: status.syncing,
+                ready: status.ready,
+                last_update: status.last_update,
+                pool: status.pool,
+                stalled: live.stalled.clone(),
+                clock: Some(clock(status.last_update)),
+                group_id,
+                owner,
+                peers,
+                waiting_for,
+                health,
+                witnesses,
+                forks,
+                kind,
+            }
+        }
+        Hosted::Service(service) => {
+            let live = service.live();
+            let status = &live.status;
+            let kind = KindStatus::Cft(CftStatus {
+                node_id: status.node_id.to_string(),
+                role: live.role().map(str::to_owned),
+                committed_transaction_id: status.committed.to_string(),
+                last_transaction_id: status.last.to_string(),
+                stopped: status.stopped.clone(),
+            });
+            GroupStatus {
+                head: status.committed.seqno,
+                head_hash: None,
+                view: status.view,
+                leader: status.leader.map(|id| id.to_string()),
+                producing: live.leads(),
+                syncing: status.joining,
+                ready: !status.joining && status.stopped.is_none(),
+                last_update: live.updated_ns,
+                pool: 0,
+                stalled: live.stalled.clone(),
+                clock: Some(clock(live.updated_ns)),
+                group_id,
+                owner,
+                peers,
+                waiting_for,
+                health,
+                witnesses,
+                forks,
+                kind,
+            }
+        }
+    }))
+}
+
+/// `last_block` is the time of the group's last block, in nanoseconds.
+fn clock(last_block: i64) -> Clock {
+    let found = clocks::compare();
+    Clock {
+        ahead_of_peers_ms: found.map(|found| found.ahead_ms),
+        compared_with: found.map_or(0, |found| found.peers),
+        behind_last_block_ms: (last_block / 1_000_000 - waiting::now_ms().cast_signed()).max(0),
+        wrong: clocks::wrong(last_block),
+    }
+}
