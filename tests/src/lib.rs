@@ -31,6 +31,7 @@
 //! | `database` | the key-value API in groups of all kinds: conditions, encryption, writers, and its tutorial |
 //! | `disk` | the data directory: full, limited in size, and searched for secrets |
 //! | `documents` | links and commands of the documents |
+//! | `examples`, `verifying_client` | the Rust libraries: their examples, and a client behind a proxy that lies |
 //! | `first_minutes` | installing, the tour in a hurry, files and requests as people write them |
 //! | `commands` | the command line: exit codes, one JSON object, errors that say what to do |
 //! | `clients/` | third-party clients in Python (`make test-clients`) |

@@ -7,7 +7,7 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 use quorate_tests::root;
 
 /// What each crate of ours may name. Everything else is forbidden.
-const ARROWS: [(&str, &[&str]); 15] = [
+const ARROWS: [(&str, &[&str]); 16] = [
     ("commit", &[]),
     ("derive", &[]),
     ("crypto", &[]),
@@ -18,6 +18,7 @@ const ARROWS: [(&str, &[&str]); 15] = [
     ("testbed", &["crypto", "ledger", "consensus"]),
     ("simulator", &["crypto", "ledger", "consensus", "replica", "storage", "testbed"]),
     ("client", &["crypto", "ledger"]),
+    ("examples", &["ledger", "client"]),
     ("node", &["crypto", "ledger", "consensus", "replica", "storage", "client"]),
     ("cli", &["commit", "crypto", "ledger", "consensus", "replica", "storage", "client", "node"]),
     (

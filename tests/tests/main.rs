@@ -19,6 +19,7 @@ mod disk;
 mod documents;
 mod dropped;
 mod durability;
+mod examples;
 mod first_minutes;
 mod health;
 mod import;
@@ -39,6 +40,7 @@ mod services;
 mod signed;
 mod stream;
 mod value_proofs;
+mod verifying_client;
 mod walkthrough;
 mod witness;
 

@@ -4,12 +4,14 @@
 //! |---|---|
 //! | [`answers`] | the types of all answers |
 //! | [`calls`] | one method for each call, on [`Api`] or [`KvApi`] |
+//! | [`group`] | reads and writes maps, and verifies each answer from a seed |
 //! | [`http`] | requests, timeouts and errors |
 //! | [`stream`] | follows the events of a group |
 //! | [`tls`] | which servers a client trusts |
 
 pub mod answers;
 pub mod calls;
+pub mod group;
 pub mod http;
 mod limits;
 pub mod stream;

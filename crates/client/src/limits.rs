@@ -2,3 +2,16 @@
 
 /// Maximum size of an event, in bytes: enough for a block's content and writes in base64.
 pub const MAX_EVENT: usize = 256 * 1024 * 1024;
+
+/// Keys of a `cft` group whose latest write a verifying client remembers: about a megabyte.
+pub const MAX_REMEMBERED_KEYS: usize = 10_000;
+
+/// Entries before the `seen` of an earlier run in which it looks for later writes. The node makes
+/// a receipt for each.
+pub const MAX_RECALLED: u64 = 1000;
+
+/// Signatures in a row that it passes over at the beginning of those entries. Each election adds one.
+pub const MAX_SIGNATURES_IN_A_ROW: u64 = 100;
+
+/// Recoveries of a `cft` group that it follows from the seed.
+pub const MAX_RECOVERIES: usize = 100;

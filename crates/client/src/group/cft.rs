@@ -1,0 +1,304 @@
+//! Verified answers of `cft` groups.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_crypto::hash::{Digest, sha256};
+use quorate_ledger::ccf::entry::leaf_of;
+use quorate_ledger::ccf::maps::{
+    GENESIS, IDEMPOTENCY, SERVICE_HANDOVERS, SERVICE_INFO, ServiceInfo, is_reserved, read_row,
+};
+use quorate_ledger::ccf::notary::hands_over;
+use quorate_ledger::ccf::receipt::ProofStep;
+use quorate_ledger::ccf::tree::parent;
+use quorate_ledger::ccf::{Receipt, Transaction, TxId};
+use quorate_ledger::cft::root::Lineage;
+use quorate_ledger::codec::Writer;
+use quorate_ledger::proofs::{ProofError, ProvedEntry, Trust, WriteFile};
+use reqwest::Method;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{
+    Committed, Error, Group, OTHER_HISTORY, OTHER_KEY, OTHER_REQUEST, Position, Proved, Write,
+    require,
+};
+use crate::ApiError;
+use crate::limits::{MAX_RECALLED, MAX_RECOVERIES, MAX_REMEMBERED_KEYS, MAX_SIGNATURES_IN_A_ROW};
+use crate::stream::Events;
+
+/// How long the node may take to send one entry.
+const ENTRY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// What the client has verified of such a group.
+#[derive(Debug)]
+pub(super) struct Known {
+    /// The service's certificate, PEM.
+    certificate: Option<String>,
+    /// The seqno of the newest write to each key that the client has seen.
+    latest: BTreeMap<(String, Vec<u8>), u64>,
+    /// The seqno of the `seen` of an earlier run, and the oldest entry that the client has linked to it.
+    recalled: Option<(u64, Position)>,
+}
+
+impl Known {
+    pub(super) fn after(seen: Option<Position>) -> Self {
+        let recalled = seen.map(|seen| (seen.block, seen));
+        Self { certificate: None, latest: BTreeMap::new(), recalled }
+    }
+
+    fn remember(&mut self, Transaction { id, writes, .. }: &Transaction) {
+        for (map, key, _) in writes.iter().filter(|(map, ..)| !is_reserved(map)) {
+            let latest = self.latest.entry((map.to_owned(), key.to_vec())).or_default();
+            *latest = id.seqno.max(*latest);
+        }
+        if self.latest.len() > MAX_REMEMBERED_KEYS {
+            // Half of the keys go at once, so that sorting is rare.
+            let mut seqnos = Vec::from_iter(self.latest.values().copied());
+            let middle = *seqnos.select_nth_unstable(self.latest.len() / 2).1;
+            self.latest.retain(|_, seqno| *seqno > middle);
+        }
+    }
+}
+
+/// An entry with its receipt, not yet verified.
+#[derive(Deserialize)]
+struct Frame {
+    entry: String,
+    receipt: Value,
+}
+
+impl Frame {
+    fn decode(&self) -> Result<(Transaction, Position), ProofError> {
+        let bytes =
+            STANDARD.decode(&self.entry).map_err(|error| ProofError::Base64("entry", error))?;
+        let (transaction, hash) = (Transaction::decode_public(&bytes)?, leaf_of(&bytes)?);
+        let TxId { view, seqno } = transaction.id;
+        Ok((transaction, Position { view, block: seqno, hash }))
+    }
+
+    /// The roots of the full subtrees left of the entry, the smallest first. They cover all earlier
+    /// entries. The receipt of a signature has none.
+    fn edge(&self) -> Vec<Digest> {
+        let path = Receipt::deserialize(&self.receipt).map(|receipt| receipt.proof);
+        let left = |step| if let ProofStep::Left(root) = step { Some(root.0) } else { None };
+        path.unwrap_or_default().into_iter().filter_map(left).collect()
+    }
+}
+
+impl Group {
+    /// Trusts this certificate (PEM) of a `cft` group's service. A recovery without the old key cuts
+    /// a service off from its seed, and its operator must then hand out the certificate.
+    pub fn trust_service(&mut self, certificate: String) {
+        self.cft.certificate = Some(certificate);
+    }
+
+    /// Follows the signatures from the seed, or from the trusted certificate, to the present one.
+    async fn learn_certificate(&mut self) -> Result<(), Error> {
+        let network = self.ask("node/network").await?;
+        let present = network["service_certificate"].as_str().unwrap_or_default();
+        if self.cft.certificate.as_deref().map(str::trim) == Some(present.trim()) {
+            return Ok(());
+        }
+        let path = self.path(&format!("app/kv/{GENESIS}/owner_signature"));
+        let statement = self.api.call(Method::GET, &path, Vec::new(), &[]).await?.body;
+        let is_first = |certificate: &str| {
+            let lineage = Lineage::new(&statement, vec![certificate.to_owned()], &[]);
+            lineage.verify(&self.descriptor.owner).is_ok()
+        };
+        let mut trusted = self.cft.certificate.clone();
+        if trusted.is_some() || !is_first(present) {
+            let (certificates, handovers) = self.recoveries().await?;
+            for later in certificates {
+                let follows = |old: &str| handovers.iter().any(|h| hands_over(old, &later, h));
+                if trusted.as_deref().map_or_else(|| is_first(&later), follows) {
+                    trusted = Some(later);
+                }
+            }
+            let why = "no chain of signatures leads from the seed to the service's certificate";
+            require(trusted.as_deref() == Some(present), why)?;
+        }
+        // A recovery from an old ledger drops committed entries.
+        (self.cft.certificate, self.unmatched) = (Some(present.to_owned()), self.seen);
+        Ok(())
+    }
+
+    /// What the node says about the service's certificates in order, and about their handovers.
+    async fn recoveries(&self) -> Result<(Vec<String>, Vec<Vec<u8>>), ApiError> {
+        fn values<'a>(page: &'a Value, list: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+            let rows = page[list].as_array().into_iter().flatten().take(2 * MAX_RECOVERIES);
+            rows.filter_map(|row| row["value"].as_str())
+        }
+        // A recovery writes the row twice: with the new certificate, and when the service opens.
+        let (key, limit) = ("%00".repeat(8), 2 * MAX_RECOVERIES);
+        let path = format!("app/history?map={SERVICE_INFO}&key={key}&order=oldest&limit={limit}");
+        let history = self.ask(&path).await?;
+        let handovers = self.ask(&format!("app/kv/{SERVICE_HANDOVERS}")).await?;
+        let service = |row: &str| read_row::<ServiceInfo>(SERVICE_INFO, row.as_bytes()).ok();
+        Ok((
+            values(&history, "changes").filter_map(service).map(|service| service.cert).collect(),
+            values(&handovers, "entries").filter_map(|row| STANDARD.decode(row).ok()).collect(),
+        ))
+    }
+
+    /// Verifies that the service's ledger has an entry that is no signature.
+    async fn verify(&mut self, frame: &Frame) -> Result<(Transaction, Position), Error> {
+        let check = |known: &Known| {
+            let trust = Trust { group: None, service: known.certificate.clone() };
+            ProvedEntry::check(&frame.receipt, Some(&frame.entry), &trust)
+        };
+        if check(&self.cft).is_err() {
+            // The client has no certificate yet, or a recovery has replaced it.
+            self.learn_certificate().await?;
+            check(&self.cft)?;
+        }
+        Ok(frame.decode()?)
+    }
+
+    /// As [`Self::verify`], and compares the entry with what the client has seen.
+    async fn accept(&mut self, frame: &Frame) -> Result<(Transaction, Position), Error> {
+        let (transaction, position) = self.verify(frame).await?;
+        self.note(position, None).await?;
+        self.cft.remember(&transaction);
+        Ok((transaction, position))
+    }
+
+    /// Opens the node's stream at an entry. With `follow` the node waits for it.
+    async fn frames(&self, first: u64, follow: bool) -> Result<Events, ApiError> {
+        let from = first.saturating_sub(1);
+        let query = format!("from={from}&type=block&proof=true&state=false&follow={follow}");
+        self.api.events(&self.path(&format!("stream?{query}"))).await
+    }
+
+    /// The next entry of a stream; `None` if the node lacks it.
+    async fn next_frame(&self, events: &mut Events) -> Result<Option<Frame>, ApiError> {
+        let next = async {
+            loop {
+                match events.next().await? {
+                    Some(event) if event.kind == "heartbeat" => {}
+                    other => return Ok(other.and_then(|e| serde_json::from_str(&e.data).ok())),
+                }
+            }
+        };
+        self.api.within(ENTRY_TIMEOUT, next).await?
+    }
+
+    /// The node's entry with this seqno, if it has one.
+    pub(super) async fn entry_at(&mut self, seqno: u64) -> Result<Option<Position>, Error> {
+        let mut events = self.frames(seqno, false).await?;
+        let Some(frame) = self.next_frame(&mut events).await? else { return Ok(None) };
+        Ok(Some(self.verify(&frame).await?.1))
+    }
+
+    /// Learns the writes between a proved entry and the `seen` of an earlier run. A receipt does not
+    /// show that its write is the key's last one; only the entries after it do.
+    async fn recall(&mut self, proved: u64) -> Result<(), Error> {
+        let Some((given, last)) = self.cft.recalled else { return Ok(()) };
+        let limit = proved.max(given.saturating_sub(MAX_RECALLED));
+        if last.block <= limit {
+            return Ok(());
+        }
+        let first = proved.max(limit.saturating_sub(MAX_SIGNATURES_IN_A_ROW));
+        let mut events = self.frames(first, false).await?;
+        // The entries extend the edge of the first one to that of the last, whose receipt so proves them all.
+        let (mut edge, mut oldest, mut transactions) = (Vec::new(), None, Vec::new());
+        for seqno in first..=last.block {
+            let frame = self.next_frame(&mut events).await?.ok_or(Error::Stale(last.block))?;
+            let (transaction, position) = frame.decode()?;
+            if oldest.is_none() {
+                edge = frame.edge();
+                if edge.is_empty() && seqno < limit {
+                    continue;
+                }
+                oldest = Some(position);
+            }
+            let is_in_place = position.block == seqno && edge.len() == seqno.count_ones() as usize;
+            require(is_in_place, OTHER_HISTORY)?;
+            if seqno == last.block {
+                require(
+                    self.verify(&frame).await?.1 == last && frame.edge() == edge,
+                    OTHER_HISTORY,
+                )?;
+            }
+            let full = edge.drain(..seqno.trailing_ones() as usize);
+            let root = full.fold(position.hash, |right, left| parent(&left, &right));
+            edge.insert(0, root);
+            transactions.push(transaction);
+        }
+        transactions.iter().for_each(|transaction| self.cft.remember(transaction));
+        self.cft.recalled = oldest.map(|oldest| (given, oldest));
+        Ok(())
+    }
+
+    pub(super) async fn latest_write(&mut self, map: &str, key: &[u8]) -> Result<Proved, Error> {
+        let place = (map.to_owned(), key.to_vec());
+        let known = self.cft.latest.get(&place).copied();
+        let file: WriteFile = match self.ask_proof((map, key), &[]).await {
+            Err(Error::Node(ApiError::Refused { status: 404, cause: None, .. })) => {
+                // A node that lacks the group answers the same, but fails here.
+                self.learn_certificate().await?;
+                let unproved =
+                    "the node knows no write of the key, and a cft group cannot prove that";
+                return Err(known.map_or(Error::Unverifiable(unproved), Error::Stale));
+            }
+            file => file?,
+        };
+        require(file.map == map && file.key == STANDARD.encode(key), OTHER_KEY)?;
+        let frame =
+            Frame { entry: file.entry.clone().unwrap_or_default(), receipt: file.receipt.clone() };
+        let (transaction, position) = self.accept(&frame).await?;
+        let value = transaction.writes.get(map, key).ok_or(Error::False(OTHER_KEY))?;
+        self.recall(position.block).await?;
+        let latest = known.max(self.cft.latest.get(&place).copied());
+        if let Some(later) = latest.filter(|latest| *latest > position.block) {
+            return Err(Error::Stale(later));
+        }
+        let proof = json!(WriteFile { group_id: Some(self.descriptor.id.to_string()), ..file });
+        Ok(Proved { value: value.map(|value| value.to_vec()), position, proof })
+    }
+
+    pub(super) async fn write_entry(
+        &mut self,
+        writes: &[Write],
+        key: &str,
+    ) -> Result<Committed, Error> {
+        if self.cft.certificate.is_none() {
+            self.learn_certificate().await?;
+        }
+        let answer = self.send(writes, key).await?;
+        let id = answer["transaction_id"].as_str().and_then(|id| id.parse::<TxId>().ok());
+        let id = id.filter(|_| answer["status"] == "Committed").ok_or(Error::NotFinal)?;
+        let mut events = self.frames(id.seqno, true).await?;
+        let frame = self.next_frame(&mut events).await?.ok_or(Error::NotFinal)?;
+        let (transaction, position) = self.accept(&frame).await?;
+        let row = transaction.writes.get(IDEMPOTENCY, key.as_bytes()).flatten();
+        require(row.is_some_and(|row| row.ends_with(&request_digest(writes).0)), OTHER_REQUEST)?;
+        Ok(Committed { transaction_id: transaction.id.to_string(), position })
+    }
+}
+
+/// The digest of a request's operations, with which the row of its idempotency key ends. It also
+/// covers the conditions, which an entry does not record.
+fn request_digest(writes: &[Write]) -> Digest {
+    let mut writer = Writer::new();
+    writer.list(writes, |writer, Write { map, key, value, expected }| {
+        writer.u8(match (expected, value) {
+            (None, Some(_)) => 2,
+            (None, None) => 3,
+            (Some(_), _) => 4,
+        });
+        writer.bytes(map.as_bytes());
+        writer.bytes(key);
+        for part in expected.iter().chain([value]) {
+            if expected.is_some() {
+                writer.u8(part.is_some().into());
+            }
+            if let Some(bytes) = part {
+                writer.bytes(bytes);
+            }
+        }
+    });
+    sha256(&writer.finish())
+}

@@ -1,0 +1,52 @@
+//! Why a verifying call has failed.
+
+use quorate_ledger::proofs::ProofError;
+use quorate_ledger::result::TrxResult;
+use quorate_ledger::seed::SeedError;
+
+use crate::ApiError;
+
+/// Why a verifying call has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The seed is malformed, or its owner has not signed it.
+    #[error(transparent)]
+    Seed(#[from] SeedError),
+    /// The node has not answered, or has refused. A refusal has no proof.
+    #[error(transparent)]
+    Node(#[from] ApiError),
+    /// The node's proof does not hold. Do not trust this node.
+    #[error(transparent)]
+    Proof(#[from] ProofError),
+    /// The answer contradicts the question, the seed or an earlier answer. Do not trust this node.
+    #[error("{0}")]
+    False(&'static str),
+    /// The answer is older than this verified block or entry. The node is behind, or hides newer data.
+    #[error("the answer is older than block {0}, which was verified before")]
+    Stale(u64),
+    /// No proof exists for this kind of answer. The client has sent no write.
+    #[error("{0}")]
+    Unverifiable(&'static str),
+    /// The write is not final on this node yet.
+    #[error("the write has not become final in time, but it still may")]
+    NotFinal,
+    /// A receipt proves that the write has changed nothing.
+    #[error("the transaction is final, but {0}")]
+    Failed(TrxResult),
+}
+
+impl Error {
+    /// Whether a key had another value than a write expected. A `cft` group has no proof of that.
+    #[must_use]
+    pub const fn is_condition_failed(&self) -> bool {
+        matches!(
+            self,
+            Self::Failed(TrxResult::ConditionFailed { .. })
+                | Self::Node(ApiError::Refused { status: 412, .. })
+        )
+    }
+}
+
+pub(super) const fn require(holds: bool, or: &'static str) -> Result<(), Error> {
+    if holds { Ok(()) } else { Err(Error::False(or)) }
+}

@@ -1,0 +1,44 @@
+//! The programs of `examples/`, and the page that quotes them.
+
+use std::process::Command;
+
+use quorate_cli::cluster::Group;
+use quorate_tests::{binary, network, root, run};
+
+/// What a program prints; `None` if it fails.
+fn example(name: &str, arguments: &[&str]) -> Option<String> {
+    let output = Command::new(binary().with_file_name(name)).args(arguments).output().expect(name);
+    eprintln!("{}", String::from_utf8_lossy(&output.stderr));
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+#[test]
+fn a_client_writes_a_value_whose_proof_holds_without_the_node() {
+    run(async {
+        let mut cluster = network();
+        cluster.start_peers(1).await.expect("a node starts");
+        let (node, file) = (cluster.node("p1"), cluster.dir().join("order.json"));
+        let group = Group::create_of("bft", node, "orders").await.expect("a group");
+        let other = Group::create_of("bft", node, "other").await.expect("a group");
+        let file = file.to_str().expect("a path in UTF-8");
+        let said = example("verifying_client", &[node.api().url(), &group.seed, file]);
+        assert_eq!(said.as_deref(), Some("final in block 2\norder 1001 is shipped\n"));
+        let said = example("check_proof", &[&group.seed, file]).expect("the proof holds");
+        assert_eq!(said, "after block 2, \"1001\" of \"public:orders\" has Some(\"shipped\")\n");
+        assert_eq!(example("check_proof", &[&other.seed, file]), None);
+        cluster.stop().await.expect("it stops well");
+    });
+}
+
+#[test]
+fn the_manual_quotes_each_program() {
+    let page = std::fs::read_to_string(root().join("docs/use/rust.md")).expect("the page");
+    for file in std::fs::read_dir(root().join("examples")).expect("the examples").flatten() {
+        let text = std::fs::read_to_string(file.path()).expect("a file");
+        if file.file_name() != "Cargo.toml" {
+            // The quote leaves out the head of the file.
+            let (_, program) = text.split_once("\n\n").expect("a head");
+            assert!(page.contains(&format!("```rust\n{program}```")), "{:?}", file.file_name());
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! The verifying Rust client, with a real node and behind a proxy that changes requests and answers.
+
+use std::sync::{Arc, Mutex};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_cli::cluster::{self, Cluster, ServiceGroup};
+use quorate_client::Api;
+use quorate_client::group::{Error, Group, Position, Write};
+use quorate_tests::{network, run};
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+
+const MAP: &str = "public:orders";
+
+/// What the proxy does wrong.
+#[derive(Clone)]
+enum Lie {
+    None,
+    /// It gives this answer to each request for the proof of a value.
+    Proof(Value),
+    /// It replaces a text in each request by another of the same length.
+    Request(String, String),
+}
+
+/// Passes one request to the node. HTTP/1.0 makes the node end its answer by closing the connection.
+async fn relay(client: TcpStream, node: String, lie: Lie) -> std::io::Result<()> {
+    let (mut client, mut request) = (BufReader::new(client), String::new());
+    while client.read_line(&mut request).await? > 2 {}
+    let length = request.lines().find_map(|line| line.strip_prefix("content-length: "));
+    let length = length.map_or(0, |length| length.parse().expect("a number"));
+    (&mut client).take(length).read_to_string(&mut request).await?;
+    match lie {
+        Lie::Proof(answer) if request.contains("prove=true") => {
+            return client.write_all(format!("HTTP/1.0 200 OK\r\n\r\n{answer}").as_bytes()).await;
+        }
+        Lie::Request(from, to) => request = request.replace(&from, &to),
+        _ => {}
+    }
+    let mut node = TcpStream::connect(node).await?;
+    node.write_all(request.replacen("HTTP/1.1", "HTTP/1.0", 1).as_bytes()).await?;
+    tokio::io::copy(&mut node, &mut client).await.map(drop)
+}
+
+/// A node with two groups of one protocol, and a proxy in front of it.
+struct World {
+    cluster: Cluster,
+    /// The id and seed of each group.
+    groups: Vec<(String, String)>,
+    proxy: Api,
+    lie: Arc<Mutex<Lie>>,
+}
+
+impl World {
+    async fn new(protocol: &str) -> Self {
+        let mut cluster = network();
+        cluster.start_peers(1).await.expect("a node starts");
+        let (node, mut groups) = (cluster.node("p1"), Vec::new());
+        for name in ["ours", "theirs"] {
+            let group = match protocol {
+                "cft" => ServiceGroup::create(node, name).await.map(|made| (made.id, made.seed)),
+                _ => cluster::Group::create_of(protocol, node, name).await.map(|g| (g.id, g.seed)),
+            };
+            groups.push(group.expect("a group"));
+        }
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let proxy = Api::new(&listener.local_addr().expect("an address").to_string(), None);
+        let lie = Arc::new(Mutex::new(Lie::None));
+        let (node, told) = (node.api().url().replace("http://", ""), Arc::clone(&lie));
+        tokio::spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                tokio::spawn(relay(client, node.clone(), told.lock().expect("a lock").clone()));
+            }
+        });
+        Self { cluster, groups, proxy, lie }
+    }
+
+    fn client(&self, group: usize, seen: Option<Position>) -> Group {
+        Group::new(self.proxy.clone(), &self.groups[group].1, seen).expect("a seed")
+    }
+
+    fn tell(&self, lie: Lie) {
+        *self.lie.lock().expect("a lock") = lie;
+    }
+
+    /// The node's answer with the proof of a key.
+    async fn proof(&self, group: usize, key: &str) -> Value {
+        let path = format!("/api/v1/group/{}/app/kv/{MAP}/{key}?prove=true", self.groups[group].0);
+        self.cluster.node("p1").api().get(&path).await.expect("a proof")
+    }
+}
+
+/// An answer whose proof has `lost` in place of the value `paid`.
+fn changed(mut answer: Value) -> Value {
+    let field = if answer["proof"]["entry"].is_string() { "entry" } else { "proof" };
+    let text = answer["proof"][field].as_str().expect("a text");
+    let mut bytes = STANDARD.decode(text).expect("base64");
+    let at = bytes.windows(4).position(|part| part == b"paid").expect("the value");
+    bytes[at..at + 4].copy_from_slice(b"lost");
+    answer["proof"][field] = STANDARD.encode(bytes).into();
+    answer
+}
+
+#[test]
+fn values_absences_and_conditions_are_proved() {
+    for (protocol, map) in [("poa", MAP), ("bft", "encrypted"), ("cft", MAP)] {
+        run(async {
+            let mut world = World::new(protocol).await;
+            let (mut group, key) = (world.client(0, None), b"\xff/ &");
+            match group.get(map, key).await {
+                Ok(found) => assert!(protocol != "cft" && found.value.is_none()),
+                Err(error) => assert!(protocol == "cft" && matches!(error, Error::Unverifiable(_))),
+            }
+            let create = [Write::put(map, key, "open").expecting(None), Write::delete(map, "old")];
+            let first = group.batch(&create, Some("once")).await.expect("the key is absent");
+            let again = group.batch(&create, Some("once")).await.expect("a repetition");
+            assert_eq!((again.position, group.seen()), (first.position, Some(first.position)));
+            let error = group.batch(&create, None).await.expect_err("the key has a value");
+            assert!(error.is_condition_failed(), "{protocol}: {error}");
+            assert_eq!(matches!(error, Error::Failed(_)), protocol != "cft");
+            assert_eq!(group.get(map, key).await.expect("a value").value, Some(b"open".into()));
+            let remove = Write::delete(map, key).expecting(Some(b"open"));
+            group.batch(&[remove], None).await.expect("the key has this value");
+            assert_eq!(group.get(map, key).await.expect("an absence").value, None);
+            let hidden = group.put("encrypted", "k", "v").await;
+            assert_eq!(matches!(hidden, Err(Error::Unverifiable(_))), protocol == "cft");
+            world.cluster.stop().await.expect("it stops well");
+        });
+    }
+}
+
+#[test]
+fn no_lie_of_a_proxy_is_believed() {
+    for protocol in ["bft", "cft"] {
+        run(async {
+            let mut world = World::new(protocol).await;
+            let mut group = world.client(0, None);
+            world.client(1, None).put(MAP, "1001", "lost").await.expect("a write");
+            group.put(MAP, "1001", "open").await.expect("a write");
+            let older = world.proof(0, "1001").await;
+            group.put(MAP, "1001", "paid").await.expect("a write");
+            group.put(MAP, "1002", "lost").await.expect("a write");
+            let (genuine, seen) = (world.proof(0, "1001").await, group.seen().expect("a block"));
+            assert_eq!(seen.to_string().parse(), Ok(seen));
+
+            let mut unsigned = genuine.clone();
+            unsigned["value"] = STANDARD.encode("lost").into();
+            let [ours, theirs] = [0, 1].map(|group| world.groups[group].0.clone());
+            for (lie, expected) in [
+                (Lie::Proof(unsigned), "paid"),
+                (Lie::Proof(changed(genuine)), "false"),
+                (Lie::Proof(older), "stale"),
+                (Lie::Proof(world.proof(0, "1002").await), "false"),
+                (Lie::Proof(world.proof(1, "1001").await), "false"),
+                (Lie::Proof(Value::Null), "false"),
+            ] {
+                world.tell(lie);
+                // The second client has only the position that an earlier run has stored.
+                for client in [&mut group, &mut world.client(0, Some(seen))] {
+                    let found = match client.get(MAP, "1001").await {
+                        Ok(found) => {
+                            String::from_utf8(found.value.expect("a value")).expect("text")
+                        }
+                        Err(Error::Stale(_)) => "stale".to_owned(),
+                        Err(Error::False(_) | Error::Proof(_)) => "false".to_owned(),
+                        Err(other) => other.to_string(),
+                    };
+                    assert_eq!(found, expected, "{protocol}");
+                }
+            }
+
+            let is_false = |error| matches!(error, Some(Error::False(_) | Error::Proof(_)));
+            world.tell(Lie::Request(ours, theirs));
+            assert!(is_false(world.client(0, None).get(MAP, "1001").await.err()), "{protocol}");
+            assert!(is_false(world.client(0, None).put(MAP, "1001", "open").await.err()));
+            world.tell(Lie::Request(STANDARD.encode("sent"), STANDARD.encode("lost")));
+            assert!(is_false(group.put(MAP, "1003", "sent").await.err()), "{protocol}");
+            // The proxy makes a condition hold.
+            let write = Write::put(MAP, "1003", "paid").expecting(Some(b"sent"));
+            assert!(is_false(group.batch(&[write], None).await.err()), "{protocol}");
+
+            world.tell(Lie::None);
+            let mut forked = world.client(0, Some(Position { hash: Default::default(), ..seen }));
+            assert!(is_false(forked.put(MAP, "1001", "open").await.err()), "{protocol}");
+            assert_eq!(group.get(MAP, "1001").await.expect("a value").value, Some(b"paid".into()));
+            world.cluster.stop().await.expect("it stops well");
+        });
+    }
+}
