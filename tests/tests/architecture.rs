@@ -7,65 +7,29 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 use quorate_tests::root;
 
 /// What each crate of ours may name. Everything else is forbidden.
-const ARROWS: [(&str, &[&str]); 16] = [
-    ("commit", &[]),
-    ("derive", &[]),
-    ("crypto", &[]),
-    ("ledger", &["crypto"]),
-    ("consensus", &["derive", "crypto", "ledger"]),
-    ("replica", &["crypto", "ledger", "consensus"]),
-    ("storage", &["crypto", "ledger", "consensus"]),
-    ("testbed", &["crypto", "ledger", "consensus"]),
-    ("simulator", &["crypto", "ledger", "consensus", "replica", "storage", "testbed"]),
-    ("client", &["crypto", "ledger"]),
-    ("examples", &["ledger", "client"]),
-    ("node", &["crypto", "ledger", "consensus", "replica", "storage", "client"]),
-    ("cli", &["commit", "crypto", "ledger", "consensus", "replica", "storage", "client", "node"]),
-    (
-        "lab",
-        &[
-            "commit",
-            "crypto",
-            "ledger",
-            "consensus",
-            "replica",
-            "storage",
-            "simulator",
-            "client",
-            "node",
-            "cli",
-        ],
-    ),
+const ARROWS: [(&str, &str); 19] = [
+    ("commit", ""),
+    ("derive", ""),
+    ("crypto", ""),
+    ("ledger", "crypto"),
+    ("consensus", "derive crypto ledger"),
+    ("replica", "crypto ledger consensus"),
+    ("storage", "crypto ledger consensus"),
+    ("testbed", "crypto ledger consensus"),
+    ("simulator", "crypto ledger consensus replica storage testbed"),
+    ("client", "crypto ledger"),
+    ("connect", "crypto ledger client"),
+    ("p2p", "crypto ledger replica storage"),
+    ("node", "crypto ledger consensus replica storage client p2p"),
+    ("server", "crypto ledger consensus replica storage client p2p node"),
+    ("examples", "ledger client"),
+    ("cli", "commit crypto ledger consensus replica storage client connect p2p node server"),
+    ("lab", "commit crypto ledger consensus replica storage simulator client p2p node server cli"),
     (
         "fuzz",
-        &[
-            "crypto",
-            "ledger",
-            "consensus",
-            "replica",
-            "storage",
-            "testbed",
-            "simulator",
-            "client",
-            "node",
-            "cli",
-        ],
+        "crypto ledger consensus replica storage testbed simulator client connect p2p node server cli",
     ),
-    (
-        "tests",
-        &[
-            "crypto",
-            "ledger",
-            "consensus",
-            "replica",
-            "storage",
-            "simulator",
-            "client",
-            "node",
-            "cli",
-            "lab",
-        ],
-    ),
+    ("tests", "crypto ledger consensus replica storage simulator client p2p node server cli lab"),
 ];
 
 /// Cryptography from outside, which crypto alone names.
@@ -176,7 +140,7 @@ fn crates_name_only_what_the_design_allows() {
     assert_eq!(found, known, "a crate without its arrows (or arrows without their crate)");
     for (name, allowed) in ARROWS {
         let named: BTreeSet<&str> = crates[name].iter().filter_map(|d| short(d)).collect();
-        let allowed: BTreeSet<&str> = allowed.iter().copied().collect();
+        let allowed: BTreeSet<&str> = allowed.split(' ').collect();
         let forbidden: Vec<_> = named.difference(&allowed).collect();
         assert!(forbidden.is_empty(), "{name} names {forbidden:?}");
     }
@@ -192,7 +156,9 @@ fn test_dependencies_follow_the_arrows_too() {
         for dependency in &package.dependencies {
             if let Some(other) = short(&dependency.name) {
                 assert!(
-                    allowed.contains(&other) || other == name || other == "testbed",
+                    allowed.split(' ').any(|one| one == other)
+                        || other == name
+                        || other == "testbed",
                     "{name} names {other} in its tests"
                 );
             }
@@ -267,6 +233,16 @@ fn the_product_has_no_simulator_and_cannot_replace_signatures() {
         let allowed = usize::from(path == "crypto/src/hook.rs");
         let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
         assert_eq!(code.filter(|line| line.contains("install_hook")).count(), allowed, "{path}");
+    }
+}
+
+#[test]
+fn a_node_contains_no_server_and_a_client_no_node() {
+    let of_node = &["axum", "libp2p", "quorate-node", "quorate-replica", "clap"][..];
+    for (name, refused) in [("node", &["axum"][..]), ("client", of_node), ("connect", of_node)] {
+        let tree = compiled(&["-p", &format!("quorate-{name}")]);
+        let found = tree.iter().find(|line| refused.iter().any(|part| line.starts_with(part)));
+        assert_eq!(found, None, "{name}");
     }
 }
 
@@ -362,7 +338,18 @@ fn chosen_limits(text: &str) -> Vec<&str> {
 
 #[test]
 fn limits_are_in_the_files_for_limits() {
-    for name in ["crypto", "ledger", "consensus", "replica", "storage", "node"] {
+    for name in [
+        "crypto",
+        "ledger",
+        "consensus",
+        "replica",
+        "storage",
+        "client",
+        "connect",
+        "p2p",
+        "node",
+        "server",
+    ] {
         let mut count = 0;
         for (path, text) in sources(name) {
             let limits = chosen_limits(&text);
@@ -378,7 +365,10 @@ fn limits_are_in_the_files_for_limits() {
 
 #[test]
 fn code_matches_on_the_protocol_so_that_the_compiler_finds_it() {
-    for name in ["ledger", "consensus", "replica", "storage", "simulator", "node", "cli", "lab"] {
+    for (name, _) in ARROWS
+        .into_iter()
+        .filter(|(name, _)| !["testbed", "fuzz", "tests", "examples"].contains(name))
+    {
         for (path, text) in sources(name) {
             for line in text.lines() {
                 let compares = ["Poa", "Bft", "Cft", "Para"].iter().any(|variant| {

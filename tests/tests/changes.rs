@@ -79,9 +79,9 @@ impl Client {
         let path = self.path(&format!("{rest}&follow=false"));
         let (mut events, mut found) = (self.api.events(&path).await.expect("a stream"), Vec::new());
         while let Some(event) = events.next().await.expect("it goes on") {
-            assert_ne!(event.kind, "error", "{event:?}");
-            if let ("write", Some(offset)) = (event.kind.as_str(), &event.offset) {
-                found.push(placed(offset, serde_json::from_str(&event.data).expect("JSON")));
+            assert_ne!(event.kind.name(), "error", "{event:?}");
+            if let ("write", Some(offset)) = (event.kind.name(), &event.offset) {
+                found.push(placed(&offset.to_string(), event.read().expect("JSON")));
             }
         }
         found

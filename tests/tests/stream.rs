@@ -268,7 +268,7 @@ fn a_stream_says_where_it_begins_in_which_history_and_that_it_has_ended() {
         let mut events = api.events(&path).await.expect("a stream");
         post().await;
         let first = events.next().await.expect("it goes on").expect("an event");
-        assert_eq!((first.kind.as_str(), first.offset.as_deref()), ("heartbeat", Some("1")));
+        assert_eq!((first.kind.name(), first.offset), ("heartbeat", "1".parse().ok()));
 
         let mut events = api.events(&format!("{path}?from=1&hashes=true")).await.expect("a stream");
         let hash =

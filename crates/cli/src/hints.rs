@@ -1,14 +1,47 @@
 //! Turns the errors of the libraries into those of commands, with hints that name commands and flags.
 
 use quorate_client::answers::error::Cause;
+use quorate_client::stream::FollowError;
 use quorate_client::{ApiError, tls};
 use serde_json::json;
 
 use crate::error::{CliError, ErrorKind};
 
-impl From<tls::FileError> for CliError {
-    fn from(error: tls::FileError) -> Self {
-        Self::failed(error.message).hint(error.hint)
+impl From<quorate_connect::Error> for CliError {
+    fn from(error: quorate_connect::Error) -> Self {
+        use quorate_connect::Error;
+        match error {
+            Error::GroupId(_) => Self::usage(error.to_string()).hint("`quorate group list` shows the ids"),
+            Error::Node(error) => error.into(),
+            Error::Ahead(error) => Self::from(error).hint(
+                "the copy is ahead of this node; it goes on when the node has caught up or, after a restore, has made new blocks",
+            ),
+            Error::Failed { message, hint } => Self::failed(message).hint(hint),
+        }
+    }
+}
+
+impl From<FollowError> for CliError {
+    fn from(error: FollowError) -> Self {
+        let message = error.to_string();
+        match error {
+            FollowError::Api(error) => error.into(),
+            FollowError::Interrupted(_) => Self::new(ErrorKind::Unreachable, message)
+                .hint("run the command again when the node is ready"),
+            FollowError::Failed(_) => Self::failed(message),
+            FollowError::OtherGroup(_) => Self::usage(message),
+            FollowError::Unsigned => Self::usage(format!("--seed does not apply: {message}"))
+                .hint("`quorate tx receipt` proves its transactions"),
+            FollowError::Start(_) => {
+                Self::usage(message).hint("--from may also be genesis or latest")
+            }
+            FollowError::OutOfOrder(..) => {
+                Self::failed(message).hint("ask another node with --api URL")
+            }
+            FollowError::WritesUnknown(_) => Self::failed(message).hint(
+                "begin with a later block, or ask a node that has executed it with this release",
+            ),
+        }
     }
 }
 

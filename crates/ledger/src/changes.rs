@@ -3,9 +3,13 @@
 //! A header covers only the [`WriteSet`]. Each node notes the rest in a [`WriteLog`] while it
 //! executes the block, and stores both as [`BlockWrites`].
 
+mod infer;
+
+pub use self::infer::infer_log;
 use crate::codec::{Canonical, CodecError, Reader, VERSION, Writer};
 use crate::limits::{MAX_ID_TEXT, MAX_REPLACED_BYTES, MAX_TRXS, MAX_VALUE, MAX_WRITES};
-use crate::state::{Key, MapName, Value, WriteSet};
+use crate::proto::{MapWrite, MapWriteOp, Trx};
+use crate::state::{Key, MapName, SYSTEM, Value, WriteSet};
 
 /// The trx that has made a write.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -14,6 +18,14 @@ pub struct Author {
     pub trx: String,
     /// Its sender's key or address. Empty in parallel chains, whose blocks do not have it.
     pub sender: String,
+}
+
+impl Author {
+    /// A trx as the author of writes.
+    #[must_use]
+    pub fn of(trx: &Trx) -> Self {
+        Self { trx: trx.trx_id.clone(), sender: trx.sender_pubkey.clone() }
+    }
 }
 
 /// What a key had before a write.
@@ -62,6 +74,20 @@ impl WriteLog {
     /// Adds a write that has no author yet.
     pub fn push(&mut self, map: &str, key: &[u8], value: Option<Value>) {
         self.writes.push((map.into(), key.into(), Version { author: None, value }));
+    }
+
+    /// Adds the writes of a trx that has taken effect.
+    pub fn extend<'a>(
+        &mut self,
+        writes: impl Iterator<Item = &'a MapWrite>,
+        author: impl FnOnce() -> Author,
+    ) {
+        let mark = self.mark();
+        for write in writes {
+            let value = (write.op() != MapWriteOp::Delete).then(|| write.value.as_slice().into());
+            self.push(&write.map, &write.key, value);
+        }
+        self.attribute(mark, author);
     }
 
     /// The present end of the log, for [`Self::attribute`].
@@ -124,7 +150,7 @@ impl BlockWrites {
             while let Some((.., version)) = log.next_if(|next| next.0 == map && *next.1 == *key) {
                 let author = version.author;
                 let earlier = last.replace(version).filter(|earlier| earlier.author != author);
-                change.overwritten.extend(earlier.filter(|_| !map.starts_with("quorate.")));
+                change.overwritten.extend(earlier.filter(|_| !map.starts_with(SYSTEM)));
             }
             match last {
                 Some(last) if last.value.as_ref() == value => change.author = last.author,

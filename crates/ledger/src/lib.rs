@@ -27,6 +27,7 @@
 //! | [`parallel`] | chains that are derived from a group's ledger, and what their members say about them |
 //! | [`group`] | a group's descriptor and genesis documents |
 //! | [`seed`] | the seed URL |
+//! | [`post`] | decrypting posts, and which of them are JSON |
 //! | [`sealed`] | encrypted values of maps |
 //! | [`state`] | named maps, write sets, and the Merkle tree over a state |
 //! | [`value_proof`] | proof that a key has a value, or none, after a block |
@@ -56,6 +57,7 @@ pub mod limits;
 pub mod merkle;
 pub mod mutants;
 pub mod parallel;
+pub mod post;
 pub mod proofs;
 pub mod proto;
 pub mod receipt;

@@ -149,3 +149,7 @@ pub const MAX_RECORD: usize = 256 * 1024;
 
 /// Longest proof of a fork, in bytes; ample for a view chain of thousands of changes.
 pub const MAX_FORK: usize = 256 * 1024 * 1024;
+
+/// Most levels of arrays and objects in a post. Recursive parsers, such as those of PostgreSQL and
+/// Python, fail on texts that are much deeper.
+pub const MAX_POST_DEPTH: usize = 128;

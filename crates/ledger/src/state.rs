@@ -26,6 +26,9 @@ use crate::changes::{Author, WriteLog};
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 pub use crate::limits::{MAX_ENTRIES, MAX_KEY, MAX_MAP_NAME, MAX_VALUE, MAX_WRITES};
 
+/// The beginning of the names of all maps that the system uses.
+pub const SYSTEM: &str = "quorate.";
+
 /// A value, shared between state, snapshots and readers.
 pub type Value = Arc<[u8]>;
 /// The name of a map: short ones need no memory of their own.

@@ -11,7 +11,6 @@
 //! | [`groups`] | runs each group and parallel chain on a thread of its own |
 //! | [`node`] | starts everything, holds the groups, stops everything |
 //! | `witness` | records the heads of groups in other groups, and looks for forks |
-//! | [`post`] | which posts are JSON |
 //! | [`tokens`] | makes, checks and revokes access tokens |
 //! | [`audit`] | records administrative acts |
 //! | [`telemetry`] | logs and metrics |
@@ -36,7 +35,6 @@ pub mod limits;
 pub mod memory;
 pub mod node;
 pub mod open_files;
-pub mod post;
 pub mod release;
 pub mod resources;
 pub mod stream;

@@ -80,10 +80,6 @@ pub const MAX_CHAINS: usize = 64;
 /// Largest number of groups that a node opens.
 pub const MAX_GROUPS: usize = 256;
 
-/// Most levels of arrays and objects in a post. Recursive parsers, such as those of PostgreSQL and
-/// Python, fail on texts that are much deeper.
-pub const MAX_DEPTH: usize = 128;
-
 /// Longest text that the program reads from a file or from standard input, in bytes: settings, a password,
 /// a certificate, a seed, a post or a value. The largest request fits, also in UTF-16.
 pub const MAX_TEXT: u64 = 4 * 1024 * 1024;

@@ -1,12 +1,10 @@
 //! Follows the ledger of a group or parallel chain from any entry on, without gaps.
 //!
 //! A stream gets its entries from a `Subscription`, only as fast as it takes them, so a slow one misses
-//! nothing. All streams of a ledger share one reader of new entries (`tail`). [`events`] and [`changes`]
-//! describe what has happened. Their offsets are the same on every node. [`history`] finds earlier writes
+//! nothing. All streams of a ledger share one reader of new entries (`tail`). [`quorate_client::stream`]
+//! describes what has happened. Their offsets are the same on every node. [`history`] finds earlier writes
 //! to a key.
 
-pub mod changes;
-pub mod events;
 pub mod history;
 pub mod index;
 pub mod shared;
@@ -18,10 +16,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_client::stream::changes::{self, Change, Placed, ValueOpener};
+use quorate_client::stream::{Filter, Offset};
 use quorate_crypto::hash::{Digest, sha256};
 use quorate_ledger::block::Block;
 use quorate_ledger::ccf::Transaction;
-use quorate_ledger::changes::{Before, BlockWrites};
+use quorate_ledger::changes::{Before, BlockWrites, infer_log};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::BlockId;
@@ -30,7 +30,6 @@ use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::ledger::Stored;
 use quorate_replica::cft::api as cft;
-use quorate_replica::executor::infer_log;
 use quorate_replica::kv;
 use quorate_replica::limits::MAX_STREAMED_BLOCKS;
 use quorate_replica::parallel::block::Block as ChainBlock;
@@ -61,6 +60,13 @@ impl StreamedLedger {
             Self::Group(Hosted::Service(service)) => service.live().committed().seqno,
             Self::Chain(chain) => chain.finality().height(),
         }
+    }
+
+    /// Decrypts its values with this node's keys.
+    #[must_use]
+    pub fn value_opener(&self) -> ValueOpener {
+        let Self::Group(group @ Hosted::Group(_)) = self else { return ValueOpener::default() };
+        ValueOpener::new(group.descriptor().cipher_key.clone(), Some(group.keys().encrypt.clone()))
     }
 
     /// Whether both are the same open ledger. A group that the node has opened again is another one.
@@ -154,7 +160,33 @@ impl FinalEntry {
 
     /// How many posts the entry has.
     fn posts(&self) -> u32 {
-        if let Self::Block { block, .. } = self { events::count_posts(block) } else { 0 }
+        if let Self::Block { block, .. } = self { changes::count_posts(block) } else { 0 }
+    }
+
+    /// How many events it has, with those that a filter would leave out.
+    #[must_use]
+    pub fn events(&self) -> u32 {
+        let writes = self.writes().map_or(0, |writes| writes.len());
+        self.posts().saturating_add(u32::try_from(writes).unwrap_or(u32::MAX))
+    }
+
+    /// The changes after `from` among some of its writes, which follow so many posts.
+    fn changes<'a>(
+        &self,
+        posts: u32,
+        some: impl Iterator<Item = Placed<'a>>,
+        filter: &Filter,
+        from: Offset,
+    ) -> Vec<Change> {
+        let (time, writes) = match self {
+            Self::Block { writes: None, .. } => return Vec::new(),
+            Self::Block { block, writes: Some(writes), .. } => (block.header.timestamp, writes),
+            Self::Derived { block, writes } => (block.timestamp, writes),
+            Self::Transaction { transaction, before, .. } => {
+                return changes::of_transaction(transaction, before, some, filter, from);
+            }
+        };
+        changes::of_writes(Offset::new(self.number(), posts), time, writes, some, filter, from)
     }
 }
 

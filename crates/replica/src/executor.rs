@@ -21,7 +21,6 @@ mod change;
 mod checked;
 pub mod committee;
 mod execute;
-mod infer;
 mod layout;
 pub mod parallel;
 pub mod proposal;
@@ -52,16 +51,14 @@ pub use checked::{CheckedTrx, DecodedTrx};
 pub use committee::Position;
 pub(crate) use execute::maps;
 pub use execute::{Executed, execute, genesis_state};
-pub use infer::infer_log;
-pub(crate) use infer::log_writes;
 pub use layout::{
-    ChainConfig, ListEntry, Proof, SYSTEM, USERS, VIEWS, ViewEntry, announced, announced_producer,
+    ChainConfig, ListEntry, Proof, USERS, VIEWS, ViewEntry, announced, announced_producer,
     announced_user, app_config, chain_config, excludes_some, holds_permissions, known_nonce,
     known_request, last_nonce, permitted, proof, proofs, views,
 };
 pub use rules::{
-    Admitted, Payload, Refusal, RuleContext, admit, admit_id, configurable, is_success, permit,
-    read_payload, sign_app_config, sign_chain_config,
+    Admitted, Payload, Refusal, RuleContext, admit, admit_id, configurable, permit, read_payload,
+    sign_app_config, sign_chain_config,
 };
 pub(crate) use rules::{admit_signature, open};
 

@@ -165,9 +165,8 @@ fn a_stream_has_the_final_writes_from_any_offset_on() {
             let read = async {
                 while events.len() < 2 {
                     let event = live.next().await.expect("open").expect("an event");
-                    events.extend(
-                        event.fields().map(|(data, _)| data).filter(|_| event.kind != "heartbeat"),
-                    );
+                    events
+                        .extend(event.read::<Value>().filter(|_| event.kind.name() != "heartbeat"));
                 }
             };
             tokio::time::timeout(LIMIT, read).await.expect("in time");

@@ -1,7 +1,6 @@
 //! Commands that follow a group.
 
 use clap::Args;
-use quorate_node::stream::events::{EventKind, Filter};
 
 use super::ServiceArgs;
 
@@ -19,7 +18,7 @@ pub struct StreamArgs {
 }
 
 /// Which events of a group a command wants.
-#[derive(Args, Clone, Debug, Default)]
+#[derive(Args, Clone, Debug)]
 pub struct Selection {
     /// Only writes to this map.
     #[arg(long)]
@@ -37,24 +36,6 @@ pub struct Selection {
     /// trusting the node. Not for cft groups.
     #[arg(long, value_name = "URL")]
     pub seed: Option<String>,
-    /// Whether to refuse the state that a node sends in place of writes that it no longer has.
-    #[arg(skip)]
-    pub without_state: bool,
-}
-
-impl Selection {
-    /// The filter that a node applies for this selection.
-    #[must_use]
-    pub fn filter(&self) -> Filter {
-        let kind = |name: &String| EventKind::ALL.into_iter().find(|kind| kind.name() == name);
-        Filter {
-            kinds: self.kinds.iter().filter_map(kind).collect(),
-            map: self.map.clone().filter(|map| !map.is_empty()),
-            prefix: self.prefix.clone().unwrap_or_default().into_bytes(),
-            key: None,
-            overwritten: true,
-        }
-    }
 }
 
 /// `quorate kv watch`.

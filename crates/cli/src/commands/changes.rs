@@ -1,13 +1,13 @@
 //! `quorate kv watch` and `quorate kv history`, for groups of every kind.
 
 use quorate_client::calls::kv::escape;
-use quorate_client::stream::StreamEvent;
+use quorate_client::stream::data::{Gap, Write};
+use quorate_client::stream::{Event, EventKind, Follower, Selection};
 use quorate_client::{Api, ApiError, KvApi};
 use serde_json::Value;
 
-use super::stream::follower::{Follower, note_missing};
-use super::stream::{each, print, service_group};
-use crate::args::{Format, HistoryArgs, Selection, ServiceArgs, WatchArgs};
+use super::stream::{each, note_missing, print, service_group};
+use crate::args::{Format, HistoryArgs, ServiceArgs, WatchArgs};
 use crate::error::Result;
 use crate::output::{print_note, text};
 
@@ -23,7 +23,7 @@ async fn follow(api: &Api, args: &WatchArgs, without_state: bool, format: Format
     let selection = Selection {
         map: Some(args.map.clone()),
         prefix: args.key.clone().or_else(|| args.prefix.clone()),
-        kinds: vec!["write".to_owned()],
+        kinds: vec![EventKind::Write],
         once: args.once,
         seed: None,
         without_state,
@@ -31,8 +31,8 @@ async fn follow(api: &Api, args: &WatchArgs, without_state: bool, format: Format
     let follower = Follower::new(api, &group, args.from.clone(), &selection).await?;
     each(follower, |event| {
         let is_other = |key: &String| {
-            matches!(event.kind.as_str(), "write" | "state")
-                && event.fields().is_some_and(|(data, _)| data["key"] != **key)
+            matches!(event.kind, EventKind::Write | EventKind::State)
+                && event.read().is_some_and(|write: Write| write.key.as_ref() != Some(key))
         };
         if !args.key.as_ref().is_some_and(is_other) {
             print(event, format, Some(&args.map));
@@ -111,20 +111,15 @@ pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()
         };
         if let Some(last) = page["missing"]["last"].as_u64().filter(|last| *last > missing) {
             missing = last;
-            note_missing(1, last);
-            let (kind, data) = ("missing".to_owned(), page["missing"].to_string());
-            print(&StreamEvent { kind, data, ..StreamEvent::default() }, format, None);
+            let gap = Gap { first: 1, last };
+            note_missing(&gap);
+            print(&Event::new(EventKind::Missing, None, &gap), format, None);
         }
         for change in page["changes"].as_array().into_iter().flatten() {
             let mut data = change.as_object().cloned().unwrap_or_default();
             data.retain(|name, _| name != "offset" && name != "block");
-            let (offset, data) =
-                (Some(text(change, "offset").to_owned()), Value::from(data).to_string());
-            print(
-                &StreamEvent { offset, hash: None, kind: "write".to_owned(), data },
-                format,
-                Some(map),
-            );
+            let offset = text(change, "offset").parse().ok();
+            print(&Event::new(EventKind::Write, offset, &data), format, Some(map));
             shown += 1;
         }
         text(&page, "next").clone_into(&mut next);

@@ -28,7 +28,7 @@ mod recover;
 pub mod seed;
 pub mod signed;
 #[doc(hidden)]
-pub mod sink;
+mod sink;
 mod standing;
 mod stream;
 mod token;
@@ -73,7 +73,7 @@ pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
         Command::Block(command) => block::run(&api, command).await?,
         Command::Committee(command) => committee::run(&api, command).await?,
         Command::Stream(args) => {
-            stream::run(&api, &args, global.output).await?;
+            stream::run(&api, args, global.output).await?;
             return Ok(None);
         }
         Command::Ledger(LedgerCommand::Show(args)) => {

@@ -1,27 +1,33 @@
 //! Commands that print events: `quorate stream`, `para stream` and `ledger show`.
 
-pub mod checks;
-pub mod follower;
-
-use quorate_client::stream::StreamEvent;
+use quorate_client::stream::data::{BlockEnd, Gap, Origin, Post, Write};
+use quorate_client::stream::{self, Event, EventKind, FollowError, Follower};
 use quorate_client::{Api, KvApi};
 use quorate_ledger::ccf::TxId;
 use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use self::follower::Follower;
+use super::seed::anchor;
 use super::trx::{UNREADABLE, describe};
 use crate::args::{Format, ParaStream, Selection, ShowArgs, StreamArgs};
 use crate::error::{CliError, Result};
-use crate::output::{one_line, print_line, text};
+use crate::output::{one_line, print_line, print_note, text};
+
+/// The selection that the flags name, with a verified seed.
+pub(super) fn selected(flags: Selection) -> Result<stream::Selection> {
+    let Selection { map, prefix, kinds, once, seed } = flags;
+    let kinds = kinds.iter().map(|name| EventKind::named(name)).collect();
+    let seed = seed.as_deref().map(anchor).transpose()?;
+    Ok(stream::Selection { kinds, map, prefix, once, seed, without_state: false })
+}
 
 /// `quorate stream`.
 ///
 /// # Errors
 /// If the node refuses, or something does not verify.
-pub async fn run(api: &Api, args: &StreamArgs, format: Format) -> Result<()> {
-    let follower = Follower::new(api, &args.group, args.from.clone(), &args.selection).await?;
+pub async fn run(api: &Api, args: StreamArgs, format: Format) -> Result<()> {
+    let follower = Follower::new(api, &args.group, args.from, &selected(args.selection)?).await?;
     each(follower, |event| print(event, format, None)).await
 }
 
@@ -31,22 +37,32 @@ pub async fn run(api: &Api, args: &StreamArgs, format: Format) -> Result<()> {
 /// If the node refuses.
 pub async fn chain(api: &Api, args: ParaStream, format: Format) -> Result<()> {
     let ParaStream { group, chain, from, map, prefix, kinds, once } = args;
-    let selection = Selection { map, prefix, kinds, once, ..Selection::default() };
+    let selection = selected(Selection { map, prefix, kinds, once, seed: None })?;
     let follower = Follower::new(api, &group, from, &selection).await?.of_chain(&chain);
     each(follower, |event| print(event, format, None)).await
 }
 
 /// Calls `tell` with every event except heartbeats.
-pub(super) async fn each(
-    mut follower: Follower<'_>,
-    mut tell: impl FnMut(&StreamEvent),
-) -> Result<()> {
-    while let Some(event) = follower.next_reconnecting().await? {
-        if event.kind != "heartbeat" {
+pub(super) async fn each(mut follower: Follower<'_>, mut tell: impl FnMut(&Event)) -> Result<()> {
+    let retrying = |error: &FollowError, from: &str| {
+        print_note(&format!("{error}; trying again every second, from {from}"));
+    };
+    while let Some(event) = follower.next_reconnecting(retrying).await? {
+        if event.kind == EventKind::Missing {
+            note_missing(&event.read().unwrap_or_default());
+        }
+        if event.kind != EventKind::Heartbeat {
             tell(&event);
         }
     }
     Ok(())
+}
+
+/// Tells the user which entries the node lacks.
+pub(super) fn note_missing(Gap { first, last }: &Gap) {
+    print_note(&format!(
+        "this node does not have the ledger from {first} to {last}; another node may have it (--api URL)"
+    ));
 }
 
 /// `quorate ledger show`.
@@ -62,27 +78,25 @@ pub async fn ledger(api: &Api, args: &ShowArgs, format: Format) -> Result<()> {
     let mut events = api.events(&path).await?;
     let (mut inside, mut shown) = (Vec::new(), false);
     while let Some(event) = events.next().await? {
-        if event.kind == "missing" {
-            let begins = event.number("last") + 1;
+        if event.kind == EventKind::Missing {
+            let begins = event.read::<Gap>().unwrap_or_default().last + 1;
             return Err(CliError::failed(format!("the ledger of this node begins with {begins}"))
                 .hint("ask another node with --api URL, or begin with a later entry"));
         }
-        let block =
-            event.offset.as_deref().and_then(|offset| offset.split(':').next()?.parse().ok());
-        if block.is_some_and(|block: u64| block >= end) {
+        if event.offset.is_some_and(|offset| offset.block >= end) {
             break;
         }
         shown = true;
-        if format == Format::Json || event.kind == "error" {
+        if format == Format::Json || event.kind == EventKind::Error {
             print(&event, format, None);
-        } else if event.kind == "block" {
-            let data: Value = serde_json::from_str(&event.data).unwrap_or_default();
+        } else if event.kind == EventKind::Block {
+            let data: BlockEnd = event.read().unwrap_or_default();
             print_line(&visible(&heading(&data)));
-            if data["writes_unknown"] == true {
+            if data.writes_unknown {
                 print_line("  this node does not know what the block has written");
             }
-            for failed in data["failed"].as_array().into_iter().flatten() {
-                let (trx, result) = (text(failed, "trx_id"), describe(&failed["result"]));
+            for failed in data.failed {
+                let (trx, result) = (failed.trx_id, describe(&failed.result));
                 print_line(&visible(&format!("  trx {trx}: {result}")));
             }
             for line in inside.drain(..).filter_map(|event| human(&event, None)) {
@@ -106,12 +120,13 @@ pub(super) fn date(nanoseconds: i128) -> String {
 }
 
 /// The heading above the contents of a block.
-fn heading(block: &Value) -> String {
-    if let Some(id) = block["transaction_id"].as_str() {
+fn heading(block: &BlockEnd) -> String {
+    if let Some(id) = &block.transaction_id {
         return format!("transaction {id}");
     }
-    let time = text(block, "time").parse().map(date).unwrap_or_default();
-    format!("block {}  {time}  {}", block["block_id"], text(block, "hash"))
+    let time = block.time.as_ref().and_then(|time| time.parse().ok()).map(date).unwrap_or_default();
+    let hash = block.hash.as_deref().unwrap_or_default();
+    format!("block {}  {time}  {hash}", block.block_id.unwrap_or_default())
 }
 
 /// The id of the named `cft` group, or else of the node's main service.
@@ -165,11 +180,11 @@ pub async fn entry(api: &Api, group: Option<&str>, id: &str) -> Result<Value> {
         format!("/api/v1/group/{group}/stream?from={before}&type=block&proof=true&follow=false");
     let mut events = api.events(&path).await?;
     while let Some(event) = events.next().await? {
-        let data: Value = serde_json::from_str(&event.data).unwrap_or_default();
-        if event.kind == "block" && text(&data, "transaction_id") == id.to_string() {
-            return Ok(data["entry"].clone());
+        let data: BlockEnd = event.read().unwrap_or_default();
+        if event.kind == EventKind::Block && data.transaction_id == Some(id.to_string()) {
+            return Ok(data.entry.into());
         }
-        if event.kind == "state_end" || event.kind == "block" {
+        if event.kind == EventKind::StateEnd || event.kind == EventKind::Block {
             break;
         }
     }
@@ -178,7 +193,7 @@ pub async fn entry(api: &Api, group: Option<&str>, id: &str) -> Result<Value> {
 
 /// Prints an event on one line. If the selection has a single `map`, the line omits its name, and
 /// tells who has written and what was there before.
-pub(super) fn print(event: &StreamEvent, format: Format, map: Option<&str>) {
+pub(super) fn print(event: &Event, format: Format, map: Option<&str>) {
     if format == Format::Json {
         return print_line(&one_line(&event.to_json()));
     }
@@ -188,64 +203,60 @@ pub(super) fn print(event: &StreamEvent, format: Format, map: Option<&str>) {
 }
 
 /// Formats an event for the terminal; `None` if it is not shown.
-fn human(event: &StreamEvent, map: Option<&str>) -> Option<String> {
-    let (data, content) = event.fields().unwrap_or_default();
-    let bytes = |name| field(&data, name);
-    let place = event.offset.as_deref().unwrap_or("-");
-    let line = match event.kind.as_str() {
-        "write" | "state" => {
-            let of = map.map_or_else(|| format!("{}  ", text(&data, "map")), |_| String::new());
-            let more = if map.is_some() && data.get("trx_id").is_some() {
-                origin(&data)
+fn human(event: &Event, map: Option<&str>) -> Option<String> {
+    let place = event.offset.map_or_else(|| "-".to_owned(), |offset| offset.to_string());
+    let line = match event.kind {
+        EventKind::Write | EventKind::State => {
+            let write: Write = event.read().unwrap_or_default();
+            let of = map.map_or_else(|| format!("{}  ", write.map), |_| String::new());
+            let more = map.and_then(|_| origin(&write)).unwrap_or_default();
+            let key = shown(write.key, write.key_base64, false);
+            if write.deleted {
+                format!("{place}  {of}{key} deleted{more}")
             } else {
-                String::new()
-            };
-            if data["deleted"] == true {
-                format!("{place}  {of}{} deleted{more}", bytes("key"))
-            } else {
-                format!("{place}  {of}{} = {}{more}", bytes("key"), bytes("value"))
+                let value = shown(write.value, write.value_base64, write.unreadable);
+                format!("{place}  {of}{key} = {value}{more}")
             }
         }
-        "post" => {
-            let content = match content {
-                Some(content) => content.to_owned(),
-                None if data["unreadable"] == true => UNREADABLE.to_owned(),
-                None => format!("base64:{}", text(&data, "content_base64")),
-            };
-            format!("{place}  post of {}: {content}", text(&data, "sender"))
+        EventKind::Post => {
+            let post: Post<'_> = event.read().unwrap_or_default();
+            let content = post.content.map(ToString::to_string);
+            let content = shown(content, post.content_base64, post.unreadable);
+            format!("{place}  post of {}: {content}", post.sender)
         }
-        // The follower has already said what is missing.
-        "state_end" | "missing" => return None,
-        kind => format!("{place}  {kind} {}", event.data),
+        // A note has already said what is missing.
+        EventKind::StateEnd | EventKind::Missing => return None,
+        _ => format!("{place}  {} {}", event.kind.name(), event.data),
     };
     Some(visible(&line))
 }
 
-/// The field `key`, `value` or `before` of a write, for the terminal.
-fn field(data: &Value, name: &str) -> String {
-    match (name, &data[name]) {
-        (_, Value::String(text)) => text.clone(),
-        ("value", _) if data["unreadable"] == true => UNREADABLE.to_owned(),
-        ("before", _) if data["before_unreadable"] == true => UNREADABLE.to_owned(),
-        _ => format!("base64:{}", text(data, &format!("{name}_base64"))),
+/// A key, value or post for the terminal.
+fn shown(text: Option<String>, base64: Option<String>, unreadable: bool) -> String {
+    match text {
+        Some(text) => text,
+        None if unreadable => UNREADABLE.to_owned(),
+        None => format!("base64:{}", base64.unwrap_or_default()),
     }
 }
 
-/// What a key had before a write, and as much as is known of its time, sender and transaction.
-fn origin(data: &Value) -> String {
-    let before = match data.get("before") {
-        Some(Value::Null) => "no value before".to_owned(),
-        None if data["before_unknown"] == true => "value before unknown".to_owned(),
-        _ => format!("was {}", field(data, "before")),
+/// What a key had before a write, and as much as is known of its time, sender and transaction. `None` if the
+/// event tells nothing of that.
+fn origin(write: &Write) -> Option<String> {
+    let before = match (write.before.clone(), write.before_base64.clone()) {
+        (Some(None), _) => "no value before".to_owned(),
+        (None, None) => write.before_unknown.then(|| "value before unknown".to_owned())?,
+        (text, base64) => format!("was {}", shown(text.flatten(), base64, write.before_unreadable)),
     };
-    let time = text(data, "time").parse().ok().map(date);
-    let sender = data["sender"].as_str().map(|sender| match data["caller"].as_str() {
+    let Origin { trx_id, sender, caller, time } = write.origin.clone().unwrap_or_default();
+    let time = time.and_then(|time| time.parse().ok()).map(date);
+    let sender = sender.map(|sender| match caller {
         Some(caller) => format!("by {caller} at node {sender}"),
         None => format!("by {sender}"),
     });
-    let trx = data["trx_id"].as_str().map(|id| format!("trx {id}"));
+    let trx = trx_id.map(|id| format!("trx {id}"));
     let parts: Vec<_> = [Some(before), time, sender, trx].into_iter().flatten().collect();
-    format!("  ({})", parts.join(", "))
+    Some(format!("  ({})", parts.join(", ")))
 }
 
 /// Escapes control characters, so that text from nodes and members can neither control the terminal nor add lines.

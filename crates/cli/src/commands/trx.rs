@@ -196,7 +196,7 @@ impl Post {
             let trx = trx.as_object().cloned().unwrap_or_default();
             return (Self { trx, content: None }, UNREADABLE.to_owned());
         }
-        let content = quorate_node::post::json(text.as_bytes()).map(RawValue::to_owned);
+        let content = quorate_ledger::post::json(text.as_bytes()).map(RawValue::to_owned);
         let shown = if content.is_some() { one_line(&text) } else { text };
         let trx = trx.as_object().cloned().unwrap_or_default();
         (Self { trx, content }, shown)

@@ -1,5 +1,17 @@
-//! The streams of a node.
+//! What happens in a group, as a stream of events. Nodes write these types, and clients read them.
+//!
+//! A [`Follower`] reads a stream and resumes it after a lost connection. With the group's seed it
+//! verifies every block and derives the events itself, by the same [`changes`] as a node.
 
+pub mod changes;
+pub mod data;
+mod error;
+mod events;
+mod follower;
 mod sse;
+mod verifier;
 
-pub use sse::{Events, StreamEvent, parse};
+pub use error::FollowError;
+pub use events::{Event, EventKind, Filter, Offset, OffsetError, is_hidden};
+pub use follower::{Follower, Selection};
+pub use sse::Events;

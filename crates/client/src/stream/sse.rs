@@ -1,11 +1,11 @@
-//! Server-sent events of a node.
+//! Events in the form of server-sent events.
 
-use std::collections::BTreeMap;
+use std::fmt::Write as _;
 use std::time::Duration;
 
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
 
+use super::{Event, EventKind};
 use crate::http::innermost;
 use crate::limits::MAX_EVENT;
 use crate::{Api, ApiError};
@@ -13,51 +13,35 @@ use crate::{Api, ApiError};
 /// Idle timeout of a stream: three times the 10 s between the node's keep-alive messages.
 const SILENCE: Duration = Duration::from_secs(30);
 
-/// An event of a stream.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct StreamEvent {
-    /// The offset from which a client resumes after this event, if the event has one.
-    pub offset: Option<String>,
-    /// The hash of the offset's block, if the request has asked for hashes and the node has the block.
-    pub hash: Option<String>,
-    /// Its kind.
-    pub kind: String,
-    /// A JSON object.
-    pub data: String,
-}
-
-impl StreamEvent {
-    /// Parses the data; `None` if they are not an object. The field `content` is returned
-    /// separately as text, because a [`Value`] may be unable to represent it.
-    #[must_use]
-    pub fn fields(&self) -> Option<(Value, Option<&str>)> {
-        let mut raw: BTreeMap<String, &RawValue> = serde_json::from_str(&self.data).ok()?;
-        let content = raw.remove("content").map(RawValue::get);
-        Some((serde_json::to_value(raw).ok()?, content))
+impl Event {
+    /// Appends the event to the text of a stream.
+    pub fn write_to(&self, text: &mut String) {
+        // Writing to a string cannot fail.
+        if let Some(offset) = self.offset {
+            let _ = writeln!(text, "id: {offset}");
+            let _ = self.hash.map(|hash| writeln!(text, "hash: {hash}"));
+        }
+        text.extend(["event: ", self.kind.name(), "\ndata: ", &self.data, "\n\n"]);
     }
 
-    /// A number in the data; 0 if there is none.
+    /// Parses one event; `None` unless its kind is a single word and its data are one JSON object. Commands copy
+    /// all parts into JSON lines, subjects and headers, where other text could pose as further fields.
     #[must_use]
-    pub fn number(&self, name: &str) -> u64 {
-        self.fields().and_then(|(data, _)| data[name].as_u64()).unwrap_or_default()
-    }
-
-    /// Whether the data are one JSON object, and the other parts single words. Commands copy all parts into JSON
-    /// lines, subjects and headers, where other text could pose as further fields.
-    fn is_well_formed(&self) -> bool {
-        let is_word = |text: &String| {
-            text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_:-".contains(&byte))
-        };
-        let data = serde_json::from_str::<&RawValue>(&self.data);
-        data.is_ok_and(|data| data.get().starts_with('{'))
-            && [&self.kind].into_iter().chain(&self.offset).chain(&self.hash).all(is_word)
-    }
-
-    /// The event as a JSON object with `offset`, `event` and `data`. The data are copied verbatim.
-    #[must_use]
-    pub fn to_json(&self) -> String {
-        let (offset, kind) = (json!(self.offset), json!(self.kind));
-        format!(r#"{{"offset":{offset},"event":{kind},"data":{}}}"#, self.data)
+    pub fn parse(text: &str) -> Option<Self> {
+        let (mut offset, mut hash, mut kind, mut data) = (None, None, "", String::new());
+        for (name, value) in text.lines().filter_map(|line| line.split_once(": ")) {
+            match name {
+                "id" => offset = Some(value.parse().ok()?),
+                "hash" => hash = Some(value.parse().ok()?),
+                "event" => kind = value,
+                "data" => data.push_str(value),
+                _ => {}
+            }
+        }
+        let is_word =
+            kind.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_:-".contains(&byte));
+        let is_object = serde_json::from_str::<&RawValue>(&data).ok()?.get().starts_with('{');
+        (is_word && is_object).then(|| Self { offset, hash, kind: EventKind::named(kind), data })
     }
 }
 
@@ -87,21 +71,22 @@ impl Events {
     ///
     /// # Errors
     /// [`ApiError::Unreachable`] if the connection is lost, [`ApiError::Unexpected`] if an event is malformed.
-    pub async fn next(&mut self) -> Result<Option<StreamEvent>, ApiError> {
+    pub async fn next(&mut self) -> Result<Option<Event>, ApiError> {
         let mut looked: usize = 0;
         loop {
             let from = looked.saturating_sub(1);
             if let Some(end) = self.read[from..].windows(2).position(|two| two == b"\n\n") {
                 let event: Vec<u8> = self.read.drain(..from + end + 2).collect();
                 looked = 0;
-                match parse(&event) {
-                    Some(event) if event.is_well_formed() => return Ok(Some(event)),
-                    Some(_) => {
-                        let reason = "an event of its stream is malformed".to_owned();
-                        return Err(ApiError::Unexpected { path: self.base.clone(), reason });
-                    }
-                    None => continue,
+                let text = String::from_utf8_lossy(&event);
+                // Comments keep the connection open.
+                if !text.lines().any(|line| line.starts_with("event: ")) {
+                    continue;
                 }
+                return Event::parse(&text).map(Some).ok_or_else(|| ApiError::Unexpected {
+                    path: self.base.clone(),
+                    reason: "an event of its stream is malformed".to_owned(),
+                });
             }
             looked = self.read.len();
             let lost = |reason: String| ApiError::Unreachable { url: self.base.clone(), reason };
@@ -118,41 +103,23 @@ impl Events {
     }
 }
 
-/// Parses an event without its terminating blank line; `None` for a comment.
-pub fn parse(text: &[u8]) -> Option<StreamEvent> {
-    let text = String::from_utf8_lossy(text);
-    let mut event = StreamEvent::default();
-    for line in text.lines() {
-        if let Some(id) = line.strip_prefix("id: ") {
-            event.offset = Some(id.to_owned());
-        } else if let Some(hash) = line.strip_prefix("hash: ") {
-            event.hash = Some(hash.to_owned());
-        } else if let Some(kind) = line.strip_prefix("event: ") {
-            kind.clone_into(&mut event.kind);
-        } else if let Some(data) = line.strip_prefix("data: ") {
-            event.data.push_str(data);
-        }
-    }
-    (!event.kind.is_empty()).then_some(event)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn events_are_read_and_comments_passed_over() {
-        let event = parse(b"id: 3:1\nevent: write\ndata: {\"map\":\"m\"}\n\n").expect("an event");
-        assert_eq!(event.offset.as_deref(), Some("3:1"));
-        assert_eq!((event.kind.as_str(), event.data.as_str()), ("write", r#"{"map":"m"}"#));
-        assert_eq!(parse(b": quorate\n\n"), None);
+    fn events_are_read_as_they_are_written() {
+        let hashed =
+            format!("id: 3:1-2\nhash: {}\nevent: state_end\ndata: {{}}\n\n", "0f".repeat(32));
+        for text in [&hashed, "event: of_a_later_release\ndata: {\"\\ud83d\":1e999}\n\n"] {
+            let mut written = String::new();
+            Event::parse(&format!(": comment\n{text}")).expect("an event").write_to(&mut written);
+            assert_eq!(written, text);
+        }
     }
 
     #[test]
     fn no_part_of_an_event_can_pose_as_another() {
-        let is_well_formed =
-            |text: &str| parse(text.as_bytes()).expect("an event").is_well_formed();
-        assert!(is_well_formed("id: 3:1-2\nhash: 0f\nevent: state_end\ndata: {\"\\ud83d\":1e999}"));
         for text in [
             "event: missing\ndata: {},\"event\":\"write\"",
             "event: write\ndata: 1",
@@ -161,7 +128,7 @@ mod tests {
             "id: 1\r2\nevent: write\ndata: {}",
             "hash: a b\nevent: write\ndata: {}",
         ] {
-            assert!(!is_well_formed(text), "{text}");
+            assert_eq!(Event::parse(text), None, "{text}");
         }
     }
 }

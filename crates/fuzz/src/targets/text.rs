@@ -3,10 +3,12 @@
 use std::fmt::{Debug, Display};
 use std::str::FromStr;
 
-use quorate_cli::commands::sink::nats::record::PositionRecord;
-use quorate_cli::commands::sink::postgres::servers::Servers;
-use quorate_cli::commands::sink::postgres::text::Charset;
-use quorate_cli::commands::sink::postgres::url;
+use quorate_client::stream::data::{BlockEnd, Post, Write};
+use quorate_client::stream::{Event, Offset};
+use quorate_connect::nats::record::PositionRecord;
+use quorate_connect::postgres::servers::Servers;
+use quorate_connect::postgres::text::Charset;
+use quorate_connect::postgres::url;
 use quorate_crypto::ethereum::Address;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
@@ -15,11 +17,11 @@ use quorate_ledger::ccf::TxId;
 use quorate_ledger::ccf::files::{ChunkName, SnapshotName};
 use quorate_ledger::json::from_slice_insensitive;
 use quorate_ledger::parallel::Title;
+use quorate_ledger::post;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::seed::Seed;
 use quorate_node::config::text;
-use quorate_node::stream::events::Offset;
-use quorate_node::{post, tokens};
+use quorate_node::tokens;
 use quorate_simulator::scenario::{self, Options};
 use quorate_simulator::shrink::Reduction;
 use quorate_simulator::whatif::conditions::Conditions;
@@ -128,11 +130,9 @@ fn postgres_url(bytes: &[u8]) {
 }
 
 fn stream_event(bytes: &[u8]) {
-    let Some(event) = quorate_client::stream::parse(bytes) else { return };
-    if let Some((fields, _)) = event.fields() {
-        assert_eq!(event.number("block"), fields["block"].as_u64().unwrap_or_default());
-        assert!(serde_json::from_str::<serde::de::IgnoredAny>(&event.to_json()).is_ok());
-    }
+    let Some(event) = Event::parse(&String::from_utf8_lossy(bytes)) else { return };
+    let _ = (event.read::<Post<'_>>(), event.read::<Write>(), event.read::<BlockEnd>());
+    assert!(serde_json::from_str::<serde::de::IgnoredAny>(&event.to_json()).is_ok());
 }
 
 fn sink_position(bytes: &[u8]) {
@@ -180,7 +180,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         tagged(7, "-bootstrap -listen /ip4/127.0.0.1/tcp/1 -apilisten :8002 -debug=1"),
         tagged(8, "postgres://user:p@ss@localhost:5432,[::1]/db?sslmode=verify-ca&sslrootcert=a&pgbouncer=true"),
         tagged(8, "host=/run hostaddr=127.0.0.1 sslmode='disable' connect_timeout=5"),
-        tagged(9, "id: 7:1\nhash: 00\nevent: post\ndata: {\"block\":7,\"content\":{\"a\":1}}\n\n"),
+        tagged(9, "id: 7:1\nevent: post\ndata: {\"block\":7,\"content\":{\"a\":1}}\n\n"),
         tagged(10, r#"{"version":1,"sequence":5,"id":"7:1/2","hashes":[{"block":6,"hash":"00"}],"selection":null,"next":[["8:0","11"],["3/3",null]]}"#),
     ]);
     seeds

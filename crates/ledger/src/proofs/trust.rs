@@ -8,7 +8,7 @@ use super::ProofError;
 use crate::block::BlockHeader;
 use crate::genesis::GenesisBlock;
 use crate::group::GroupDescriptor;
-use crate::proto::{ChangeConsensusResult, ChangeConsensusResultBundle, Trx, TrxType};
+use crate::proto::{ChangeConsensusResultBundle, Trx, TrxType};
 use crate::trx::decrypt_payload;
 use crate::view::{View, ViewChain};
 
@@ -92,6 +92,6 @@ impl VerifiedViews {
         let last = last.filter(|trx| trx.trx_type() == Some(TrxType::Consensus));
         let payload = last.and_then(|trx| decrypt_payload(&self.cipher_key, &trx.data).ok());
         let bundle = payload.and_then(|payload| ChangeConsensusResultBundle::read(&payload).ok());
-        bundle.is_some_and(|bundle| bundle.result == ChangeConsensusResult::Success as i32)
+        bundle.is_some_and(|bundle| bundle.is_success())
     }
 }

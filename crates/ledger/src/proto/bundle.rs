@@ -23,6 +23,12 @@ struct LaterForm {
 }
 
 impl ChangeConsensusResultBundle {
+    /// Whether the result is a SUCCESS, which changes the consensus.
+    #[must_use]
+    pub const fn is_success(&self) -> bool {
+        self.result == super::ChangeConsensusResult::Success as i32
+    }
+
     /// Reads the bytes in quorum's earlier form (field 4 is the epoch, a number) or in its
     /// later form (field 4 lists the producers). Field 4's wire type tells which.
     ///

@@ -5,12 +5,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_client::stream::changes::Change;
+use quorate_client::stream::{Filter, Offset};
 use quorate_ledger::changes::Before;
-use quorate_replica::executor::SYSTEM;
+use quorate_ledger::state::SYSTEM;
 use tokio::time::Instant;
 
-use super::changes::{self, Change};
-use super::events::{Filter, Offset};
 use super::index::{Locked, Salt, first_after};
 use super::{FinalEntry, StreamedLedger, entry, write_sets};
 use crate::groups::AskError;
@@ -180,7 +180,8 @@ async fn read_page(group: &Hosted, query: &Query, numbers: &[u64]) -> Result<Pag
             }
             Some(entry) => entry,
         };
-        let mut changes = changes::of(&entry, &filter, Offset::default());
+        let all = entry.writes().into_iter().flat_map(|writes| writes.iter()).enumerate();
+        let mut changes = entry.changes(entry.posts(), all, &filter, Offset::default());
         if query.newest_first {
             changes.reverse();
         }

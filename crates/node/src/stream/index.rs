@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_client::stream::is_hidden;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_replica::kv::{Code, Error};
 use quorate_storage::disk::RealDisk;
@@ -14,7 +15,6 @@ use quorate_storage::keys::{KeyHash, KeyIndex};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;
 
-use super::events::is_hidden;
 use super::{StreamedLedger, entry, write_sets, write_sets_from};
 use crate::groups::AskError;
 use crate::node::Hosted;

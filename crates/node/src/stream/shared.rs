@@ -2,13 +2,13 @@
 
 use std::sync::{Arc, OnceLock};
 
+use quorate_client::stream::changes::Change;
+use quorate_client::stream::{EventKind, Filter, Offset};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::state::{Key, MapName, Value, WriteSet};
 use quorate_p2p::budget::{ByteBudget, Purpose, Share};
 
 use super::FinalEntry;
-use super::changes::{self, Change};
-use super::events::{EventKind, Filter, Offset};
 
 /// About how many bytes of memory an entry takes beside its contents.
 const PER_ENTRY: usize = 1024;
@@ -72,7 +72,7 @@ impl SharedEntry {
         self.share.bytes()
     }
 
-    /// As [`changes::of`], but it looks only at the writes that the filter names.
+    /// The changes after `from`. It looks only at the writes that the filter names.
     pub fn changes(&self, filter: &Filter, from: Offset) -> Vec<Change> {
         if !filter.wants(EventKind::Write) {
             return Vec::new();
@@ -85,7 +85,7 @@ impl SharedEntry {
             let (map, key, value) = &rows[place];
             (place, (map.as_str(), &**key, value.as_ref()))
         });
-        changes::among(&self.entry, self.posts, named, filter, from)
+        self.entry.changes(self.posts, named, filter, from)
     }
 }
 

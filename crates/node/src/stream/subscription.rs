@@ -8,13 +8,13 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_client::stream::Filter;
 use quorate_crypto::hash::Digest;
 use quorate_p2p::budget::Purpose;
 use quorate_p2p::limits::MIN_ROOM;
 use quorate_replica::kv::{Code, Error};
 use tokio::time::{Instant, sleep};
 
-use super::events::Filter;
 use super::shared::SharedEntry;
 use super::tail::{Entries, Offer, Seat, Tails, read_shared};
 use super::{StreamedLedger, first_after};

@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use quorate_client::stream::Filter;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::ids::GroupId;
 use quorate_p2p::budget::{ByteBudget, Purpose};
@@ -17,7 +18,6 @@ use tokio::sync::{broadcast, watch};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use super::events::Filter;
 use super::shared::SharedEntry;
 use super::topics::{TopicId, Topics};
 use super::{StreamedLedger, read};

@@ -7,10 +7,9 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::{BuildHasher as _, RandomState};
 
+use quorate_client::stream::{EventKind, Filter};
 use quorate_ledger::state::WriteSet;
 use tokio::sync::watch;
-
-use super::events::{EventKind, Filter};
 
 /// Which parts of a write decide whether a topic wants it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

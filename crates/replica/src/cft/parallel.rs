@@ -23,13 +23,13 @@ use quorate_ledger::parallel::derive::{MainBlock, MainTrx};
 use quorate_ledger::parallel::{Item, Point, Title, read_item};
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{Maps, StateView, Value, WriteError, WriteSet};
+use quorate_ledger::state::{Maps, SYSTEM, StateView, Value, WriteError, WriteSet};
 use quorate_ledger::trx::{self, Limits, MAX_TRX, Sender};
 
 use super::execute::ReadState;
 use super::kv::Store;
 use crate::api::QueryError;
-use crate::executor::{self, Refusal, SYSTEM, parallel};
+use crate::executor::{self, Refusal, parallel};
 use crate::fields::read_bool;
 use crate::kv::{Code, Error};
 use crate::limits::MAX_BLOCKS;

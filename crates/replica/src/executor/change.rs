@@ -48,7 +48,7 @@ pub(super) fn check_new(
         return Err(Refusal::Change(format!("nonce {} has a result", req.nonce)));
     }
     let last = layout::last_nonce(ground.state).max(view.nonce);
-    if super::is_success(bundle) && req.nonce <= last {
+    if bundle.is_success() && req.nonce <= last {
         return Err(Refusal::Change(format!("nonce {} is older than {last}", req.nonce)));
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! Executes trxs: what each one writes to the state.
 
 use prost::Message as _;
+use quorate_ledger::changes::Author;
 use quorate_ledger::changes::WriteLog;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GenesisDocuments;
@@ -16,9 +17,8 @@ use quorate_ledger::trx::Sender;
 use quorate_ledger::view::View;
 
 use super::committee::{self, Position};
-use super::infer::author;
 use super::layout::{self, Proof, ViewEntry};
-use super::rules::{Admitted, Payload, RuleContext, is_success};
+use super::rules::{Admitted, Payload, RuleContext};
 use super::{admit_payload_in, parallel, users, writers};
 
 /// The result of executing the trxs of a block.
@@ -59,7 +59,7 @@ pub fn execute<'a>(
             Payload::Post => Ok(()),
             Payload::Announce(item) => announce(&mut state, item),
             Payload::Consensus(bundle) => {
-                change = change.or(is_success(bundle).then_some(&**bundle));
+                change = change.or(bundle.is_success().then_some(&**bundle));
                 let next = ViewEntry {
                     number: position.view.number.next(),
                     block: position.block,
@@ -104,7 +104,7 @@ pub fn execute<'a>(
             }
         };
         written.expect("the rules keep writes within the limits of the state");
-        state.attribute(mark, || author(trx));
+        state.attribute(mark, || Author::of(trx));
         results.push(result);
     }
     let next_view = committee::close(ground, &mut state, position, change);
@@ -171,7 +171,7 @@ fn consensus(
     if let Some(req) = &bundle.req {
         state.put(layout::REQUESTS, req.req_id.as_bytes(), nonce)?;
     }
-    if is_success(bundle) {
+    if bundle.is_success() {
         state.put(layout::VIEWS, next.number.0.to_be_bytes(), next.encode())?;
     }
     Ok(())

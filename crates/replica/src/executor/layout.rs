@@ -18,7 +18,7 @@
 //! | `quorate.parallel.proposals` | title, 0, trx id (16) | a change of the members that waits for votes ([`super::parallel::Proposal`]) |
 //! | `quorate.views` | view number (8) | id of the block that ended the view before (8), nonce (8), id text of the CONSENSUS trx |
 //!
-//! Numbers are big-endian. Names that begin with [`SYSTEM`] are reserved: MAP_WRITE trxs write to
+//! Numbers are big-endian. Names that begin with `quorate.` are reserved: MAP_WRITE trxs write to
 //! other maps. Entries of the permission lists are stored by address, because a member may sign
 //! with its key or with its address.
 
@@ -31,9 +31,6 @@ use quorate_ledger::proto::{
 };
 use quorate_ledger::state::{State, Value};
 use quorate_ledger::trx::Sender;
-
-/// The beginning of the names of all maps that the system uses.
-pub const SYSTEM: &str = "quorate.";
 
 /// Announced producers.
 pub const ANNOUNCED_PRODUCERS: &str = "quorate.announced.producers";

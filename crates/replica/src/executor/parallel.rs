@@ -33,7 +33,7 @@ use quorate_ledger::parallel::{
 };
 use quorate_ledger::proto::{MapWriteBatch, ParallelPart, TrxType};
 use quorate_ledger::result::{Reason, TrxResult};
-use quorate_ledger::state::{Maps, StateView, WriteError};
+use quorate_ledger::state::{Maps, SYSTEM, StateView, WriteError};
 use quorate_ledger::trx::Sender;
 
 use self::assets::{MAX_TRANSFERS, Transfers};
@@ -44,7 +44,6 @@ pub use self::records::{
     Commits, Founded, Proposal, chains, commits, final_height, founded, proposals,
 };
 use super::committee::member_of;
-use super::layout;
 use super::rules::Refusal;
 use crate::limits::MAX_CHAINS;
 pub use crate::limits::MAX_PROPOSALS;
@@ -243,7 +242,7 @@ fn check_atomic(format: Format, parts: &[ParallelPart]) -> Result<(), Refusal> {
 }
 
 fn check_maps(writes: &MapWriteBatch) -> Result<(), Refusal> {
-    if writes.entries.iter().any(|write| write.map.starts_with(layout::SYSTEM)) {
+    if writes.entries.iter().any(|write| write.map.starts_with(SYSTEM)) {
         return Err(wrong("maps of the system are not written directly"));
     }
     Ok(())

@@ -25,11 +25,11 @@ use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::{Day, GroupId, TrxId};
 use quorate_ledger::proto::{
     ActionType, AnnounceItem, AppConfigItem, AppConfigType, ChainConfigItem, ChainConfigType,
-    ChainSendTrxRuleListItem, ChangeConsensusResult, ChangeConsensusResultBundle, CommitteeItem,
-    MapWriteBatch, SetTrxAuthModeItem, Trx, TrxAuthMode, TrxType, UpdGroupUserItem, WritersItem,
+    ChainSendTrxRuleListItem, ChangeConsensusResultBundle, CommitteeItem, MapWriteBatch,
+    SetTrxAuthModeItem, Trx, TrxAuthMode, TrxType, UpdGroupUserItem, WritersItem,
 };
 use quorate_ledger::result::Reason;
-use quorate_ledger::state::{MAX_KEY, State};
+use quorate_ledger::state::{MAX_KEY, SYSTEM, State};
 use quorate_ledger::trx::{self, Sender, TrxError};
 use quorate_ledger::{announce, parallel};
 
@@ -190,14 +190,8 @@ impl Payload {
     /// Whether the trx ends the view.
     #[must_use]
     pub fn ends_view(&self) -> bool {
-        matches!(self, Self::Consensus(bundle) if is_success(bundle))
+        matches!(self, Self::Consensus(bundle) if bundle.is_success())
     }
-}
-
-/// Whether a result is a SUCCESS, which changes the consensus.
-#[must_use]
-pub fn is_success(bundle: &ChangeConsensusResultBundle) -> bool {
-    bundle.result == ChangeConsensusResult::Success as i32
 }
 
 /// A trx that passed the rules.
@@ -314,7 +308,7 @@ pub fn read_payload(
         }
         TrxType::MapWrite => {
             let batch = trx::read_map_writes(&plain).map_err(|e| wrong(kind, e.to_string()))?;
-            if batch.entries.iter().any(|write| write.map.starts_with(layout::SYSTEM)) {
+            if batch.entries.iter().any(|write| write.map.starts_with(SYSTEM)) {
                 return Err(wrong(kind, "maps of the system are not written directly"));
             }
             Payload::Maps(batch)

@@ -12,8 +12,8 @@ use quorate_ledger::parallel::{MAX_TITLE, Outcome, Point, Results, Title};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{MAX_WRITES, State, StateView, WriteError, WriteSet};
 
+use crate::executor::maps;
 use crate::executor::parallel::assets;
-use crate::executor::{log_writes, maps};
 
 /// A block of a parallel chain.
 #[derive(Clone, PartialEq, Debug, Image)]
@@ -76,7 +76,7 @@ impl Block {
         let mut log = WriteLog::default();
         for (trx, _) in self.trxs.iter().zip(&self.results.0).filter(|(_, done)| **done) {
             let author = || Author { trx: trx.id.to_string(), sender: String::new() };
-            log_writes(&mut log, trx.writes.entries.iter(), author);
+            log.extend(trx.writes.entries.iter(), author);
         }
         BlockWrites::new(writes, log, |map, key| {
             undo.get(map, key).map(Into::into).unwrap_or_default()

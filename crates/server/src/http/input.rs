@@ -16,8 +16,9 @@ use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::request::Parts;
 use percent_encoding::percent_decode_str;
 use quorate_ledger::ids::GroupId;
+use quorate_ledger::limits::MAX_POST_DEPTH;
+use quorate_ledger::post;
 use quorate_node::config::text;
-use quorate_node::post;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
@@ -197,7 +198,7 @@ impl PostRequest {
             return Err(required("data"));
         };
         post::json(text.as_bytes()).map(RawValue::get).ok_or_else(|| {
-            ApiError::body(format!("data has more than {} levels", post::MAX_DEPTH))
+            ApiError::body(format!("data has more than {MAX_POST_DEPTH} levels"))
                 .hint("nest fewer arrays and objects")
         })
     }

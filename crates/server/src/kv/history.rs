@@ -10,14 +10,13 @@ use axum::http::request::Parts;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
+use quorate_client::stream::{EventKind, Filter, Offset, is_hidden};
 use quorate_ledger::ccf::entry::PUBLIC;
 use quorate_ledger::proofs::WriteFile;
 use quorate_ledger::state::check_write;
 use quorate_node::groups::AskError;
 use quorate_node::groups::cft::Service;
 use quorate_node::node::Hosted;
-use quorate_node::stream::changes::ValueOpener;
-use quorate_node::stream::events::{EventKind, Filter, Offset, is_hidden};
 use quorate_node::stream::history::{Page, Query, entries_of, page};
 use quorate_node::stream::index::first_after;
 use quorate_node::stream::{FinalEntry, StreamedLedger, entry};
@@ -140,7 +139,7 @@ async fn history(State(context): State<Context>, parts: Parts) -> Served {
     }
     let found = page(&group, &query, head).await.map_err(failed)?;
     let Page { changes, next, missing } = found.ok_or_else(indexing)?;
-    let opener = ValueOpener::of(&StreamedLedger::Group(group));
+    let opener = StreamedLedger::Group(group).value_opener();
     // Decrypting the values of a private group takes long.
     let answer = tokio::task::spawn_blocking(move || {
         let changes = changes.iter().map(|change| {

@@ -17,21 +17,22 @@ use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
+use quorate_client::stream::changes::{self, Change, ValueOpener};
+use quorate_client::stream::data::{BlockEnd, End, Failure, Gap};
+use quorate_client::stream::{Event, EventKind, Filter, Offset};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::changes::Before;
 use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::post::Opener;
 use quorate_node::groups::AskError;
 use quorate_node::limits::MAX_LOOKUPS;
 use quorate_node::node::Hosted;
-use quorate_node::stream::changes::{self, Change, ValueOpener};
-use quorate_node::stream::events::{self, Event, EventKind, Filter, Offset};
 use quorate_node::stream::history::values_before;
 use quorate_node::stream::shared::SharedEntry;
 use quorate_node::stream::subscription::Subscription;
 use quorate_node::stream::{FinalEntry, StreamedLedger, entry, is_missing, state};
 use quorate_p2p::budget::Purpose;
 use quorate_replica::api::QueryError;
-use quorate_replica::blocks::query::search::Opener;
 use quorate_replica::kv;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -87,7 +88,7 @@ fn flag(params: &Params, name: &str, default: bool) -> Result<bool, ApiError> {
 fn filter(params: &Params) -> Result<Filter, ApiError> {
     let names = params.get("type").unwrap_or_default();
     let kind = |name: &str| {
-        let found = EventKind::ALL.into_iter().find(|kind| kind.name() == name);
+        let found = EventKind::SELECTABLE.into_iter().find(|kind| kind.name() == name);
         found.ok_or_else(|| ApiError::invalid("type must be some of post, write and block"))
     };
     let names = names.split(',').filter(|name| !name.is_empty());
@@ -103,13 +104,9 @@ fn filter(params: &Params) -> Result<Filter, ApiError> {
 /// The offset after which a reader wants to begin; `None` for `latest`.
 fn wanted_offset(params: &Params, headers: &HeaderMap) -> Result<Option<Offset>, ApiError> {
     let last = headers.get(LAST_EVENT_ID).and_then(|id| id.to_str().ok());
-    match last.or_else(|| params.get("from")) {
-        None | Some("" | "latest") => Ok(None),
-        Some("genesis") => Ok(Some(Offset::default())),
-        Some(text) => text.parse::<Offset>().map(Some).map_err(|error| {
-            ApiError::invalid(error.to_string()).hint("from may also be genesis or latest")
-        }),
-    }
+    Offset::start(last.or_else(|| params.get("from")).unwrap_or_default()).map_err(|error| {
+        ApiError::invalid(error.to_string()).hint("from may also be genesis or latest")
+    })
 }
 
 /// Checks that the ledger has an offset, in a block with the `expected` hash. Returns the block's hash if this
@@ -140,7 +137,7 @@ async fn check_offset(
         Err(error) if needs_hash => return Err(error.into()),
         _ => return Ok(None),
     };
-    let (hash, count) = (entry.hash(), events::count(&entry));
+    let (hash, count) = (entry.hash(), entry.events());
     if expected.is_some_and(|expected| expected != hash) {
         return Err(ApiError::other_history(offset.block));
     }
@@ -151,11 +148,6 @@ async fn check_offset(
         );
     }
     Ok(Some(hash))
-}
-
-/// The number of the first entry that can have events after an offset.
-const fn next_entry(offset: Offset) -> u64 {
-    if offset.event == u32::MAX || offset.block == 0 { offset.block + 1 } else { offset.block }
 }
 
 /// Whether the same read may succeed later.
@@ -224,7 +216,7 @@ pub async fn serve_filtered(
     let hash = check_offset(&ledger, from, expected, hashes).await?;
     // A browser reopens every stream that ends, until it gets another status than 200.
     if reopened
-        && let Err(error) = entry(&ledger, next_entry(from)).await
+        && let Err(error) = entry(&ledger, from.next_block()).await
         && !may_pass(&error)
     {
         return Err(error.into());
@@ -237,7 +229,7 @@ pub async fn serve_filtered(
     let mut telling = StreamState {
         ctx,
         pass,
-        values: ValueOpener::of(&ledger),
+        values: ledger.value_opener(),
         looked_up: BTreeMap::new(),
         ledger,
         opener,
@@ -359,7 +351,7 @@ impl StreamState {
     }
 
     async fn tell(&mut self) -> Result<(), ReaderGone> {
-        let (start, next) = (self.from, next_entry(self.from));
+        let (start, next) = (self.from, self.from.next_block());
         // With proofs, every entry has a `block` event.
         let wanted = if self.proof { Filter::default() } else { self.filter.clone() };
         let (tails, follows) = (Arc::clone(&self.ctx.tails), self.until == u64::MAX);
@@ -378,10 +370,10 @@ impl StreamState {
                                 Ok(missing) => missing,
                                 Err(error) => return self.fail(&error).await,
                             };
-                            let (first, last) = (missing.start(), missing.end());
-                            self.add("missing", None, &format!("{{\"first\":{first},\"last\":{last}}}"));
-                            (self.from, self.hash) = (Offset::after(*last), None);
-                            self.tell_state_for(*last).await?;
+                            let (first, last) = missing.into_inner();
+                            self.add(Event::new(EventKind::Missing, None, &Gap { first, last }));
+                            (self.from, self.hash) = (Offset::after(last), None);
+                            self.tell_state_for(last).await?;
                             continue;
                         }
                         Err(error) => return self.fail(&error).await,
@@ -433,7 +425,7 @@ impl StreamState {
                 (Arc::clone(&entry), self.filter.clone(), self.opener.clone());
             let posts = self.decrypting(move || match &entry.entry {
                 FinalEntry::Block { block, .. } => {
-                    events::posts(block, Some(&opener), &filter, from)
+                    changes::posts(block, Some(&opener), &filter, from)
                 }
                 _ => Vec::new(),
             });
@@ -446,16 +438,16 @@ impl StreamState {
             self.tell_changes(&entry.changes(&self.filter, from), reader).await?;
         }
         if self.filter.wants(EventKind::Block) || self.proof {
-            let data = self.block_json(&entry.entry).await.to_string();
-            self.add(EventKind::Block.name(), Some(Offset::after(entry.number())), &data);
+            let data = self.block_end(&entry.entry).await;
+            self.add(Event::new(EventKind::Block, Some(Offset::after(entry.number())), &data));
         }
         Ok(())
     }
 
     async fn tell_events(&mut self, events: Vec<Event>) -> Result<(), ReaderGone> {
-        for Event { offset, kind, data } in events {
-            self.add(kind.name(), Some(offset), &data);
-            self.from = offset;
+        for event in events {
+            self.from = event.offset.unwrap_or(self.from);
+            self.add(event);
             if self.part.len() >= PART_BYTES {
                 self.flush().await?;
             }
@@ -476,9 +468,9 @@ impl StreamState {
                 }
                 rest = &rest[1..];
             }
-            let (values, kind) = (self.values.clone(), EventKind::Write);
-            let event = move |c: Change| Event { offset: c.offset, kind, data: c.to_json(&values) };
-            let events = self.decrypting(|| some.into_iter().map(event).collect()).await?;
+            let values = self.values.clone();
+            let events = move || some.iter().map(|change| change.event(&values)).collect();
+            let events = self.decrypting(events).await?;
             self.tell_events(events).await?;
         }
         Ok(())
@@ -531,47 +523,40 @@ impl StreamState {
         }
     }
 
-    async fn block_json(&self, entry: &FinalEntry) -> Value {
+    async fn block_end(&self, entry: &FinalEntry) -> BlockEnd {
         match entry {
             FinalEntry::Block { block, stored, writes } => {
-                let mut value = json!({
-                    "block_id": block.header.id,
-                    "hash": block.hash(),
-                    "time": block.header.timestamp.to_string(),
-                });
-                events::add_failed(block, &mut value);
-                if stored.writes.is_none() {
-                    value["writes_unknown"] = true.into();
+                let writes = || writes.as_ref().map(|all| STANDARD.encode(all.writes.to_bytes()));
+                BlockEnd {
+                    time: Some(block.header.timestamp.to_string()),
+                    writes_unknown: stored.writes.is_none(),
+                    block: self.proof.then(|| STANDARD.encode(&stored.block)),
+                    certificate: self.proof.then(|| STANDARD.encode(&stored.certificate)),
+                    writes: self.proof.then(writes),
+                    ..BlockEnd::of(block)
                 }
-                if self.proof {
-                    value["block"] = STANDARD.encode(&stored.block).into();
-                    value["certificate"] = STANDARD.encode(&stored.certificate).into();
-                    value["writes"] =
-                        writes.as_ref().map(|all| STANDARD.encode(all.writes.to_bytes())).into();
-                }
-                value
             }
-            FinalEntry::Derived { block, .. } => json!({
-                "block_id": block.height,
-                "hash": block.hash(),
-                "time": block.timestamp.to_string(),
-                "main_block": block.main.block,
-                "trxs": super::parallel::trxs_json(block),
-            }),
+            FinalEntry::Derived { block, .. } => BlockEnd {
+                block_id: Some(block.height),
+                hash: Some(block.hash().to_string()),
+                time: Some(block.timestamp.to_string()),
+                main_block: Some(block.main.block),
+                trxs: Some(json!(super::parallel::trxs_json(block))),
+                ..BlockEnd::default()
+            },
             FinalEntry::Transaction { transaction, bytes, .. } => {
-                let mut value = json!({ "transaction_id": transaction.id.to_string() });
+                let tx = transaction.id;
+                let mut end =
+                    BlockEnd { transaction_id: Some(tx.to_string()), ..BlockEnd::default() };
                 if self.proof
                     && let StreamedLedger::Group(Hosted::Service(service)) = &self.ledger
                 {
-                    let tx = transaction.id;
                     let receipt = service.read(move |ledger| ledger.receipt(tx)).await;
-                    value["entry"] = STANDARD.encode(bytes).into();
-                    value["receipt"] = match receipt {
-                        Ok(text) => serde_json::from_str(&text).unwrap_or(Value::Null),
-                        _ => Value::Null,
-                    };
+                    let receipt = receipt.ok().and_then(|text| serde_json::from_str(&text).ok());
+                    end.receipt = Some(receipt.unwrap_or(Value::Null));
+                    end.entry = Some(STANDARD.encode(bytes));
                 }
-                value
+                end
             }
         }
     }
@@ -597,19 +582,18 @@ impl StreamState {
                 if self.filter.wants_key(&map, key) {
                     let (map, key, value) = (map.clone(), key.to_vec(), value.clone());
                     let values = self.values.clone();
-                    let data = self
-                        .decrypting(move || changes::state_json(&map, &key, &value, &values))
-                        .await?;
+                    let data =
+                        self.decrypting(move || values.row(&map, &key, Some(&value))).await?;
                     // Only the last of these events has an id. If the connection is lost before, the client
                     // begins again.
-                    self.add("state", None, &data);
+                    self.add(Event::new(EventKind::State, None, &data));
                     if self.part.len() >= PART_BYTES {
                         self.flush().await?;
                     }
                 }
             }
         }
-        self.add("state_end", Some(self.from), &format!("{{\"last\":{last}}}"));
+        self.add(Event::new(EventKind::StateEnd, Some(self.from), &End { last }));
         self.state_until = last;
         // A browser that reopens the stream at the offset of the state would get the state again.
         self.ends_with_heartbeat = true;
@@ -618,25 +602,18 @@ impl StreamState {
 
     /// Sends the reason why the stream ends.
     async fn fail(&mut self, error: &AskError) -> Result<(), ReaderGone> {
-        let data = json!({ "message": error.to_string(), "retry": may_pass(error) });
-        self.add("error", Some(self.from), &data.to_string());
+        let data = Failure { message: error.to_string(), retry: may_pass(error) };
+        self.add(Event::new(EventKind::Error, Some(self.from), &data));
         self.flush().await
     }
 
     fn add_heartbeat(&mut self) {
         let last = self.ledger.head().min(self.until);
-        self.add("heartbeat", Some(self.from), &format!("{{\"last\":{last}}}"));
+        self.add(Event::new(EventKind::Heartbeat, Some(self.from), &End { last }));
     }
 
-    fn add(&mut self, event: &str, offset: Option<Offset>, data: &str) {
-        use std::fmt::Write as _;
-        let id = match (offset, self.hash.filter(|_| self.hashes)) {
-            (Some(offset), Some(hash)) => format!("id: {offset}\nhash: {hash}\n"),
-            (Some(offset), None) => format!("id: {offset}\n"),
-            (None, _) => String::new(),
-        };
-        let written = write!(self.part, "{id}event: {event}\ndata: {data}\n\n");
-        written.expect("a text takes all that is written");
+    fn add(&mut self, event: Event) {
+        Event { hash: self.hash.filter(|_| self.hashes), ..event }.write_to(&mut self.part);
     }
 
     async fn flush(&mut self) -> Result<(), ReaderGone> {

@@ -8,12 +8,13 @@ use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
 use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::post::Opener;
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::result::TrxResult;
 use quorate_node::groups::AskError;
 use quorate_node::groups::blocks::Group;
 use quorate_replica::blocks::query::progress::Progress;
-use quorate_replica::blocks::query::search::{FoundPost, Opener, SearchCriteria};
+use quorate_replica::blocks::query::search::{FoundPost, SearchCriteria};
 use serde_json::{Value, json};
 
 use crate::http::access::{Authorization, members};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use futures::FutureExt as _;
-use quorate_node::stream::events::{EventKind, Filter, Offset};
+use quorate_client::stream::{EventKind, Filter, Offset};
 use quorate_node::stream::shared::SharedEntry;
 use quorate_node::stream::subscription::Subscription;
 use quorate_node::stream::tail::Tails;

@@ -60,7 +60,7 @@ impl Contents<'_> {
                 value["content"] = json!(std::str::from_utf8(&post).ok());
                 value["content_base64"] = json!(STANDARD.encode(&post));
                 // Both forms take one line, so a post cannot imitate the lines of the report.
-                lines.push(match quorate_node::post::json(&post) {
+                lines.push(match quorate_ledger::post::json(&post) {
                     Some(json) => format!("content: {}", one_line(json.get())),
                     None => format!("content: {:?}", name_of(&post)),
                 });

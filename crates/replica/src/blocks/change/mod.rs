@@ -401,7 +401,7 @@ impl<G: KeyGeneration> Change<G> {
     /// CHG-14: applies a result that is final on the ledger.
     fn settle(&mut self, turn: &mut StepContext<'_, '_>, bundle: &ChangeConsensusResultBundle) {
         let Some(request) = &bundle.req else { return };
-        let success = crate::executor::is_success(bundle);
+        let success = bundle.is_success();
         let earlier: Vec<u64> =
             self.rounds.range(..request.nonce).map(|(nonce, _)| *nonce).collect();
         for nonce in earlier {

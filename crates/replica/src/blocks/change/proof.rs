@@ -161,7 +161,7 @@ pub(super) fn format_after(
     format: Format,
     bundle: &ChangeConsensusResultBundle,
 ) -> Format {
-    if !executor::is_success(bundle) {
+    if !bundle.is_success() {
         return format;
     }
     let change = change::verify_bundle(bundle, &ctx.descriptor.owner, ctx.group);

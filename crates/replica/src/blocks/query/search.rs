@@ -9,13 +9,10 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Journal};
-use quorate_crypto::cipher::SymmetricKey;
-use quorate_crypto::recipient::{self, EncryptKey};
-use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::post::Opener;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::stored::posts;
-use quorate_ledger::trx;
 
 use super::{BlockLedger, storage};
 use crate::api::QueryError;
@@ -23,35 +20,6 @@ use crate::limits::{MAX_CONTENT, MAX_CONTENT_BLOCKS};
 
 /// A block's id and encoding.
 pub type StoredBlock = (BlockId, Arc<[u8]>);
-
-/// The key that decrypts posts.
-#[derive(Clone, Debug)]
-pub enum Opener {
-    /// The group's key. Every node that has the seed can read the posts.
-    Group(SymmetricKey),
-    /// The member's key. It can read only the posts that were encrypted to this member.
-    Member(EncryptKey),
-}
-
-impl Opener {
-    /// The key that decrypts the posts of a group for the member with this encryption key.
-    #[must_use]
-    pub fn new(group: &GroupDescriptor, member: &EncryptKey) -> Self {
-        match group.encryption {
-            Encryption::Public => Self::Group(group.cipher_key.clone()),
-            Encryption::Private => Self::Member(member.clone()),
-        }
-    }
-
-    /// The content of a post with this data. `None` if the key does not open it.
-    #[must_use]
-    pub fn open(&self, data: &[u8]) -> Option<Vec<u8>> {
-        match self {
-            Self::Group(key) => trx::decrypt_payload(key, data).ok(),
-            Self::Member(key) => recipient::decrypt_with(key, data).ok(),
-        }
-    }
-}
 
 /// A post, and its content if this member can read it.
 pub type FoundPost = (Trx, Option<Vec<u8>>);

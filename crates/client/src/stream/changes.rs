@@ -1,4 +1,5 @@
-//! Describes each write of an entry: its key, its transaction, and the values before and after.
+//! Derives the events of a ledger's entry: its posts, and each write with its transaction and the values
+//! before and after.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -8,24 +9,57 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::block::Block;
+use quorate_ledger::ccf::Transaction;
 use quorate_ledger::cft::stamp::Stamp;
 use quorate_ledger::changes::{Author, Before, BlockWrites, KeyChange};
+use quorate_ledger::post::{self, Opener};
+use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::sealed;
-use quorate_ledger::state::{Key, MapName, Value, WriteSet};
-use serde::Serialize;
+use quorate_ledger::state::{Key, MapName, Value};
 
-use super::events::{EventKind, Filter, Offset, count_posts, is_hidden, json};
-use super::{FinalEntry, StreamedLedger};
-use crate::node::Hosted;
+use super::data::{Origin, Post, Write};
+use super::{Event, EventKind, Filter, Offset, is_hidden};
 
-/// Who has made a write, and when. `None` is what the ledger or this node has not recorded.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
-struct Origin {
-    trx_id: Option<String>,
-    sender: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    caller: Option<String>,
-    time: Option<String>,
+fn post_event(offset: Offset, trx: &Trx, opener: Option<&Opener>) -> Event {
+    let plain = opener.and_then(|opener| opener.open(&trx.data));
+    let content = plain.as_deref().and_then(post::json);
+    let bytes = || STANDARD.encode(plain.as_deref().unwrap_or(&trx.data));
+    let post = Post {
+        trx_id: trx.trx_id.clone(),
+        sender: trx.sender_pubkey.clone(),
+        time: trx.time_stamp.to_string(),
+        content,
+        content_base64: content.is_none().then(bytes),
+        unreadable: plain.is_none(),
+    };
+    let mut event = Event::new(EventKind::Post, Some(offset), &post);
+    // Between the parts of JSON a line end can be replaced by a space. Within texts it is escaped.
+    if event.data.contains(['\n', '\r']) {
+        event.data = event.data.replace(['\n', '\r'], " ");
+    }
+    event
+}
+
+fn posts_of(block: &Block) -> impl Iterator<Item = &Trx> {
+    block.trxs.iter().filter(|trx| trx.trx_type() == Some(TrxType::Post))
+}
+
+/// How many posts a block has.
+#[must_use]
+pub fn count_posts(block: &Block) -> u32 {
+    u32::try_from(posts_of(block).count()).unwrap_or(u32::MAX)
+}
+
+/// The events of a block's posts after `from`. `opener` decrypts the posts. Without it the events
+/// have the posts as they are in the ledger.
+#[must_use]
+pub fn posts(block: &Block, opener: Option<&Opener>, filter: &Filter, from: Offset) -> Vec<Event> {
+    let offsets = (1..).map(|event| Offset::new(block.header.id.0, event));
+    let posts = offsets.zip(posts_of(block));
+    posts
+        .filter(|(offset, _)| *offset > from && filter.wants(EventKind::Post))
+        .map(|(offset, trx)| post_event(offset, trx, opener))
+        .collect()
 }
 
 /// One write to a key, with the values as the ledger stores them.
@@ -49,22 +83,20 @@ pub struct Change {
 pub struct ValueOpener(Option<(SymmetricKey, Option<EncryptKey>)>);
 
 impl ValueOpener {
-    /// For a reader that has only the group's key.
+    /// With the group's key, and with a member's own key if the reader has one.
     #[must_use]
-    pub const fn with_key(cipher: SymmetricKey) -> Self {
-        Self(Some((cipher, None)))
+    pub const fn new(cipher: SymmetricKey, own: Option<EncryptKey>) -> Self {
+        Self(Some((cipher, own)))
     }
 
-    /// With this node's keys.
+    /// The data of a `state` event, or of a `write` event without what only that has.
     #[must_use]
-    pub fn of(ledger: &StreamedLedger) -> Self {
-        match ledger {
-            StreamedLedger::Group(group @ Hosted::Group(_)) => {
-                let own = Some(group.keys().encrypt.clone());
-                Self(Some((group.descriptor().cipher_key.clone(), own)))
-            }
-            _ => Self(None),
-        }
+    pub fn row(&self, map: &str, key: &[u8], value: Option<&[u8]>) -> Write {
+        let (deleted, map) = (value.is_none(), map.to_owned());
+        let Shown { text: value, base64: value_base64, unreadable } =
+            value.map(|value| self.show(&map, key, value)).unwrap_or_default();
+        let Shown { text: key, base64: key_base64, .. } = Shown::of(key);
+        Write { map, key, key_base64, value, value_base64, deleted, unreadable, ..Write::default() }
     }
 
     fn show(&self, map: &str, key: &[u8], stored: &[u8]) -> Shown {
@@ -95,159 +127,79 @@ impl Shown {
     }
 }
 
-#[derive(Serialize)]
-struct Row<'a> {
-    map: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_base64: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value_base64: Option<String>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    deleted: bool,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    unreadable: bool,
-}
-
-impl<'a> Row<'a> {
-    fn new(map: &'a str, key: &[u8], value: Option<&[u8]>, opener: &ValueOpener) -> Self {
-        let deleted = value.is_none();
-        let Shown { text: value, base64: value_base64, unreadable } =
-            value.map(|value| opener.show(map, key, value)).unwrap_or_default();
-        let Shown { text: key, base64: key_base64, .. } = Shown::of(key);
-        Self { map, key, key_base64, value, value_base64, deleted, unreadable }
-    }
-}
-
-#[derive(Serialize)]
-enum BeforeField {
-    #[serde(rename = "before")]
-    Text(Option<String>),
-    #[serde(rename = "before_base64")]
-    Bytes(String),
-    #[serde(rename = "before_unknown")]
-    Unknown(bool),
-}
-
-#[derive(Serialize)]
-struct Data<'a> {
-    #[serde(flatten)]
-    row: Row<'a>,
-    #[serde(flatten)]
-    before: BeforeField,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    before_unreadable: bool,
-    #[serde(flatten)]
-    origin: &'a Origin,
-}
-
-/// The data of a `state` event.
-#[must_use]
-pub fn state_json(map: &str, key: &[u8], value: &[u8], opener: &ValueOpener) -> String {
-    json(&Row::new(map, key, Some(value), opener))
-}
-
 impl Change {
-    /// Whether [`super::history::values_before`] may know more about it.
+    /// Whether the index of a node may know more about it.
     #[must_use]
     pub fn lacks_before(&self) -> bool {
         self.before == Before::Unknown && !is_hidden(&self.map)
     }
 
-    /// The fields of its `write` event.
+    /// The data of its `write` event.
     #[must_use]
-    pub fn data<'a>(&'a self, opener: &ValueOpener) -> impl Serialize + use<'a> {
-        let (before, before_unreadable) = match &self.before {
-            Before::Unknown => (BeforeField::Unknown(true), false),
-            Before::Absent => (BeforeField::Text(None), false),
+    pub fn data(&self, opener: &ValueOpener) -> Write {
+        let row = opener.row(&self.map, &self.key, self.value.as_deref());
+        let row = Write { origin: Some(Origin::clone(&self.origin)), ..row };
+        match &self.before {
+            Before::Unknown => Write { before_unknown: true, ..row },
+            Before::Absent => Write { before: Some(None), ..row },
             Before::Value(value) => {
                 let Shown { text, base64, unreadable } = opener.show(&self.map, &self.key, value);
-                (base64.map_or(BeforeField::Text(text), BeforeField::Bytes), unreadable)
+                Write {
+                    before: text.map(Some),
+                    before_base64: base64,
+                    before_unreadable: unreadable,
+                    ..row
+                }
             }
-        };
-        let row = Row::new(&self.map, &self.key, self.value.as_deref(), opener);
-        Data { row, before, before_unreadable, origin: &self.origin }
+        }
     }
 
-    /// The data of its `write` event, in one line.
+    /// Its `write` event.
     #[must_use]
-    pub fn to_json(&self, opener: &ValueOpener) -> String {
-        json(&self.data(opener))
+    pub fn event(&self, opener: &ValueOpener) -> Event {
+        Event::new(EventKind::Write, Some(self.offset), &self.data(opener))
     }
-}
-
-/// The changes of an entry after `from`.
-#[must_use]
-pub fn of(entry: &FinalEntry, filter: &Filter, from: Offset) -> Vec<Change> {
-    let all = entry.writes().into_iter().flat_map(WriteSet::iter);
-    among(entry, entry.posts(), all.enumerate(), filter, from)
 }
 
 /// A write with its place in the write set.
-type Placed<'a> = (usize, (&'a str, &'a [u8], Option<&'a Value>));
+pub type Placed<'a> = (usize, (&'a str, &'a [u8], Option<&'a Value>));
 
 /// The offset of the write at a place, in an entry whose writes follow `start`.
 fn offset_of(start: Offset, place: usize) -> Offset {
     Offset::new(start.block, start.event + place as u32 + 1)
 }
 
-/// The changes after `from` among some writes of an entry that has so many posts.
-pub(super) fn among<'a>(
-    entry: &FinalEntry,
-    posts: u32,
+/// The changes after `from` among some writes of a `cft` transaction. `before` has the earlier values, if
+/// they are known.
+pub fn of_transaction<'a>(
+    transaction: &Transaction,
+    before: &[Before],
     some: impl Iterator<Item = Placed<'a>>,
     filter: &Filter,
     from: Offset,
 ) -> Vec<Change> {
-    let start = Offset::new(entry.number(), posts);
-    match entry {
-        FinalEntry::Block { writes: None, .. } => Vec::new(),
-        FinalEntry::Block { block, writes: Some(writes), .. } => {
-            of_writes(start, block.header.timestamp, writes, some, filter, from)
-        }
-        FinalEntry::Derived { block, writes } => {
-            of_writes(start, block.timestamp, writes, some, filter, from)
-        }
-        FinalEntry::Transaction { transaction, before, .. } => {
-            let stamp = Stamp::read(&transaction.claims, Some(&transaction.writes));
-            let origin = Arc::new(Origin {
-                trx_id: Some(transaction.id.to_string()),
-                sender: stamp.as_ref().map(|stamp| hex::encode(stamp.node)),
-                caller: stamp.as_ref().and_then(|stamp| stamp.caller.text()),
-                time: stamp.map(|stamp| stamp.time_ns().to_string()),
-            });
-            let mut changes = Vec::new();
-            for (place, (map, key, value)) in some {
-                let offset = offset_of(start, place);
-                if offset > from && filter.wants(EventKind::Write) && filter.wants_key(map, key) {
-                    let before = before.get(place).cloned().unwrap_or_default();
-                    let (map, key, value) = (map.into(), key.into(), value.cloned());
-                    changes.push(Change {
-                        offset,
-                        map,
-                        key,
-                        before,
-                        value,
-                        origin: origin.clone(),
-                    });
-                }
-            }
-            changes
+    let start = Offset::new(transaction.id.seqno, 0);
+    let stamp = Stamp::read(&transaction.claims, Some(&transaction.writes));
+    let origin = Arc::new(Origin {
+        trx_id: Some(transaction.id.to_string()),
+        sender: stamp.as_ref().map(|stamp| hex::encode(stamp.node)),
+        caller: stamp.as_ref().and_then(|stamp| stamp.caller.text()),
+        time: stamp.map(|stamp| stamp.time_ns().to_string()),
+    });
+    let mut changes = Vec::new();
+    for (place, (map, key, value)) in some {
+        let offset = offset_of(start, place);
+        if offset > from && filter.wants(EventKind::Write) && filter.wants_key(map, key) {
+            let before = before.get(place).cloned().unwrap_or_default();
+            let (map, key, value) = (map.into(), key.into(), value.cloned());
+            changes.push(Change { offset, map, key, before, value, origin: origin.clone() });
         }
     }
+    changes
 }
 
-/// The changes of a block after `from`. Their events follow those of its posts.
-#[must_use]
-pub fn of_block(block: &Block, writes: &BlockWrites, filter: &Filter, from: Offset) -> Vec<Change> {
-    let start = Offset::new(block.header.id.0, count_posts(block));
-    of_writes(start, block.header.timestamp, writes, writes.writes.iter().enumerate(), filter, from)
-}
-
-fn of_writes<'a>(
+/// The changes after `from` among some writes of a block with this time. Their events follow `start`.
+pub fn of_writes<'a>(
     start: Offset,
     time: i64,
     all: &BlockWrites,
@@ -335,7 +287,7 @@ mod tests {
                 r#""trx_id":"2","sender":"s","time":"9""#,
             );
             assert_eq!(
-                change.to_json(&ValueOpener::default()),
+                change.event(&ValueOpener::default()).data,
                 format!("{{{row},{field},{origin}}}")
             );
         }

@@ -13,9 +13,9 @@ use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Config, Error, Row};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::{ANOTHER_COPY, defaults};
-use crate::args::PostgresArgs;
-use crate::commands::sink::trouble::{SinkError, first_of, lasting, passing, within};
+use super::{ANOTHER_COPY, Options, defaults};
+use crate::Job;
+use crate::error::{Result, SinkError, first_of, lasting, passing, within};
 
 const SERVER: &str = "PostgreSQL";
 const PASSWORD: &str = "give the role and its password as postgres://USER:PASSWORD@HOST/DATABASE, in PGPASSWORD, or in ~/.pgpass";
@@ -44,11 +44,11 @@ impl Drop for Session {
 
 impl Session {
     /// Connects to the first host of the URL that takes writes.
-    pub async fn open(args: &PostgresArgs) -> Result<Self, SinkError> {
-        let servers = defaults::servers(&args.url, args.ca.as_deref())?;
+    pub async fn open(job: &Job<'_>, options: &Options) -> Result<Self> {
+        let servers = defaults::servers(job, &options.url, options.ca.as_deref())?;
         let tls = MakeRustlsConnect::new(servers.tls_config()?);
-        let schema = format!("\"{}\"", args.schema.replace('"', "\"\""));
-        let limit = Duration::from_secs(args.sink.timeout);
+        let schema = format!("\"{}\"", options.schema.replace('"', "\"\""));
+        let limit = job.timeout;
         let connect = async |host: &Config| {
             let limit = host.get_connect_timeout().copied().unwrap_or(limit);
             within(SERVER, limit, host.connect(tls.clone()))
@@ -60,18 +60,15 @@ impl Session {
         Ok(Self { client, connection, schema, limit, extra_time: Duration::ZERO })
     }
 
-    async fn answer<T>(
-        &self,
-        request: impl Future<Output = Result<T, Error>>,
-    ) -> Result<T, SinkError> {
+    async fn answer<T>(&self, request: impl Future<Output = Result<T, Error>>) -> Result<T> {
         within(SERVER, self.limit + self.extra_time, request)
             .await?
             .map_err(|error| sort(&error, &self.schema))
     }
 
-    /// Begins a transaction. The server aborts it if the command dies, so that its locks do not
-    /// block the next attempt. The idle timeout exceeds the command's timeout for a silent node.
-    pub async fn begin(&self) -> Result<(), SinkError> {
+    /// Begins a transaction. The server aborts it if the sink dies, so that its locks do not
+    /// block the next attempt. The idle timeout exceeds the sink's timeout for a silent node.
+    pub async fn begin(&self) -> Result<()> {
         let seconds = self.limit.as_secs();
         self.run(&format!(
             "begin isolation level read committed; set local lock_timeout = '{seconds}s'; \
@@ -82,27 +79,23 @@ impl Session {
     }
 
     /// Runs statements without parameters.
-    pub async fn run(&self, sql: &str) -> Result<(), SinkError> {
+    pub async fn run(&self, sql: &str) -> Result<()> {
         self.answer(self.client.batch_execute(&sql.replace("SCHEMA", &self.schema))).await
     }
 
     /// Runs one statement, and returns its rows.
-    pub async fn query(
-        &self,
-        sql: &str,
-        parameters: &[Parameter<'_>],
-    ) -> Result<Vec<Row>, SinkError> {
+    pub async fn query(&self, sql: &str, parameters: &[Parameter<'_>]) -> Result<Vec<Row>> {
         self.answer(self.client.query_typed(&sql.replace("SCHEMA", &self.schema), parameters)).await
     }
 
     /// Whether a query finds a row.
-    pub async fn finds(&self, sql: &str, parameters: &[Parameter<'_>]) -> Result<bool, SinkError> {
+    pub async fn finds(&self, sql: &str, parameters: &[Parameter<'_>]) -> Result<bool> {
         Ok(!self.query(sql, parameters).await?.is_empty())
     }
 
     /// Runs a statement in the open transaction. Returns `false` if the server answers with `refusal`; the
     /// transaction goes on then.
-    pub async fn accepts(&self, sql: &str, refusal: &SqlState) -> Result<bool, SinkError> {
+    pub async fn accepts(&self, sql: &str, refusal: &SqlState) -> Result<bool> {
         self.run("savepoint trial").await?;
         let sql = sql.replace("SCHEMA", &self.schema) + "; release trial";
         self.answer(async {

@@ -4,11 +4,10 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use crate::limits::MAX_DIGITS;
+
 /// Replaces U+0000, which PostgreSQL cannot store in text.
 const NUL: char = '\u{2400}';
-/// Maximum number of digits of a number written without an exponent. `jsonb` accepts 16,383 after
-/// the point.
-const MAX_DIGITS: usize = 16_383;
 
 /// The characters that a database's encoding can represent.
 #[derive(Default)]
@@ -51,7 +50,7 @@ impl Charset {
     /// The nearest JSON that the operators of `json` and `jsonb` accept; `None` if the post is not
     /// JSON.
     pub fn json(&mut self, post: &str) -> Option<String> {
-        let mut rest = quorate_node::post::json(post.as_bytes())?.get();
+        let mut rest = quorate_ledger::post::json(post.as_bytes())?.get();
         let (mut stored, mut in_string) = (String::with_capacity(rest.len()), false);
         while let Some(first) = rest.chars().next() {
             let mut length = first.len_utf8();

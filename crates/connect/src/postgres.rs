@@ -11,10 +11,10 @@ mod session;
 pub mod text;
 pub mod url;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_client::stream::StreamEvent;
-use quorate_node::stream::events::Offset;
+use quorate_client::stream::{Event, EventKind, Offset};
 use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
@@ -22,11 +22,10 @@ use tokio_postgres::types::Type;
 use self::rows::BatchRows;
 use self::session::{Parameter, Session};
 use self::text::Charset;
-use super::SinkTarget;
-use super::position::Position;
-use super::trouble::{SinkError, lasting, passing, transfer_time};
-use crate::args::PostgresArgs;
-use crate::output::print_note;
+use crate::copier::{self, SinkTarget};
+use crate::error::{Result, lasting, passing, transfer_time};
+use crate::position::Position;
+use crate::{Error, Job};
 
 const ANOTHER_COPY: &str = "begin another copy with --schema NAME";
 /// Extra timeout for statements that scan all rows of a group.
@@ -66,8 +65,27 @@ earlier as (
     select distinct on (map, key) map, key, value from SCHEMA.writes join withdrawn using (map, key)
     where group_id = $1::uuid and block <= $2 order by map, key, block desc, ORDER)";
 
+/// The database of a copy.
+#[derive(Clone)]
+pub struct Options {
+    /// A URL or `NAME=VALUE` pairs, as for libpq, whose variables and files also apply.
+    pub url: String,
+    /// The schema of the tables.
+    pub schema: String,
+    /// A file with the trusted certificates, in place of `sslrootcert`.
+    pub ca: Option<PathBuf>,
+}
+
+/// Copies events into tables, which it creates. Returns their number.
+///
+/// # Errors
+/// If the node or the database fails permanently; with `once` also if one of them stays unreachable.
+pub async fn copy(job: &Job<'_>, options: &Options) -> Result<usize, Error> {
+    copier::copy(job, || Tables::open(job, options)).await
+}
+
 /// The PostgreSQL target of a copy.
-pub struct Tables {
+struct Tables {
     session: Session,
     charset: Charset,
     group: String,
@@ -86,7 +104,7 @@ pub struct Tables {
 /// Creates the schema and tables if they are missing. It checks first, because `if not exists`
 /// needs the CREATE privilege even if the object exists. Returns whether the tables have the columns
 /// of [`ADD_HASHES`], and those of [`ADD_CHANGES`].
-async fn migrate(session: &mut Session) -> Result<(bool, bool), SinkError> {
+async fn migrate(job: &Job<'_>, session: &mut Session) -> Result<(bool, bool)> {
     let name = session.schema.clone();
     let schema: &[Parameter<'_>] = &[(&name, Type::TEXT)];
     session.begin().await?;
@@ -112,13 +130,13 @@ async fn migrate(session: &mut Session) -> Result<(bool, bool), SinkError> {
     }
     session.run("commit").await?;
     if !has_hashes {
-        print_note(&format!(
+        job.note(format!(
             "this copy cannot notice another history or selection until the owner of its tables runs `{}`",
             ADD_HASHES.replace("SCHEMA", &session.schema)
         ));
     }
     if !has_changes {
-        print_note(&format!(
+        job.note(format!(
             "this copy lacks the transaction, sender, time and earlier value of writes until the owner of its tables runs `{}`",
             ADD_CHANGES.replace("SCHEMA", &name)
         ));
@@ -138,11 +156,11 @@ fn position_in(row: &Row) -> Option<Position> {
 
 impl Tables {
     /// Connects, and makes the tables if there are none.
-    pub async fn open(args: &PostgresArgs) -> Result<Self, SinkError> {
-        let mut session = Session::open(args).await?;
-        let (has_hashes, has_changes) = migrate(&mut session).await?;
+    async fn open(job: &Job<'_>, options: &Options) -> Result<Self> {
+        let mut session = Session::open(job, options).await?;
+        let (has_hashes, has_changes) = migrate(job, &mut session).await?;
         let is_utf8 = session.finds("select 1 where getdatabaseencoding() = 'UTF8'", &[]).await?;
-        let (charset, group) = (Charset::new(is_utf8), args.sink.group.clone());
+        let (charset, group) = (Charset::new(is_utf8), job.group.clone());
         Ok(Self {
             session,
             charset,
@@ -157,7 +175,7 @@ impl Tables {
 
     /// Begins a transaction, locks this copy and reads its position. The lock waits for a commit
     /// that a lost connection may still have in flight.
-    async fn lock(&self) -> Result<Option<Position>, SinkError> {
+    async fn lock(&self) -> Result<Option<Position>> {
         let session = &self.session;
         session.begin().await?;
         let sql = "select 1 from pg_advisory_xact_lock(hashtext($1), hashtext($2::uuid::text))";
@@ -178,7 +196,7 @@ impl Tables {
     }
 
     /// Begins a transaction, if the position is still the one that this process knows.
-    async fn begin(&self) -> Result<(), SinkError> {
+    async fn begin(&self) -> Result<()> {
         let found = self.lock().await?.map(|position| position.offset);
         if found > self.stored {
             let message = format!(
@@ -194,8 +212,8 @@ impl Tables {
         Ok(())
     }
 
-    async fn write(&mut self, events: &[StreamEvent]) -> Result<(), SinkError> {
-        if !self.has_cleared && events.iter().any(|event| event.kind == "state") {
+    async fn write(&mut self, events: &[Event]) -> Result<()> {
+        if !self.has_cleared && events.iter().any(|event| event.kind == EventKind::State) {
             self.session.extra_time = SCAN_TIME;
             let sql = "delete from SCHEMA.state where group_id = $1::uuid";
             self.session.query(sql, &[(&self.group, Type::TEXT)]).await?;
@@ -218,7 +236,7 @@ impl Tables {
     }
 
     /// Deletes the rows of all blocks after a position, and gives their keys the values that they had there.
-    async fn rewind(&mut self, to: &Position) -> Result<(), SinkError> {
+    async fn rewind(&mut self, to: &Position) -> Result<()> {
         self.session.extra_time = SCAN_TIME;
         let (session, block) = (&self.session, i64::try_from(to.offset.block).unwrap_or(i64::MAX));
         let after: &[Parameter<'_>] = &[(&self.group, Type::TEXT), (&block, Type::INT8)];
@@ -248,7 +266,7 @@ impl Tables {
         Ok(())
     }
 
-    async fn commit(&mut self, position: &Position) -> Result<(), SinkError> {
+    async fn commit(&mut self, position: &Position) -> Result<()> {
         let (offset, known) =
             (position.offset.to_string(), i64::try_from(position.known).unwrap_or(i64::MAX));
         let marks = serde_json::json!(position.marks).to_string();
@@ -277,14 +295,14 @@ impl Tables {
 impl SinkTarget for Tables {
     const ANOTHER_COPY: &str = ANOTHER_COPY;
 
-    async fn position(&mut self) -> Result<Option<Position>, SinkError> {
+    async fn position(&mut self) -> Result<Option<Position>> {
         let position = self.lock().await?;
         self.session.run("commit").await?;
         self.stored = position.as_ref().map(|position| position.offset);
         Ok(position)
     }
 
-    async fn check(&mut self) -> Result<(), SinkError> {
+    async fn check(&mut self) -> Result<()> {
         if !self.is_open {
             self.begin().await?;
             self.session.run("commit").await?;
@@ -292,7 +310,7 @@ impl SinkTarget for Tables {
         Ok(())
     }
 
-    async fn store(&mut self, before: &Position, events: &[StreamEvent]) -> Result<(), SinkError> {
+    async fn store(&mut self, before: &Position, events: &[Event]) -> Result<()> {
         let mut after = before.clone();
         events.iter().for_each(|event| after.take(event));
         if !self.is_open {
@@ -300,7 +318,7 @@ impl SinkTarget for Tables {
             self.is_open = true;
         }
         match events {
-            [event] if event.kind == "rewind" => self.rewind(&after).await?,
+            [event] if event.kind == EventKind::Rewind => self.rewind(&after).await?,
             _ => self.write(events).await?,
         }
         if events.last().is_some_and(|event| event.offset.is_some()) {

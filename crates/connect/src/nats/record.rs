@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::sink::position::{Mark, Position};
+use crate::position::{Mark, Position};
 
 /// The version of the record format that this release reads and writes.
 const VERSION: u32 = 1;
@@ -38,7 +38,7 @@ impl Cursor {
     }
 }
 
-/// A cursor, and the messages that the command is about to publish after it.
+/// A cursor, and the messages that the sink is about to publish after it.
 #[derive(Serialize, Deserialize)]
 pub struct PositionRecord {
     version: u32,
@@ -57,7 +57,7 @@ impl PositionRecord {
         Self { version: VERSION, sequence, id: cursor.id(), hashes: marks, selection, next }
     }
 
-    /// The messages that the command was about to publish, with their sequence numbers.
+    /// The messages that the sink was about to publish, with their sequence numbers.
     pub fn announced(&self) -> impl Iterator<Item = (u64, &PlannedMessage)> {
         (self.sequence..u64::MAX).map(|before| before + 1).zip(&self.next)
     }

@@ -20,11 +20,9 @@ use quorate_client::tls;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::args::NatsArgs;
-use crate::commands::sink::MOST_BYTES;
-use crate::commands::sink::trouble::{
-    SinkError, first_of, lasting, passing, transfer_time, within,
-};
+use super::Options;
+use crate::error::{Result, SinkError, first_of, lasting, passing, transfer_time, within};
+use crate::limits::MAX_BATCH_BYTES;
 
 const SERVER: &str = "NATS";
 const ENABLE_JETSTREAM: &str =
@@ -49,7 +47,7 @@ pub struct Session {
 }
 
 /// Parses a comma-separated list of URLs, whose passwords may contain commas.
-fn servers(urls: &str) -> Result<Vec<ServerAddr>, SinkError> {
+fn servers(urls: &str) -> Result<Vec<ServerAddr>> {
     let (mut parts, mut start) = (Vec::new(), 0);
     for (at, _) in urls.match_indices(',') {
         let account_goes_on = urls[at..].split("://").next().is_some_and(|rest| rest.contains('@'));
@@ -72,10 +70,10 @@ fn servers(urls: &str) -> Result<Vec<ServerAddr>, SinkError> {
 /// The credentials and certificates for `server`. If its URL has no credentials, it gets the first
 /// in `all`.
 async fn options(
-    args: &NatsArgs,
+    given: &Options,
     server: &ServerAddr,
     all: &[ServerAddr],
-) -> Result<ConnectOptions, SinkError> {
+) -> Result<ConnectOptions> {
     let mut options = ConnectOptions::new().name("quorate sink").max_reconnects(RECONNECTS);
     // The library ignores accounts in URLs.
     if let Some(account) = [server].into_iter().chain(all).find(|server| server.has_user_pass()) {
@@ -88,7 +86,7 @@ async fn options(
         }
         options = options.user_and_password(user, password);
     }
-    if let Some(file) = &args.credentials {
+    if let Some(file) = &given.credentials {
         options = options.credentials_file(file).await.map_err(|error| {
             lasting(
                 format!("cannot read {}: {error}", file.display()),
@@ -96,26 +94,20 @@ async fn options(
             )
         })?;
     }
-    let tls = tls::Settings {
-        ca: args.ca.clone(),
-        any_host: false,
-        cert: args.cert.clone(),
-        key: args.key.clone(),
-    };
-    let encrypts = tls != tls::Settings::default() || all.iter().any(ServerAddr::tls_required);
-    let options =
-        options.tls_client_config(tls.config().map_err(|error| SinkError::Lasting(error.into()))?);
+    let encrypts =
+        given.tls != tls::Settings::default() || all.iter().any(ServerAddr::tls_required);
+    let options = options.tls_client_config(given.tls.config()?);
     Ok(if encrypts { options.require_tls(true) } else { options.tls_optional() })
 }
 
 impl Session {
     /// Connects to the first server of the URL that answers.
-    pub async fn open(args: &NatsArgs) -> Result<Self, SinkError> {
-        let (servers, limit) = (servers(&args.url)?, Duration::from_secs(args.sink.timeout));
+    pub async fn open(given: &Options, limit: Duration) -> Result<Self> {
+        let servers = servers(&given.url)?;
         let (deny, denied) = watch::channel(String::new());
         let connect = async |server: &ServerAddr| {
             let deny = deny.clone();
-            let options = options(args, server, &servers).await?.event_callback(move |event| {
+            let options = options(given, server, &servers).await?.event_callback(move |event| {
                 if let async_nats::Event::ServerError(ServerError::Other(text)) = event
                     && text.to_lowercase().contains("permissions violation")
                 {
@@ -137,11 +129,7 @@ impl Session {
     }
 
     /// Awaits a request, with a timeout that grows with the `bytes` that it transfers.
-    async fn answer<T>(
-        &self,
-        bytes: usize,
-        request: impl Future<Output = T>,
-    ) -> Result<T, SinkError> {
+    async fn answer<T>(&self, bytes: usize, request: impl Future<Output = T>) -> Result<T> {
         let mut denied = self.denied.clone();
         denied.mark_unchanged();
         tokio::select! {
@@ -154,7 +142,7 @@ impl Session {
     }
 
     /// The stream with the name in `config`, and whether this call has made it.
-    pub async fn stream(&self, config: Config) -> Result<(Stream, bool), SinkError> {
+    pub async fn stream(&self, config: Config) -> Result<(Stream, bool)> {
         let error = match self.answer(0, self.context.get_stream(&config.name)).await? {
             // Without a leader any replica answers, also one that lags.
             Ok(stream)
@@ -186,14 +174,14 @@ impl Session {
     }
 
     /// Checks that a stream still ends with the sequence number `last`.
-    pub async fn check(&self, stream: &Stream, last: u64) -> Result<(), SinkError> {
+    pub async fn check(&self, stream: &Stream, last: u64) -> Result<()> {
         let info = self.answer(0, stream.get_info()).await?;
         let info = info.map_err(|error| passing(format!("{SERVER}: {error}")))?;
         if info.state.last_sequence == last { Ok(()) } else { Err(passing(OTHER_WRITER)) }
     }
 
     /// The message that was the last when the stream was opened; `None` if the stream does not have it.
-    pub async fn last_message(&self, stream: &Stream) -> Result<Option<StreamMessage>, SinkError> {
+    pub async fn last_message(&self, stream: &Stream) -> Result<Option<StreamMessage>> {
         let state = &stream.cached_info().state;
         if state.messages == 0 {
             return Ok(None);
@@ -208,13 +196,13 @@ impl Session {
         &self,
         stream: &Stream,
         numbers: impl Iterator<Item = u64>,
-    ) -> Result<BTreeMap<u64, HeaderMap>, SinkError> {
+    ) -> Result<BTreeMap<u64, HeaderMap>> {
         let mut reads = JoinSet::new();
         for number in numbers {
             let stream = stream.clone();
             reads.spawn(async move { if_present(stream.get_raw_message(number).await) });
         }
-        let bytes = stream.cached_info().state.bytes.min(MOST_BYTES as u64) as usize;
+        let bytes = stream.cached_info().state.bytes.min(MAX_BATCH_BYTES as u64) as usize;
         let mut found = BTreeMap::new();
         for message in self.answer(bytes, reads.join_all()).await? {
             found.extend(message?.map(|message| (message.sequence, message.headers)));
@@ -229,7 +217,7 @@ impl Session {
         last: u64,
         messages: Vec<(String, PublishMessage)>,
         bytes: usize,
-    ) -> Result<(), SinkError> {
+    ) -> Result<()> {
         self.answer(bytes, async {
             let mut sent = Vec::with_capacity(messages.len());
             for (before, (subject, message)) in (last..).zip(messages) {
@@ -253,9 +241,7 @@ impl Session {
 }
 
 /// The answer to a request for a message; `None` if the stream does not have it.
-fn if_present(
-    answer: Result<StreamMessage, RawMessageError>,
-) -> Result<Option<StreamMessage>, SinkError> {
+fn if_present(answer: Result<StreamMessage, RawMessageError>) -> Result<Option<StreamMessage>> {
     answer.map(Some).or_else(|error| match error.kind() {
         RawMessageErrorKind::NoMessageFound => Ok(None),
         RawMessageErrorKind::JetStream(refusal) => Err(sort(&refusal)),

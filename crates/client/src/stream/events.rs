@@ -1,19 +1,12 @@
-//! Offsets and kinds of events, and the events of posts. [`super::changes`] has those of writes.
+//! Events, their offsets and kinds, and filters.
 
 use std::fmt;
 use std::str::FromStr;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use quorate_ledger::block::Block;
-use quorate_ledger::proto::Trx;
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::trx::{MARKERS, TrxType};
-pub use quorate_replica::blocks::query::search::Opener;
-use serde::Serialize;
-use serde_json::value::RawValue;
-
-use super::FinalEntry;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::trx::MARKERS;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 /// `cft` groups write to maps with this prefix at every signature, for their own use.
 const INTERNAL: &str = "public:ccf.internal.";
@@ -48,6 +41,28 @@ impl Offset {
     #[must_use]
     pub const fn after(block: u64) -> Self {
         Self::new(block, u32::MAX)
+    }
+
+    /// The number of the first block that can have events after this place.
+    #[must_use]
+    pub const fn next_block(self) -> u64 {
+        if self.event == u32::MAX || self.block == 0 {
+            self.block.saturating_add(1)
+        } else {
+            self.block
+        }
+    }
+
+    /// Reads where a stream begins: an offset or `genesis`, or `None` for `latest`.
+    ///
+    /// # Errors
+    /// If the text is none of them.
+    pub fn start(text: &str) -> Result<Option<Self>, OffsetError> {
+        match text {
+            "" | "latest" => Ok(None),
+            "genesis" => Ok(Some(Self::default())),
+            text => text.parse().map(Some),
+        }
     }
 }
 
@@ -90,8 +105,8 @@ impl FromStr for Offset {
     }
 }
 
-/// The kind of an event.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// The kind of an event. [`super::data`] has the types of their data.
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum EventKind {
     /// A member has posted something.
     Post,
@@ -99,32 +114,96 @@ pub enum EventKind {
     Write,
     /// All events of a block or transaction have been reported.
     Block,
+    /// The node lacks some blocks.
+    Missing,
+    /// A key and its value, in place of writes that the node does not know.
+    State,
+    /// All keys of the state have been reported.
+    StateEnd,
+    /// Only moves the offset, and names the node's last block.
+    Heartbeat,
+    /// The node cannot go on.
+    Error,
+    /// A sink withdraws all events after the offset. No node sends it.
+    Rewind,
+    /// A kind of a later release.
+    Other(String),
 }
 
 impl EventKind {
-    /// All kinds.
-    pub const ALL: [Self; 3] = [Self::Post, Self::Write, Self::Block];
+    /// The kinds that a [`Filter`] can ask for.
+    pub const SELECTABLE: [Self; 3] = [Self::Post, Self::Write, Self::Block];
+
+    /// The kind with a name.
+    #[must_use]
+    pub fn named(name: &str) -> Self {
+        let more = [
+            Self::Missing,
+            Self::State,
+            Self::StateEnd,
+            Self::Heartbeat,
+            Self::Error,
+            Self::Rewind,
+        ];
+        let known = Self::SELECTABLE.into_iter().chain(more).find(|kind| kind.name() == name);
+        known.unwrap_or_else(|| Self::Other(name.to_owned()))
+    }
 
     /// Its name.
     #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub fn name(&self) -> &str {
         match self {
             Self::Post => "post",
             Self::Write => "write",
             Self::Block => "block",
+            Self::Missing => "missing",
+            Self::State => "state",
+            Self::StateEnd => "state_end",
+            Self::Heartbeat => "heartbeat",
+            Self::Error => "error",
+            Self::Rewind => "rewind",
+            Self::Other(name) => name,
         }
     }
 }
 
-/// An event.
+/// An event of a stream.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Event {
-    /// The place after the event.
-    pub offset: Offset,
-    /// The kind of the event.
+    /// The place after the event, if a client can resume there.
+    pub offset: Option<Offset>,
+    /// The hash of the offset's block, if the request has asked for hashes and the node has the block.
+    pub hash: Option<Digest>,
+    /// Its kind.
     pub kind: EventKind,
-    /// One object of JSON, in one line.
+    /// One object of JSON, in one line. It stays text, so that posts and the fields of later releases pass unchanged.
     pub data: String,
+}
+
+impl Event {
+    /// An event without a hash.
+    ///
+    /// # Panics
+    /// If `data` has no form in JSON.
+    #[must_use]
+    pub fn new(kind: EventKind, offset: Option<Offset>, data: &impl Serialize) -> Self {
+        let data = serde_json::to_string(data).expect("texts and numbers can be written");
+        Self { offset, hash: None, kind, data }
+    }
+
+    /// Parses the data; `None` if they do not have this type.
+    #[must_use]
+    pub fn read<'a, T: Deserialize<'a>>(&'a self) -> Option<T> {
+        serde_json::from_str(&self.data).ok()
+    }
+
+    /// The event as a JSON object with `offset`, `event` and `data`. The data are copied verbatim.
+    #[must_use]
+    pub fn to_json(&self) -> String {
+        let (offset, kind) =
+            (json!(self.offset.map(|offset| offset.to_string())), json!(self.kind.name()));
+        format!(r#"{{"offset":{offset},"event":{kind},"data":{}}}"#, self.data)
+    }
 }
 
 /// The events that a client wants.
@@ -160,80 +239,6 @@ impl Filter {
             && key.starts_with(&self.prefix)
             && self.key.as_ref().is_none_or(|wanted| wanted == key)
     }
-}
-
-#[derive(Serialize)]
-struct Post<'a> {
-    trx_id: &'a str,
-    sender: &'a str,
-    time: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    content: Option<&'a RawValue>,
-    /// The content if it is not JSON. The encrypted content if it is `unreadable`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    content_base64: Option<String>,
-    /// The post is encrypted to other members of a private group.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    unreadable: bool,
-}
-
-pub(super) fn json(value: &impl Serialize) -> String {
-    // Between the parts of JSON a line end can be replaced by a space. Within texts it is escaped.
-    let text = serde_json::to_string(value).expect("texts and numbers can be written");
-    if text.contains(['\n', '\r']) { text.replace(['\n', '\r'], " ") } else { text }
-}
-
-fn post_json(trx: &Trx, opener: Option<&Opener>) -> String {
-    let plain = opener.and_then(|opener| opener.open(&trx.data));
-    let content = plain.as_deref().and_then(crate::post::json);
-    let bytes = || STANDARD.encode(plain.as_deref().unwrap_or(&trx.data));
-    json(&Post {
-        trx_id: &trx.trx_id,
-        sender: &trx.sender_pubkey,
-        time: trx.time_stamp.to_string(),
-        content,
-        content_base64: content.is_none().then(bytes),
-        unreadable: plain.is_none(),
-    })
-}
-
-/// Adds `failed` to the data of a `block` event, if trxs of the block have had no effect.
-pub fn add_failed(block: &Block, data: &mut serde_json::Value) {
-    let all = block.trxs.iter().zip(&block.results);
-    let failed: Vec<_> = all
-        .filter(|(_, result)| **result != TrxResult::Done)
-        .map(|(trx, result)| serde_json::json!({ "trx_id": trx.trx_id, "sender": trx.sender_pubkey, "result": result }))
-        .collect();
-    if !failed.is_empty() {
-        data["failed"] = failed.into();
-    }
-}
-
-fn posts_of(block: &Block) -> impl Iterator<Item = &Trx> {
-    block.trxs.iter().filter(|trx| trx.trx_type() == Some(TrxType::Post))
-}
-
-pub(super) fn count_posts(block: &Block) -> u32 {
-    u32::try_from(posts_of(block).count()).unwrap_or(u32::MAX)
-}
-
-/// The events of a block's posts after `from`. `opener` decrypts the posts. Without it the events
-/// have the posts as they are in the ledger.
-#[must_use]
-pub fn posts(block: &Block, opener: Option<&Opener>, filter: &Filter, from: Offset) -> Vec<Event> {
-    let offsets = (1..).map(|event| Offset::new(block.header.id.0, event));
-    let posts = offsets.zip(posts_of(block));
-    posts
-        .filter(|(offset, _)| *offset > from && filter.wants(EventKind::Post))
-        .map(|(offset, trx)| Event { offset, kind: EventKind::Post, data: post_json(trx, opener) })
-        .collect()
-}
-
-/// How many events a block or transaction has, with those that a filter would leave out.
-#[must_use]
-pub fn count(entry: &FinalEntry) -> u32 {
-    let writes = entry.writes().map_or(0, |writes| writes.len());
-    entry.posts().saturating_add(u32::try_from(writes).unwrap_or(u32::MAX))
 }
 
 #[cfg(test)]

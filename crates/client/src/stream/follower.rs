@@ -3,18 +3,49 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quorate_client::stream::{Events, StreamEvent};
-use quorate_client::{Api, tls};
-use quorate_node::stream::events::Offset;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::seed::Seed;
 
-use super::checks::BlockVerifier;
-use crate::args::Selection;
-use crate::commands::seed::anchor;
-use crate::error::{CliError, ErrorKind, Result};
-use crate::output::{print_note, text};
+use super::data::{End, Failure};
+use super::error::{FollowError, Result};
+use super::verifier::BlockVerifier;
+use super::{Event, EventKind, Events, Filter, Offset};
+use crate::Api;
+use crate::calls::kv::escape;
 
 /// Pause before a lost connection is opened again.
 const AGAIN: Duration = Duration::from_secs(1);
+
+/// Which events a follower wants, and whether it trusts the node.
+#[derive(Clone, Debug, Default)]
+pub struct Selection {
+    /// Only events of these kinds. If empty: posts and writes.
+    pub kinds: Vec<EventKind>,
+    /// Only writes to this map.
+    pub map: Option<String>,
+    /// Only writes to keys with this prefix.
+    pub prefix: Option<String>,
+    /// Whether to end with the last event that exists now.
+    pub once: bool,
+    /// With the group's seed the follower verifies every block. Not for `cft` groups.
+    pub seed: Option<Seed>,
+    /// Whether to refuse the state that a node sends in place of writes that it no longer has.
+    pub without_state: bool,
+}
+
+impl Selection {
+    /// The filter that a node applies for this selection.
+    #[must_use]
+    pub fn filter(&self) -> Filter {
+        Filter {
+            kinds: self.kinds.clone(),
+            map: self.map.clone().filter(|map| !map.is_empty()),
+            prefix: self.prefix.clone().unwrap_or_default().into_bytes(),
+            key: None,
+            overwritten: true,
+        }
+    }
+}
 
 /// Follows one group. Its methods are cancel-safe: cancelling a call loses no event.
 pub struct Follower<'a> {
@@ -26,7 +57,7 @@ pub struct Follower<'a> {
     /// The offset from which to resume.
     from: String,
     /// The hash of the block of `from`. A node with another block there refuses the request.
-    hash: Option<String>,
+    hash: Option<Digest>,
     /// The last block of the node, as its latest heartbeat has named it.
     head: u64,
     /// The last block whose writes are included in a state that the node sent before `from`.
@@ -38,15 +69,15 @@ pub struct Follower<'a> {
     once: bool,
     events: Option<Events>,
     /// An event that has not been checked yet.
-    arrived: Option<StreamEvent>,
-    ready: VecDeque<StreamEvent>,
+    arrived: Option<Event>,
+    ready: VecDeque<Event>,
 }
 
 impl<'a> Follower<'a> {
-    /// Follows a group, starting at `from`.
+    /// Follows a group, starting after `from`: an offset, `genesis` or `latest`.
     ///
     /// # Errors
-    /// If the seed is wrong or of another group, or the node does not give the group's views.
+    /// If the seed is of another group, or the node does not give the group's views.
     pub async fn new(
         api: &'a Api,
         group: &str,
@@ -54,12 +85,13 @@ impl<'a> Follower<'a> {
         selection: &Selection,
     ) -> Result<Self> {
         let checks = match &selection.seed {
-            Some(url) => {
-                Some(BlockVerifier::new(api, group, &from, selection, anchor(url)?).await?)
+            Some(seed) => {
+                Some(BlockVerifier::new(api, group, &from, selection.filter(), seed).await?)
             }
             None => None,
         };
-        let kinds = if checks.is_some() { "block".to_owned() } else { selection.kinds.join(",") };
+        let kinds = Vec::from_iter(selection.kinds.iter().map(EventKind::name));
+        let kinds = if checks.is_some() { "block".to_owned() } else { kinds.join(",") };
         let mut query = vec![("type", kinds), ("follow", (!selection.once).to_string())];
         query.extend(["hashes", "overwritten"].map(|flag| (flag, "true".to_owned())));
         if selection.without_state {
@@ -98,31 +130,31 @@ impl<'a> Follower<'a> {
     /// Resumes where an earlier follower has stopped, in the block with this `hash`. `known` is the
     /// last block included in a state that it has delivered, or 0.
     #[must_use]
-    pub fn resuming(mut self, hash: Option<String>, known: u64) -> Self {
+    pub fn resuming(mut self, hash: Option<Digest>, known: u64) -> Self {
         if let Some(checks) = &mut self.checks {
-            checks.learn_hash(hash.as_deref());
+            checks.learn_hash(hash);
         }
         Self { hash, known, resumes: true, ..self }
     }
 
     /// As [`Self::next`], but reconnects after transient errors unless the selection has `once`. It
-    /// then repeats the events after the last one that had an offset.
+    /// then repeats the events after the last one that had an offset. `retrying` gets each new error, and
+    /// the place from which the follower goes on.
     ///
     /// # Errors
     /// If the node refuses permanently, or verification fails.
-    pub async fn next_reconnecting(&mut self) -> Result<Option<StreamEvent>> {
+    pub async fn next_reconnecting(
+        &mut self,
+        retrying: impl Fn(&FollowError, &str),
+    ) -> Result<Option<Event>> {
         let mut said = String::new();
         loop {
             match self.next().await {
                 Err(error)
-                    if !self.once && (may_pass(&error) || (self.resumes && is_behind(&error))) =>
+                    if !self.once && (error.may_pass() || (self.resumes && error.is_behind())) =>
                 {
-                    if said != error.message {
-                        print_note(&format!(
-                            "{error}; trying again every second, from {}",
-                            self.from
-                        ));
-                        said = error.message;
+                    if std::mem::replace(&mut said, error.to_string()) != said {
+                        retrying(&error, &self.from);
                     }
                     (self.events, self.arrived, self.told) = (None, None, 0);
                     tokio::time::sleep(AGAIN).await;
@@ -136,7 +168,7 @@ impl<'a> Follower<'a> {
     ///
     /// # Errors
     /// If the connection is lost, the node reports an error, or verification fails.
-    pub async fn next(&mut self) -> Result<Option<StreamEvent>> {
+    pub async fn next(&mut self) -> Result<Option<Event>> {
         loop {
             if let Some(event) = self.ready.pop_front() {
                 self.reach(&event);
@@ -154,7 +186,11 @@ impl<'a> Follower<'a> {
                 Some(event) => self.arrived = Some(event),
                 // A node that stops also ends its streams, before their last block.
                 None if self.once && self.offset().block >= self.head => return Ok(None),
-                None => return Err(interrupted("the node has ended the stream".to_owned())),
+                None => {
+                    return Err(FollowError::Interrupted(
+                        "the node has ended the stream".to_owned(),
+                    ));
+                }
             }
         }
     }
@@ -164,10 +200,9 @@ impl<'a> Follower<'a> {
     }
 
     /// Notes that the caller has everything up to an event. With a seed only the verifier moves the position.
-    fn reach(&mut self, event: &StreamEvent) {
+    fn reach(&mut self, event: &Event) {
         if let (Some(offset), None) = (&event.offset, &self.checks) {
-            self.from.clone_from(offset);
-            self.hash.clone_from(&event.hash);
+            (self.from, self.hash) = (offset.to_string(), event.hash);
             self.known = self.known.max(std::mem::take(&mut self.told));
         }
     }
@@ -175,14 +210,9 @@ impl<'a> Follower<'a> {
     async fn connect(&mut self) -> Result<()> {
         let mut query = self.query.clone();
         query.extend([("from", self.from.clone()), ("known", self.known.to_string())]);
-        query.extend(self.hash.clone().map(|hash| ("hash", hash)));
-        let pair = |(name, value): &(&str, String)| {
-            format!(
-                "{name}={}",
-                percent_encoding::utf8_percent_encode(value, percent_encoding::NON_ALPHANUMERIC)
-            )
-        };
-        let query: Vec<String> = query.iter().map(pair).collect();
+        query.extend(self.hash.map(|hash| ("hash", hash.to_string())));
+        let query =
+            Vec::from_iter(query.iter().map(|(name, value)| format!("{name}={}", escape(value))));
         let path = format!("{}/stream?{}", self.ledger, query.join("&"));
         self.events = Some(self.api.events(&path).await?);
         self.resumes = true;
@@ -191,68 +221,32 @@ impl<'a> Follower<'a> {
 
     /// Verifies the event in `arrived` and queues the result in `ready`.
     async fn take_arrived(&mut self) -> Result<()> {
-        let Some(event) = self.arrived.clone() else { return Ok(()) };
-        match event.kind.as_str() {
-            "error" => {
-                let (data, _) = event.fields().unwrap_or_default();
-                let message = format!("the node cannot go on: {}", text(&data, "message"));
-                return Err(if data["retry"] == true {
-                    interrupted(message)
-                } else {
-                    CliError::failed(message)
-                });
+        let Some(event) = &self.arrived else { return Ok(()) };
+        let last = || event.read::<End>().unwrap_or_default().last;
+        match event.kind {
+            EventKind::Error => {
+                let Failure { message, retry } = event.read().unwrap_or_default();
+                let error = if retry { FollowError::Interrupted } else { FollowError::Failed };
+                return Err(error(format!("the node cannot go on: {message}")));
             }
             // Nodes that send no hashes do not say where a stream ends.
-            "heartbeat" if event.hash.is_some() || event.offset.as_deref() == Some("0:0") => {
-                self.head = event.number("last");
+            EventKind::Heartbeat
+                if event.hash.is_some() || event.offset == Some(Offset::default()) =>
+            {
+                self.head = last();
             }
-            "state_end" => self.told = event.number("last"),
+            EventKind::StateEnd => self.told = last(),
             _ => {}
         }
-        let is_gap = event.kind == "missing";
-        let gap = is_gap.then(|| (event.number("first"), event.number("last")));
         if let Some(checks) = &mut self.checks {
-            self.ready.extend(checks.take(self.api, &event).await?);
+            self.ready.extend(checks.take(self.api, event).await?);
             // The follower connects only when `ready` is empty, so the caller has all events up to here by then.
             if let Some((from, hash)) = checks.position() {
-                (self.from, self.hash) = (from, hash);
+                (self.from, self.hash) = (from.to_string(), hash);
             }
-        } else {
-            self.ready.push_back(event);
+            self.arrived = None;
         }
-        if let Some((first, last)) = gap {
-            note_missing(first, last);
-        }
-        self.arrived = None;
+        self.ready.extend(self.arrived.take());
         Ok(())
     }
-}
-
-/// Tells the user which entries the node lacks.
-pub fn note_missing(first: u64, last: u64) {
-    print_note(&format!(
-        "this node does not have the ledger from {first} to {last}; another node may have it (--api URL)"
-    ));
-}
-
-fn interrupted(message: String) -> CliError {
-    CliError::new(ErrorKind::Unreachable, message)
-        .hint("run the command again when the node is ready")
-}
-
-/// Whether the node, or a proxy in front of it, may answer the same request later.
-pub fn may_pass(error: &CliError) -> bool {
-    let status = error.partial.get("status").and_then(serde_json::Value::as_u64);
-    matches!(status, Some(429 | 502..=504))
-        || (error.kind == ErrorKind::Unreachable && tls::advice(&error.message, "").is_none())
-}
-
-/// Whether the node has refused an offset because its ledger ends before it.
-pub fn is_behind(error: &CliError) -> bool {
-    error.partial.get("reason").is_some_and(|code| code == "not_found")
-}
-
-/// Whether the node has refused an offset because it has another block there.
-pub fn is_other_history(error: &CliError) -> bool {
-    error.partial.get("reason").is_some_and(|code| code == "other_history")
 }

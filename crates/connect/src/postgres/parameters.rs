@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use self::Takes::{Anything, Integer, Nothing, OneOf};
-use crate::commands::sink::trouble::{SinkError, lasting};
+use crate::error::{Result, SinkError, lasting};
 
 /// The values that a parameter may have, besides the empty one.
 enum Takes {
     Anything,
     Integer,
     OneOf(&'static [&'static str]),
-    /// The parameter asks for something that the command lacks. The text says what helps.
+    /// The parameter asks for something that the sink lacks. The text says what helps.
     Nothing(&'static str),
 }
 
@@ -70,7 +70,7 @@ const TABLE: &[(&str, &str, Takes)] = &[
     ("sslpassword", "", Nothing("decrypt the key with `openssl pkey`")),
     ("sslrootcert", "PGSSLROOTCERT", Anything),
     ("sslsni", "PGSSLSNI", Anything),
-    // The command always takes a server that accepts writes.
+    // The sink always takes a server that accepts writes.
     (
         "target_session_attrs",
         "PGTARGETSESSIONATTRS",
@@ -110,7 +110,7 @@ pub struct Parameters(BTreeMap<&'static str, Vec<u8>>);
 
 impl Parameters {
     /// Sets a parameter, in place of an earlier value. `source` names the origin of the value in errors.
-    pub(super) fn set(&mut self, name: &str, value: &[u8], source: &str) -> Result<(), SinkError> {
+    pub(super) fn set(&mut self, name: &str, value: &[u8], source: &str) -> Result<()> {
         let (name, value): (&str, &[u8]) = match (name, value) {
             ("ssl", b"true") | ("requiressl", [b'1', ..]) => ("sslmode", b"require"),
             ("requiressl", _) => ("sslmode", b"prefer"),
@@ -143,7 +143,7 @@ impl Parameters {
     }
 
     /// Sets a parameter unless it has a value. As in libpq, an empty value counts as one.
-    pub(super) fn fill(&mut self, name: &str, value: &[u8], source: &str) -> Result<(), SinkError> {
+    pub(super) fn fill(&mut self, name: &str, value: &[u8], source: &str) -> Result<()> {
         if self.0.contains_key(name) { Ok(()) } else { self.set(name, value, source) }
     }
 
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn the_manual_names_every_parameter() {
-        let manual = include_str!("../../../../../../docs/use/sinks.md");
+        let manual = include_str!("../../../../docs/use/sinks.md");
         for name in TABLE.iter().map(|(name, ..)| *name).chain(HARMLESS) {
             let is_named = ["`", "="].iter().any(|end| manual.contains(&format!("`{name}{end}")));
             assert!(is_named, "{name}");

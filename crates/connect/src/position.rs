@@ -1,10 +1,8 @@
 //! The position of a copy: its offset, and block hashes that identify the history it has read.
 
-use quorate_client::stream::StreamEvent;
-use quorate_node::stream::events::{EventKind, Offset};
+use quorate_client::stream::data::End;
+use quorate_client::stream::{Event, EventKind, Offset, Selection};
 use serde::{Deserialize, Serialize};
-
-use crate::args::Selection;
 
 /// How many of the latest marks a position keeps without gaps. Older ones are thinned out.
 const DENSE: usize = 16;
@@ -39,18 +37,18 @@ impl Position {
     }
 
     /// Whether the position already has the block of an event, and its hash.
-    pub fn is_in_block_of(&self, event: &StreamEvent) -> bool {
-        offset_of(event).is_some_and(|offset| offset.block == self.offset.block)
+    pub fn is_in_block_of(&self, event: &Event) -> bool {
+        event.offset.is_some_and(|offset| offset.block == self.offset.block)
             && (event.hash.is_none() || self.hash().is_some())
     }
 
     /// Moves to the offset of an event, if it has one.
-    pub fn take(&mut self, event: &StreamEvent) {
-        if event.kind == "state_end" {
-            self.known = event.number("last");
+    pub fn take(&mut self, event: &Event) {
+        if event.kind == EventKind::StateEnd {
+            self.known = event.read::<End>().unwrap_or_default().last;
         }
-        if let Some(offset) = offset_of(event) {
-            self.move_to(offset, event.hash.as_deref());
+        if let Some(offset) = event.offset {
+            self.move_to(offset, hash_of(event).as_deref());
         }
     }
 
@@ -74,20 +72,18 @@ impl Position {
     }
 }
 
-/// The offset of an event, if it has one.
-pub fn offset_of(event: &StreamEvent) -> Option<Offset> {
-    event.offset.as_deref()?.parse().ok()
+/// The hash of an event's block, as targets store it.
+pub fn hash_of(event: &Event) -> Option<String> {
+    event.hash.map(|hash| hash.to_string())
 }
 
 /// A selection as flags in ASCII. Selections of the same events have the same text. Targets store it, so its form
 /// must not change.
 pub fn selection_flags(selection: &Selection) -> String {
     let filter = selection.filter();
-    let kinds: Vec<_> = EventKind::ALL
-        .into_iter()
-        .filter(|kind| filter.wants(*kind))
-        .map(EventKind::name)
-        .collect();
+    let all = EventKind::SELECTABLE;
+    let kinds =
+        Vec::from_iter(all.iter().filter(|&kind| filter.wants(kind.clone())).map(EventKind::name));
     let mut flags = format!("--type {}", kinds.join(","));
     for (flag, value) in [("map", &selection.map), ("prefix", &selection.prefix)] {
         if let Some(value) =
@@ -123,7 +119,7 @@ mod tests {
     #[test]
     fn selections_of_the_same_events_are_equal() {
         let flags = |kinds: &[&str], map: &str| {
-            let kinds = kinds.iter().map(ToString::to_string).collect();
+            let kinds = kinds.iter().map(|name| EventKind::named(name)).collect();
             selection_flags(&Selection { kinds, map: Some(map.to_owned()), ..Selection::default() })
         };
         assert_eq!(flags(&[], ""), "--type post,write");

@@ -14,7 +14,7 @@ use tokio_postgres::config::{
 };
 
 use super::parameters::{Parameters, invalid};
-use crate::commands::sink::trouble::{SinkError, lasting};
+use crate::error::{Result, lasting};
 
 /// The directory of the server's socket if the URL names no host, as in the packages of Debian and Fedora.
 pub(super) const DEFAULT_SOCKETS: &str = "/var/run/postgresql";
@@ -32,7 +32,7 @@ pub struct Servers {
 
 impl Servers {
     /// Reads no file and no variable. `ca` replaces `sslrootcert`.
-    pub fn new(given: &Parameters, ca: Option<&Path>) -> Result<Self, SinkError> {
+    pub fn new(given: &Parameters, ca: Option<&Path>) -> Result<Self> {
         let is = |name, value| given.text(name) == Some(value);
         let file = |name| given.text(name).map(PathBuf::from);
         let tls = tls::Settings {
@@ -94,11 +94,8 @@ impl Servers {
     }
 
     /// Reads the files of TLS.
-    pub(super) fn tls_config(&self) -> Result<ClientConfig, SinkError> {
-        let mut config = self
-            .tls
-            .config_with(&self.versions)
-            .map_err(|error| SinkError::Lasting(error.into()))?;
+    pub(super) fn tls_config(&self) -> Result<ClientConfig> {
+        let mut config = self.tls.config_with(&self.versions)?;
         config.enable_sni = self.sends_name;
         if self.is_direct {
             // A server demands this name from a client that begins with the handshake.
@@ -155,7 +152,7 @@ fn of_server(
     mut config: Config,
     mode: SslMode,
     [host, address, port]: [Option<&str>; 3],
-) -> Result<Config, SinkError> {
+) -> Result<Config> {
     let port = port.map_or(Some(5432), |port| port.trim().parse::<u16>().ok().filter(|n| *n > 0));
     let host = host.or(address).unwrap_or(DEFAULT_SOCKETS);
     let address = address.map(str::parse::<IpAddr>).transpose();
@@ -180,9 +177,9 @@ mod tests {
     use tokio_postgres::config::Host;
 
     use super::*;
-    use crate::commands::sink::postgres::url;
+    use crate::postgres::url;
 
-    fn read(text: &str) -> Result<Servers, SinkError> {
+    fn read(text: &str) -> Result<Servers> {
         Servers::new(&url::parse(text)?, None)
     }
 

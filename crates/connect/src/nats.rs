@@ -1,7 +1,7 @@
 //! Publishes events in a stream of NATS JetStream.
 //!
 //! Messages expire and servers forget their ids, but a stream keeps its last sequence number.
-//! Before the command publishes messages, it writes a [`PositionRecord`] of the numbers that they will get
+//! Before the sink publishes messages, it writes a [`PositionRecord`] of the numbers that they will get
 //! into a second stream. The record and the last number determine the position, wherever the
 //! command was interrupted. Each message names the expected last number, and the server refuses it
 //! on a mismatch. So no event is lost or duplicated.
@@ -10,25 +10,26 @@
 //! has decided otherwise. All replicas know the last number, but one that was down may have forgotten ids. So no
 //! message names the id of the one before (`Nats-Expected-Last-Msg-Id`), and no id is offered under two numbers.
 //!
-//! The number alone admits a message after that of another publisher. Records keep two commands to the same events,
-//! and the command compares the stream with the last record before it goes on.
+//! The number alone admits a message after that of another publisher. Records keep two sinks to the same events,
+//! and the sink compares the stream with the last record before it goes on.
 
 pub mod record;
 mod session;
 
+use std::path::PathBuf;
+
 use async_nats::header::NATS_MESSAGE_ID;
 use async_nats::jetstream::message::{PublishMessage, StreamMessage};
 use async_nats::jetstream::stream;
-use quorate_client::stream::StreamEvent;
-use quorate_node::stream::events::Offset;
+use quorate_client::stream::{Event, EventKind, Offset};
+use quorate_client::tls;
 
 use self::record::{Cursor, PositionRecord};
 use self::session::Session;
-use super::SinkTarget;
-use super::position::Position;
-use super::trouble::{SinkError, lasting};
-use crate::args::NatsArgs;
-use crate::output::print_note;
+use crate::copier::{self, SinkTarget};
+use crate::error::{Result, SinkError, lasting};
+use crate::position::{Position, hash_of};
+use crate::{Error, Job};
 
 /// Maximum number of messages that one record announces. It keeps a record below 64 kB.
 const MOST_MESSAGES: usize = 500;
@@ -43,28 +44,51 @@ const SELECTION: &str = "Quorate-Selection";
 /// Room for the headers of a message, in bytes. The selection can have a long, escaped prefix.
 const HEADER_BYTES: usize = 8 * 1024;
 
+/// The stream of a copy.
+#[derive(Clone)]
+pub struct Options {
+    /// The URLs of the servers, separated by commas.
+    pub url: String,
+    /// The name of the stream; `None` for `quorate-GROUP`.
+    pub stream: Option<String>,
+    /// The number of replicas of a new stream.
+    pub replicas: u8,
+    /// A file with credentials.
+    pub credentials: Option<PathBuf>,
+    /// Any other settings than the default require TLS.
+    pub tls: tls::Settings,
+}
+
+/// Publishes events in a stream, which it creates. Returns their number.
+///
+/// # Errors
+/// If the node or NATS fails permanently; with `once` also if one of them stays unreachable.
+pub async fn copy(job: &Job<'_>, options: &Options) -> Result<usize, Error> {
+    copier::copy(job, || Stream::open(job, options)).await
+}
+
 /// The message of an event. A write that is longer than `room` bytes loses its value before, which
 /// must not stop a copy whose values fit.
-fn payload(event: &StreamEvent, room: usize) -> String {
+fn payload(event: &Event, room: usize) -> String {
     let whole = event.to_json();
     if whole.len() > room
-        && event.kind == "write"
-        && let Some((serde_json::Value::Object(mut data), _)) = event.fields()
+        && event.kind == EventKind::Write
+        && let Some(serde_json::Value::Object(mut data)) = event.read()
         && !data.get("before").is_some_and(serde_json::Value::is_null)
     {
         data.retain(|name, _| !name.starts_with("before"));
         data.insert("before_unknown".to_owned(), true.into());
-        return StreamEvent { data: serde_json::Value::from(data).to_string(), ..event.clone() }
-            .to_json();
+        return Event::new(EventKind::Write, event.offset, &data).to_json();
     }
     whole
 }
 
 /// An open stream.
-pub struct Stream {
+struct Stream<'a> {
+    job: &'a Job<'a>,
     session: Session,
     stream: stream::Stream,
-    /// Whether the command has just made the stream.
+    /// Whether the sink has just made the stream.
     is_new: bool,
     /// The prefix of all subjects.
     subject: String,
@@ -74,18 +98,16 @@ pub struct Stream {
     rewinds: u64,
     /// The subject of records and the sequence number of the last one; `None` if the account cannot keep any.
     records: Option<(String, u64)>,
-    /// Whether `--from` is an offset, with which an operator replaces a lost position.
-    has_offset: bool,
 }
 
-impl Stream {
+impl<'a> Stream<'a> {
     /// Connects, and makes the stream if there is none.
-    pub async fn open(args: &NatsArgs) -> Result<Self, SinkError> {
-        let session = Session::open(args).await?;
-        let group = &args.sink.group;
+    async fn open(job: &'a Job<'a>, options: &Options) -> Result<Self> {
+        let session = Session::open(options, job.timeout).await?;
+        let group = &job.group;
         let usual = format!("quorate.{group}");
         // A server refuses two streams with the same subjects.
-        let (name, subject) = match &args.stream {
+        let (name, subject) = match &options.stream {
             Some(name) => (name.clone(), format!("quorate.{name}.{group}")),
             None => (format!("quorate-{group}"), usual.clone()),
         };
@@ -93,7 +115,7 @@ impl Stream {
             name,
             subjects: vec![format!("{subject}.>")],
             description: Some(format!("what happens in the quorate group {group}")),
-            num_replicas: args.replicas.into(),
+            num_replicas: options.replicas.into(),
             ..stream::Config::default()
         };
         let (stream, is_new) = session.stream(config).await?;
@@ -104,22 +126,12 @@ impl Stream {
         let Some(subject) = [subject, usual].into_iter().find(has) else {
             return Err(lasting("the stream was not made for this group", hint));
         };
-        let (sequence, has_offset) =
-            (info.state.last_sequence, args.sink.from.parse::<Offset>().is_ok());
-        Ok(Self {
-            session,
-            stream,
-            is_new,
-            subject,
-            sequence,
-            rewinds: 0,
-            records: None,
-            has_offset,
-        })
+        let sequence = info.state.last_sequence;
+        Ok(Self { job, session, stream, is_new, subject, sequence, rewinds: 0, records: None })
     }
 
     /// Opens the stream of records, and returns its last message.
-    async fn open_records(&mut self) -> Result<Option<StreamMessage>, SinkError> {
+    async fn open_records(&mut self) -> Result<Option<StreamMessage>> {
         let stream::Config { name, num_replicas, .. } = &self.stream.cached_info().config;
         let subject = format!("quorate.position.{name}");
         let config = stream::Config {
@@ -142,18 +154,19 @@ impl Stream {
     }
 
     /// Goes on without records if the account cannot keep them, because its rights cover one stream only.
-    fn do_without_records(&mut self, trouble: SinkError) -> Result<(), SinkError> {
-        let SinkError::Lasting(error) = trouble else { return Err(trouble) };
-        print_note(&format!(
-            "{error}; so the position lasts only as long as the stream's last message: {}",
-            error.hint.as_deref().unwrap_or_default()
+    fn do_without_records(&mut self, trouble: SinkError) -> Result<()> {
+        let SinkError::Lasting(Error::Failed { message, hint }) = trouble else {
+            return Err(trouble);
+        };
+        self.job.note(format!(
+            "{message}; so the position lasts only as long as the stream's last message: {hint}"
         ));
         self.records = None;
         Ok(())
     }
 
     /// Writes a record. `None` voids the last one.
-    async fn write_record(&mut self, record: Option<PositionRecord>) -> Result<(), SinkError> {
+    async fn write_record(&mut self, record: Option<PositionRecord>) -> Result<()> {
         let Some((subject, last)) = &mut self.records else { return Ok(()) };
         let json = record.map(|record| serde_json::json!(record).to_string()).unwrap_or_default();
         let bytes = json.len();
@@ -164,7 +177,7 @@ impl Stream {
     }
 
     /// The last record that belongs to this stream.
-    async fn read_record(&mut self) -> Result<Option<PositionRecord>, SinkError> {
+    async fn read_record(&mut self) -> Result<Option<PositionRecord>> {
         let last = self.open_records().await;
         let last = last.or_else(|trouble| self.do_without_records(trouble).map(|()| None))?;
         let Some(last) = last.filter(|last| !last.payload.is_empty()) else { return Ok(None) };
@@ -180,10 +193,7 @@ impl Stream {
     }
 
     /// The cursor after the stream's last message, with the older marks of `record`.
-    async fn cursor_in_stream(
-        &self,
-        record: Option<&PositionRecord>,
-    ) -> Result<Option<Cursor>, SinkError> {
+    async fn cursor_in_stream(&self, record: Option<&PositionRecord>) -> Result<Option<Cursor>> {
         let Some(last) = self.session.last_message(&self.stream).await? else { return Ok(None) };
         let header = |name: &str| last.headers.get(name).map(|value| value.as_str().to_owned());
         let mut cursor =
@@ -196,7 +206,7 @@ impl Stream {
     }
 
     /// Checks that the stream has the messages that a record announces, as far as it reaches and still has them.
-    async fn compare(&self, record: &PositionRecord) -> Result<(), SinkError> {
+    async fn compare(&self, record: &PositionRecord) -> Result<()> {
         let published = || record.announced().take_while(|(number, _)| *number <= self.sequence);
         let numbers = published().map(|(number, _)| number);
         let found = self.session.headers(&self.stream, numbers).await?;
@@ -218,29 +228,26 @@ impl Stream {
     }
 
     /// Announces events in a record, publishes them, and moves the cursor past them.
-    async fn publish(
-        &mut self,
-        cursor: &mut Cursor,
-        events: &[StreamEvent],
-    ) -> Result<(), SinkError> {
+    async fn publish(&mut self, cursor: &mut Cursor, events: &[Event]) -> Result<()> {
         let before = cursor.clone();
         let (mut steps, mut messages, mut bytes) = (Vec::new(), Vec::new(), 0);
         for event in events {
             cursor.position.take(event);
-            cursor.rewinds += u64::from(event.kind == "rewind");
+            cursor.rewinds += u64::from(event.kind == EventKind::Rewind);
             let payload = payload(event, self.session.max_payload.saturating_sub(HEADER_BYTES));
             bytes += payload.len();
             let mut message =
                 PublishMessage::build().payload(payload.into()).message_id(cursor.id());
-            for (name, value) in [(HASH, &event.hash), (SELECTION, &cursor.position.selection)] {
+            let hash = hash_of(event);
+            for (name, value) in [(HASH, &hash), (SELECTION, &cursor.position.selection)] {
                 if let Some(value) =
                     value.as_deref().filter(|value| !value.contains(char::is_control))
                 {
                     message = message.header(name, value);
                 }
             }
-            steps.push((cursor.id(), event.hash.clone()));
-            messages.push((format!("{}.{}", self.subject, event.kind), message));
+            steps.push((cursor.id(), hash));
+            messages.push((format!("{}.{}", self.subject, event.kind.name()), message));
         }
         self.write_record(Some(PositionRecord::new(self.sequence, &before, steps))).await?;
         if self.records.is_some() {
@@ -257,10 +264,10 @@ impl Stream {
     }
 }
 
-impl SinkTarget for Stream {
-    const ANOTHER_COPY: &str = "begin another copy with --stream NAME";
+impl SinkTarget for Stream<'_> {
+    const ANOTHER_COPY: &'static str = "begin another copy with --stream NAME";
 
-    async fn position(&mut self) -> Result<Option<Position>, SinkError> {
+    async fn position(&mut self) -> Result<Option<Position>> {
         let record = self.read_record().await?;
         let in_stream = self.cursor_in_stream(record.as_ref()).await?;
         if let Some(record) = &record {
@@ -273,7 +280,8 @@ impl SinkTarget for Stream {
                 self.rewinds = cursor.rewinds;
                 Ok(Some(cursor.position))
             }
-            None if self.sequence == 0 || self.has_offset => {
+            // With an offset in `from` an operator replaces a lost position.
+            None if self.sequence == 0 || self.job.from.parse::<Offset>().is_ok() => {
                 // Some replicas may still know the ids of lost messages. All had a smaller suffix than this one.
                 self.rewinds = self.sequence;
                 Ok(None)
@@ -288,22 +296,21 @@ impl SinkTarget for Stream {
         }
     }
 
-    async fn check(&mut self) -> Result<(), SinkError> {
+    async fn check(&mut self) -> Result<()> {
         self.session.check(&self.stream, self.sequence).await
     }
 
-    async fn store(&mut self, before: &Position, events: &[StreamEvent]) -> Result<(), SinkError> {
-        if events
-            .iter()
-            .any(|event| matches!(event.kind.as_str(), "missing" | "state" | "state_end"))
-        {
+    async fn store(&mut self, before: &Position, events: &[Event]) -> Result<()> {
+        if events.iter().any(|event| {
+            matches!(event.kind, EventKind::Missing | EventKind::State | EventKind::StateEnd)
+        }) {
             return Err(lasting(
                 "this node does not know all that has happened from the first block on",
                 "name a node that knows it with --api URL, or copy --from latest",
             ));
         }
         let mut cursor = Cursor { position: before.clone(), rewinds: self.rewinds };
-        let is_heartbeat = |event: &StreamEvent| event.kind == "heartbeat";
+        let is_heartbeat = |event: &Event| event.kind == EventKind::Heartbeat;
         for run in events.chunk_by(|a, b| !is_heartbeat(a) && !is_heartbeat(b)) {
             if is_heartbeat(&run[0]) {
                 cursor.position.take(&run[0]);

@@ -3,12 +3,12 @@
 use percent_encoding::percent_decode_str;
 
 use super::parameters::{Parameters, invalid};
-use crate::commands::sink::trouble::SinkError;
+use crate::error::Result;
 
 const SOURCE: &str = "the URL of the database";
 
 /// The parameters that the text itself gives.
-pub fn parse(text: &str) -> Result<Parameters, SinkError> {
+pub fn parse(text: &str) -> Result<Parameters> {
     let (text, mut found) = (text.trim(), Parameters::default());
     match text.split_once("://") {
         Some(("postgres" | "postgresql", rest)) => parse_url(rest, &mut found)?,
@@ -27,7 +27,7 @@ fn decode(text: &str) -> Vec<u8> {
 }
 
 /// Parses `USER:PASSWORD@HOST:PORT,HOST:PORT/DATABASE?NAME=VALUE&NAME=VALUE`. Every part is optional.
-fn parse_url(text: &str, found: &mut Parameters) -> Result<(), SinkError> {
+fn parse_url(text: &str, found: &mut Parameters) -> Result<()> {
     let (account, rest) = split_account(text);
     let (user, password) = account.split_once(':').unwrap_or((account, ""));
     let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
@@ -79,7 +79,7 @@ fn split_servers(text: &str) -> Option<(Vec<&str>, Vec<&str>)> {
 }
 
 /// Parses `NAME = VALUE` pairs. A value may be in single quotes, and a backslash escapes the next character.
-fn parse_pairs(mut text: &str, found: &mut Parameters) -> Result<(), SinkError> {
+fn parse_pairs(mut text: &str, found: &mut Parameters) -> Result<()> {
     while !text.is_empty() {
         let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         let pair = text.split_once('=').filter(|(name, _)| is_name(name.trim_ascii_end()));

@@ -6,43 +6,25 @@
 
 use std::collections::BTreeMap;
 
-use quorate_ledger::block::Block;
-use quorate_ledger::changes::{Author, WriteLog};
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::proto::{MapWrite, MapWriteOp, Trx, TrxType};
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::State;
-
-use super::{Payload, RuleContext, read_payload};
-
-/// A trx as the author of writes.
-pub(super) fn author(trx: &Trx) -> Author {
-    Author { trx: trx.trx_id.clone(), sender: trx.sender_pubkey.clone() }
-}
-
-/// Adds the writes of a trx that has taken effect to a log.
-pub(crate) fn log_writes<'a>(
-    log: &mut WriteLog,
-    writes: impl Iterator<Item = &'a MapWrite>,
-    author: impl FnOnce() -> Author,
-) {
-    let mark = log.mark();
-    for write in writes {
-        let value = (write.op() != MapWriteOp::Delete).then(|| write.value.as_slice().into());
-        log.push(&write.map, &write.key, value);
-    }
-    log.attribute(mark, author);
-}
+use super::{Author, WriteLog};
+use crate::block::Block;
+use crate::group::GroupDescriptor;
+use crate::parallel::read_item;
+use crate::proto::{MapWrite, Trx, TrxType};
+use crate::result::TrxResult;
+use crate::trx::{decrypt_payload, read_map_writes};
 
 /// The log of a certified block, as far as the block shows it.
 #[must_use]
 pub fn infer_log(descriptor: &GroupDescriptor, block: &Block) -> WriteLog {
-    let ground = RuleContext { descriptor, state: &State::new() };
     let batch_of = |trx: &Trx| {
-        let kind = trx.trx_type().filter(|k| matches!(k, TrxType::MapWrite | TrxType::Parallel))?;
-        match read_payload(&ground, trx, kind).ok()? {
-            Payload::Maps(batch) => Some(batch),
-            Payload::Parallel(item) => item.immediate(block.header.format()).cloned(),
+        let payload = || decrypt_payload(&descriptor.cipher_key, &trx.data).ok();
+        match trx.trx_type()? {
+            TrxType::MapWrite => read_map_writes(&payload()?).ok(),
+            TrxType::Parallel => {
+                let item = read_item(&payload()?, &trx.group_id).ok()?;
+                item.immediate(block.header.format()).cloned()
+            }
             _ => None,
         }
     };
@@ -67,7 +49,7 @@ pub fn infer_log(descriptor: &GroupDescriptor, block: &Block) -> WriteLog {
         let certain = writes.iter().filter(|write| {
             !matches!(rivals.get(&(&write.map, &write.key)), Some((_, true, true)))
         });
-        log_writes(&mut log, certain, || author(trx));
+        log.extend(certain, || Author::of(trx));
     }
     log
 }

@@ -1,0 +1,195 @@
+//! The data of each kind of event. Times are nanoseconds since the Unix epoch, as text.
+
+use std::ops::Not;
+
+use quorate_ledger::block::Block;
+use quorate_ledger::result::TrxResult;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+/// Reads a field in which `null` is a value.
+fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(from).map(Some)
+}
+
+/// A `post` event.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Post<'a> {
+    /// Its trx.
+    pub trx_id: String,
+    /// The key of its sender.
+    pub sender: String,
+    /// The sender's time.
+    pub time: String,
+    /// The content if it is JSON.
+    #[serde(borrow, deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    pub content: Option<&'a RawValue>,
+    /// The content if it is not JSON. The encrypted content if it is `unreadable`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub content_base64: Option<String>,
+    /// The post is encrypted to other members of a private group.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub unreadable: bool,
+}
+
+/// A `write` or `state` event. Bytes that are no text, or do not decrypt, are in the fields `*_base64`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Write {
+    /// The map.
+    pub map: String,
+    /// The key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// In place of `key`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_base64: Option<String>,
+    /// What the key has afterwards.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+    /// In place of `value`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value_base64: Option<String>,
+    /// The key has no value afterwards.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub deleted: bool,
+    /// The value does not decrypt.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub unreadable: bool,
+    /// What the key had before; `null` if it had no value.
+    #[serde(deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    pub before: Option<Option<String>>,
+    /// In place of `before`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before_base64: Option<String>,
+    /// In place of `before`, if the node does not know it.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub before_unknown: bool,
+    /// The value before does not decrypt.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub before_unreadable: bool,
+    /// Who has written. A `state` event does not tell.
+    #[serde(flatten)]
+    pub origin: Option<Origin>,
+}
+
+/// Who has made a write, and when. `None` is what the ledger or the node has not recorded.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Origin {
+    /// The transaction.
+    pub trx_id: Option<String>,
+    /// The member or node that has sent it.
+    pub sender: Option<String>,
+    /// Who has called that node, in a `cft` group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caller: Option<String>,
+    /// The time of the block or transaction.
+    pub time: Option<String>,
+}
+
+/// A `block` event: of a block, of a block of a parallel chain, or of a transaction of a `cft` group.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BlockEnd {
+    /// With proofs: the block in base64.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub block: Option<String>,
+    /// The block's number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub block_id: Option<u64>,
+    /// With proofs: the block's certificate in base64.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<String>,
+    /// With proofs: the transaction in base64.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub entry: Option<String>,
+    /// The trxs of the block that have had no effect.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failed: Vec<Failed>,
+    /// The block's hash.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hash: Option<String>,
+    /// The block of the group from which that of a parallel chain is derived.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub main_block: Option<u64>,
+    /// With proofs: the transaction's receipt, or `null`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub receipt: Option<Value>,
+    /// The block's time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<String>,
+    /// The transaction's id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transaction_id: Option<String>,
+    /// The trxs of a block of a parallel chain.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trxs: Option<Value>,
+    /// The client has verified the block.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub verified: bool,
+    /// With proofs: the block's write set in base64, or `null`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub writes: Option<Option<String>>,
+    /// The node does not know what the block has written.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub writes_unknown: bool,
+}
+
+impl BlockEnd {
+    /// The number, the hash and the failed trxs of a block.
+    #[must_use]
+    pub fn of(block: &Block) -> Self {
+        let failed =
+            block.trxs.iter().zip(&block.results).filter(|(_, result)| **result != TrxResult::Done);
+        let failed = failed.map(|(trx, result)| Failed {
+            result: json!(result),
+            sender: trx.sender_pubkey.clone(),
+            trx_id: trx.trx_id.clone(),
+        });
+        let (block_id, hash) = (Some(block.header.id.0), Some(block.hash().to_string()));
+        Self { block_id, hash, failed: failed.collect(), ..Self::default() }
+    }
+}
+
+/// A trx that has had no effect.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Failed {
+    /// A [`TrxResult`], or one of a later release.
+    pub result: Value,
+    /// The key of its sender.
+    pub sender: String,
+    /// Its id.
+    pub trx_id: String,
+}
+
+/// A `missing` event.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Gap {
+    /// The first block that the node lacks.
+    pub first: u64,
+    /// The last one.
+    pub last: u64,
+}
+
+/// A `heartbeat` or `state_end` event.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct End {
+    /// The last block of the node, or the last whose writes are in the state.
+    pub last: u64,
+}
+
+/// An `error` event.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Failure {
+    /// Why the stream ends.
+    pub message: String,
+    /// Whether the same request may succeed later.
+    pub retry: bool,
+}

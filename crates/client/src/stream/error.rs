@@ -1,0 +1,61 @@
+//! Why a follower cannot go on.
+
+use quorate_ledger::ids::BlockId;
+
+use super::OffsetError;
+use crate::{ApiError, tls};
+
+/// An error of a [`Follower`](super::Follower).
+#[derive(Debug, thiserror::Error)]
+pub enum FollowError {
+    /// A request has failed.
+    #[error(transparent)]
+    Api(#[from] ApiError),
+    /// The node has ended the stream early, and may serve it again later.
+    #[error("{0}")]
+    Interrupted(String),
+    /// The node cannot go on, or has sent something that does not verify.
+    #[error("{0}")]
+    Failed(String),
+    /// The seed is not that of the group.
+    #[error("{0}")]
+    OtherGroup(String),
+    /// The seed is that of a `cft` group.
+    #[error("a cft group has no signed blocks")]
+    Unsigned,
+    /// The place at which to begin is no offset.
+    #[error(transparent)]
+    Start(#[from] OffsetError),
+    /// The node has sent the first of these blocks where the second is due.
+    #[error("the node goes on with block {0} in place of {1}")]
+    OutOfOrder(u64, u64),
+    /// The node has sent a block without its writes.
+    #[error("the node does not know what block {0} has written")]
+    WritesUnknown(BlockId),
+}
+
+impl FollowError {
+    /// Whether the node, or a proxy in front of it, may answer the same request later.
+    #[must_use]
+    pub fn may_pass(&self) -> bool {
+        match self {
+            Self::Api(ApiError::Unreachable { reason, .. }) => tls::advice(reason, "").is_none(),
+            Self::Api(error) => matches!(error.status(), Some(429 | 502..=504)),
+            other => matches!(other, Self::Interrupted(_)),
+        }
+    }
+
+    /// Whether the node has refused an offset because its ledger ends before it.
+    #[must_use]
+    pub fn is_behind(&self) -> bool {
+        matches!(self, Self::Api(ApiError::Refused { code, .. }) if code == "not_found")
+    }
+
+    /// Whether the node has refused an offset because it has another block there.
+    #[must_use]
+    pub fn is_other_history(&self) -> bool {
+        matches!(self, Self::Api(ApiError::Refused { code, .. }) if code == "other_history")
+    }
+}
+
+pub(super) type Result<T> = std::result::Result<T, FollowError>;

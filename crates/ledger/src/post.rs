@@ -1,0 +1,80 @@
+//! Reading posts: the key that decrypts them, and the rule that decides whether one is JSON.
+//!
+//! Light clients encrypt and sign posts themselves, so a ledger can hold any bytes. Readers keep the
+//! text of a post and never convert it to a [`serde_json::Value`], which cannot hold all that JSON
+//! allows: half of a surrogate pair, or a number of any size.
+
+use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::recipient::{self, EncryptKey};
+use serde_json::value::RawValue;
+
+use crate::group::{Encryption, GroupDescriptor};
+use crate::limits::MAX_POST_DEPTH;
+use crate::trx;
+
+/// The key that decrypts posts.
+#[derive(Clone, Debug)]
+pub enum Opener {
+    /// The group's key. Every node that has the seed can read the posts.
+    Group(SymmetricKey),
+    /// The member's key. It can read only the posts that were encrypted to this member.
+    Member(EncryptKey),
+}
+
+impl Opener {
+    /// The key that decrypts the posts of a group for the member with this encryption key.
+    #[must_use]
+    pub fn new(group: &GroupDescriptor, member: &EncryptKey) -> Self {
+        match group.encryption {
+            Encryption::Public => Self::Group(group.cipher_key.clone()),
+            Encryption::Private => Self::Member(member.clone()),
+        }
+    }
+
+    /// The content of a post with this data. `None` if the key does not open it.
+    #[must_use]
+    pub fn open(&self, data: &[u8]) -> Option<Vec<u8>> {
+        match self {
+            Self::Group(key) => trx::decrypt_payload(key, data).ok(),
+            Self::Member(key) => recipient::decrypt_with(key, data).ok(),
+        }
+    }
+}
+
+/// The post as JSON, if it follows the grammar of RFC 8259 and has at most [`MAX_POST_DEPTH`] levels.
+#[must_use]
+pub fn json(post: &[u8]) -> Option<&RawValue> {
+    let value = serde_json::from_slice(post).ok()?;
+    let (mut depth, mut in_string, mut escaped) = (0, false, false);
+    for byte in post {
+        match byte {
+            _ if escaped => escaped = false,
+            b'\\' => escaped = true,
+            b'"' => in_string = !in_string,
+            _ if in_string => {}
+            b'[' | b'{' if depth == MAX_POST_DEPTH => return None,
+            b'[' | b'{' => depth += 1,
+            b']' | b'}' => depth -= 1,
+            _ => {}
+        }
+    }
+    Some(value)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_post_is_json_by_its_grammar_and_depth() {
+        let nested = |levels| "[".repeat(levels) + &"]".repeat(levels);
+        let brackets = format!(r#"["\\", "\"{}"]"#, "[".repeat(500));
+        for text in [r#"{"\ud83d": "\u0000"}"#, "1e999999", &nested(MAX_POST_DEPTH), &brackets] {
+            assert_eq!(json(text.as_bytes()).map(RawValue::get), Some(text));
+        }
+        for bytes in [&b""[..], b"]", b"\"\xff\"", b"\"\0\"", nested(MAX_POST_DEPTH + 1).as_bytes()]
+        {
+            assert!(json(bytes).is_none(), "{bytes:?}");
+        }
+    }
+}
