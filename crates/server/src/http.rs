@@ -10,4 +10,5 @@ pub mod error;
 pub mod front;
 pub mod input;
 pub mod openapi;
+pub mod router;
 pub mod upload;

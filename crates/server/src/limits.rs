@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
 
+/// A request without an answer after this time is answered with 503.
+pub const TIMEOUT: Duration = Duration::from_secs(30);
+
 /// Largest number of open connections, if the process may open enough files.
 const MAX_CONNECTIONS: u64 = 4096;
 

@@ -1,19 +1,28 @@
 //! Starts a node with the API in front of it, and stops both.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use quorate_node::config::NodeConfig;
 use quorate_node::node::Claim;
-use quorate_node::{Node, NodeError, NodeKind};
+use quorate_node::{Node, NodeError, NodeKind, telemetry};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
+use crate::Context;
+use crate::http::access;
+use crate::http::door::Acceptor;
+use crate::http::front::Front;
 use crate::limits::Limits;
 
 /// How long open requests may take to end when the node stops. Then they are cut off.
 const STOP: Duration = Duration::from_secs(3);
+/// How often the node sums up the samples that histograms have collected.
+const METRICS_UPKEEP: Duration = Duration::from_secs(30);
+/// How often the node looks for connections whose peers take too long.
+const CONNECTIONS_UPKEEP: Duration = Duration::from_secs(2);
 
 /// Why a server cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -56,7 +65,7 @@ impl Server {
             let address = listener.local_addr().map_err(failed)?;
             let node = Node::prepare(claim, kind, address).await?;
             // Opening a group can take minutes, and a supervisor restarts a node that does not answer `/livez`.
-            let task = tokio::spawn(crate::serve(node.clone(), listener, Limits::default()));
+            let task = tokio::spawn(serve(node.clone(), listener, Limits::default()));
             node.open_groups().await.inspect_err(|_| task.abort())?;
             let version = quorate_node::release::version();
             tracing::info!(api = %address, peer = %node.peer_id(), version, "node started");
@@ -83,5 +92,43 @@ impl Server {
             self.task.abort();
         }
         self.node.shutdown().await;
+    }
+}
+
+/// Serves the API until the node is asked to stop.
+pub async fn serve(node: Node, listener: TcpListener, limits: Limits) {
+    let mut stop = node.stop().subscribe();
+    let stopped = async move {
+        // An error means that the node has ended.
+        let _ = stop.wait_for(Option::is_some).await;
+    };
+    let service = Front::new(node.clone(), limits);
+    let Context { connections, feed, .. } = service.context().clone();
+    let door = Acceptor::new(listener, Arc::clone(&connections));
+    let look = async {
+        loop {
+            tokio::time::sleep(CONNECTIONS_UPKEEP).await;
+            connections.close_overdue();
+            connections.budget().report();
+        }
+    };
+    let upkeep = async {
+        loop {
+            tokio::time::sleep(METRICS_UPKEEP).await;
+            if let Some(metrics) = telemetry::metrics() {
+                metrics.run_upkeep();
+            }
+        }
+    };
+    tokio::select! {
+        result = axum::serve(door, service).with_graceful_shutdown(stopped) => {
+            if let Err(error) = result {
+                tracing::error!(%error, "the API ended");
+            }
+        }
+        () = feed.follow(node.events().subscribe()) => {}
+        () = access::members::revoke_removed(&node) => {}
+        () = look => {}
+        () = upkeep => {}
     }
 }

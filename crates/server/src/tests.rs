@@ -25,7 +25,7 @@ use tokio::time::timeout;
 use tower::ServiceExt as _;
 
 use crate::Server;
-use crate::http::front::ServiceFactory;
+use crate::http::front::Front;
 use crate::limits::Limits;
 
 /// A test that waits longer than this has failed.
@@ -38,7 +38,7 @@ const SEED_OF_QUORUM: &str = "rum://seed?v=1&e=0&n=0&c=jlHZ0yV07L7LjT03TILSL2ILw
 pub struct TestNode {
     pub node: Node,
     pub server: Server,
-    front: ServiceFactory,
+    front: Front,
     pub dir: TempDir,
 }
 
@@ -66,7 +66,7 @@ impl TestNode {
     pub async fn with(dir: TempDir, config: NodeConfig, kind: NodeKind) -> Self {
         let server = Server::start(config, kind).await.expect("the node starts");
         let node = server.node().clone();
-        let front = ServiceFactory::new(node.clone(), Limits::default());
+        let front = Front::new(node.clone(), Limits::default());
         Self { node, server, front, dir }
     }
 
@@ -694,8 +694,7 @@ async fn the_document_lists_every_path_and_the_node_describes_itself() {
     let host = TestNode::start(&[]).await;
     let document = host.good("/openapi.json").await;
     let paths = document["paths"].as_object().expect("paths");
-    let services = crate::kv::routes::endpoints();
-    for endpoint in crate::routes::endpoints(NodeKind::Full).into_iter().chain(services) {
+    for endpoint in crate::routes::endpoints(NodeKind::Full) {
         let path = endpoint.path.as_ref();
         let methods = paths.get(path).expect(path);
         let method = format!("{:?}", endpoint.method).to_lowercase();

@@ -248,5 +248,5 @@ pub async fn metrics(target: ServiceTarget) -> Served {
 
 /// `GET /node/api`, `GET /app/api`
 pub async fn api(State(ctx): State<Context>, _target: ServiceTarget) -> Served {
-    Ok(to_json(&ctx.openapi))
+    Ok(to_json(ctx.openapi()))
 }

@@ -37,7 +37,7 @@ use super::acts::Act;
 use super::input::{Declared, Params, bytes_of};
 use crate::kv::Policy;
 use crate::limits::START_WAIT;
-use crate::routes::Endpoint;
+use crate::routes::{Endpoint, Manner};
 use crate::{ApiError, Context, kv};
 pub use rules::Access;
 use source::RequestOrigin;
@@ -131,22 +131,21 @@ struct Guard {
     act: Option<Act>,
     declared: Declared,
     policy: Policy,
-    /// Whether the path belongs to the API of `cft` groups, which has errors of another form.
-    of_service: bool,
+    manner: Manner,
 }
 
 /// The handler of an endpoint behind the check of its callers. It may extract the [`Authorization`]. Its
 /// [`Input`](super::input::JsonInput) and [`Params`] refuse declared fields of a wrong type.
-pub fn guard(endpoint: Endpoint, context: &Context) -> MethodRouter<Context> {
+pub fn guard(endpoint: &Endpoint, context: &Context) -> MethodRouter<Context> {
     let guard = Guard {
         context: context.clone(),
         access: endpoint.access,
-        act: Act::of(&endpoint),
-        declared: Declared::of(&endpoint),
-        policy: Policy::of(&endpoint),
-        of_service: kv::is_path(&endpoint.path),
+        act: Act::of(endpoint),
+        declared: Declared::of(endpoint),
+        policy: Policy::of(endpoint),
+        manner: endpoint.manner,
     };
-    endpoint.handler.route_layer(from_fn_with_state(Arc::new(guard), check))
+    endpoint.handler.clone().route_layer(from_fn_with_state(Arc::new(guard), check))
 }
 
 async fn check(
@@ -156,7 +155,8 @@ async fn check(
     request: Request,
     next: Next,
 ) -> Response {
-    let Guard { context, access, act, declared, policy, of_service } = &*guard;
+    let Guard { context, access, act, declared, policy, manner } = &*guard;
+    let is_kv = *manner == Manner::Kv;
     let answer = async {
         let path = path.map_err(|error| ApiError::invalid(error.body_text()))?;
         let group = path.iter().find(|(name, _)| *name == "gid").map(|(_, value)| value);
@@ -164,11 +164,10 @@ async fn check(
         wait_for_start(context, *access).await;
         let pass = allowed(context, *access, peer.ip(), group, &parts)?;
         if let Err(refusal) = policy.apply(context, group, &pass, &parts).await {
-            return if *of_service { Ok(refusal.into_response()) } else { Err(refusal.into_api()) };
+            return if is_kv { Ok(refusal.into_response()) } else { Err(refusal.into_api()) };
         }
         parts.extensions.insert(pass.clone());
-        // The handlers of services check their parameters themselves.
-        if !of_service {
+        if !is_kv {
             parts.extensions.insert(*declared);
         }
         if parts.method.is_safe() && act.is_none() {
@@ -186,8 +185,13 @@ async fn check(
         act.run(context.clone(), peer.ip(), details, request, next).await
     };
     match answer.await {
+        Ok(mut response) if is_kv => {
+            // For the refusal that may yet replace a large answer.
+            response.extensions_mut().insert(Manner::Kv);
+            response
+        }
         Ok(response) => response,
-        Err(error) if *of_service => kv::refusal_of(error).into_response(),
+        Err(error) if is_kv => kv::refusal_of(error).into_response(),
         Err(error) => error.into_response(),
     }
 }
@@ -297,7 +301,7 @@ fn authorize(
     let main = || context.node.main_service().map(|service| service.id().to_string());
     let group = group.map(str::to_owned).or_else(main).unwrap_or_default();
     // The role `node` reads no decrypted posts, and so no values of a group that has posts.
-    let has_posts = access == Access::ServiceRead
+    let has_posts = access == Access::KvRead
         && grant.claims.role == Role::Node
         && context.group(&group).is_ok();
     let access = if has_posts { Access::Read } else { access };

@@ -15,7 +15,6 @@ use super::access::Authorization;
 use super::input::JsonInput;
 use crate::limits::{MAX_AUDIT_DETAIL, MAX_AUDIT_HEADER};
 use crate::routes::Endpoint;
-use crate::routes::Method::{Delete, Get, Post};
 use crate::{ApiError, Context};
 
 /// The fields of a request that a record repeats, if the endpoint declares them. None of them holds a secret.
@@ -63,44 +62,7 @@ pub struct Act {
 impl Act {
     /// The act of an endpoint; `None` if it is not administrative.
     pub fn of(endpoint: &Endpoint) -> Option<Self> {
-        let roots = ["/api/v1/group/{gid}", "/app/api/v1", "/api/v1", "/api/v2", "/relay/v1", ""];
-        let path = roots.into_iter().find_map(|root| endpoint.path.strip_prefix(root))?;
-        let name = match (endpoint.method, path) {
-            (Post, "/token" | "/token/create") => "create token",
-            (Post, "/token/revoke") | (Delete, "/token") => "revoke token",
-            (Post, "/token/resume") => "resume token",
-            (Get, "/seed") => "give out seed",
-            (Get, "/backup") => "take backup",
-            (Post, "/archive") => "run archive",
-            (Get, "/api/quit" | "/relay/quit") => "stop node",
-            (Post, "/keystore/signtx") => "sign payment",
-            (Post, "/group") => "create group",
-            (Post, "/group/join") => "join group",
-            (Post, "/group/leave") => "leave group",
-            (Post, "/group/clear") => "clear group",
-            (Post, "/prune") => "prune group",
-            (Post, "/resume") => "resume group",
-            (Post, "/group/announce") => "announce member",
-            (Post, "/group/upduser" | "/group/user") => "change users",
-            (Post, "/group/updconsensus") => "change consensus",
-            (Post, "/group/chainconfig") => "change permissions",
-            (Post, "/group/appconfig") => "change setting",
-            (Post, "/writers") => "change writers",
-            (Post, "/witnesses") => "add witness",
-            (Post, "/witnesses/remove") => "remove witness",
-            (Post, "/committee") => "vote on committee",
-            (Post, "/parallel") => "change parallel chain",
-            (Post, "/node/members") => "change members",
-            (Delete, "/node/members/change") => "abort change of members",
-            (Post, "/node/members/nominate") => "nominate leader",
-            (Delete, "/node/network/nodes/{node}") => "forget member",
-            (Post, "/peers" | "/network/peers" | "/network/relay") => "add peer",
-            (Post, "/peers/remove") => "remove peer",
-            (Post, "/disconnect") => "disconnect peer",
-            (Post, "/forbid" | "/blacklist") => "refuse peer",
-            (Delete, "/blacklist") => "admit peer",
-            _ => return None,
-        };
+        let name = endpoint.act?;
         let declared = endpoint.fields.iter().map(|field| field.name);
         Some(Self { name, fields: declared.filter(|name| OF_REQUEST.contains(name)).collect() })
     }
@@ -179,8 +141,7 @@ fn caller(peer: IpAddr, parts: &Parts) -> String {
 mod tests {
     use super::*;
     use crate::http::access::Access;
-    use crate::kv;
-    use crate::routes;
+    use crate::routes::{self, Method::Get};
     use quorate_node::node::NodeKind;
 
     #[test]
@@ -188,7 +149,7 @@ mod tests {
         // These change nothing, or the ledger has the record.
         let exempt =
             ["/tools/", "/startsync", "/group/producer", "/members/plan", "/trx/ack", "/assets"];
-        for endpoint in routes::endpoints(NodeKind::Full).iter().chain(&kv::routes::endpoints()) {
+        for endpoint in &routes::endpoints(NodeKind::Full) {
             let restricted =
                 matches!(endpoint.access, Access::Operate | Access::Archive | Access::Chain);
             let changes = endpoint.access.is_local() || (restricted && endpoint.method != Get);

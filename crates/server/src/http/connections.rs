@@ -2,7 +2,7 @@
 //! no room for a new one or when a peer stops reading or sending.
 //!
 //! A [`Connection`](super::door::Connection) reports every read and write to its [`Activity`], and
-//! [`Lane`](super::front::ConnectionService) every request. The node calls [`Connections::close_overdue`] at
+//! [`Lane`](super::front::Lane) every request. The node calls [`Connections::close_overdue`] at
 //! regular intervals, which closes all connections over a limit. Checking all connections together
 //! costs less than a timer for each.
 

@@ -10,7 +10,6 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use axum::body::{Body, Bytes, HttpBody};
-use axum::http::Uri;
 use axum::response::{IntoResponse as _, Response};
 use http_body::{Frame, SizeHint};
 use parking_lot::Mutex;
@@ -18,6 +17,7 @@ use quorate_p2p::budget::{ByteBudget, Purpose, Share};
 
 use super::connections::{Activity, count_cut};
 use crate::limits::{MAX_SMALL_ANSWER, MAX_UNCOUNTED_ANSWER};
+use crate::routes::Manner;
 use crate::{ApiError, kv};
 
 /// The size of a piece in bytes: that of an HTTP/2 frame.
@@ -56,19 +56,19 @@ impl Downloads {
         Self { budget, open: Mutex::default() }
     }
 
-    /// The same answer with a deadline and a share of the budget. `read` is the URI of a request that has
-    /// changed nothing. Only such a request can still be refused.
-    pub fn guard(&self, answer: Response, read: Option<&Uri>, to: &Arc<Activity>) -> Response {
+    /// The same answer with a deadline and a share of the budget. `read` is the manner of a request that
+    /// has changed nothing. Only such a request can still be refused.
+    pub fn guard(&self, answer: Response, read: Option<Manner>, to: &Arc<Activity>) -> Response {
         let noted = answer.extensions().get::<InMemory>().map(|size| size.0);
         let size = noted.or(answer.body().size_hint().exact()).map(|size| size as usize);
         if answer.body().is_end_stream() || size.is_some_and(|size| size <= MAX_UNCOUNTED_ANSWER) {
             return answer;
         }
         let in_memory = size.unwrap_or_default();
-        if let Some(uri) = read
+        if let Some(manner) = read
             && lacks_room(&self.budget, in_memory)
         {
-            return refusal(&answer, uri);
+            return refusal(&answer, manner);
         }
         answer.map(|body| {
             let share = self.budget.forced(Purpose::Answers, in_memory);
@@ -96,8 +96,8 @@ impl Downloads {
 }
 
 /// The answer 503 in place of `answer`. A page of another site may read it if it may read `answer`.
-fn refusal(answer: &Response, uri: &Uri) -> Response {
-    let mut refusal = if kv::is_path(uri.path()) {
+fn refusal(answer: &Response, manner: Manner) -> Response {
+    let mut refusal = if manner == Manner::Kv {
         kv::refusal_of(ApiError::overloaded()).into_response()
     } else {
         ApiError::overloaded().into_response()

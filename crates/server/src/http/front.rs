@@ -20,30 +20,28 @@ use tower::Service;
 
 use super::connections::Activity;
 use super::door::Acceptor;
-use super::upload;
-use crate::limits::Limits;
-use crate::{ApiError, Context, TIMEOUT, context, is_post_path, kv, posts_router, router};
+use super::{router, upload};
+use crate::limits::{Limits, TIMEOUT};
+use crate::routes::{self, Manner};
+use crate::{ApiError, Context, kv};
 
-/// Makes a [`ConnectionService`] for each connection.
+/// Makes a [`Lane`] for each connection.
 #[derive(Clone)]
-pub struct ServiceFactory {
+pub struct Front {
     context: Context,
     router: Router,
     posts: Router,
-    services: bool,
+    has_maps: bool,
 }
 
-impl ServiceFactory {
+impl Front {
     /// The API of a node.
     pub fn new(node: Node, limits: Limits) -> Self {
-        let services = node.kind() == NodeKind::Full;
-        let context = context(node, limits);
-        Self {
-            posts: posts_router(context.clone()),
-            router: router(context.clone()),
-            context,
-            services,
-        }
+        let (endpoints, has_maps) = (routes::endpoints(node.kind()), node.kind() == NodeKind::Full);
+        let context = Context::new(node, limits);
+        let (router, posts) =
+            (router::all(&context, &endpoints), router::posts(&context, &endpoints));
+        Self { context, router, posts, has_maps }
     }
 
     /// What all handlers have access to.
@@ -54,17 +52,17 @@ impl ServiceFactory {
     /// The API for a caller at this address, on a connection outside
     /// [`Connections`](super::connections::Connections).
     #[cfg(test)]
-    pub fn lane(&self, peer: SocketAddr) -> ConnectionService {
+    pub fn lane(&self, peer: SocketAddr) -> Lane {
         let budget = self.context.connections.budget();
         let activity = Arc::new(Activity::new(std::time::Instant::now(), budget));
-        ConnectionService { front: self.clone(), peer, activity }
+        Lane { front: self.clone(), peer, activity }
     }
 }
 
-impl Service<IncomingStream<'_, Acceptor>> for ServiceFactory {
-    type Response = ConnectionService;
+impl Service<IncomingStream<'_, Acceptor>> for Front {
+    type Response = Lane;
     type Error = Infallible;
-    type Future = Ready<Result<ConnectionService, Infallible>>;
+    type Future = Ready<Result<Lane, Infallible>>;
 
     fn poll_ready(&mut self, _: &mut TaskContext<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
@@ -72,21 +70,21 @@ impl Service<IncomingStream<'_, Acceptor>> for ServiceFactory {
 
     fn call(&mut self, stream: IncomingStream<'_, Acceptor>) -> Self::Future {
         let activity = Arc::clone(stream.io().activity());
-        ready(Ok(ConnectionService { front: self.clone(), peer: *stream.remote_addr(), activity }))
+        ready(Ok(Lane { front: self.clone(), peer: *stream.remote_addr(), activity }))
     }
 }
 
-/// One connection.
+/// The API as one connection sees it.
 #[derive(Clone)]
-pub struct ConnectionService {
-    front: ServiceFactory,
+pub struct Lane {
+    front: Front,
     peer: SocketAddr,
     activity: Arc<Activity>,
 }
 
 type Answer = Pin<Box<dyn Future<Output = Result<Response, Infallible>> + Send>>;
 
-impl Service<Request<Body>> for ConnectionService {
+impl Service<Request<Body>> for Lane {
     type Response = Response;
     type Error = Infallible;
     type Future = Answer;
@@ -98,22 +96,25 @@ impl Service<Request<Body>> for ConnectionService {
     fn call(&mut self, mut request: Request<Body>) -> Answer {
         let connections = Arc::clone(&self.front.context.connections);
         let activity = Arc::clone(&self.activity);
-        let read = request.method().is_safe().then(|| request.uri().clone());
+        let reads = request.method().is_safe();
+        let is_key = self.front.has_maps && kv::is_key(request.uri().path());
         let received = upload::guard(&mut request, &connections);
-        let answer = self.route(request);
+        let answer = self.route(request, is_key);
         Box::pin(async move {
-            let answer = answer.await;
+            let Ok(answer) = answer.await;
             drop(received);
-            answer.map(|answer| connections.downloads.guard(answer, read.as_ref(), &activity))
+            let is_kv = is_key || answer.extensions().get() == Some(&Manner::Kv);
+            let read = reads.then_some(if is_kv { Manner::Kv } else { Manner::Lenient });
+            Ok(connections.downloads.guard(answer, read, &activity))
         })
     }
 }
 
-impl ConnectionService {
-    fn route(&mut self, mut request: Request<Body>) -> Answer {
+impl Lane {
+    fn route(&mut self, mut request: Request<Body>, is_key: bool) -> Answer {
         let (peer, activity) = (self.peer, Arc::clone(&self.activity));
         let under_way = activity.request(request.version() == Version::HTTP_2);
-        if self.front.services && kv::is_key(request.uri().path()) {
+        if is_key {
             let context = self.front.context.clone();
             return Box::pin(async move {
                 let response = kv::serve_key(&context, peer, request).await;
@@ -149,8 +150,28 @@ impl ConnectionService {
     }
 }
 
+/// Whether this is the path of a post, with any group in it.
+fn is_post_path(path: &str) -> bool {
+    [("/api/v1/group/", "/content"), ("/api/v1/node/", "/trx")].iter().any(|(before, after)| {
+        let group = path.strip_prefix(before).and_then(|rest| rest.strip_suffix(after));
+        group.is_some_and(|group| !group.is_empty() && !group.contains('/'))
+    })
+}
+
 /// Whether a request opens a websocket. No path takes CONNECT, so HTTP/2 has none.
 fn asks_for_websocket(request: &Request<Body>) -> bool {
     let upgrade = request.headers().get(header::UPGRADE);
     upgrade.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"websocket"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{NodeKind, is_post_path, routes};
+
+    #[test]
+    fn the_fast_path_of_posts_gets_the_paths_that_it_serves() {
+        for line in routes::endpoints(NodeKind::Full) {
+            assert_eq!(is_post_path(&line.path), line.is_post, "{}", line.path);
+        }
+    }
 }

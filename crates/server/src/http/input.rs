@@ -23,9 +23,9 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 pub use self::exact::ExactInput;
-use crate::limits::{MAX_BODY_VALUES, MAX_FIELD_TEXT};
-use crate::routes::{Endpoint, Field, Method};
-use crate::{ApiError, MAX_BODY};
+use crate::ApiError;
+use crate::limits::{MAX_BODY, MAX_BODY_VALUES, MAX_FIELD_TEXT};
+use crate::routes::{Endpoint, Field, Kind, Method};
 
 /// The fields that a request may have according to its endpoint. [`JsonInput`] and [`Params`] refuse a
 /// declared field of a wrong type even if the handler does not need it, because its caller expects
@@ -45,13 +45,15 @@ impl Declared {
     fn check_body(self, input: &JsonInput) -> Result<(), ApiError> {
         for Field { name, kind, .. } in self.fields {
             let Some(value) = input.value(name) else { continue };
-            let (fits, expected) = match *kind {
-                "integer" => (value.is_u64(), "uint64"),
-                "boolean" => (value.is_boolean(), "bool"),
-                "object" => (value.is_object(), "object"),
-                "array" => (value.is_array(), "array"),
-                "any" => continue,
-                _ => (value.is_string(), "string"),
+            let (fits, expected) = match kind {
+                Kind::Integer => (value.is_u64(), "uint64"),
+                Kind::Boolean => (value.is_boolean(), "bool"),
+                Kind::Object => (value.is_object(), "object"),
+                Kind::Texts | Kind::ListOf(_) => (value.is_array(), "array"),
+                Kind::Unchecked => continue,
+                Kind::Text | Kind::Key | Kind::OneOf(_) | Kind::Word(_) => {
+                    (value.is_string(), "string")
+                }
             };
             if !fits {
                 return Err(wrong_type(expected, value, name));
@@ -69,9 +71,9 @@ impl Declared {
     fn check_query(self, params: &Params) -> Result<(), ApiError> {
         let fields = self.fields.iter().filter(|_| self.method != Method::Post);
         for Field { name, kind, .. } in fields {
-            match *kind {
-                "integer" => params.number(name, 0).map(drop)?,
-                "boolean" => params.flag(name, false).map(drop)?,
+            match kind {
+                Kind::Integer => params.number(name, 0).map(drop)?,
+                Kind::Boolean => params.flag(name, false).map(drop)?,
                 _ => {}
             }
         }
@@ -327,11 +329,7 @@ impl JsonInput {
     /// # Errors
     /// If it is absent or another word.
     pub fn one_of(&self, name: &str, words: &[&str]) -> Result<String, ApiError> {
-        let text = self.required_text(name)?;
-        if words.contains(&text.as_str()) {
-            return Ok(text);
-        }
-        Err(ApiError::invalid(format!("{name} must be one of [{}]", words.join(" "))))
+        one_of(name, &self.required_text(name)?, words).map(str::to_owned)
     }
 
     /// The id of a group, in the only spelling that quorum accepts.
@@ -418,6 +416,12 @@ impl JsonInput {
             _ => Err(ApiError::invalid(format!("{name} must hold a JSON object"))),
         }
     }
+}
+
+/// The text of the field `name`, if it is one of `words`.
+pub fn one_of<'a>(name: &str, text: &'a str, words: &[&str]) -> Result<&'a str, ApiError> {
+    let refusal = || ApiError::invalid(format!("{name} must be one of [{}]", words.join(" ")));
+    words.contains(&text).then_some(text).ok_or_else(refusal)
 }
 
 /// The texts of a list.

@@ -1,9 +1,7 @@
-//! Makes `/openapi.json` from the list of paths.
+//! Makes `/openapi.json` from the table of routes.
 
 pub mod answers;
-mod bodies;
-mod statuses;
-mod tags;
+pub mod bodies;
 
 use serde_json::{Value, json};
 use utoipa::openapi::path::{
@@ -17,11 +15,29 @@ use utoipa::openapi::{
 };
 
 use self::answers::Shared;
-use self::bodies::{Body, Schema};
-use self::statuses::BodyKind;
+use self::bodies::Content;
 use super::access::Access;
 use crate::kv::{Policy, Term};
-use crate::routes::{Endpoint, Method, may, must};
+use crate::routes::{Endpoint, Field, Kind, Manner, Method, Tag, must};
+
+/// The tags with their descriptions, in the order in which viewers show them.
+const TAGS: [(Tag, &str); 11] = [
+    (Tag::Groups, "Create, join, list and leave groups"),
+    (Tag::Posts, "Post, list posts, and follow a group"),
+    (Tag::Maps, "Read, write and prove keys and values"),
+    (Tag::Ledger, "Transactions, blocks, receipts and views"),
+    (Tag::Consensus, "Producers of poa and bft groups, and their changes"),
+    (Tag::Settings, "Permissions, users and application settings of a group"),
+    (Tag::Cft, "Nodes, members and files of cft groups"),
+    (Tag::Parallel, "Parallel chains and assets"),
+    (Tag::Light, "For clients that sign transactions themselves"),
+    (Tag::Tokens, "Tokens and the audit log"),
+    (Tag::Node, "This node: health, peers, backup and tools"),
+];
+
+fn tag_name(tag: Tag) -> String {
+    format!("{tag:?}").to_lowercase()
+}
 
 /// The name that generated clients use for an operation: its method and the words of its path.
 /// Parameters other than the group follow `by`.
@@ -37,76 +53,72 @@ fn operation_id(method: Method, path: &str) -> String {
             None => name += &format!("_{word}"),
         }
     }
-    // Older paths of light clients end with the group, and have newer forms of the same words.
-    if path.starts_with("node/") && path.ends_with("/{gid}") {
-        name += "_by_gid";
-    }
     name
 }
 
-fn parameter(name: &str, of: ParameterIn, required: bool, schema: Schema) -> Parameter {
-    let required = if required { Required::True } else { Required::False };
-    ParameterBuilder::new()
-        .name(name)
-        .parameter_in(of)
-        .required(required)
-        .schema(Some(schema))
-        .build()
-}
-
-fn parameters(endpoint: &Endpoint) -> Vec<Parameter> {
-    let path = endpoint.path.split('/');
-    let in_path = path.filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
-    let text = || bodies::parameter(endpoint, &must("", "string"));
-    let mut all: Vec<Parameter> =
-        in_path.map(|name| parameter(name, ParameterIn::Path, true, text())).collect();
-    let batch = [may("wait", "string"), may("timeout_ms", "integer"), may("consistency", "string")];
-    let in_query = match endpoint.method {
-        Method::Post if endpoint.path.ends_with("/app/batch") => &batch[..],
-        Method::Post => &[],
-        _ => endpoint.fields,
+fn parameters(endpoint: &Endpoint, shared: &mut Shared) -> Vec<Parameter> {
+    let mut parameter = |name: &str, place, required, field: &Field| {
+        let required = if required { Required::True } else { Required::False };
+        let parameter = ParameterBuilder::new().name(name).parameter_in(place).required(required);
+        parameter.schema(Some(bodies::parameter(field, shared))).build()
     };
-    // Generated clients read one media type for each status. They get raw values by the path with
-    // the key, and proofs by `/app/kv`.
-    let is_raw = endpoint.path.ends_with("/app/kv/{map}/{key}");
-    all.extend(in_query.iter().filter(|field| !(is_raw && field.name == "prove")).map(|field| {
-        parameter(
-            field.name,
-            ParameterIn::Query,
-            field.required,
-            bodies::parameter(endpoint, field),
-        )
-    }));
-    let policy = Policy::of(endpoint);
+    let text = must("", Kind::Text);
+    let mut all: Vec<Parameter> =
+        endpoint.parameters().map(|name| parameter(name, ParameterIn::Path, true, &text)).collect();
+    for field in endpoint.query {
+        all.push(parameter(field.name, ParameterIn::Query, field.required, field));
+    }
     for (term, name) in [(Term::Idempotency, "Idempotency-Key"), (Term::Condition, "If-None-Match")]
     {
-        if policy.obeys(term) {
-            all.push(parameter(name, ParameterIn::Header, false, text()));
+        if Policy::of(endpoint).obeys(term) {
+            all.push(parameter(name, ParameterIn::Header, false, &text));
         }
     }
     all
 }
 
-fn response(description: &str, bodies: Vec<Body>) -> ResponseBuilder {
+/// The statuses of refusals. Every path may answer 503, because the node is stopping or does not answer in time.
+/// 500 is never intended, but for a write that an election of a `cft` group has undone.
+fn refusals(endpoint: &Endpoint) -> impl Iterator<Item = u16> {
+    let has_body = !matches!(endpoint.method, Method::Get | Method::Head);
+    let is_kv = endpoint.manner == Manner::Kv;
+    let all: [(bool, &[u16]); 6] = [
+        (true, &[400, 503]),
+        (true, endpoint.refusals),
+        (endpoint.access != Access::Everybody, &[401, 403]),
+        (has_body, &[413, 429]),
+        (is_kv, &[404]),
+        (is_kv && has_body, &[409, 412, 500]),
+    ];
+    all.into_iter().filter(|(applies, _)| *applies).flat_map(|(_, statuses)| statuses).copied()
+}
+
+fn response(description: &str, contents: Vec<Content>) -> ResponseBuilder {
     let response = ResponseBuilder::new().description(description);
-    bodies.into_iter().fold(response, |response, (media, schema)| {
+    contents.into_iter().fold(response, |response, (media, schema)| {
         response.content(media, ContentBuilder::new().schema(Some(schema)).build())
     })
 }
 
 fn item(endpoint: &Endpoint, shared: &mut Shared) -> PathItem {
+    let id = endpoint.id.map_or_else(|| operation_id(endpoint.method, &endpoint.path), Into::into);
     let mut operation = OperationBuilder::new()
-        .operation_id(Some(operation_id(endpoint.method, &endpoint.path)))
-        .tag(tags::of(endpoint))
+        .operation_id(Some(id))
+        .tags(endpoint.tag.map(|tag| [tag_name(tag)]))
         .summary(Some(endpoint.summary));
-    for (status, body) in statuses::of(endpoint) {
-        let response = match body {
-            BodyKind::Answer => response(endpoint.answer, bodies::answer(endpoint, shared)),
-            BodyKind::Refusal => response("message, code, hint", vec![bodies::refusal(endpoint)]),
-            BodyKind::Text => response("what is wrong", vec![bodies::plain_text()]),
-            BodyKind::Nothing => response("no body", Vec::new()),
+    let refusal = response("message, code, hint", vec![bodies::refusal(endpoint, shared)]).build();
+    for status in refusals(endpoint) {
+        operation = operation.response(status.to_string(), refusal.clone());
+    }
+    for status in endpoint.statuses {
+        let has_body = !matches!(status, 101 | 204 | 300..400);
+        let contents = if has_body { bodies::answer(endpoint, shared) } else { Vec::new() };
+        let about = match endpoint.note {
+            Some(note) if *status != 204 => note,
+            _ if contents.is_empty() => "no body",
+            _ => "the answer",
         };
-        operation = operation.response(status, response.build());
+        operation = operation.response(status.to_string(), response(about, contents).build());
     }
     if endpoint.access != Access::Everybody {
         operation = operation.security(SecurityRequirement::new("token", Vec::<String>::new()));
@@ -114,10 +126,10 @@ fn item(endpoint: &Endpoint, shared: &mut Shared) -> PathItem {
             endpoint.access.roles().iter().flat_map(|role| [", ", role.name()]).collect();
         operation = operation.description(Some(format!("Roles: chain{roles}.")));
     }
-    for parameter in parameters(endpoint) {
+    for parameter in parameters(endpoint, shared) {
         operation = operation.parameter(parameter);
     }
-    if let Some((media, schema)) = bodies::request(endpoint) {
+    if let Some((media, schema)) = bodies::request(endpoint, shared) {
         let content = ContentBuilder::new().schema(Some(schema)).build();
         let body = RequestBodyBuilder::new().content(media, content).required(Some(Required::True));
         operation = operation.request_body(Some(body.build()));
@@ -163,7 +175,7 @@ fn spell_out(part: &mut Value, shared: &Value) {
 }
 
 /// The OpenAPI document.
-pub fn document<'a>(endpoints: impl Iterator<Item = &'a Endpoint>) -> Value {
+pub fn document(endpoints: &[Endpoint]) -> Value {
     let info = InfoBuilder::new()
         .title("quorate")
         .version(env!("CARGO_PKG_VERSION"))
@@ -175,6 +187,7 @@ pub fn document<'a>(endpoints: impl Iterator<Item = &'a Endpoint>) -> Value {
         .build();
     let mut of_types = Shared::new();
     let paths = endpoints
+        .iter()
         .fold(PathsBuilder::new(), |paths, endpoint| {
             paths.path(endpoint.path.as_ref(), item(endpoint, &mut of_types))
         })
@@ -190,10 +203,9 @@ pub fn document<'a>(endpoints: impl Iterator<Item = &'a Endpoint>) -> Value {
     }
     spell_out(&mut document["paths"], &shared);
     document["components"]["schemas"] = shared;
-    document["tags"] = tags::ALL
-        .iter()
-        .map(|(name, about)| json!({ "name": name, "description": about }))
-        .collect();
+    let tags =
+        TAGS.iter().map(|(tag, about)| json!({ "name": tag_name(*tag), "description": about }));
+    document["tags"] = tags.collect();
     document
 }
 
@@ -204,15 +216,12 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::document;
-    use crate::kv;
     use crate::routes;
     use quorate_node::node::NodeKind;
 
     #[test]
     fn a_generated_client_can_write_and_read() {
-        let endpoints: Vec<_> =
-            routes::endpoints(NodeKind::Full).into_iter().chain(kv::routes::endpoints()).collect();
-        let document = document(endpoints.iter());
+        let document = document(&routes::endpoints(NodeKind::Full));
         let paths = document["paths"].as_object().expect("paths");
         let operations =
             paths.values().flat_map(|path| path.as_object().expect("methods").values());

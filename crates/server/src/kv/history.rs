@@ -30,28 +30,27 @@ use super::{COMMIT_WAIT_MS, Refusal, Served, TRANSACTION, refusal_of, target, tx
 use crate::http::access::Authorization;
 use crate::http::input::Params;
 use crate::limits::MAX_RANGE_ENTRIES;
-use crate::routes::{Endpoint, endpoint, may, must};
+use crate::routes::{Endpoint, Field, Kind, endpoint, may, must};
 use crate::{ApiError, Context};
 
 /// Changes in a page if the caller names no limit.
 const PAGE: usize = 100;
+const ORDER: Field = may("order", Kind::Word(|_| crate::http::openapi::bodies::named("Order")));
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/app/history/{map}/{key}", Read, history, "The changes of a key, in pages",
-            [may("order", "string"), may("from", "string"), may("limit", "integer")],
-            "changes [{offset, block, map, key, value, before, trx_id, sender, time}], next, missing, head"),
+            [ORDER, may("from", Text), may("limit", Integer)]; ends_with_key()),
         endpoint!(GET "/app/history", Read, history, "The changes of a key, whatever its name",
-            [must("map", "string"), must("key", "string"), may("order", "string"), may("from", "string"),
-             may("limit", "integer")],
-            "changes [{offset, block, map, key, value, before, trx_id, sender, time}], next, missing, head"),
+            [must("map", Text), must("key", Key), ORDER, may("from", Text), may("limit", Integer)]),
         endpoint!(GET "/app/watch", Read, watch,
             "The changes of a map, a prefix or a key, as server-sent events, from any place on",
-            [must("map", "string"), may("prefix", "string"), may("key", "string"), may("from", "string"),
-             may("follow", "boolean"), may("state", "boolean"), may("known", "integer"),
-             may("hashes", "boolean"), may("hash", "string")],
-            "events write, missing, state, state_end, heartbeat; the id of an event is the offset to go on from"),
+            [must("map", Text), may("prefix", Text), may("key", Text), may("from", Text),
+             may("follow", Boolean), may("state", Boolean), may("known", Integer),
+             may("hashes", Boolean), may("hash", Text)];
+            gives(Events).statuses(&[200, 204])
+            .note("events write, missing, state, state_end, heartbeat; the id of an event is the offset to go on from")),
     ]
 }
 

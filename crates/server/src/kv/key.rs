@@ -26,9 +26,10 @@ use super::store::{Answer, Content, Found, Store};
 use super::target::hosted;
 use super::terms::{Terms, condition_of, parameter, write_op};
 use super::{Policy, REPLAYED, Refusal, Served, TRANSACTION, refusal_of, status_name, tx_header};
+use crate::Context;
 use crate::http::access::{Access, allowed, wait_for_start};
 use crate::http::input;
-use crate::{Context, MAX_BODY};
+use crate::limits::MAX_BODY;
 
 const AT_ROOT: &str = "/app/kv/";
 const OF_GROUP: &str = "/api/v1/group/";
@@ -84,7 +85,7 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
     // The fast path does not go through the router and its guard.
     let reads = matches!(parts.method, Method::GET | Method::HEAD);
     let (access, policy) =
-        if reads { (Access::ServiceRead, Policy::READ) } else { (Access::Post, Policy::WRITE) };
+        if reads { (Access::KvRead, Policy::READ) } else { (Access::Post, Policy::WRITE) };
     wait_for_start(context, access).await;
     let pass = allowed(context, access, peer.ip(), gid, parts).map_err(refusal_of)?;
     policy.check(parts)?;

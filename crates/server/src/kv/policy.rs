@@ -9,11 +9,11 @@ use quorate_replica::kv::{Code, Error};
 use super::store::Store;
 use super::target::hosted;
 use super::terms::{Terms, pairs, parameter};
-use super::{IDEMPOTENCY, Refusal, SESSION, is_path, routes};
+use super::{IDEMPOTENCY, Refusal, SESSION, routes};
 use crate::Context;
-use crate::http::access::{Access, Authorization};
+use crate::http::access::Authorization;
 use crate::limits::{MAX_BATCH_BODY, MAX_BODY};
-use crate::routes::{Endpoint, Field, Method};
+use crate::routes::{Endpoint, Field, Manner};
 
 /// A kind of term.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -49,9 +49,6 @@ const HEADERS: [(&str, Term); 5] = [
     (SESSION, Session),
     (IDEMPOTENCY, Idempotency),
 ];
-/// The beginnings of the paths under a group that quorum lacks, besides `/app` and `/node`.
-const OWN_PATHS: [&str; 7] =
-    ["/parallel", "/assets", "/writers", "/stream", "/receipt", "/certified", "/written"];
 
 impl Term {
     const fn hint(self) -> &'static str {
@@ -82,7 +79,7 @@ impl Term {
 /// What one path does with terms.
 #[derive(Clone, Copy, Debug)]
 pub struct Policy {
-    obeyed: &'static [Term],
+    pub obeyed: &'static [Term],
     /// Whether the path changes nothing, whatever the request says.
     reads: bool,
     /// Whether the handler itself obeys the session and the consistency.
@@ -112,34 +109,15 @@ impl Policy {
 
     /// The policy of an endpoint. A new endpoint refuses all terms but those that [`Self::apply`] obeys.
     pub fn of(endpoint: &Endpoint) -> Self {
-        let in_group = endpoint.path.strip_prefix("/api/v1/group/{gid}");
-        let path = in_group.unwrap_or(&endpoint.path);
-        let is_own = is_path(&endpoint.path)
-            || (in_group.is_some() && OWN_PATHS.iter().any(|own| path.starts_with(own)));
-        let has_group = is_own || endpoint.path.contains("{gid}");
-        let reads = path != "/app/stream"
-            && (matches!(endpoint.method, Method::Get | Method::Head)
-                || endpoint.access == Access::Light);
-        let is_key = path.starts_with("/app/kv");
-        let obeyed: &[Term] = match path {
-            _ if is_key && reads => Self::READ.obeyed,
-            _ if is_key => Self::WRITE.obeyed,
-            "/app/batch" => &[Session, Consistency, Idempotency, Wait],
-            "/content" => &[Session, Idempotency],
-            "/app/tx" | "/app/receipt" | "/app/receipt/cose" | "/node/tx" | "/node/receipt"
-            | "/node/receipt/cose" => &[Session, Consistency, Wait],
-            _ if path.starts_with("/node/ledger_chunk") || path.starts_with("/node/snapshot") => {
-                &[Session, Consistency, Version]
-            }
-            // A node executes a chain some time after its group.
-            _ if reads && (path.starts_with("/parallel/") || path.starts_with("/assets/")) => &[],
-            _ if has_group && reads => &[Session, Consistency],
-            _ if has_group => &[Session],
-            _ => &[],
-        };
-        let is_batch = path == "/app/batch";
-        let by_handler = is_key || is_batch;
-        Self { obeyed, reads, by_handler, is_batch, fields: is_own.then_some(endpoint.fields) }
+        let Endpoint { manner, reads, terms, by_handler, is_batch, fields, .. } = *endpoint;
+        let has_group = manner == Manner::Kv || endpoint.parameters().any(|name| name == "gid");
+        let obeyed = terms.unwrap_or(match (has_group, reads) {
+            (true, true) => &[Session, Consistency],
+            (true, false) => &[Session],
+            (false, _) => &[],
+        });
+        let fields = (manner != Manner::Lenient).then_some(fields);
+        Self { obeyed, reads, by_handler, is_batch, fields }
     }
 
     /// The largest body, in bytes. `gid` is the group that the path names.

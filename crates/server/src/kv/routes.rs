@@ -1,16 +1,18 @@
-//! All paths of a service. Each exists under a group and at the root.
+//! The paths under `/app` and `/node`. Each exists under a group and at the root.
 
 use std::net::SocketAddr;
 
 use axum::extract::{ConnectInfo, Request, State};
 use axum::response::Response;
 
-use super::{app, key, stream};
+use super::{Policy, Term, app, history, key, stream};
 use crate::Context;
 use crate::ccf::{files, members, state, tx};
-use crate::routes::{Endpoint, Field, endpoint, may, must};
+use crate::http::openapi::bodies::named;
+use crate::routes::Kind::{Boolean, Integer, Key, ListOf, Text, Texts, Word};
+use crate::routes::{Endpoint, Field, Manner, Tag, endpoint, may, must};
 
-/// The beginnings of a service's paths.
+/// The beginnings of these paths.
 const ROOTS: [&str; 2] = ["", "/api/v1/group/{gid}"];
 
 async fn key(
@@ -21,170 +23,161 @@ async fn key(
     key::serve(&context, peer, request).await
 }
 
-const TX: &[Field] =
-    &[must("transaction_id", "string"), may("wait", "string"), may("timeout_ms", "integer")];
-pub(crate) const WRITE: &[Field] = &[
-    may("wait", "string"),
-    may("timeout_ms", "integer"),
-    may("expected", "string"),
-    may("absent", "boolean"),
-];
-const MEMBERS: &[Field] = &[may("add", "array"), may("remove", "array")];
-pub(crate) const READ: &[Field] = &[may("consistency", "string"), may("prove", "boolean")];
+const WAIT: Field = may("wait", Word(|_| named("Wait")));
+const TIMEOUT: Field = may("timeout_ms", Integer);
+const CONSISTENCY: Field = may("consistency", Word(|_| named("Consistency")));
+pub const ENCODING: Field = may("encoding", Word(|_| named("Encoding")));
+const TX: &[Field] = &[must("transaction_id", Text), WAIT, TIMEOUT];
+pub(crate) const WRITE: &[Field] = &[WAIT, TIMEOUT, may("expected", Text), may("absent", Boolean)];
+const MEMBERS: &[Field] = &[may("add", Texts), may("remove", Texts)];
+pub(crate) const READ: &[Field] = &[CONSISTENCY, may("prove", Boolean)];
 const RANGE: &[Field] = &[
-    may("prefix", "string"),
-    may("value_bytes", "integer"),
-    may("from", "string"),
-    may("to", "string"),
-    may("limit", "integer"),
-    may("encoding", "string"),
-    may("consistency", "string"),
+    may("prefix", Text),
+    may("value_bytes", Integer),
+    may("from", Text),
+    may("to", Text),
+    may("limit", Integer),
+    ENCODING,
+    CONSISTENCY,
 ];
 const NAMED: &[Field] = &[
-    must("map", "string"),
-    may("key", "string"),
-    may("prove", "boolean"),
-    may("prefix", "string"),
-    may("value_bytes", "integer"),
-    may("from", "string"),
-    may("to", "string"),
-    may("limit", "integer"),
-    may("encoding", "string"),
-    may("consistency", "string"),
+    must("map", Text),
+    may("key", Text),
+    may("prove", Boolean),
+    may("prefix", Text),
+    may("value_bytes", Integer),
+    may("from", Text),
+    may("to", Text),
+    may("limit", Integer),
+    ENCODING,
+    CONSISTENCY,
 ];
 const NAMED_WRITE: &[Field] = &[
-    must("map", "string"),
-    must("key", "string"),
-    may("wait", "string"),
-    may("timeout_ms", "integer"),
-    may("expected", "string"),
-    may("absent", "boolean"),
+    must("map", Text),
+    must("key", Key),
+    WAIT,
+    TIMEOUT,
+    may("expected", Text),
+    may("absent", Boolean),
 ];
-const BATCH: &[Field] = &[must("ops", "array"), may("encoding", "string")];
-const NODES: &[Field] = &[may("host", "string"), may("port", "string"), may("status", "string")];
-const SINCE: &[Field] = &[may("since", "integer")];
-const HISTORY: &[Field] = &[may("view_history", "boolean"), may("view_history_since", "integer")];
+const BATCH: &[Field] = &[must("ops", ListOf(|_| named("Operation"))), ENCODING];
+const NODES: &[Field] =
+    &[may("host", Text), may("port", Text), may("status", Word(|_| named("NodeStatus")))];
+const SINCE: &[Field] = &[may("since", Integer)];
+const HISTORY: &[Field] = &[may("view_history", Boolean), may("view_history_since", Integer)];
+
+/// 202: not committed within the time for which the caller waits. 307: the leader is elsewhere.
+const WRITTEN: &[u16] = &[200, 202, 307];
+const WAITS: &[Term] = &[Term::Session, Term::Consistency, Term::Wait];
+const OF_FILES: &[Term] = &[Term::Session, Term::Consistency, Term::Version];
 
 fn of_applications() -> Vec<Endpoint> {
     vec![
-        endpoint!(PUT "/app/kv/{map}/{key}", Post, key, "Writes a key; the body is the value",
-            WRITE, "transaction_id, status"),
-        endpoint!(DELETE "/app/kv/{map}/{key}", Post, key, "Removes a key", WRITE,
-            "transaction_id, status"),
-        endpoint!(GET "/app/kv/{map}/{key}", ServiceRead, key, "Reads a key", READ,
-            "the value, raw"),
-        endpoint!(GET "/app/kv/{map}", ServiceRead, app::range, "Reads keys in order", RANGE,
-            "entries [{key, value}], next"),
-        endpoint!(GET "/app/kv", ServiceRead, app::named,
-            "Reads a key, or keys in order, whatever the names", NAMED,
-            "the value, raw; without key: entries [{key, value}], next"),
-        endpoint!(PUT "/app/kv", Post, key, "Writes a key, whatever its name", NAMED_WRITE,
-            "transaction_id, status"),
-        endpoint!(DELETE "/app/kv", Post, key, "Removes a key, whatever its name", NAMED_WRITE,
-            "transaction_id, status"),
-        endpoint!(GET "/app/maps", ServiceRead, app::maps, "The maps that have keys",
-            [may("from", "string"), may("limit", "integer")],
-            "maps [{name, keys, encrypted, system}], next"),
-        endpoint!(POST "/app/batch", ServiceRead, app::batch,
-            "Several operations, all or nothing; writes need the role post", BATCH,
-            "transaction_id, status, results"),
-        endpoint!(GET "/app/stream", ServiceRead, stream::open,
-            "Websocket: many requests under way at once, one per line of a message; writes need the role post", [],
-            "for each line: id, transaction_id, status, results; or id, error"),
-        endpoint!(GET "/app/api", ServiceStatus, state::api, "This document", [], "OpenAPI"),
+        endpoint!(PUT "/app/kv/{map}/{key}", Post, key, "Writes a key; the body is the value", WRITE;
+            statuses(WRITTEN).handler_obeys(Policy::WRITE.obeyed).ends_with_key()),
+        endpoint!(DELETE "/app/kv/{map}/{key}", Post, key, "Removes a key", WRITE;
+            statuses(WRITTEN).handler_obeys(Policy::WRITE.obeyed).ends_with_key()),
+        // Generated clients read one media type for each status, so they get proofs by `/app/kv`.
+        endpoint!(GET "/app/kv/{map}/{key}", KvRead, key, "Reads a key", READ;
+            gives(Bytes).handler_obeys(Policy::READ.obeyed).query(&[CONSISTENCY]).ends_with_key()),
+        endpoint!(GET "/app/kv/{map}", KvRead, app::range, "Reads keys in order", RANGE;
+            handler_obeys(Policy::READ.obeyed)),
+        endpoint!(GET "/app/kv", KvRead, app::named,
+            "Reads a key, or keys in order, whatever the names", NAMED;
+            gives(Bytes).handler_obeys(Policy::READ.obeyed).refusals(&[409])
+            .note("the value, raw; without key a page of the map")),
+        endpoint!(PUT "/app/kv", Post, key, "Writes a key, whatever its name", NAMED_WRITE;
+            statuses(WRITTEN).handler_obeys(Policy::WRITE.obeyed)),
+        endpoint!(DELETE "/app/kv", Post, key, "Removes a key, whatever its name", NAMED_WRITE;
+            statuses(WRITTEN).handler_obeys(Policy::WRITE.obeyed)),
+        endpoint!(GET "/app/maps", KvRead, app::maps, "The maps that have keys",
+            [may("from", Text), may("limit", Integer)]),
+        endpoint!(POST "/app/batch", KvRead, app::batch,
+            "Several operations, all or nothing; writes need the role post", BATCH;
+            statuses(WRITTEN).batch().query(&[WAIT, TIMEOUT, CONSISTENCY])
+            .handler_obeys(&[Term::Session, Term::Consistency, Term::Idempotency, Term::Wait])),
+        endpoint!(GET "/app/stream", KvRead, stream::open,
+            "Websocket: many requests under way at once, one per line of a message; writes need the role post";
+            statuses(&[101]).writes()
+            .note("for each line: id, transaction_id, status, results; or id, error")),
+        endpoint!(GET "/app/api", KvStatus, state::api, "This document"; tag(Tag::Cft)),
     ]
 }
 
 /// The paths that exist under both `/app` and `/node`.
 fn of_transactions() -> Vec<Endpoint> {
     vec![
-        endpoint!(GET "/commit", ServiceStatus, tx::commit, "The last committed transaction",
-            HISTORY, "transaction_id, view_history?"),
-        endpoint!(GET "/tx", ServiceStatus, tx::status, "Status of a transaction", TX,
-            "transaction_id, status"),
-        endpoint!(GET "/receipt", ServiceRead, tx::receipt, "Receipt of a transaction", TX,
-            "the receipt"),
-        endpoint!(GET "/receipt/cose", ServiceRead, tx::cose_receipt,
-            "Receipt of a transaction in COSE", TX, "COSE_Sign1"),
+        endpoint!(GET "/commit", KvStatus, tx::commit, "The last committed transaction", HISTORY),
+        endpoint!(GET "/tx", KvStatus, tx::status, "Status of a transaction", TX; obeys(WAITS)),
+        endpoint!(GET "/receipt", KvRead, tx::receipt, "Receipt of a transaction", TX; obeys(WAITS)),
+        endpoint!(GET "/receipt/cose", KvRead, tx::cose_receipt, "Receipt of a transaction in COSE",
+            TX; gives(Cose).obeys(WAITS)),
     ]
 }
 
 fn of_nodes() -> Vec<Endpoint> {
     vec![
-        endpoint!(GET "/node/consensus", ServiceStatus, state::consensus,
-            "Consensus, as this node sees it", [],
-            "details {configs, acks, membership_state, leadership_state?, retirement_phase?, primary_id, current_view, ticking, reconfiguration_type, learners}"),
-        endpoint!(GET "/node/network", ServiceStatus, state::network, "The service", [],
-            "service_status, service_certificate, current_view, primary_id, recovery_count, service_data, current_service_create_txid"),
-        endpoint!(GET "/node/network/nodes", ServiceStatus, state::nodes, "Its nodes", NODES,
-            "nodes [{node_id, status, primary, rpc_interfaces, node_data, last_written}]"),
-        endpoint!(GET "/node/network/nodes/self", ServiceStatus, state::own_node, "This node", [],
-            "a node"),
-        endpoint!(GET "/node/network/nodes/primary", ServiceStatus, state::primary_node,
-            "The leader", [], "a node"),
-        endpoint!(GET "/node/network/nodes/{node}", ServiceStatus, state::one_node, "One node", [],
-            "a node"),
+        endpoint!(GET "/node/consensus", KvStatus, state::consensus, "Consensus, as this node sees it"),
+        endpoint!(GET "/node/network", KvStatus, state::network, "The service"),
+        endpoint!(GET "/node/network/nodes", KvStatus, state::nodes, "Its nodes", NODES),
+        endpoint!(GET "/node/network/nodes/self", KvStatus, state::own_node, "This node"),
+        endpoint!(GET "/node/network/nodes/primary", KvStatus, state::primary_node, "The leader"),
+        endpoint!(GET "/node/network/nodes/{node}", KvStatus, state::one_node, "One node"),
         endpoint!(DELETE "/node/network/nodes/{node}", Operate, state::forget,
-            "Forgets a node whose retirement is complete", [], "true"),
-        endpoint!(GET "/node/network/removable_nodes", ServiceStatus, state::removable,
-            "Nodes that may be switched off", [], "nodes, blocked [{node_id, phase, reason}]"),
-        endpoint!(GET "/node/state", ServiceStatus, state::state, "State of this node", [],
-            "node_id, state, last_signed_seqno, startup_seqno, stop_notice"),
-        endpoint!(GET "/node/primary", ServiceStatus, state::primary, "200 if this node leads", [],
-            "nothing"),
-        endpoint!(HEAD "/node/primary", ServiceStatus, state::head_primary,
-            "200 if this node leads, else 308 to the leader", [], "nothing"),
-        endpoint!(GET "/node/ready/app", ServiceStatus, state::ready,
-            "204 if applications are served", [], "nothing"),
-        endpoint!(GET "/node/ready/gov", ServiceStatus, state::ready, "204 if operators are served",
-            [], "nothing"),
-        endpoint!(GET "/node/version", ServiceStatus, state::version, "The program", [],
-            "ccf_version, version"),
-        endpoint!(GET "/node/metrics", ServiceStatus, state::metrics,
-            "Figures of this node in the group", [],
-            "role, view, last_transaction_id, committed_transaction_id, uncommitted, stalled"),
-        endpoint!(GET "/node/api", ServiceStatus, state::api, "This document", [], "OpenAPI"),
-        endpoint!(GET "/node/ledger_chunk", ServiceRead, files::find_chunk,
-            "308 to the ledger file with an entry", SINCE, "nothing"),
-        endpoint!(GET "/node/ledger_chunk/{name}", ServiceRead, files::chunk_file,
-            "A committed ledger file", [], "the file"),
-        endpoint!(GET "/node/snapshot", ServiceRead, files::find_snapshot,
-            "308 to the latest snapshot", SINCE, "nothing"),
-        endpoint!(GET "/node/snapshot/{name}", ServiceRead, files::snapshot_file,
-            "A committed snapshot", [], "the file"),
+            "Forgets a node whose retirement is complete"; act("forget member")),
+        endpoint!(GET "/node/network/removable_nodes", KvStatus, state::removable,
+            "Nodes that may be switched off"),
+        endpoint!(GET "/node/state", KvStatus, state::state, "State of this node"),
+        endpoint!(GET "/node/primary", KvStatus, state::primary, "200 if this node leads";
+            gives(Empty)),
+        endpoint!(HEAD "/node/primary", KvStatus, state::head_primary,
+            "200 if this node leads, else 308 to the leader"; gives(Empty).statuses(&[200, 308, 500])),
+        endpoint!(GET "/node/ready/app", KvStatus, state::ready, "204 if applications are served";
+            statuses(&[204, 503])),
+        endpoint!(GET "/node/ready/gov", KvStatus, state::ready, "204 if operators are served";
+            statuses(&[204, 503])),
+        endpoint!(GET "/node/version", KvStatus, state::version, "The program"),
+        endpoint!(GET "/node/metrics", KvStatus, state::metrics, "Figures of this node in the group"),
+        endpoint!(GET "/node/api", KvStatus, state::api, "This document"),
+        endpoint!(GET "/node/ledger_chunk", KvRead, files::find_chunk,
+            "308 to the ledger file with an entry", SINCE; statuses(&[308]).obeys(OF_FILES)),
+        endpoint!(GET "/node/ledger_chunk/{name}", KvRead, files::chunk_file,
+            "A committed ledger file"; gives(Bytes).obeys(OF_FILES)),
+        endpoint!(GET "/node/snapshot", KvRead, files::find_snapshot, "308 to the latest snapshot",
+            SINCE; statuses(&[308]).obeys(OF_FILES)),
+        endpoint!(GET "/node/snapshot/{name}", KvRead, files::snapshot_file, "A committed snapshot";
+            gives(Bytes).obeys(OF_FILES)),
     ]
 }
 
 fn of_operators() -> Vec<Endpoint> {
     vec![
-        endpoint!(GET "/node/members", ServiceStatus, members::list, "The members, for operators",
-            [],
-            "nodes [{node_id, status, leader, match, behind, address, peer_id, phase?}], quorum, tolerates, change, health"),
-        endpoint!(POST "/node/members", Operate, members::start, "Changes the members", MEMBERS,
-            "change"),
+        endpoint!(GET "/node/members", KvStatus, members::list, "The members, for operators"),
+        endpoint!(POST "/node/members", Operate, members::start, "Changes the members", MEMBERS;
+            act("change members").statuses(&[202])),
         endpoint!(POST "/node/members/plan", Operate, members::plan, "What a change would mean",
-            MEMBERS,
-            "quorum_before, quorum_after, tolerates_before, tolerates_after, nodes_after, warnings, possible, reason?"),
-        endpoint!(GET "/node/members/change", ServiceStatus, members::change,
-            "The change under way, or the last one", [], "change"),
-        endpoint!(DELETE "/node/members/change", Operate, members::abort, "Gives the change up", [],
-            "change"),
-        endpoint!(POST "/node/members/nominate", Operate, members::nominate,
-            "The leader hands over", [], "nominated"),
+            MEMBERS),
+        endpoint!(GET "/node/members/change", KvStatus, members::change,
+            "The change under way, or the last one"),
+        endpoint!(DELETE "/node/members/change", Operate, members::abort, "Gives the change up";
+            act("abort change of members")),
+        endpoint!(POST "/node/members/nominate", Operate, members::nominate, "The leader hands over";
+            act("nominate leader").statuses(&[202])),
     ]
 }
 
-/// All paths of services.
-pub fn endpoints() -> Vec<Endpoint> {
-    let under = |root: &str, endpoint: &Endpoint| Endpoint {
-        path: format!("{root}{}", endpoint.path).into(),
-        ..endpoint.clone()
+/// The tables of these paths, each with its tag.
+pub fn tables() -> [(Tag, Vec<Endpoint>); 5] {
+    let under = |roots: [&str; 2], lines: Vec<Endpoint>| -> Vec<Endpoint> {
+        let lines = lines.iter().flat_map(|line| roots.map(|root| line.under(root)));
+        lines.map(|line| Endpoint { manner: Manner::Kv, ..line }).collect()
     };
-    let mut all = of_applications();
-    all.extend(of_transactions().iter().map(|endpoint| under("/app", endpoint)));
-    all.extend(super::history::endpoints());
-    all.extend(of_nodes());
-    all.extend(of_transactions().iter().map(|endpoint| under("/node", endpoint)));
-    all.extend(of_operators());
-    all.iter().flat_map(|endpoint| ROOTS.map(|root| under(root, endpoint))).collect()
+    let tables = [
+        (Tag::Maps, of_applications()),
+        (Tag::Maps, history::endpoints()),
+        (Tag::Ledger, under(["/app", "/node"], of_transactions())),
+        (Tag::Cft, of_nodes()),
+        (Tag::Cft, of_operators()),
+    ];
+    tables.map(|(tag, lines)| (tag, under(ROOTS, lines)))
 }

@@ -36,9 +36,9 @@ use super::store::{Answer, Call, Position, Store, only_gets};
 use super::terms::{Terms, good_idempotency_key, good_timeout};
 use super::{Refusal, Served, status_name};
 use crate::http::download;
-use crate::limits::{MAX_OPENED_RESULTS, MAX_UNDER_WAY, MAX_UNSENT_BYTES};
+use crate::limits::{MAX_BODY, MAX_OPENED_RESULTS, MAX_UNDER_WAY, MAX_UNSENT_BYTES};
 use crate::quorum::watch::{KeepAlive, close, dismiss, stopped};
-use crate::{ApiError, Context, MAX_BODY};
+use crate::{ApiError, Context};
 
 /// How many bytes are read at once. The buffer for them is cleared each time.
 const READ: usize = 16 * 1024;

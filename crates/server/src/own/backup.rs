@@ -13,26 +13,29 @@ use quorate_node::backup::{LEFT_OUT, Ledgers, save};
 use serde_json::json;
 use tokio::sync::mpsc;
 
-use crate::http::input::Params;
+use crate::http::input::{Params, one_of};
 use crate::limits::MAX_BACKUP_PARTS;
 use crate::routes::{Endpoint, endpoint, may};
 use crate::{ApiError, Context, HandlerResult};
+
+/// Which ledgers a backup can have. The first is the default.
+const LEDGERS: &[&str] = &["needed", "all", "none"];
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/backup", Backup, take,
             "A backup of this node, sealed with the password of its keystore",
-            [may("ledgers", "string")],
-            "the file; ledgers: needed (of groups whose only producer this node is), all, none; the header quorate-left-out names groups that it lacks, because their descriptors cannot be read"),
-        endpoint!(GET "/api/v1/archive", Archive, archive,
-            "What the archive has of each group", [],
-            "to, ended: number of the last run, error, groups {group_id: {last, error}}"),
-        endpoint!(POST "/api/v1/archive", Archive, archive_now, "Sends what is new to the archive", [],
-            "run: the number that `ended` reaches when all has been sent"),
+            [may("ledgers", OneOf(LEDGERS))];
+            act("take backup").gives(Bytes)
+            .note("the file; ledgers: needed (of groups whose only producer this node is), all, none; the header quorate-left-out names groups that it lacks, because their descriptors cannot be read")),
+        endpoint!(GET "/api/v1/archive", Archive, archive, "What the archive has of each group"),
+        endpoint!(POST "/api/v1/archive", Archive, archive_now, "Sends what is new to the archive";
+            act("run archive")),
         endpoint!(POST "/api/v1/group/{gid}/resume", Operate, resume,
-            "Lets the only producer of a group go on after its data were lost or set back", [],
-            "group_id; only if nothing newer than the present ledger exists anywhere"),
+            "Lets the only producer of a group go on after its data were lost or set back";
+            act("resume group").tag(Tag::Groups)
+            .note("only if nothing newer than the present ledger exists anywhere")),
     ]
 }
 
@@ -53,11 +56,11 @@ impl Write for BodyWriter {
 
 /// `GET /api/v1/backup`
 async fn take(State(ctx): State<Context>, params: Params) -> Result<Response, ApiError> {
-    let ledgers = match params.get("ledgers") {
-        None | Some("needed") => Ledgers::Needed,
-        Some("all") => Ledgers::All,
-        Some("none") => Ledgers::None,
-        Some(_) => return Err(ApiError::invalid("ledgers must be one of [needed all none]")),
+    let word = params.get("ledgers").unwrap_or(LEDGERS[0]);
+    let ledgers = match one_of("ledgers", word, LEDGERS)? {
+        "all" => Ledgers::All,
+        "none" => Ledgers::None,
+        _ => Ledgers::Needed,
     };
     let node = ctx.node.clone();
     let groups = tokio::task::spawn_blocking(move || save::Groups::of(&node)).await;

@@ -40,14 +40,16 @@ pub async fn show(State(ctx): State<Context>, Path(gid): Path<String>) -> Handle
     })))
 }
 
+/// What a member can vote for, and `leave`.
+pub const ACTIONS: &[&str] = &["add", "remove", "leave", "rotate", "cancel", "settings"];
+
 /// `POST /api/v1/group/:gid/committee`: this node's member votes, or leaves.
 pub async fn vote(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
 ) -> HandlerResult {
-    let action =
-        input.one_of("action", &["add", "remove", "leave", "rotate", "cancel", "settings"])?;
+    let action = input.one_of("action", ACTIONS)?;
     let group = ctx.group(&gid)?;
     let (roster, view) = group.read(|ledger| ledger.committee()).await?;
     let item = CommitteeItem {

@@ -24,11 +24,11 @@ use crate::routes::{Endpoint, endpoint, may};
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/livez", Everybody, live, "Whether the process works; if not, restart it",
-            [may("verbose", "string")], "text; 200"),
+            [may("verbose", Text)]; gives(PlainText).statuses(&[200, 503])),
         endpoint!(GET "/readyz", Everybody, ready,
             "Whether the node can be used: its disk, its network, and each of its groups",
-            [may("verbose", "string"), may("exclude", "string")],
-            "text, one check per line; 200, or 503 if one fails"),
+            [may("verbose", Text), may("exclude", Text)];
+            gives(PlainText).statuses(&[200, 503]).note("one check per line; 503 if one fails")),
     ]
 }
 

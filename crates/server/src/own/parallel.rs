@@ -40,49 +40,54 @@ use crate::{ApiError, Context, HandlerResult};
 /// founder does not say.
 const EMPTY_BLOCK_INTERVAL: u32 = 4;
 
+const CHAIN_ACTIONS: &[&str] = &[
+    "create", "add", "remove", "join", "quit", "vote", "cancel", "follow", "unfollow", "recommit",
+];
+const ASSET_ACTIONS: &[&str] = &["issue", "pay", "deposit", "withdraw"];
+const CHAIN_WRITE: crate::http::openapi::answers::Describe =
+    |_| crate::http::openapi::bodies::named("ChainWrite");
+/// A node executes a chain some time after its group, so a read of a chain obeys no term.
+const OF_CHAINS: &[crate::kv::Term] = &[];
+
 /// The paths of parallel chains.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
-        endpoint!(GET "/api/v1/group/{gid}/parallel", Status, list, "The parallel chains of a group", [],
-            "chains [{title, start, empty_block_interval, members, final, here}]"),
+        endpoint!(GET "/api/v1/group/{gid}/parallel", Status, list, "The parallel chains of a group"),
         endpoint!(POST "/api/v1/group/{gid}/parallel", Chain, change,
             "Founds a parallel chain, follows or unfollows it on this node, or changes its members",
-            [must("action", "string"), must("title", "string"), may("member", "string"),
-             may("members", "array"), may("empty_block_interval", "integer"),
-             may("proposal", "string"), may("approve", "boolean"), may("force", "boolean")],
-            "group_id, title, action, trx_id"),
-        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}", Status, show, "One parallel chain", [],
-            "title, start, empty_block_interval, members, final, next {height, commits}, proposals, here"),
+            [must("action", OneOf(CHAIN_ACTIONS)), must("title", Text), may("member", Text),
+             may("members", Texts), may("empty_block_interval", Integer), may("proposal", Text),
+             may("approve", Boolean), may("force", Boolean)]; act("change parallel chain")),
+        endpoint!(GET "/api/v1/group/{gid}/parallel/{title}", Status, show, "One parallel chain";
+            obeys(OF_CHAINS)),
         endpoint!(POST "/api/v1/group/{gid}/parallel/{title}/write", Post, write,
             "Writes to the maps of a parallel chain, and of its main group if that is wanted",
-            [must("entries", "array"), may("main", "array")], "trx_id"),
+            [must("entries", ListOf(CHAIN_WRITE)), may("main", ListOf(CHAIN_WRITE))]),
         endpoint!(POST "/api/v1/group/{gid}/assets", Chain, pay,
             "Issues an asset, pays, or moves some to a parallel chain and back",
-            [must("action", "string"), must("asset", "string"), must("amount", "integer"),
-             may("to", "string"), may("title", "string"), may("entries", "array")],
-            "group_id, action, trx_id"),
+            [must("action", OneOf(ASSET_ACTIONS)), must("asset", Text), must("amount", Integer),
+             may("to", Text), may("title", Text), may("entries", ListOf(CHAIN_WRITE))]),
         endpoint!(GET "/api/v1/group/{gid}/assets/{asset}", Read, balance,
-            "What a member has of an asset", [may("member", "string")],
-            "asset, member, amount, chains {title: amount}"),
+            "What a member has of an asset", [may("member", Text)]; obeys(OF_CHAINS)),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/value", Read, value,
-            "The value of a key on this node", [must("map", "string"), must("key", "string")],
-            "map, key, value, height"),
+            "The value of a key on this node", [must("map", Text), must("key", Text)];
+            obeys(OF_CHAINS)),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/keys", Read, keys,
             "The keys of a map on this node, in order, with their values",
-            [must("map", "string"), may("from", "string"), may("to", "string"), may("limit", "integer"),
-             may("encoding", "string")], "entries [{key, value}], next, height"),
+            [must("map", Text), may("from", Text), may("to", Text), may("limit", Integer), crate::kv::routes::ENCODING];
+            obeys(OF_CHAINS)),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/stream", Read, stream,
             "What the final blocks of a parallel chain write, as server-sent events, from any place on",
-            [may("from", "string"), may("map", "string"), may("prefix", "string"), may("type", "string"),
-             may("follow", "boolean"), may("hashes", "boolean"), may("hash", "string")],
-            "events write, block, heartbeat, error; the id of an event is the offset to go on from"),
+            [may("from", Text), may("map", Text), may("prefix", Text), may("type", Text),
+             may("follow", Boolean), may("hashes", Boolean), may("hash", Text)];
+            obeys(OF_CHAINS).gives(Events).statuses(&[200, 204])
+            .note("events write, block, heartbeat, error; the id of an event is the offset to go on from")),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/block/{height}", Read, block,
-            "One block of a parallel chain", [], "height, hash, previous, main, timestamp, trxs, final"),
+            "One block of a parallel chain"; obeys(OF_CHAINS)),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/final/{height}", Read, settled,
-            "A final height: one of the last 1000", [], "outcome, block_id, agreed, members"),
+            "A final height: one of the last 1000"; obeys(OF_CHAINS)),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/trx/{trx_id}", Read, trx,
-            "What became of a trx in a parallel chain", [],
-            "trx_id, height (null if the trx has failed in the main group), done, final"),
+            "What became of a trx in a parallel chain"; obeys(OF_CHAINS)),
     ]
 }
 
@@ -296,11 +301,7 @@ pub async fn change(
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
 ) -> HandlerResult {
-    let actions = [
-        "create", "add", "remove", "join", "quit", "vote", "cancel", "follow", "unfollow",
-        "recommit",
-    ];
-    let action = input.one_of("action", &actions)?;
+    let action = input.one_of("action", CHAIN_ACTIONS)?;
     let group = ctx.hosted(&gid)?;
     let title = title_of(&input.required_text("title")?)?;
     if matches!(action.as_str(), "follow" | "unfollow" | "recommit") {
@@ -457,7 +458,7 @@ pub async fn pay(
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
 ) -> HandlerResult {
-    let action = input.one_of("action", &["issue", "pay", "deposit", "withdraw"])?;
+    let action = input.one_of("action", ASSET_ACTIONS)?;
     let asset = input.required_text("asset")?;
     let amount = input.number("amount")?;
     let amount = amount.ok_or_else(|| ApiError::invalid("amount is a required field"))?;

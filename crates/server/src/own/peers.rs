@@ -31,18 +31,15 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/peers", Operate, list,
-            "Connected peers, those kept in the address book, and members of groups", [],
-            "peers [{peer_id, connected, address, addresses, agent, kept, groups, last_seen, tried, reason, message}], members [{group_id, member, role, connected, peer_id, last_seen, tried, reason, message}], seeds [{group_id, url, time_ms, members, error}]"),
+            "Connected peers, those kept in the address book, and members of groups"),
         endpoint!(POST "/api/v1/peers", Operate, add,
-            "Connects to multiaddrs, and keeps them in the address book",
-            [must("addresses", "array")],
-            "added [{address, peer_id, kept, connected, error}]"),
+            "Connects to multiaddrs, and keeps them in the address book", [must("addresses", Texts)];
+            act("add peer")),
         endpoint!(POST "/api/v1/peers/remove", Operate, remove,
-            "Forgets a peer's addresses and closes its connections", [must("peer_id", "string")],
-            "peer_id, known"),
+            "Forgets a peer's addresses and closes its connections", [must("peer_id", Text)];
+            act("remove peer")),
         endpoint!(GET "/api/v1/node/{gid}/peers", Join, introduce,
-            "Where members of the group are, for a node that joins", [],
-            "network, peer_id, addresses, members [signed presence item, base64]"),
+            "Where members of the group are, for a node that joins"; tag(Tag::Light)),
     ]
 }
 

@@ -61,18 +61,19 @@ const LAST_EVENT_ID: &str = "last-event-id";
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/stream", Read, stream,
-        "What happens in a group, as server-sent events, from any place on",
-        [may("from", "string"), may("map", "string"), may("prefix", "string"), may("type", "string"),
-         may("proof", "boolean"), may("follow", "boolean"), may("state", "boolean"), may("known", "integer"),
-         may("hashes", "boolean"), may("hash", "string"), may("overwritten", "boolean")],
-        "events post, write, block, missing, state, state_end, heartbeat; the id of an event is the offset to go on \
-         from"),
+            "What happens in a group, as server-sent events, from any place on",
+            [may("from", Text), may("map", Text), may("prefix", Text), may("type", Text),
+             may("proof", Boolean), may("follow", Boolean), may("state", Boolean),
+             may("known", Integer), may("hashes", Boolean), may("hash", Text),
+             may("overwritten", Boolean)];
+            strict().gives(Events).statuses(&[200, 204])
+            .note("events post, write, block, missing, state, state_end, heartbeat; the id of an event is the offset to go on from")),
         endpoint!(GET "/api/v1/group/{gid}/epochs", Status, epochs,
-            "What the last epochs have included, as far as this node has ordered them", [may("num", "integer")],
-            "epochs [{epoch, block, included [{member, trxs}]}], newest first"),
+            "What the last epochs have included, as far as this node has ordered them",
+            [may("num", Integer)]; tag(Tag::Consensus)),
         endpoint!(GET "/api/v1/group/{gid}/leaders", Status, leaders,
-            "Who has led the committee of a bft group, as far as this node has seen it as a producer", [],
-            "leaders [{view, regency, leader, since}], newest first; since in milliseconds since the Unix epoch"),
+            "Who has led the committee of a bft group, as far as this node has seen it as a producer";
+            tag(Tag::Consensus)),
     ]
 }
 

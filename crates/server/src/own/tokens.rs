@@ -12,6 +12,7 @@ use serde_json::{Map, Value, json};
 
 use crate::http::access::{Authorization, members, token, valid};
 use crate::http::input::{JsonInput, Params, texts};
+use crate::routes::Kind::{OneOf, Text, Texts};
 use crate::routes::{Endpoint, Field, endpoint, may, must};
 use crate::{ApiError, Context, HandlerResult};
 
@@ -19,44 +20,44 @@ use crate::{ApiError, Context, HandlerResult};
 const RECORDS: usize = 100;
 
 const CREATE: &[Field] = &[
-    must("name", "string"),
-    must("role", "string"),
-    may("group_id", "string"),
-    may("allow_groups", "array"),
-    must("expires_at", "string"),
-    may("member", "string"),
-    may("member_of", "string"),
+    must("name", Text),
+    must("role", OneOf(&Role::NAMES)),
+    may("group_id", Text),
+    may("allow_groups", Texts),
+    must("expires_at", Text),
+    may("member", Text),
+    may("member_of", Text),
 ];
 const REVOKE: &[Field] = &[
-    may("token", "string"),
-    may("id", "string"),
-    may("seeds_of", "string"),
-    may("role", "string"),
-    may("group_id", "string"),
+    may("token", Text),
+    may("id", Text),
+    may("seeds_of", Text),
+    may("role", Text),
+    may("group_id", Text),
 ];
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
-        endpoint!(POST "/app/api/v1/token", Chain, create, "Makes a token", CREATE,
-            "token, id, name, role, groups, created_at, expires_at, revoked_at, suspended, made_by, member, member_of"),
-        endpoint!(POST "/app/api/v1/token/create", Chain, create, "Makes a token", CREATE,
-            "as POST /app/api/v1/token"),
+        endpoint!(POST "/app/api/v1/token", Chain, create, "Makes a token", CREATE;
+            act("create token")),
+        endpoint!(POST "/app/api/v1/token/create", Chain, create, "Makes a token", CREATE;
+            act("create token")),
         endpoint!(DELETE "/app/api/v1/token", Chain, remove,
-            "Revokes a token and takes it off the list", REVOKE, "success, ids"),
+            "Revokes a token and takes it off the list", REVOKE; act("revoke token")),
         endpoint!(POST "/app/api/v1/token/revoke", Chain, revoke,
             "Revokes a token, by itself, its id or its name, or those in all seeds of a group so far",
-            REVOKE, "success, ids"),
+            REVOKE; act("revoke token")),
         endpoint!(POST "/app/api/v1/token/refresh", Everybody, refresh,
-            "A token as the one of this request, valid for 30 days but not beyond its end", &[], "token"),
+            "A token as the one of this request, valid for 30 days but not beyond its end";
+            refusals(&[401, 403])),
         endpoint!(GET "/app/api/v1/token/list", Chain, list,
-            "Tokens that were made or revoked, until they end", [],
-            "chain {normal, revoke}, node {group: {normal, revoke}}, tokens"),
+            "Tokens that were made or revoked, until they end"),
         endpoint!(POST "/app/api/v1/token/resume", Chain, resume,
             "Accepts tokens again that a restore has suspended: one by its id or name, those in seeds, or all",
-            [may("id", "string"), may("seeds", "boolean"), may("all", "boolean")], "success, ids"),
+            [may("id", Text), may("seeds", Boolean), may("all", Boolean)]; act("resume token")),
         endpoint!(GET "/api/v1/audit", Chain, log, "The latest administrative acts, oldest first",
-            [may("num", "integer")], "records [{time, act, caller, token_name, token_id, details}]"),
+            [may("num", Integer)]),
     ]
 }
 

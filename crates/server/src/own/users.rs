@@ -22,14 +22,12 @@ pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(POST "/api/v1/group/upduser", Chain, update,
             "The owner approves or removes a user of a private group",
-            [must("group_id", "string"), must("user_pubkey", "string"), must("action", "string"),
-             may("memo", "string")], "group_id, user_pubkey, action, memo, trx_id"),
+            [must("group_id", Text), must("user_pubkey", Text), must("action", Text),
+             may("memo", Text)]; act("change users")),
         endpoint!(POST "/api/v1/group/user", Chain, update, "As upduser",
-            [must("group_id", "string"), must("user_pubkey", "string"), must("action", "string"),
-             may("memo", "string")], "group_id, user_pubkey, action, memo, trx_id"),
-        endpoint!(GET "/api/v1/group/{gid}/users", Read, list,
-            "Approved users of a private group", [],
-            "users [{GroupId, UserPubkey, EncryptPubkey, ProofTrxId, Memo}]"),
+            [must("group_id", Text), must("user_pubkey", Text), must("action", Text),
+             may("memo", Text)]; act("change users")),
+        endpoint!(GET "/api/v1/group/{gid}/users", Read, list, "Approved users of a private group"),
     ]
 }
 

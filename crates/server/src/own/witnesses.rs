@@ -14,19 +14,16 @@ use crate::{ApiError, Context, blocking};
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/witnesses", Operate, list,
-            "Which groups this node records in which others", [],
-            "witnesses [{group_id, witness_id, every_ms, last, failure}]"),
+            "Which groups this node records in which others"),
         endpoint!(POST "/api/v1/witnesses", Operate, add,
             "Records the heads of a group in another group from now on",
-            [must("group_id", "string"), must("witness_id", "string"), may("every_ms", "integer")],
-            "group_id, witness_id, every_ms, last, failure"),
+            [must("group_id", Text), must("witness_id", Text), may("every_ms", Integer)];
+            act("add witness")),
         endpoint!(POST "/api/v1/witnesses/remove", Operate, remove,
             "Stops recording a group in another; the records stay",
-            [must("group_id", "string"), must("witness_id", "string")],
-            "group_id, witness_id, every_ms, last, failure"),
+            [must("group_id", Text), must("witness_id", Text)]; act("remove witness")),
         endpoint!(GET "/api/v1/group/{gid}/forks/{number}", Status, fork,
-            "A proof that the group has two histories; the group's status lists them", [],
-            "kind, group_id, finding, evidence"),
+            "A proof that the group has two histories; the group's status lists them"),
     ]
 }
 

@@ -20,16 +20,18 @@ use crate::quorum::content::accepted;
 use crate::routes::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context, HandlerResult};
 
+/// What a request can do with a rule.
+const ACTIONS: &[&str] = &["set", "remove"];
+
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
-        endpoint!(GET "/api/v1/group/{gid}/writers", Read, list,
-            "Which members may write which maps", [],
-            "rules [{map, prefix, writers, everyone}], votes, owner, votes_needed"),
+        endpoint!(GET "/api/v1/group/{gid}/writers", Read, list, "Which members may write which maps";
+            strict()),
         endpoint!(POST "/api/v1/group/{gid}/writers", Chain, change,
             "Sets or removes the writers of a map or prefix, or votes for that",
-            [must("action", "string"), must("map", "string"), may("prefix", "string"),
-             may("writers", "array"), may("everyone", "boolean")], "trx_id"),
+            [must("action", OneOf(ACTIONS)), must("map", Text), may("prefix", Text),
+             may("writers", Texts), may("everyone", Boolean)]; act("change writers").strict()),
     ]
 }
 
@@ -67,7 +69,7 @@ async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerRes
 }
 
 fn item_of(input: &JsonInput) -> Result<WritersItem, ApiError> {
-    let remove = input.one_of("action", &["set", "remove"])? == "remove";
+    let remove = input.one_of("action", ACTIONS)? == "remove";
     let (map, prefix) = (input.required_text("map")?, input.text("prefix")?);
     let everyone = input.flag("everyone", false)?;
     let no_keys = || ApiError::invalid("writers must be a list of members' keys");

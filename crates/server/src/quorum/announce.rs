@@ -11,11 +11,14 @@ use super::content::to_json;
 use crate::http::input::JsonInput;
 use crate::{ApiError, Context, HandlerResult};
 
+pub const ACTIONS: &[&str] = &["add", "remove"];
+pub const TYPES: &[&str] = &["user", "producer"];
+
 /// `POST /api/v1/group/announce`
 pub async fn announce(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let id = input.group_id()?;
-    let action = input.one_of("action", &["add", "remove"])?;
-    let kind = input.one_of("type", &["user", "producer"])?;
+    let action = input.one_of("action", ACTIONS)?;
+    let kind = input.one_of("type", TYPES)?;
     let memo = input.text("memo")?;
     if memo.len() > MAX_MEMO {
         let text = format!("memo must be a maximum of {MAX_MEMO} bytes in length");

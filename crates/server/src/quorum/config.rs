@@ -55,11 +55,12 @@ fn mode_rule(input: &JsonInput) -> Result<Vec<u8>, ApiError> {
     Ok(SetTrxAuthModeItem { r#type: kind as i32, mode: mode as i32 }.encode_to_vec())
 }
 
+pub const CHAIN_TYPES: &[&str] = &["set_trx_auth_mode", "upd_alw_list", "upd_dny_list"];
+
 /// `POST /api/v1/group/chainconfig`
 pub async fn chain(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let id = input.group_id()?;
-    let words = ["set_trx_auth_mode", "upd_alw_list", "upd_dny_list"];
-    let kind = input.one_of("type", &words)?;
+    let kind = input.one_of("type", CHAIN_TYPES)?;
     let config = input.nested("config")?;
     let memo = input.text("memo")?;
     let group = ctx.group_of(id)?;
@@ -147,16 +148,19 @@ fn fits(kind: AppConfigType, value: &str) -> bool {
     }
 }
 
+/// Quorum expects `del`, but its client library sends `remove`.
+pub const APP_ACTIONS: &[&str] = &["add", "del", "remove"];
+pub const APP_TYPES: &[&str] = &["int", "bool", "string"];
+
 /// `POST /api/v1/group/appconfig`
 pub async fn app(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let id = input.group_id()?;
-    // Quorum expects `del`, but its client library sends `remove`.
-    let action = match input.one_of("action", &["add", "del", "remove"])?.as_str() {
+    let action = match input.one_of("action", APP_ACTIONS)?.as_str() {
         "add" => ActionType::Add,
         _ => ActionType::Remove,
     };
     let name = input.required_text("name")?;
-    let kind = match input.one_of("type", &["int", "bool", "string"])?.as_str() {
+    let kind = match input.one_of("type", APP_TYPES)?.as_str() {
         "int" => AppConfigType::Int,
         "bool" => AppConfigType::Bool,
         _ => AppConfigType::String,

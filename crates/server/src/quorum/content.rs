@@ -22,8 +22,9 @@ use crate::http::error::OPEN;
 use crate::http::input::{Params, PostRequest};
 use crate::kv::{REPLAYED, Refusal, idempotency_key};
 use crate::limits::MAX_POST;
+use crate::limits::TIMEOUT;
 use crate::own::{idempotency, missing};
-use crate::{ApiError, Context, TIMEOUT};
+use crate::{ApiError, Context};
 
 /// How long a post waits for the disk. It ends before the request does, so that the error has the id.
 const PATIENCE: Duration = TIMEOUT.saturating_sub(Duration::from_secs(2));

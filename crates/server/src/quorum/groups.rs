@@ -15,6 +15,10 @@ use crate::http::access::Authorization;
 use crate::http::input::{JsonInput, Params};
 use crate::{ApiError, Context, HandlerResult};
 
+/// The last one founds a parallel chain, and no group.
+pub const CONSENSUS_TYPES: &[&str] = &["poa", "bft", "cft", "para"];
+pub const ENCRYPTION_TYPES: &[&str] = &["public", "private"];
+
 /// `POST /api/v1/group`
 pub async fn create(
     State(ctx): State<Context>,
@@ -32,9 +36,9 @@ pub async fn create(
     // Quorum knows the type `pos`, too, but no group can have it. It is refused below, as there.
     let consensus = match input.text("consensus_type")? {
         pos if pos == "pos" => pos,
-        _ => input.one_of("consensus_type", &["poa", "bft", "cft"])?,
+        _ => input.one_of("consensus_type", &CONSENSUS_TYPES[..CONSENSUS_TYPES.len() - 1])?,
     };
-    let encryption = input.one_of("encryption_type", &["public", "private"])?;
+    let encryption = input.one_of("encryption_type", ENCRYPTION_TYPES)?;
     let app_key = input.sized_text("app_key", 4, 20)?;
     let with_url = input.flag("include_chain_url", true)?;
     let consensus = Protocol::from_name(&consensus).ok_or_else(|| {

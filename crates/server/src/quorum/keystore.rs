@@ -14,10 +14,9 @@ use crate::{ApiError, Context, HandlerResult};
 pub fn endpoints() -> Vec<Endpoint> {
     vec![endpoint!(POST "/api/v1/keystore/signtx", Sign, sign,
         "Signs an Ethereum transaction with this node's member key of a group",
-        [may("keyalias", "string"), may("keyname", "string"), may("nonce", "integer"),
-         must("to", "string"), must("value", "string"), may("gas_limit", "integer"),
-         must("gas_price", "string"), must("data", "string"), must("chain_id", "string")],
-        "data: the signed transaction, 0x and hexadecimal digits")]
+        [may("keyalias", Text), may("keyname", Text), may("nonce", Integer), must("to", Text),
+         must("value", Text), may("gas_limit", Integer), must("gas_price", Text), must("data", Text),
+         must("chain_id", Text)]; act("sign payment"))]
 }
 
 /// An amount as Go reads it: decimal, or with a prefix that names its base. Go takes a number that

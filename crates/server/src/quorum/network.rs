@@ -164,7 +164,7 @@ pub async fn metrics(State(ctx): State<Context>) -> Response {
 
 /// `GET /openapi.json`
 pub async fn openapi(State(ctx): State<Context>) -> Json<Value> {
-    Json(Value::clone(&ctx.openapi))
+    Json(ctx.openapi().clone())
 }
 
 /// `GET /api/quit`

@@ -21,18 +21,18 @@ use crate::{ApiError, Context, HandlerResult};
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
-        endpoint!(POST "/api/v1/node/trx/{gid}", Forward, send,
-            "Older form of node/{gid}/trx", [must("TrxItem", "string")], "trx_id"),
+        endpoint!(POST "/api/v1/node/trx/{gid}", Forward, send, "Older form of node/{gid}/trx",
+            [must("TrxItem", Text)]; id("post_node_trx_by_gid")),
         endpoint!(POST "/api/v1/node/groupctn/{gid}", Light, content,
-            "Older form of node/{gid}/groupctn", [must("Req", "string")], "trxs"),
+            "Older form of node/{gid}/groupctn", [must("Req", Text)]; id("post_node_groupctn_by_gid")),
         endpoint!(POST "/api/v1/node/getchaindata/{gid}", Light, chain_data,
-            "Older form of the light-node reads", [must("ReqType", "string"), must("Req", "string")],
-            "as the path that ReqType stands for"),
+            "Older form of the light-node reads", [must("ReqType", Text), must("Req", Text)];
+            id("post_node_getchaindata_by_gid").note("as the path that ReqType stands for")),
         endpoint!(POST "/api/v1/node/announce/{gid}", Forward, announce_alone,
-            "Older form of node/{gid}/announce; says how it is done now", [must("Req", "string")],
-            "always an error"),
+            "Older form of node/{gid}/announce; says how it is done now", [must("Req", Text)];
+            statuses(&[]).id("post_node_announce_by_gid")),
         endpoint!(GET "/api/v1/node/getencryptpubkeys/{gid}", Light, light::encrypt_keys,
-            "Older form of node/{gid}/encryptpubkeys", [], "keys"),
+            "Older form of node/{gid}/encryptpubkeys"; id("get_node_getencryptpubkeys_by_gid")),
     ]
 }
 

@@ -17,17 +17,15 @@ use crate::{ApiError, Context, HandlerResult};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
-    let shown = "[{ProducerPubkey, OwnerPubkey, OwnerSign, TimeStamp, BlockProduced}]";
-    let mut all = vec![
-        endpoint!(GET "/api/v1/group/{gid}/producers", Status, list, "Who orders the group", [], ""),
-        endpoint!(GET "/api/v1/node/{gid}/producers", Light, list, "Who orders the group", [], ""),
-    ];
-    all.iter_mut().for_each(|endpoint| endpoint.answer = shown);
-    all.push(endpoint!(POST "/api/v1/group/producer", Operate, declare,
-        "Older way to add or remove a producer; says how it is done now",
-        [must("group_id", "string"), must("producer_pubkey", "string"), must("action", "string"),
-         may("memo", "string")], "always an error"));
-    all
+    vec![
+        endpoint!(GET "/api/v1/group/{gid}/producers", Status, list, "Who orders the group"),
+        endpoint!(GET "/api/v1/node/{gid}/producers", Light, list, "Who orders the group";
+            tag(Tag::Light)),
+        endpoint!(POST "/api/v1/group/producer", Operate, declare,
+            "Older way to add or remove a producer; says how it is done now",
+            [must("group_id", Text), must("producer_pubkey", Text), must("action", Text),
+             may("memo", Text)]; statuses(&[])),
+    ]
 }
 
 /// When the committee in force was chosen, in nanoseconds: the time of the last block before it.

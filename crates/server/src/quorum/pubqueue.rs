@@ -40,11 +40,10 @@ pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/pubqueue", Read, list,
             "Trxs of this node that wait for their block, and the latest ones that have arrived or failed",
-            [may("trx", "string"), may("status", "string")],
-            "GroupId, Data [{GroupId, State, RetryCount, UpdateAt, Trx, StorageType}]; with State FAIL also Code, Reason, Block, Final"),
+            [may("trx", Text), may("status", Text)]),
         endpoint!(POST "/api/v1/trx/ack", Chain, acknowledge,
-            "Takes trxs that have arrived or failed out of the list", [must("trx_ids", "array")],
-            "ids of those that were taken out"),
+            "Takes trxs that have arrived or failed out of the list", [must("trx_ids", Texts)];
+            note("ids of those that were taken out")),
     ]
 }
 

@@ -2,8 +2,6 @@
 //!
 //! Quorum has these paths below `/relay/v1`. Here they are below `/api/v1`, too.
 
-use std::borrow::Cow;
-
 use axum::Json;
 use axum::extract::State;
 use libp2p::PeerId;
@@ -15,29 +13,22 @@ use crate::{ApiError, Context, HandlerResult};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
-    ["/api/v1", "/relay/v1"].into_iter().flat_map(below).collect()
-}
-
-fn below(root: &str) -> Vec<Endpoint> {
-    let mut all = vec![
+    let lines = [
         endpoint!(POST "/forbid", Operate, forbid, "Refuses a peer from now on, also after a restart",
-            [must("peer", "string")], "ok"),
+            [must("peer", Text)]; act("refuse peer")),
         endpoint!(POST "/disconnect", Operate, disconnect,
             "Closes the connections of peers; they may connect again",
-            [must("from_peer", "string"), may("to_peer", "string")], "ok"),
+            [must("from_peer", Text), may("to_peer", Text)]; act("disconnect peer")),
         endpoint!(GET "/permissions", Operate, permissions, "Whether a peer may connect",
-            [must("peer", "string")], "AllowReserve, AllowConnect"),
+            [must("peer", Text)]),
         endpoint!(GET "/blacklist", Operate, list, "The peers that this node refuses",
-            [may("peer", "string")], "peers"),
+            [may("peer", Text)]),
         endpoint!(POST "/blacklist", Operate, refuse, "Refuses a peer, as forbid",
-            [may("from_peer", "string"), must("to_peer", "string")], "ok"),
+            [may("from_peer", Text), must("to_peer", Text)]; act("refuse peer")),
         endpoint!(DELETE "/blacklist", Operate, admit, "Admits a peer again",
-            [may("from_peer", "string"), must("to_peer", "string")], "ok"),
+            [may("from_peer", Text), must("to_peer", Text)]; act("admit peer")),
     ];
-    for endpoint in &mut all {
-        endpoint.path = Cow::Owned(format!("{root}{}", endpoint.path));
-    }
-    all
+    lines.iter().flat_map(|line| ["/api/v1", "/relay/v1"].map(|root| line.under(root))).collect()
 }
 
 fn peer(name: &str, text: &str) -> Result<PeerId, ApiError> {

@@ -3,7 +3,7 @@
 //! The requests are made from the lists of routes. So a new route is tested from the day on which it
 //! is added, with [`example`] values for its fields.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use axum::body::Body;
@@ -16,8 +16,7 @@ use quorate_node::tokens::{Claims, Role};
 use serde_json::{Map, Value, json};
 
 use super::{TestNode, config};
-use crate::kv;
-use crate::routes::{Endpoint, Field, Method, endpoints};
+use crate::routes::{Endpoint, Field, Kind, Manner, Method, Tag, endpoints};
 
 const HERE: [u8; 4] = [127, 0, 0, 1];
 const ELSEWHERE: [u8; 4] = [192, 0, 2, 7];
@@ -84,6 +83,7 @@ impl Fixture {
     fn example(&self, endpoint: &Endpoint, field: &Field) -> Value {
         let path = endpoint.path.as_ref();
         match (field.name, field.kind) {
+            ("transaction_id", _) => json!("2.1"),
             ("group_id", _) => json!(self.poa),
             ("seed", _) => json!(self.seed),
             ("consensus_type", _) => json!("poa"),
@@ -107,10 +107,10 @@ impl Fixture {
                 json!([{ "op": "put", "map": "public:m", "key": "aw==", "value": "dg==" }])
             }
             ("entries" | "main", _) => json!([{ "map": "m", "key": "k", "value": "v" }]),
-            (_, "integer") => json!(5000),
-            (_, "boolean") => json!(true),
-            (_, "object") => json!({ "a": 1 }),
-            (_, "array") => json!(["nothing"]),
+            (_, Kind::Integer) => json!(5000),
+            (_, Kind::Boolean) => json!(true),
+            (_, Kind::Object) => json!({ "a": 1 }),
+            (_, Kind::Texts | Kind::ListOf(_)) => json!(["nothing"]),
             _ => json!("a text"),
         }
     }
@@ -195,8 +195,8 @@ impl Fixture {
         let mut all = Vec::new();
         for field in endpoint.fields {
             let wrong: &[&str] = match field.kind {
-                "integer" => &["x", "-1", "1.5", "99999999999999999999999"],
-                "boolean" => &["maybe", "2"],
+                Kind::Integer => &["x", "-1", "1.5", "99999999999999999999999"],
+                Kind::Boolean => &["maybe", "2"],
                 _ => &[],
             };
             let missing = field.required.then_some(None);
@@ -244,13 +244,14 @@ impl Fixture {
             let mut wrong: Vec<Value> =
                 wrong.into_iter().filter(|v| !is_of(field.kind, v)).collect();
             match field.kind {
-                "string" => wrong.push(json!("x".repeat(LARGE))),
-                "array" => wrong.push(json!([7])),
-                "object" => wrong.push(json!({ "a": "x".repeat(LARGE) })),
+                Kind::Text | Kind::Key | Kind::OneOf(_) | Kind::Word(_) => {
+                    wrong.push(json!("x".repeat(LARGE)))
+                }
+                Kind::Texts | Kind::ListOf(_) => {
+                    wrong.extend([json!([7]), json!(vec!["x"; LARGE / 4])])
+                }
+                Kind::Object => wrong.push(json!({ "a": "x".repeat(LARGE) })),
                 _ => {}
-            }
-            if field.kind == "array" {
-                wrong.push(json!(vec!["x"; LARGE / 4]));
             }
             if field.required {
                 wrong.push(Value::Null);
@@ -266,19 +267,19 @@ impl Fixture {
     }
 }
 
-fn is_of(kind: &str, value: &Value) -> bool {
+fn is_of(kind: Kind, value: &Value) -> bool {
     match kind {
-        "integer" => value.is_u64(),
-        "boolean" => value.is_boolean(),
-        "array" => value.is_array(),
-        "object" => value.is_object(),
+        Kind::Integer => value.is_u64(),
+        Kind::Boolean => value.is_boolean(),
+        Kind::Texts | Kind::ListOf(_) => value.is_array(),
+        Kind::Object => value.is_object(),
         _ => value.is_string(),
     }
 }
 
 /// Whether a path is one of `cft` groups, whose errors are in a field `error`.
 fn is_service(endpoint: &Endpoint) -> bool {
-    kv::is_path(&endpoint.path)
+    endpoint.manner == Manner::Kv
 }
 
 fn digests(dir: &Path, files: &mut BTreeMap<PathBuf, [u8; 32]>) {
@@ -318,17 +319,13 @@ fn fault(endpoint: &Endpoint, status: u16, answer: &Value) -> Option<String> {
         .then(|| format!("{status} {:.200}", answer.to_string()))
 }
 
-fn all_endpoints() -> Vec<Endpoint> {
-    endpoints(NodeKind::Full).into_iter().chain(kv::routes::endpoints()).collect()
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_route_refuses_bad_input_and_nothing_changes() {
     let world = Fixture::start().await;
     let before = world.state().await;
     let mut faults = Vec::new();
     let mut sent = 0;
-    for endpoint in all_endpoints() {
+    for endpoint in endpoints(NodeKind::Full) {
         for Bad { why, path, body } in world.bad(&endpoint) {
             path.parse::<Uri>().unwrap_or_else(|error| panic!("{path}: {error}"));
             sent += 1;
@@ -341,6 +338,54 @@ async fn every_route_refuses_bad_input_and_nothing_changes() {
     }
     assert!(faults.is_empty(), "{} of {sent}:\n{}", faults.len(), faults.join("\n"));
     assert_eq!(world.state().await, before);
+    world.host.stop().await;
+}
+
+/// A handler names the words that it takes when it refuses another one.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_description_has_the_words_that_each_handler_takes() {
+    let world = Fixture::start().await;
+    let document = world.host.good("/openapi.json").await;
+    let mut tried = 0;
+    for endpoint in endpoints(NodeKind::Full) {
+        let method = format!("{:?}", endpoint.method).to_lowercase();
+        let operation = &document["paths"][&*endpoint.path][method];
+        for Field { name, kind, .. } in endpoint.fields {
+            // The fixture has no parallel chain whose keys it could list.
+            let needs_chain = endpoint.tag == Some(Tag::Parallel) && *name == "encoding";
+            if needs_chain || !matches!(kind, Kind::OneOf(_) | Kind::Word(_)) {
+                continue;
+            }
+            let (mut path, mut body) = (world.path(&endpoint, &[]), Vec::new());
+            let schema = if endpoint.method == Method::Post {
+                let mut fields = world.examples(&endpoint);
+                fields.insert((*name).to_owned(), json!("x"));
+                body = Value::Object(fields).to_string().into_bytes();
+                &operation["requestBody"]["content"]["application/json"]["schema"]["properties"]
+                    [name]
+            } else {
+                path += &world.query(&endpoint, Some((name, Some("x"))));
+                let mut parameters = operation["parameters"].as_array().expect("a list").iter();
+                &parameters.find(|parameter| parameter["name"] == *name).expect(name)["schema"]
+            };
+            let schema = schema.pointer("/oneOf/0").unwrap_or(schema);
+            let shared = schema["$ref"].as_str().and_then(|to| document.pointer(&to[1..]));
+            let listed = shared.unwrap_or(schema)["enum"].as_array().expect(name).iter();
+            // That word founds a chain, and the refusal is about groups.
+            let listed = listed.filter_map(Value::as_str).filter(|word| *word != "para");
+            let (_, answer) = world.host.send(HERE, request(&endpoint, &path, None, body)).await;
+            let message = answer.get("error").unwrap_or(&answer)["message"].as_str().expect(&path);
+            let marks = ["must be one of", "must be", "expected"];
+            let named = marks.into_iter().find_map(|mark| message.split_once(mark));
+            let (_, named) = named.unwrap_or_else(|| panic!("{path} {name}: {message}"));
+            let taken = named.split(|c: char| !c.is_alphanumeric() && c != '_');
+            let taken = taken.take_while(|word| !["not", "at"].contains(word));
+            let taken: BTreeSet<&str> = taken.filter(|word| !["", "or"].contains(word)).collect();
+            assert_eq!(listed.collect::<BTreeSet<_>>(), taken, "{path} {name}: {message}");
+            tried += 1;
+        }
+    }
+    assert!(tried > 40, "{tried}");
     world.host.stop().await;
 }
 
@@ -360,7 +405,7 @@ async fn every_route_refuses_callers_without_a_good_token() {
         ("an expired token", signed(TOKEN_KEY, Role::Chain, 1000)),
         ("a token for another group", signed(TOKEN_KEY, Role::Node, later)),
     ] {
-        for endpoint in all_endpoints() {
+        for endpoint in endpoints(NodeKind::Full) {
             if endpoint.access == crate::http::access::Access::Everybody {
                 continue;
             }

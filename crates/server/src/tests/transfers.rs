@@ -19,7 +19,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Data, O
 use super::{DEADLINE, TestNode};
 use crate::limits::{Limits, MAX_BODY, MAX_SMALL_REQUEST};
 use crate::routes::{self, Method};
-use crate::{kv, serve};
+use crate::server::serve;
 
 const SHORT: Duration = Duration::from_millis(300);
 
@@ -101,7 +101,7 @@ fn assert_unavailable(answer: &str, why: &str) {
 async fn every_path_gives_up_on_a_body_that_does_not_arrive() {
     let server = Server::start(Limits { body: SHORT, ..Limits::default() }).await;
     let mut begun = Vec::new();
-    for endpoint in routes::endpoints(NodeKind::Full).into_iter().chain(kv::routes::endpoints()) {
+    for endpoint in routes::endpoints(NodeKind::Full) {
         let path = endpoint.path.replace("{gid}", &server.gid).replace(['{', '}'], "");
         let method = match endpoint.method {
             Method::Post => "POST",

@@ -22,10 +22,10 @@ pub enum Access {
     Status,
     /// Reads the content of a group.
     Read,
-    /// As `Status`, in the API of `cft` groups.
-    ServiceStatus,
-    /// As `Read`, in the API of `cft` groups.
-    ServiceRead,
+    /// As `Status`, under `/app` and `/node`.
+    KvStatus,
+    /// As `Read`, under `/app` and `/node`.
+    KvRead,
     /// Answers with a document that contains the group's key. With that key a reader could join the group, so a token
     /// for groups must belong to a member, who has the key already.
     GroupKey,
@@ -51,8 +51,8 @@ impl Access {
     /// The roles besides `chain` that may use paths of this class.
     pub const fn roles(self) -> &'static [Role] {
         match self {
-            Self::Join | Self::Light | Self::ServiceRead => &[Node, Read, Post],
-            Self::Trx | Self::ServiceStatus => &[Node, Read, Post, Operate],
+            Self::Join | Self::Light | Self::KvRead => &[Node, Read, Post],
+            Self::Trx | Self::KvStatus => &[Node, Read, Post, Operate],
             Self::Forward => &[Node, Post],
             Self::Overview | Self::Status => &[Read, Post, Operate],
             Self::Read | Self::GroupKey => &[Read, Post],

@@ -1,0 +1,97 @@
+//! Makes axum's routers from the table of routes.
+
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{DefaultBodyLimit, Request};
+use axum::http::{Uri, header};
+use axum::middleware::{Next, from_fn, from_fn_with_state};
+use axum::response::{IntoResponse as _, Response};
+use tower_http::compression::CompressionLayer;
+use tower_http::cors::{AllowHeaders, Any, CorsLayer};
+
+use super::{access, download};
+use crate::limits::{MAX_BODY, TIMEOUT};
+use crate::own::missing;
+use crate::quorum::light;
+use crate::routes::{Endpoint, Manner};
+use crate::{ApiError, Context, kv, page};
+
+/// How long a browser may cache which requests pages of other sites may send.
+const PREFLIGHT_AGE: Duration = Duration::from_secs(3600);
+
+/// All paths. The peer's address must be given as `ConnectInfo<SocketAddr>`.
+pub fn all(context: &Context, endpoints: &[Endpoint]) -> Router {
+    let is_kv = |endpoint: &&Endpoint| endpoint.manner == Manner::Kv;
+    // These have limits of their own, and no answers for browsers.
+    let kv = routes(Router::new(), context, endpoints.iter().filter(is_kv))
+        .method_not_allowed_fallback(kv::no_method);
+    routes(page::routes(), context, endpoints.iter().filter(|endpoint| !is_kv(endpoint)))
+        .method_not_allowed_fallback(|| async { ApiError::method() })
+        // Outermost first. Each further call of `layer` would box and clone the route for every request.
+        .layer((
+            from_fn_with_state(context.clone(), access::hide_from_pages),
+            cors(),
+            CompressionLayer::new(),
+            DefaultBodyLimit::max(MAX_BODY),
+            from_fn(limit_time),
+        ))
+        .merge(kv)
+        .fallback(no_path)
+        .with_state(context.clone())
+}
+
+/// The paths that take posts, with the check of their callers, but without the layers for browsers and for
+/// long answers. Those take as long as the post itself.
+pub fn posts(context: &Context, endpoints: &[Endpoint]) -> Router {
+    let posts = endpoints.iter().filter(|endpoint| endpoint.is_post);
+    routes(Router::new(), context, posts).fallback(no_path).with_state(context.clone())
+}
+
+fn routes<'a>(
+    mut router: Router<Context>,
+    context: &Context,
+    endpoints: impl Iterator<Item = &'a Endpoint>,
+) -> Router<Context> {
+    for endpoint in endpoints {
+        let handler = access::guard(endpoint, context);
+        if !endpoint.ends_with_key {
+            router = router.route(&format!("{}/", endpoint.path), handler.clone());
+        }
+        router = router.route(&endpoint.path, handler);
+    }
+    router
+}
+
+/// Pages of all sites may send their token and read the answer. The answer lists the permitted headers one by one, because
+/// `*` would not include `Authorization`.
+fn cors() -> CorsLayer {
+    CorsLayer::new()
+        .allow_origin(Any)
+        .allow_methods(Any)
+        .allow_headers(AllowHeaders::mirror_request())
+        .expose_headers([
+            header::RETRY_AFTER,
+            header::WWW_AUTHENTICATE,
+            light::WITHHELD,
+            missing::MISSING,
+            kv::REPLAYED,
+        ])
+        .max_age(PREFLIGHT_AGE)
+}
+
+/// The answer to an unknown path. No line tells the form of error that its caller reads, so the path must.
+async fn no_path(uri: Uri) -> Response {
+    if kv::is_path(uri.path()) {
+        kv::no_path(uri.path())
+    } else {
+        ApiError::not_found("Not Found").into_response()
+    }
+}
+
+async fn limit_time(request: Request, next: Next) -> Response {
+    match tokio::time::timeout(TIMEOUT, next.run(request)).await {
+        Ok(response) => download::note_size(response),
+        Err(_) => ApiError::timeout().into_response(),
+    }
+}
