@@ -151,38 +151,6 @@ pub struct ProtoBlock {
     pub producer_sign: Vec<u8>,
 }
 
-/// `HBTrxBundle` of quorum: a proposal's trxs.
-#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-pub struct HbTrxBundle {
-    /// The trxs.
-    #[prost(message, repeated, tag = "1")]
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub trxs: Vec<Trx>,
-}
-
-/// A post as quorum stores it.
-#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-pub struct PostItem {
-    /// Its trx.
-    #[prost(string, tag = "1")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub trx_id: String,
-    /// Key text of the sender.
-    #[prost(string, tag = "2")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub sender_pubkey: String,
-    /// The posted JSON.
-    #[prost(bytes = "vec", tag = "3")]
-    #[serde(skip_serializing_if = "Vec::is_empty", with = "json_fields::base64_bytes")]
-    pub content: Vec<u8>,
-    /// Nanoseconds since the Unix epoch.
-    #[prost(int64, tag = "4")]
-    #[serde(skip_serializing_if = "is_zero_i64", with = "crate::json::decimal_i64")]
-    pub time_stamp: i64,
-}
-
 /// A group as quorum stores it.
 #[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
@@ -231,48 +199,6 @@ pub struct GroupItem {
     #[prost(string, tag = "11")]
     #[serde(skip_serializing_if = "String::is_empty")]
     pub app_key: String,
-}
-
-/// A seed as a message.
-#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-pub struct GroupSeed {
-    /// The genesis block.
-    #[prost(message, optional, tag = "1")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub genesis_block: Option<ProtoBlock>,
-    /// The group.
-    #[prost(string, tag = "2")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub group_id: String,
-    /// Its name.
-    #[prost(string, tag = "3")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub group_name: String,
-    /// Key text of the owner.
-    #[prost(string, tag = "4")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub owner_pubkey: String,
-    /// Ordering.
-    #[prost(string, tag = "5")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub consensus_type: String,
-    /// Public or private.
-    #[prost(string, tag = "6")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub encryption_type: String,
-    /// Hexadecimal cipher key.
-    #[prost(string, tag = "7")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub cipher_key: String,
-    /// Application key.
-    #[prost(string, tag = "8")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub app_key: String,
-    /// Hexadecimal signature.
-    #[prost(string, tag = "9")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub signature: String,
 }
 
 /// Payload of a MAP_WRITE trx (ours): writes that take effect together or not at all.
