@@ -11,6 +11,7 @@ use quorate_cli::commands::{seed, signed};
 use quorate_cli::wait::{Polled, until};
 use quorate_client::answers::kv::TxStatus;
 use quorate_client::calls::kv::{Condition, Consistency, KeyRange, WriteOptions};
+use quorate_client::group::Group;
 use quorate_client::{ApiError, KvApi};
 use quorate_ledger::proofs::{IdentityChange, ProvedEntry, Trust};
 use quorate_tests::{json_of, network, quorate, run};
@@ -364,6 +365,10 @@ fn a_lost_quorum_is_recovered_from_one_directory() {
         let options = WriteOptions::default();
         let written = service.put(MAP, "after", b"x".to_vec(), &options).await.expect("a write");
         assert_eq!(written.status, TxStatus::Committed);
+
+        // A verifying client follows the handover from the seed.
+        let mut client = Group::new(service.api().clone(), &group.seed, None).expect("a seed");
+        assert_eq!(client.get(MAP, "after").await.expect("a proof").value, Some(b"x".into()));
 
         // An old receipt holds by the old certificate as it was, and by the new one as it is given
         // now.

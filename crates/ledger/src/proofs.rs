@@ -6,19 +6,19 @@
 //! | fact | `poa` and `bft` groups | `cft` groups |
 //! |---|---|---|
 //! | a block, or a whole ledger | [`BlockFile`] | [`LedgerCheck`] |
-//! | a transaction | [`ReceiptFile`] | [`ServiceReceiptFile`] |
+//! | a transaction | [`ReceiptFile`] | [`CftReceiptFile`] |
 //! | the value of a key | [`ValueFile`] | [`WriteFile`] |
-//! | a final height of a parallel chain | [`FinalFile`] | [`ServiceFinalFile`] |
+//! | a final height of a parallel chain | [`FinalFile`] | [`CftFinalFile`] |
 //! | the committees | [`ViewsFile`], [`ChangeFile`] | |
 //! | two histories of one group | [`Fork`] | [`Fork`] |
 
 mod blocks;
+mod cft;
 mod change;
 mod error;
 mod finality;
 mod fork;
 mod ledger;
-mod service;
 mod trust;
 
 use std::marker::PhantomData;
@@ -31,12 +31,12 @@ use serde_json::Value;
 pub use self::blocks::{
     BlockFile, Content, ProvedBlock, ProvedTrx, ProvedValue, ReceiptFile, ValueFile, ViewsFile,
 };
+pub use self::cft::{CftReceiptFile, ProvedEntry, ProvedWrite, WriteFile};
 pub use self::change::{ChangeFile, ProvedChange};
 pub use self::error::ProofError;
-pub use self::finality::{FinalFile, FinalHeight, ServiceFinalFile};
+pub use self::finality::{CftFinalFile, FinalFile, FinalHeight};
 pub use self::fork::{Finding, Fork, ForkError, Side};
 pub use self::ledger::{IdentityChange, LedgerCheck, LedgerSummary};
-pub use self::service::{ProvedEntry, ProvedWrite, ServiceReceiptFile, WriteFile};
 pub use self::trust::{Trust, VerifiedViews};
 use crate::codec::Canonical;
 

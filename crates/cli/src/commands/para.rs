@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_client::answers::kv::RawListed;
 use quorate_client::{Api, ApiError, KvApi};
-use quorate_ledger::proofs::{FinalFile, ServiceFinalFile};
+use quorate_ledger::proofs::{CftFinalFile, FinalFile};
 use serde_json::{Value, json};
 
 use super::block::views_file;
@@ -160,8 +160,7 @@ pub async fn proof(api: &Api, group: &str, chain: &str, height: u64) -> Result<(
             CliError::failed("the node is still loading the receipt").hint("try again in a moment")
         })?;
         let entry = super::stream::entry(api, Some(group), id).await?.as_str().map(str::to_owned);
-        let file =
-            ServiceFinalFile { group_id: Some(group.to_owned()), title, height, receipt, entry };
+        let file = CftFinalFile { group_id: Some(group.to_owned()), title, height, receipt, entry };
         return Ok((json!(file), settled));
     }
     let mut written = api.own(group, &format!("written/{}", settled["block_id"])).await?;

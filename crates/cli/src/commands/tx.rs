@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_client::answers::kv::{TxStatus, Written};
 use quorate_client::{Api, ApiError, KvApi};
-use quorate_ledger::proofs::ServiceReceiptFile;
+use quorate_ledger::proofs::CftReceiptFile;
 use serde_json::{Value, json};
 
 use super::trx::write_json;
@@ -133,7 +133,7 @@ async fn receipt(
     match found? {
         FetchedReceipt::Json(mut receipt) => {
             if let Some(entry) = entry {
-                receipt[ServiceReceiptFile::ENTRY] = entry.await?;
+                receipt[CftReceiptFile::ENTRY] = entry.await?;
             }
             write_json(out, &receipt)?;
         }

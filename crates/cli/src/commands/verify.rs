@@ -18,8 +18,8 @@ use pem::{EncodeConfig, LineEnding};
 use quorate_ledger::block::BlockHeader;
 use quorate_ledger::change::Answers;
 use quorate_ledger::proofs::{
-    BlockFile, ChangeFile, FinalFile, FinalHeight, ProvedBlock, ProvedChange, ServiceFinalFile,
-    Trust, VerifiedViews, ViewsFile,
+    BlockFile, CftFinalFile, ChangeFile, FinalFile, FinalHeight, ProvedBlock, ProvedChange, Trust,
+    VerifiedViews, ViewsFile,
 };
 use quorate_ledger::view::View;
 use quorate_node::config::text;
@@ -199,7 +199,7 @@ fn block(trust: &Trust, file: Value) -> Result<Report> {
     Ok(Report::new(value, human))
 }
 
-fn settled_in_service(trust: &Trust, file: &ServiceFinalFile) -> Result<Report> {
+fn settled_in_service(trust: &Trust, file: &CftFinalFile) -> Result<Report> {
     let (FinalHeight { title, height, record: settled }, entry) = file.check(trust)?;
     let id = entry.proven.id.map(|id| id.to_string()).unwrap_or_default();
     let hash = settled.outcome.hash;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_client::answers::kv::TxStatus;
 use quorate_client::calls::kv::{Consistency, WriteOptions};
-use quorate_ledger::proofs::{ServiceReceiptFile, Trust};
+use quorate_ledger::proofs::{CftReceiptFile, Trust};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -176,8 +176,8 @@ async fn receipts(cluster: &Cluster, group: &ServiceGroup, id: &str) -> Result<(
     std::fs::write(&certificate, text(&network, "service_certificate"))
         .map_err(|e| CliError::file("write", &certificate, &e))?;
     let trust = Trust::service(text(&network, "service_certificate").to_owned());
-    ServiceReceiptFile::Json(receipt, None).check(&trust)?;
-    ServiceReceiptFile::Cose(cose).check(&trust)?;
+    CftReceiptFile::Json(receipt, None).check(&trust)?;
+    CftReceiptFile::Cose(cose).check(&trust)?;
     Ok(((), format!("{id}: JSON and COSE hold offline by the service certificate")))
 }
 

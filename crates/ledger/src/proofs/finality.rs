@@ -73,7 +73,7 @@ impl FinalFile {
 /// Claims that a height is final in a `cft` main group.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(tag = "kind", rename = "quorate.final.cft.v1", default)]
-pub struct ServiceFinalFile {
+pub struct CftFinalFile {
     /// The main group. No signature covers this field.
     pub group_id: Option<String>,
     /// The parallel chain.
@@ -86,7 +86,7 @@ pub struct ServiceFinalFile {
     pub entry: Option<String>,
 }
 
-impl ServiceFinalFile {
+impl CftFinalFile {
     /// Verifies the record. Returns it with the transaction that has written it.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use quorate_ledger::ccf::entry::PUBLIC;
-use quorate_ledger::proofs::{Content, ProvedEntry, ProvedTrx, ReceiptFile, ServiceReceiptFile};
+use quorate_ledger::proofs::{CftReceiptFile, Content, ProvedEntry, ProvedTrx, ReceiptFile};
 use quorate_ledger::receipt::NoWrites;
 use quorate_node::config::text;
 use serde_json::json;
@@ -29,7 +29,7 @@ pub(super) fn run(
     if let Ok(text) = text::decode(&bytes) {
         bytes = text.into_bytes();
     }
-    let Some(file) = ServiceReceiptFile::read(&bytes) else {
+    let Some(file) = CftReceiptFile::read(&bytes) else {
         let (file, trust) = (read(&args.file)?, by_seed(args, certificate)?);
         let trx = typed::<ReceiptFile>(file)?.check(&trust)?;
         return proves(trx_report(&trx), claim, |map, key| {
@@ -41,7 +41,7 @@ pub(super) fn run(
     );
     let entry = file.check(&by_certificate(args, certificate, missing)?)?;
     proves(entry_report(&entry), claim, |map, key| {
-        if matches!(file, ServiceReceiptFile::Cose(_)) {
+        if matches!(file, CftReceiptFile::Cose(_)) {
             return Err(CliError::usage("a COSE receipt does not say what was written")
                 .hint("write one as JSON: `quorate tx receipt ID --out FILE --with-writes`"));
         }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Parser;
-use quorate_ledger::proofs::{ProofError, ServiceReceiptFile, ValueFile, WriteFile};
+use quorate_ledger::proofs::{CftReceiptFile, ProofError, ValueFile, WriteFile};
 
 use super::*;
 use crate::commands::seed::anchor;
@@ -204,7 +204,7 @@ fn an_anchor_that_does_not_apply_is_refused() {
 fn an_entry_that_is_not_that_of_its_receipt_is_refused_without_a_claim() {
     let vector = vector("cft-receipt");
     let mut file = vector.all["file"].clone();
-    file[ServiceReceiptFile::ENTRY] = json!("AAAA");
+    file[CftReceiptFile::ENTRY] = json!("AAAA");
     assert!(vector.run(&file).is_err());
 }
 

@@ -68,14 +68,14 @@ impl ProvedEntry {
 
 /// Claims that a transaction is in the ledger of a `cft` group.
 #[derive(Clone, Debug)]
-pub enum ServiceReceiptFile {
+pub enum CftReceiptFile {
     /// A COSE receipt.
     Cose(Vec<u8>),
     /// A [`Receipt`], and the field [`Self::ENTRY`] of its file.
     Json(Value, Option<Value>),
 }
 
-impl ServiceReceiptFile {
+impl CftReceiptFile {
     /// The field of the JSON that may hold the ledger entry in base64. CCF does not know it.
     pub const ENTRY: &str = "quorate_entry";
 
