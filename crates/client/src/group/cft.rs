@@ -27,7 +27,7 @@ use super::{
 };
 use crate::ApiError;
 use crate::limits::{MAX_RECALLED, MAX_RECOVERIES, MAX_REMEMBERED_KEYS, MAX_SIGNATURES_IN_A_ROW};
-use crate::stream::Events;
+use crate::stream::{EventKind, Events};
 
 /// How long the node may take to send one entry.
 const ENTRY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -177,8 +177,8 @@ impl Group {
         let next = async {
             loop {
                 match events.next().await? {
-                    Some(event) if event.kind == "heartbeat" => {}
-                    other => return Ok(other.and_then(|e| serde_json::from_str(&e.data).ok())),
+                    Some(event) if event.kind == EventKind::Heartbeat => {}
+                    other => return Ok(other.and_then(|event| event.read())),
                 }
             }
         };
