@@ -9,6 +9,7 @@
 //! | [`incident`] | the ring that records the turns of groups, and the files that are made from it |
 //! | [`verify`] | checks packets on a few threads |
 //! | [`groups`] | runs each group and parallel chain on a thread of its own |
+//! | [`kv`] | reads and writes the maps of a group |
 //! | [`node`] | starts everything, holds the groups, stops everything |
 //! | `witness` | records the heads of groups in other groups, and looks for forks |
 //! | [`tokens`] | makes, checks and revokes access tokens |
@@ -31,6 +32,7 @@ pub mod groups;
 pub mod health;
 pub mod incident;
 pub mod keystore;
+pub mod kv;
 pub mod limits;
 pub mod memory;
 pub mod node;

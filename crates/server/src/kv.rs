@@ -1,4 +1,4 @@
-//! The key-value API of all groups.
+//! The key-value API of all groups. It reads requests and writes answers; [`quorate_node::kv`] carries out the calls.
 //!
 //! Every path exists twice: under a group (`/api/v1/group/{gid}/node/...`) and, for the main
 //! service of the node, at the root (`/node/...`). Errors are `{"error": {"code", "message",
@@ -11,25 +11,19 @@
 //! | [`app`] | maps, ranges and batches |
 //! | [`policy`] | which path obeys which term of a request, for all paths of the API |
 //! | [`terms`] | conditions, sessions, consistency, idempotency keys and waits |
-//! | [`store`] | calls to the maps of a group of any kind, for all these handlers |
-//! | [`blocks`] | such calls in `poa` and `bft` groups |
 //! | [`stream`] | many requests on one connection |
-//! | [`proof`] | a value with its proof |
-//! | [`ops`] | operations in JSON, for both |
+//! | [`ops`] | operations and results in JSON |
 //! | [`names`] | maps and keys in a query |
-//! | [`history`] | changes of keys: history, watch, and the proof of a write |
+//! | [`history`] | changes of keys: history and watch |
 
 pub mod app;
-pub mod blocks;
 pub mod history;
 pub mod key;
 pub mod names;
 pub mod ops;
 pub mod policy;
-pub mod proof;
 pub mod refusal;
 pub mod routes;
-pub mod store;
 pub mod stream;
 pub mod target;
 pub mod terms;
@@ -38,15 +32,14 @@ use std::fmt::Write as _;
 
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::{IntoResponse as _, Response};
-use quorate_replica::cft::api::TxStatus;
-use serde_json::Value;
+use quorate_node::kv::Position;
+use serde::Serialize;
 
 pub use crate::kv::key::{is_key, serve as serve_key};
 pub use app::list_state;
-pub use blocks::match_conditions;
 pub use policy::{Policy, Term};
 pub use refusal::{Refusal, refusal_of};
-pub use target::ServiceTarget;
+pub use target::{ServiceTarget, Store};
 pub use terms::{condition, idempotency_key};
 
 /// Header with the transaction on which an answer is based.
@@ -57,24 +50,12 @@ pub const REPLAYED: HeaderName = HeaderName::from_static("x-quorate-replayed");
 pub const SESSION: &str = "x-quorate-session";
 /// Header with a key for a request that must take effect only once.
 pub const IDEMPOTENCY: &str = "idempotency-key";
-/// How long a caller waits for a commit if it does not say, in milliseconds.
-pub const COMMIT_WAIT_MS: u64 = 10_000;
 
 /// What the handlers return.
 pub type Served = Result<Response, Refusal>;
 
-/// The name of a status in the API.
-pub const fn status_name(status: TxStatus) -> &'static str {
-    match status {
-        TxStatus::Unknown => "Unknown",
-        TxStatus::Pending => "Pending",
-        TxStatus::Committed => "Committed",
-        TxStatus::Invalid => "Invalid",
-    }
-}
-
 /// A transaction id as the value of a header.
-pub fn tx_header(tx: impl Into<store::Position>) -> HeaderValue {
+pub fn tx_header(tx: impl Into<Position>) -> HeaderValue {
     let mut text = String::with_capacity(24);
     write!(text, "{}", tx.into()).expect("a text takes everything");
     HeaderValue::try_from(text).expect("a position has visible characters")
@@ -101,7 +82,7 @@ pub async fn no_method() -> Response {
 }
 
 /// An answer in JSON.
-pub fn json(value: &Value) -> Response {
+pub fn json(value: &impl Serialize) -> Response {
     axum::Json(value).into_response()
 }
 

@@ -158,22 +158,12 @@ pub const MAX_RANGE_ENTRIES: u32 = 1000;
 /// Largest ledger file or snapshot that is served with a digest, in bytes.
 pub const MAX_DIGESTED: u64 = 256 * 1024 * 1024;
 
-/// Longest idempotency key of a request, in bytes.
-pub const MAX_IDEMPOTENCY_KEY: usize = 64;
-
-/// How long a caller can wait for a commit at most, in milliseconds.
-pub const MAX_WAIT_MS: u64 = 600_000;
-
 /// Largest number of requests in progress on a stream. When it is reached, the node reads no
 /// further message.
 pub const MAX_UNDER_WAY: usize = 4096;
 
 /// A stream sends its answers when they have so many bytes, before it writes further ones.
 pub const MAX_UNSENT_BYTES: usize = 512 * 1024;
-
-/// Largest number of requests of a stream whose decrypted values, up to 4 MiB each, wait to be sent.
-/// Others wait before they read theirs.
-pub const MAX_OPENED_RESULTS: usize = 16;
 
 /// Largest number of parts of a streamed ledger that wait for the client. When there are so many,
 /// the node stops reading the ledger. The connection has buffers of its own.

@@ -4,7 +4,6 @@ pub mod backup;
 pub mod checkpoint;
 pub mod committee;
 pub mod health;
-pub mod idempotency;
 pub mod incident;
 pub mod missing;
 pub mod parallel;

@@ -1,14 +1,17 @@
 //! Answers of the key-value API.
 
+#![allow(missing_docs, reason = "a field has a comment where its name and type do not say it all")]
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use utoipa::ToSchema;
 
 use crate::ApiError;
 
 /// Status of a transaction.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 pub enum TxStatus {
     /// This node knows nothing of it.
     Unknown,
@@ -31,6 +34,55 @@ impl TxStatus {
             Self::Invalid => "Invalid",
         }
     }
+}
+
+/// A transaction with its status.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct TransactionStatus {
+    pub transaction_id: String,
+    #[schema(inline)]
+    pub status: TxStatus,
+    /// The block that has the transaction, in a `poa` or `bft` group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub block: Option<u64>,
+    /// Why the transaction of such a group is invalid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The blocks that this node lacks, in which an unknown transaction may be.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing: Option<BlockRange>,
+}
+
+impl TransactionStatus {
+    pub const fn new(transaction_id: String, status: TxStatus) -> Self {
+        Self { transaction_id, status, block: None, reason: None, missing: None }
+    }
+}
+
+/// Blocks from the first to the last.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+pub struct BlockRange {
+    pub first: u64,
+    pub last: u64,
+}
+
+/// A page of the maps that have keys.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Maps {
+    pub maps: Vec<MapInfo>,
+    /// As `from`, it gives the next page.
+    #[schema(required)]
+    pub next: Option<String>,
+}
+
+/// A map with the number of its keys.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct MapInfo {
+    pub name: String,
+    pub keys: usize,
+    pub encrypted: bool,
+    /// Whether only the group itself writes it.
+    pub system: bool,
 }
 
 /// The result of a write.

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use quorate_ledger::ids::GroupId;
 use quorate_replica::api::{Address, QueryError, Ticket};
 use quorate_replica::blocks::api::CommandError;
+use quorate_replica::kv::Code;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
@@ -56,6 +57,21 @@ pub enum AskError {
     /// The group has been stopped.
     #[error("the group has been stopped")]
     Stopped,
+}
+
+impl AskError {
+    /// Whether a trx may take effect although its submission has ended with this error.
+    pub const fn leaves_open(&self) -> bool {
+        match self {
+            Self::Stopped | Self::Command(CommandError::Unstored { .. }) => true,
+            // With these codes a `cft` group refuses the request itself.
+            Self::Service(error) => !matches!(
+                error.code,
+                Code::InvalidInput | Code::PreconditionFailed | Code::RequestBodyTooLarge
+            ),
+            Self::Command(_) | Self::Query(_) | Self::Clock(_) | Self::Busy => false,
+        }
+    }
 }
 
 impl From<Busy> for AskError {

@@ -33,6 +33,18 @@ impl Node {
         self.inner.groups.read().get(&id).cloned()
     }
 
+    /// The maps of a group, with all rights of this node's member.
+    ///
+    /// # Errors
+    /// [`NodeError::NotFound`], or [`NodeError::NotOpen`].
+    pub fn kv(&self, id: GroupId) -> Result<crate::kv::Store, NodeError> {
+        let group = self.group(id).ok_or_else(|| match self.unopened(id) {
+            Some(group) => NodeError::NotOpen { id, reason: group.reason, recover: group.recover },
+            None => NodeError::NotFound(id),
+        })?;
+        Ok(crate::kv::Store { group, caller: crate::kv::Local })
+    }
+
     /// Changes the groups after all earlier changes are complete. The change continues even if its
     /// caller does not wait any more. Otherwise a group that is half open could be opened a second
     /// time on the same files.

@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_client::stream::changes::Change;
-use quorate_client::stream::{Filter, Offset};
+use quorate_client::stream::{Filter, Offset, is_hidden};
 use quorate_ledger::changes::Before;
-use quorate_ledger::state::SYSTEM;
+use quorate_ledger::state::{SYSTEM, check_write};
+use quorate_replica::kv::{Code, Error};
 use tokio::time::Instant;
 
 use super::index::{Locked, Salt, first_after};
@@ -80,6 +81,15 @@ pub struct Query {
     pub newest_first: bool,
     /// Most changes in the page, at least 1.
     pub limit: usize,
+}
+
+/// Checks that a key can have a history.
+pub fn check_name(map: &str, key: &[u8]) -> Result<(), Error> {
+    let invalid = |why| Error::new(Code::InvalidInput, why);
+    if is_hidden(map) {
+        return Err(invalid(format!("the node keeps no history of the map {map}")));
+    }
+    check_write(map, key, &[]).map_err(|error| invalid(error.to_string()))
 }
 
 /// Consecutive changes of one key.

@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use axum::extract::RawQuery;
 use axum::http::{HeaderValue, StatusCode, header};
-use axum::response::{IntoResponse as _, Response};
+use axum::response::IntoResponse as _;
 use quorate_client::answers::error::Cause;
+use quorate_ledger::ids::TrxId;
+use quorate_node::groups::cft::Ledger;
+use quorate_node::kv::{self, Code, Local, Position, TxStatus, Wait};
 use quorate_node::node::Hosted;
 use quorate_node::stream::index::first_after;
-use quorate_replica::cft::api::{Command, TxId, TxStatus, View};
-use quorate_replica::kv::{Code, Error, Wait};
+use quorate_replica::cft::api::{TxId, View};
+use quorate_replica::kv::Error;
 use serde_json::json;
 
 use crate::http::input::Params;
-use crate::kv::store::Store;
 use crate::kv::terms::wait_of;
-use crate::kv::{
-    Refusal, Served, ServiceTarget, TRANSACTION, blocks, json as to_json, status_name, tx_header,
-};
+use crate::kv::{Refusal, Served, ServiceTarget, Store, TRANSACTION, json as to_json, tx_header};
 
 /// When a client should ask again for a receipt that does not exist yet.
 const RETRY: Duration = Duration::from_secs(1);
@@ -79,45 +79,21 @@ fn transaction(params: &Params) -> Result<TxId, Refusal> {
 /// `GET /node/tx`, `GET /app/tx`
 pub async fn status(store: Store, params: Params, RawQuery(query): RawQuery) -> Served {
     let wait = wait_of(query.as_deref().unwrap_or_default())?;
-    let service = match &store.group {
-        Hosted::Service(service) => service,
-        Hosted::Group(group) => {
-            let id = params.get("transaction_id").unwrap_or_default();
-            return Ok(to_json(&blocks::status(group, id, wait).await?));
-        }
+    let write = if store.has_blocks() {
+        let id = params.get("transaction_id").and_then(TrxId::from_canonical);
+        Position::Trx(id.ok_or_else(|| {
+            Refusal::parameter("transaction_id must be a UUID in this group")
+                .cause(Cause::InvalidTransactionId)
+        })?)
+    } else {
+        transaction(&params)?.into()
     };
-    let tx = transaction(&params)?;
-    let status = match wait {
-        Wait::Response => service.read(move |ledger| ledger.tx_status(tx)).await?,
-        Wait::Committed { timeout_ms } => {
-            service.write(Command::Await { tx, timeout_ms }).await?.status
-        }
-    };
-    let shown = json!({ "transaction_id": tx.to_string(), "status": status_name(status) });
-    Ok(to_json(&shown))
-}
-
-/// Waits for the commit of a transaction if the caller wants that. Returns an answer for the caller
-/// if the commit does not come in time.
-async fn ready(target: &ServiceTarget, tx: TxId, wait: Wait) -> Result<Option<Response>, Refusal> {
-    let Wait::Committed { timeout_ms } = wait else { return Ok(None) };
-    let status = target.service.write(Command::Await { tx, timeout_ms }).await?.status;
-    match status {
-        // For an invalid transaction, the query for the receipt returns the right error.
-        TxStatus::Committed | TxStatus::Invalid => Ok(None),
-        TxStatus::Pending | TxStatus::Unknown => {
-            let name = status_name(status);
-            let shown = json!({ "transaction_id": tx.to_string(), "status": name });
-            let retry = HeaderValue::from(RETRY.as_secs());
-            let headers = [(header::RETRY_AFTER, retry), (TRANSACTION, tx_header(tx))];
-            Ok(Some((StatusCode::ACCEPTED, headers, to_json(&shown)).into_response()))
-        }
-    }
+    Ok(to_json(&store.status(write, wait).await?))
 }
 
 /// The error for a missing receipt. A receipt never changes, but a missing one may exist later, so
 /// this error is not cached.
-async fn no_receipt(target: &ServiceTarget, tx: TxId, error: Error) -> Refusal {
+async fn no_receipt(group: &Hosted, tx: TxId, error: Error) -> Refusal {
     let refusal = Refusal::from(error.clone()).seen(tx);
     match error.code {
         Code::TransactionPendingOrUnknown => {
@@ -125,57 +101,54 @@ async fn no_receipt(target: &ServiceTarget, tx: TxId, error: Error) -> Refusal {
         }
         // The transaction is committed, but this node began with a later snapshot. Or the
         // transaction is itself a signature.
-        Code::ResourceNotFound => {
-            let group = Hosted::Service(Arc::clone(&target.service));
-            match first_after(&group, tx.seqno.saturating_sub(1)).await {
-                Ok(first) if first > tx.seqno => refusal.not_cached().pruned(first).hint(
-                    "what is older than this node's ledger another node has, or a directory of \
+        Code::ResourceNotFound => match first_after(group, tx.seqno.saturating_sub(1)).await {
+            Ok(first) if first > tx.seqno => refusal.not_cached().pruned(first).hint(
+                "what is older than this node's ledger another node has, or a directory of \
                      service.ledger.read_only_directories",
-                ),
-                _ => refusal.not_cached().hint("a signature has a receipt in JSON only"),
-            }
-        }
+            ),
+            _ => refusal.not_cached().hint("a signature has a receipt in JSON only"),
+        },
         _ => refusal,
     }
 }
 
 /// `GET /node/receipt`, `GET /app/receipt`
-pub async fn receipt(target: ServiceTarget, params: Params, RawQuery(query): RawQuery) -> Served {
-    let tx = transaction(&params)?;
-    if let Some(not_yet) =
-        ready(&target, tx, wait_of(query.as_deref().unwrap_or_default())?).await?
-    {
-        return Ok(not_yet);
-    }
-    match target.service.read(move |ledger| ledger.receipt(tx)).await {
-        Ok(text) => {
-            let kind = HeaderValue::from_static("application/json");
-            let headers = [(header::CONTENT_TYPE, kind), (TRANSACTION, tx_header(tx))];
-            Ok((headers, text).into_response())
-        }
-        Err(error) => Err(no_receipt(&target, tx, error).await),
-    }
+pub async fn receipt(target: ServiceTarget, params: Params, query: RawQuery) -> Served {
+    let read = |ledger: &Ledger<'_>, tx| ledger.receipt(tx).map(String::into_bytes);
+    serve_receipt(target, &params, query, "application/json", read).await
 }
 
 /// `GET /node/receipt/cose`, `GET /app/receipt/cose`
-pub async fn cose_receipt(
-    target: ServiceTarget,
-    params: Params,
+pub async fn cose_receipt(target: ServiceTarget, params: Params, query: RawQuery) -> Served {
+    serve_receipt(target, &params, query, "application/cose", |ledger, tx| ledger.cose_receipt(tx))
+        .await
+}
+
+async fn serve_receipt(
+    ServiceTarget { service, .. }: ServiceTarget,
+    params: &Params,
     RawQuery(query): RawQuery,
+    media_type: &'static str,
+    read: fn(&Ledger<'_>, TxId) -> Result<Vec<u8>, Error>,
 ) -> Served {
-    let tx = transaction(&params)?;
-    if let Some(not_yet) =
-        ready(&target, tx, wait_of(query.as_deref().unwrap_or_default())?).await?
-    {
-        return Ok(not_yet);
-    }
-    match target.service.read(move |ledger| ledger.cose_receipt(tx)).await {
-        Ok(bytes) => {
-            let kind = HeaderValue::from_static("application/cose");
-            let headers = [(header::CONTENT_TYPE, kind), (TRANSACTION, tx_header(tx))];
-            Ok((headers, bytes).into_response())
+    let (tx, wait) = (transaction(params)?, wait_of(query.as_deref().unwrap_or_default())?);
+    let store = kv::Store { group: Hosted::Service(Arc::clone(&service)), caller: Local };
+    if wait != Wait::Response {
+        let found = store.status(tx.into(), wait).await?;
+        // For an invalid transaction, the query for the receipt returns the right error.
+        if matches!(found.status, TxStatus::Pending | TxStatus::Unknown) {
+            let headers =
+                [(header::RETRY_AFTER, RETRY.as_secs().into()), (TRANSACTION, tx_header(tx))];
+            return Ok((StatusCode::ACCEPTED, headers, to_json(&found)).into_response());
         }
-        Err(error) => Err(no_receipt(&target, tx, error).await),
+    }
+    match service.read(move |ledger| read(ledger, tx)).await {
+        Ok(receipt) => {
+            let media_type = HeaderValue::from_static(media_type);
+            let headers = [(header::CONTENT_TYPE, media_type), (TRANSACTION, tx_header(tx))];
+            Ok((headers, receipt).into_response())
+        }
+        Err(error) => Err(no_receipt(&store.group, tx, error).await),
     }
 }
 

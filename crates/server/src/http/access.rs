@@ -28,7 +28,6 @@ use axum::http::{Method, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::MethodRouter;
-use quorate_ledger::cft::stamp::Caller;
 use quorate_ledger::ids::GroupId;
 use quorate_node::tokens::{Grant, Role, TokenError};
 use serde_json::Map;
@@ -60,11 +59,6 @@ impl Authorization {
     /// The rights of the caller's token; `None` if it needed none.
     pub fn grant(&self) -> Option<&Grant> {
         self.token.as_deref().map(|(_, grant)| grant)
-    }
-
-    /// The caller, as a `cft` group records it with a write.
-    pub fn caller(&self) -> Caller {
-        self.grant().map_or(Caller::Local, |grant| Caller::Token(grant.claims.name.as_str().into()))
     }
 
     /// Whether the caller runs on the node's machine.

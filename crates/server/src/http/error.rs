@@ -12,7 +12,6 @@ use serde_json::json;
 
 use quorate_node::groups::AskError;
 use quorate_node::tokens::{Grant, TokenError};
-use quorate_replica::kv::Code;
 
 use quorate_node::node::NodeError;
 use quorate_p2p::NetworkError;
@@ -27,20 +26,6 @@ pub const UPGRADE: &str = "the owner can raise the block format with `quorate gr
 /// What to do after an error that leaves open whether a write takes effect.
 pub const OPEN: &str = "the transaction may still take effect: look it up by its id, or repeat the request if it has an \
                         idempotency key";
-
-/// Whether a trx may take effect although its submission has ended with this error.
-pub const fn leaves_open(error: &AskError) -> bool {
-    match error {
-        AskError::Stopped | AskError::Command(CommandError::Unstored { .. }) => true,
-        AskError::Service(error) => !is_invalid(error.code),
-        AskError::Command(_) | AskError::Query(_) | AskError::Clock(_) | AskError::Busy => false,
-    }
-}
-
-/// Whether a `cft` group refuses the request itself with this code.
-const fn is_invalid(code: Code) -> bool {
-    matches!(code, Code::InvalidInput | Code::PreconditionFailed | Code::RequestBodyTooLarge)
-}
 
 /// An error answer: `{"message", "code", "hint", "cause"?, "trx_id"?, "details"?}`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -113,7 +98,7 @@ impl ApiError {
 
     /// The error of the submission of a trx. It has the id if the trx may still take effect.
     pub fn of_submission(error: AskError, id: TrxId) -> Self {
-        if leaves_open(&error) { Self::from(error).about(id).hint(OPEN) } else { error.into() }
+        if error.leaves_open() { Self::from(error).about(id).hint(OPEN) } else { error.into() }
     }
 
     /// This node lacks `what`, because its ledger begins with block `first`.
@@ -390,10 +375,11 @@ impl From<QueryError> for ApiError {
 impl From<AskError> for ApiError {
     fn from(error: AskError) -> Self {
         let message = error.to_string();
+        let is_invalid = !error.leaves_open();
         match error {
             AskError::Command(error) => error.into(),
             AskError::Query(error) => error.into(),
-            AskError::Service(error) if is_invalid(error.code) => {
+            AskError::Service(error) if is_invalid => {
                 Self::invalid(error.message).hint(error.code.hint())
             }
             AskError::Service(error) => Self {

@@ -6,29 +6,25 @@ use std::sync::Arc;
 use axum::extract::{ConnectInfo, RawPathParams, Request, State};
 use axum::http::request::Parts;
 use axum::response::Response;
-use quorate_ledger::ccf::maps::is_reserved;
-use quorate_ledger::sealed::is_encrypted;
 use quorate_node::config::text;
 use quorate_node::groups::cft::unexpected;
-use quorate_node::node::Hosted;
+use quorate_node::kv::{Consistency, Content, Found, Op, Position, Wait, only_gets};
 use quorate_replica::cft::read_state;
-use quorate_replica::kv::{Consistency, Op};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::key::{redirection, written};
 use super::names::{bound, bytes_of, end_of, map_of, next};
 use super::ops::{Encoding, Operation, Shown, json_of, operations};
-use super::store::{Content, Found, Position, Store, only_gets};
-use super::terms::Terms;
-use super::{Refusal, Served, TRANSACTION, blocks, refusal_of, tx_header};
+use super::terms::terms_of;
+use super::{Refusal, Served, Store, TRANSACTION, refusal_of, tx_header};
 use crate::http::download;
 use crate::http::input::{self, Params};
 use crate::limits::{MAX_BATCH_BODY, MAX_RANGE_ENTRIES};
 use crate::{ApiError, Context};
 
 /// An answer in JSON that is based on this position.
-pub fn answer(value: &Value, tx: Position) -> Response {
+pub fn answer(value: &impl Serialize, tx: Position) -> Response {
     let mut response = super::json(value);
     response.headers_mut().insert(TRANSACTION, tx_header(tx));
     response
@@ -37,29 +33,8 @@ pub fn answer(value: &Value, tx: Position) -> Response {
 /// `GET /app/maps`
 pub async fn maps(store: Store, params: Params) -> Served {
     let (from, limit) = (params.get("from").unwrap_or_default(), limit_of(&params)?);
-    let (state, at) = match &store.group {
-        Hosted::Service(service) => {
-            service
-                .read(|ledger| Ok((ledger.contents()?.0, Position::Entry(ledger.commit()?))))
-                .await?
-        }
-        Hosted::Group(group) => {
-            group
-                .read(|ledger| Ok((ledger.state()?.clone(), Position::Block(ledger.head()?))))
-                .await?
-        }
-    };
-    let mut names = state.maps().skip_while(|name| *name < from);
-    let maps = names.by_ref().take(limit as usize).map(|name| {
-        let (encrypted, system) = if store.has_blocks() {
-            (is_encrypted(name), blocks::is_system(name))
-        } else {
-            (!name.starts_with("public:"), is_reserved(name))
-        };
-        json!({ "name": name, "keys": state.len(name), "encrypted": encrypted, "system": system })
-    });
-    let maps: Value = maps.collect();
-    Ok(answer(&json!({ "maps": maps, "next": names.next() }), at))
+    let (maps, at) = store.maps(from, limit as usize).await?;
+    Ok(answer(&maps, at))
 }
 
 /// `GET /app/kv?map=`, and with `&key=` that of a key.
@@ -90,7 +65,7 @@ async fn list(store: &Store, map: &str, params: &Params, parts: &Parts) -> Serve
         return Err(Refusal::parameter("a list has no proof: prove=true needs one key"));
     }
     let (op, form) = range_of(map, params, query)?;
-    let found = store.call(Terms::of(store, parts)?.read(vec![op])).await?;
+    let found = store.call(terms_of(store, parts)?.read(vec![op])).await?;
     Ok(answer(&page(&found.results, form)?, found.at))
 }
 
@@ -186,18 +161,15 @@ pub async fn batch(State(ctx): State<Context>, store: Store, request: Request) -
     let json = text::json(&body).map_err(|error| Refusal::input(format!("JSON: {error}")))?;
     let Batch { ops, encoding } = json_of(&json)?;
     let ops = operations(ops, encoding)?;
-    let (terms, writes) = (Terms::of(&store, &parts)?, !only_gets(&ops));
+    let (terms, writes) = (terms_of(&store, &parts)?, !only_gets(&ops));
     let is_local = !writes && terms.read_level() == Some(Consistency::Local);
-    // The leader of a `cft` group runs gets without a `consistency` as a transaction, so they see the
-    // writes that wait for their commit. A MAP_WRITE trx needs a write.
-    let is_read = !writes && (store.has_blocks() || terms.consistency.is_some());
-    let call = if is_read { terms.read(ops) } else { terms.transaction(&store, ops)? };
+    let call = terms.batch(&store, ops)?;
     if writes && let Some(elsewhere) = redirection(&ctx, &store, &parts) {
         return Ok(elsewhere);
     }
     let mut answer = store.call(call).await?;
-    if is_local && let (Some(service), Position::Entry(tx)) = (store.group.service(), answer.at) {
-        answer.status = Some(service.read(move |ledger| ledger.tx_status(tx)).await?);
+    if is_local && !store.has_blocks() {
+        answer.status = Some(store.status(answer.at, Wait::Response).await?.status);
     }
     let shown = json!(Shown::all(&answer, encoding, writes)?).to_string();
     if !writes && download::lacks_room(ctx.connections.budget(), shown.len()) {

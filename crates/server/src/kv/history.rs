@@ -1,32 +1,19 @@
-//! Changes of keys in groups of every kind: `GET /app/history` and `GET /app/watch`. In `cft` groups
-//! the latest write to a key also proves its value.
-
-use std::sync::Arc;
+//! Changes of keys in groups of every kind: `GET /app/history` and `GET /app/watch`.
 
 use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
-use quorate_client::stream::{EventKind, Filter, Offset, is_hidden};
-use quorate_ledger::ccf::entry::PUBLIC;
-use quorate_ledger::proofs::WriteFile;
-use quorate_ledger::state::check_write;
-use quorate_node::groups::AskError;
-use quorate_node::groups::cft::Service;
+use quorate_client::stream::{EventKind, Filter, Offset};
+use quorate_node::kv::{Code, Error};
 use quorate_node::node::Hosted;
-use quorate_node::stream::history::{Page, Query, entries_of, page};
-use quorate_node::stream::index::first_after;
-use quorate_node::stream::{FinalEntry, StreamedLedger, entry};
-use quorate_replica::cft::api::TxId;
-use quorate_replica::kv::{Code, Error};
-use serde_json::{Value, json};
+use quorate_node::stream::StreamedLedger;
+use quorate_node::stream::history::{Page, Query, check_name, page};
+use serde_json::json;
 
 use super::names::{bytes_of, map_of};
-use super::store::await_commit;
-use super::{COMMIT_WAIT_MS, Refusal, Served, TRANSACTION, refusal_of, target, tx_header};
+use super::{Refusal, Served, target};
 use crate::http::access::Authorization;
 use crate::http::input::Params;
 use crate::limits::MAX_RANGE_ENTRIES;
@@ -64,35 +51,12 @@ fn of_stream(error: ApiError) -> Refusal {
     Refusal::new(status, code, message, hint)
 }
 
-fn failed(error: AskError) -> Refusal {
-    match error {
-        AskError::Service(error) => error.into(),
-        error => refusal_of(error.into()),
-    }
-}
-
-fn indexing() -> Refusal {
-    Refusal::new(
-        StatusCode::SERVICE_UNAVAILABLE,
-        "Indexing",
-        "this node is still indexing the keys of its ledger",
-        "ask again: each request goes on where the last one has stopped",
-    )
-}
-
 /// The group of a request, and the path from `app/` on.
 fn group_of<'a>(context: &Context, parts: &'a Parts) -> Result<(Hosted, &'a str), Refusal> {
     let path = parts.uri.path();
     let named = path.strip_prefix("/api/v1/group/").and_then(|rest| rest.split_once('/'));
     let group = target::hosted(context, named.map(|(gid, _)| gid))?;
     Ok((group, named.map_or(path.trim_start_matches('/'), |(_, rest)| rest)))
-}
-
-fn check_name(map: &str, key: &[u8]) -> Result<(), Refusal> {
-    if is_hidden(map) {
-        return Err(Refusal::input(format!("the node keeps no history of the map {map}")));
-    }
-    check_write(map, key, &[]).map_err(|error| Refusal::input(error.to_string()))
 }
 
 fn query_of(path: &str, query: &str) -> Result<Query, Refusal> {
@@ -129,15 +93,15 @@ async fn history(State(context): State<Context>, parts: Parts) -> Served {
     let (group, path) = group_of(&context, &parts)?;
     let query = query_of(path, parts.uri.query().unwrap_or_default())?;
     let head = match &group {
-        Hosted::Group(group) => group.read(|ledger| ledger.head()).await.map_err(failed)?.0,
+        Hosted::Group(group) => group.read(|ledger| ledger.head()).await.map_err(Error::History)?.0,
         Hosted::Service(service) => service.read(|ledger| ledger.commit()).await?.seqno,
     };
     if query.from.is_some_and(|from| from.block > head) {
         return Err(Refusal::not_found(format!("the ledger ends with {head} on this node"))
             .hint("use `next` of an earlier page, or ask again when the node has caught up"));
     }
-    let found = page(&group, &query, head).await.map_err(failed)?;
-    let Page { changes, next, missing } = found.ok_or_else(indexing)?;
+    let found = page(&group, &query, head).await.map_err(Error::History)?;
+    let Page { changes, next, missing } = found.ok_or(Error::Indexing)?;
     let opener = StreamedLedger::Group(group).value_opener();
     // Decrypting the values of a private group takes long.
     let answer = tokio::task::spawn_blocking(move || {
@@ -154,7 +118,7 @@ async fn history(State(context): State<Context>, parts: Parts) -> Served {
             "head": head,
         }))
     });
-    answer.await.map_err(|error| Error::new(Code::InternalError, error.to_string()).into())
+    answer.await.map_err(|error| Refusal::of(Code::InternalError, error.to_string()))
 }
 
 /// `GET /app/watch`
@@ -181,48 +145,4 @@ async fn watch(
     crate::own::stream::serve_filtered(context, pass, &group, ledger, request, filter)
         .await
         .map_err(of_stream)
-}
-
-/// `GET /app/kv/{map}/{key}?prove=true` in a `cft` group, after a read that has seen `seen`.
-pub async fn prove_write(service: &Arc<Service>, seen: TxId, map: &str, key: Vec<u8>) -> Served {
-    check_name(map, &key)?;
-    if !map.starts_with(PUBLIC) {
-        return Err(Refusal::input(format!(
-            "the ledger has the map {map} encrypted, so no receipt can show its values"
-        ))
-        .hint("a cft group proves values of maps whose names begin with `public:`"));
-    }
-    await_commit(service, seen, COMMIT_WAIT_MS).await?;
-    let group = Hosted::Service(Arc::clone(service));
-    let query = Query { map: map.to_owned(), key, from: None, newest_first: true, limit: 1 };
-    let found = entries_of(&group, &query, seen.seqno).await.map_err(failed)?;
-    let (numbers, missing) = found.ok_or_else(indexing)?;
-    let latest = numbers.first().copied().unwrap_or_default();
-    let found = entry(&StreamedLedger::Group(group.clone()), latest).await.map_err(failed)?;
-    let Some(FinalEntry::Transaction { transaction, bytes, .. }) = found else {
-        let first = first_after(&group, missing.max(latest)).await.map_err(failed)?;
-        return Err(match first - 1 {
-            0 => Refusal::not_found("no transaction has written this key")
-                .hint("a cft group proves writes and deletions, but not that a key has never existed"),
-            last => Refusal::not_found(format!(
-                "no transaction after {last} has written this key, and this node lacks the ledger up to there"
-            ))
-            .pruned(first)
-            .hint("ask a node that has the whole ledger, or write the value again"),
-        });
-    };
-    let tx = transaction.id;
-    let receipt = service.read(move |ledger| ledger.receipt(tx)).await?;
-    let mut response = super::json(&json!({
-        "value": transaction.writes.get(map, &query.key).flatten().map(|value| STANDARD.encode(value)),
-        "proof": WriteFile {
-            group_id: Some(service.id().to_string()),
-            map: map.to_owned(),
-            key: STANDARD.encode(&query.key),
-            receipt: serde_json::from_str::<Value>(&receipt).unwrap_or_default(),
-            entry: Some(STANDARD.encode(bytes)),
-        },
-    }));
-    response.headers_mut().insert(TRANSACTION, tx_header(seen));
-    Ok(response)
 }

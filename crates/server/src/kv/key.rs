@@ -17,15 +17,15 @@ use axum::response::{IntoResponse as _, Response};
 use percent_encoding::percent_decode_str;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::state;
-use quorate_node::groups::cft::unexpected;
-use quorate_replica::cft::api::TxStatus;
-use quorate_replica::kv::Op;
+use quorate_node::kv::{Answer, Content, Op, Proved, TxStatus};
+use serde_json::json;
 
 use super::names::{bytes_of, map_of};
-use super::store::{Answer, Content, Found, Store};
 use super::target::hosted;
-use super::terms::{Terms, condition_of, parameter, write_op};
-use super::{Policy, REPLAYED, Refusal, Served, TRANSACTION, refusal_of, status_name, tx_header};
+use super::terms::{condition_of, parameter, terms_of, write_op};
+use super::{
+    Policy, REPLAYED, Refusal, Served, Store, TRANSACTION, app, ops, refusal_of, tx_header,
+};
 use crate::Context;
 use crate::http::access::{Access, allowed, wait_for_start};
 use crate::http::input;
@@ -87,9 +87,9 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
     let (access, policy) =
         if reads { (Access::KvRead, Policy::READ) } else { (Access::Post, Policy::WRITE) };
     wait_for_start(context, access).await;
-    let pass = allowed(context, access, peer.ip(), gid, parts).map_err(refusal_of)?;
+    let caller = allowed(context, access, peer.ip(), gid, parts).map_err(refusal_of)?;
     policy.check(parts)?;
-    let store = Store { group: hosted(context, gid)?, pass };
+    let store = Store { group: hosted(context, gid)?, caller };
     let (map, key) = match name {
         Some((map, key)) => (map_name(map)?, percent_decode_str(key).collect()),
         None => {
@@ -109,7 +109,7 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
             if is_reserved(&map) {
                 return Err(Refusal::reserved(&map));
             }
-            let bytes = store.pass.receive(context, body, MAX_BODY).await.map_err(refusal_of)?;
+            let bytes = store.caller.receive(context, body, MAX_BODY).await.map_err(refusal_of)?;
             let value = (parts.method == Method::PUT).then(|| state::Value::from(&*bytes));
             // Some clients send an empty object with every request.
             if value.is_none() && !matches!(bytes.trim_ascii(), b"" | b"{}") {
@@ -117,7 +117,7 @@ async fn answer(context: &Context, peer: SocketAddr, parts: &Parts, body: Body) 
                 return Err(Refusal::input("a DELETE takes no body").hint(hint));
             }
             let op = write_op(Arc::from(&*map), key, condition_of(parts)?, value);
-            let call = Terms::of(&store, parts)?.transaction(&store, vec![op])?;
+            let call = terms_of(&store, parts)?.transaction(&store, vec![op])?;
             Ok(written(&store.call(call).await?, None))
         }
         _ => Err(Refusal::method(
@@ -154,9 +154,9 @@ pub fn redirection(context: &Context, store: &Store, parts: &Parts) -> Option<Re
 
 /// The response to a write. `results` is the JSON of a batch's results.
 pub fn written(answer: &Answer, results: Option<&str>) -> Response {
-    let Answer { at, code, status, block, replayed, .. } = *answer;
+    let Answer { at, undecided, status, block, replayed, .. } = *answer;
     let mut body = String::with_capacity(112);
-    let name = status_name(status.unwrap_or(TxStatus::Committed));
+    let name = status.unwrap_or(TxStatus::Committed).name();
     write!(body, r#"{{"transaction_id":"{at}","status":"{name}""#).expect("a text takes all");
     if let Some(block) = block {
         write!(body, r#","block":{block}"#).expect("a text takes all");
@@ -166,7 +166,7 @@ pub fn written(answer: &Answer, results: Option<&str>) -> Response {
     }
     body.push('}');
     let mut response = Response::new(Body::from(body));
-    *response.status_mut() = code;
+    *response.status_mut() = if undecided { StatusCode::ACCEPTED } else { StatusCode::OK };
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
     headers.insert(TRANSACTION, tx_header(at));
@@ -177,35 +177,31 @@ pub fn written(answer: &Answer, results: Option<&str>) -> Response {
 }
 
 async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
-    let terms = Terms::of(store, parts)?;
+    let terms = terms_of(store, parts)?;
     match parameter(parts.uri.query().unwrap_or_default(), "prove")? {
         None | Some("false") => {}
-        Some("true") => return Box::pin(super::proof::serve(store, (map, key), terms)).await,
+        Some("true") => {
+            let Proved { at, value, proof } = Box::pin(store.prove(map, key, terms)).await?;
+            let mut shown = json!({ "proof": proof, "value": ops::base64(&value) });
+            if value == Content::Unreadable {
+                shown["unreadable"] = true.into();
+            }
+            return Ok(app::answer(&shown, at));
+        }
         Some(_) => return Err(Refusal::parameter("prove must be `true` or `false`")),
     }
     let call = terms.read(vec![Op::Get { map: Arc::from(map), key }]);
-    let Answer { at, results, .. } = store.call(call).await?;
-    match results.into_iter().next() {
-        Some(Found::Value(Content::Plain(value))) => {
-            let mut response = Response::new(Body::from(Bytes::from_owner(value)));
-            let headers = response.headers_mut();
-            let kind = HeaderValue::from_static("application/octet-stream");
-            headers.insert(header::CONTENT_TYPE, kind);
-            headers.insert(TRANSACTION, tx_header(at));
-            Ok(response)
-        }
-        Some(Found::Value(Content::Unreadable)) => Err(Refusal::new(
-            StatusCode::FORBIDDEN,
-            "Unreadable",
-            "the value is not encrypted to this node's member",
-            "a member reads the values written after the owner has approved it: `quorate group user add`",
-        ).seen(at)),
-        Some(Found::Value(Content::Absent)) => {
-            let refusal = Refusal::not_found("the map has no such key").seen(at);
-            Err(refusal.hint("GET /app/kv/{map} lists the keys of a map"))
-        }
-        other => Err(unexpected(&other).into()),
-    }
+    let answer = store.call(call).await?;
+    let at = answer.at;
+    let Some(value) = answer.value()? else {
+        let refusal = Refusal::not_found("the map has no such key").seen(at);
+        return Err(refusal.hint("GET /app/kv/{map} lists the keys of a map"));
+    };
+    let mut response = Response::new(Body::from(Bytes::from_owner(value)));
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+    headers.insert(TRANSACTION, tx_header(at));
+    Ok(response)
 }
 
 #[cfg(test)]

@@ -7,11 +7,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_node::groups::cft::unexpected;
-use quorate_replica::kv::Op;
+use quorate_node::kv::{Answer, Content, Found, Op};
 use serde::{Deserialize, Serialize};
 
 use super::Refusal;
-use super::store::{Answer, Content, Found};
 use super::terms::{Condition, condition, given, write_op};
 
 /// How JSON has keys and values.
@@ -138,6 +137,11 @@ pub fn json_of<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Refusal> {
 pub fn operations(ops: Vec<Operation<'_>>, encoding: Encoding) -> Result<Vec<Op>, Refusal> {
     let mut room = Vec::new();
     ops.into_iter().map(|op| op.read(encoding, &mut room)).collect()
+}
+
+/// A value in base64; `None` if it is absent or unreadable.
+pub fn base64(content: &Content) -> Option<String> {
+    if let Content::Plain(value) = content { Some(STANDARD.encode(value)) } else { None }
 }
 
 /// The result of an operation: `{}`, or `{"value": ...}` for a read. `null` means that the key does

@@ -6,10 +6,9 @@ use axum::http::request::Parts;
 use percent_encoding::percent_decode_str;
 use quorate_replica::kv::{Code, Error};
 
-use super::store::Store;
 use super::target::hosted;
-use super::terms::{Terms, pairs, parameter};
-use super::{IDEMPOTENCY, Refusal, SESSION, routes};
+use super::terms::{pairs, parameter, terms_of};
+use super::{IDEMPOTENCY, Refusal, SESSION, Store, routes};
 use crate::Context;
 use crate::http::access::Authorization;
 use crate::limits::{MAX_BATCH_BODY, MAX_BODY};
@@ -188,13 +187,13 @@ impl Policy {
         }
         // The handler reports an unknown group in the form of its path.
         let Ok(group) = hosted(context, gid) else { return Ok(()) };
-        let store = Store { group, pass: pass.clone() };
-        let mut terms = Terms::of(&store, parts)?;
+        let store = Store { group, caller: pass.clone() };
+        let mut terms = terms_of(&store, parts)?;
         // A question about the session's own transaction must learn that it is pending or lost.
         let asked = parameter(query, "transaction_id")?.and_then(|id| store.position(id));
         terms.session.take_if(|session| self.obeys(Wait) && Some(*session) == asked);
         // The box keeps this large future out of all other requests.
-        Box::pin(store.catch_up(&terms)).await
+        Ok(Box::pin(store.catch_up(&terms)).await?)
     }
 }
 

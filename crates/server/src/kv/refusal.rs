@@ -3,16 +3,19 @@
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use quorate_client::answers::error::Cause;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::ids::BlockId;
 use quorate_node::groups::AskError;
+use quorate_node::kv::{Code, Content, Error, Position};
+use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::CommandError;
-use quorate_replica::kv::{Code, Error};
+use quorate_replica::kv;
 use serde_json::{Value, json};
 
-use super::store::Position;
+use super::ops::base64;
 use super::{TRANSACTION, tx_header};
 use crate::ApiError;
 use crate::http::error::{OPEN, challenge};
+use crate::own::missing::PRUNED_TRX;
 
 /// An error answer: `{"error": {"code", "message", "hint", "cause"?, "details"?}}`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -37,6 +40,12 @@ impl Refusal {
     ) -> Self {
         let message = message.into();
         Self { status, code, message, hint, cause: None, details: None, tx: None, no_cache: false }
+    }
+
+    /// An error with the status and the usual hint of its code.
+    pub fn of(code: Code, message: impl Into<String>) -> Self {
+        let name = if code == Code::QuorumLost { "LastQuorum" } else { code.name() };
+        Self::new(status_of(code), name, message, code.hint())
     }
 
     /// Its code.
@@ -96,11 +105,6 @@ impl Refusal {
         error.hint(self.hint)
     }
 
-    /// The same error, after which the transaction `id` may still take effect.
-    pub fn open(self, id: TrxId) -> Self {
-        self.seen(Position::Trx(id)).details(json!({ "transaction_id": id })).hint(OPEN)
-    }
-
     /// The same error, because this node's ledger begins with block or entry `first`.
     pub fn pruned(self, first: u64) -> Self {
         self.cause(Cause::Pruned).details(json!({ "first": first }))
@@ -123,13 +127,12 @@ impl Refusal {
 
     /// There is no such thing.
     pub fn not_found(message: impl Into<String>) -> Self {
-        Error::new(Code::ResourceNotFound, message).into()
+        Self::of(Code::ResourceNotFound, message)
     }
 
     /// An accepted transaction has not been committed.
-    pub fn lost(message: String) -> Self {
-        Self::from(Error::new(Code::TransactionInvalid, message))
-            .status(StatusCode::INTERNAL_SERVER_ERROR)
+    fn lost(message: String) -> Self {
+        Self::of(Code::TransactionInvalid, message).status(StatusCode::INTERNAL_SERVER_ERROR)
     }
 
     /// The path does not support this method.
@@ -139,23 +142,18 @@ impl Refusal {
 
     /// A parameter is invalid.
     pub fn parameter(message: impl Into<String>) -> Self {
-        Error::new(Code::InvalidQueryParameterValue, message).into()
+        Self::of(Code::InvalidQueryParameterValue, message)
     }
 
     /// The request is invalid.
     pub fn input(message: impl Into<String>) -> Self {
-        Error::new(Code::InvalidInput, message).into()
+        Self::of(Code::InvalidInput, message)
     }
 
     /// Only the service itself may write to this map.
     pub fn reserved(map: &str) -> Self {
-        Self::new(
-            StatusCode::FORBIDDEN,
-            "Forbidden",
-            format!("the map {map} is written by the service itself"),
-            "use a map whose name does not begin with public:ccf. or public:quorate.",
-        )
-        .cause(Cause::ReservedMap)
+        let hint = "use a map whose name does not begin with public:ccf. or public:quorate.";
+        Self::from(Error::SystemMap(map.to_owned())).hint(hint)
     }
 }
 
@@ -187,12 +185,96 @@ const fn status_of(code: Code) -> StatusCode {
     }
 }
 
+impl From<kv::Error> for Refusal {
+    fn from(error: kv::Error) -> Self {
+        let details = error.pending.map(|tx| json!({ "transaction_id": tx.to_string() }));
+        Self { details, ..Self::of(error.code, error.message) }
+    }
+}
+
 impl From<Error> for Refusal {
     fn from(error: Error) -> Self {
-        let code = error.code;
-        let name = if code == Code::QuorumLost { "LastQuorum" } else { code.name() };
-        let details = error.pending.map(|tx| json!({ "transaction_id": tx.to_string() }));
-        Self { details, ..Self::new(status_of(code), name, error.message, code.hint()) }
+        let message = error.to_string();
+        let forbidden =
+            |message, hint| Self::new(StatusCode::FORBIDDEN, "Forbidden", message, hint);
+        let in_block = |refusal: Self, id, block: BlockId| {
+            refusal.seen(Position::Trx(id)).details(json!({ "transaction_id": id, "block": block }))
+        };
+        match error {
+            Error::Request(error) | Error::History(AskError::Service(error)) => error.into(),
+            Error::History(error) => refusal_of(error.into()),
+            Error::Group(error @ AskError::Query(QueryError::NoStateRoot { .. })) => {
+                Self::from(error).renamed(StatusCode::CONFLICT, "no_state_root")
+            }
+            Error::Group(error) => error.into(),
+            Error::ReadOnly => forbidden(message, "send gets alone, or use a token of the role post"),
+            Error::ReadWouldWrite => forbidden(message, "use a token of the role post, or a session"),
+            Error::SystemMap(_) => {
+                forbidden(message, "use a map whose name does not begin with quorate.").cause(Cause::ReservedMap)
+            }
+            Error::TooLarge { conditions: false, .. } => Self::of(Code::RequestBodyTooLarge, message),
+            Error::TooLarge { .. } => Self::of(Code::RequestBodyTooLarge, message).cause(Cause::ConditionTooLarge).hint(
+                "the transaction holds each expected value, too: keep a version of a large value under \
+                 a second key, and compare that in a batch",
+            ),
+            Error::ConditionFailed { ordered, current, .. } => {
+                let mut refusal = Self::of(Code::PreconditionFailed, message);
+                if let Some((id, block)) = ordered {
+                    refusal = in_block(refusal, id, block);
+                }
+                if let Some(current) = current {
+                    let details = refusal.details.get_or_insert_default();
+                    details["current"] = json!(base64(&current));
+                    if current == Content::Unreadable {
+                        details["unreadable"] = true.into();
+                    }
+                }
+                refusal
+            }
+            Error::NotAWriter { id, block, .. } => {
+                in_block(AskError::from(CommandError::NotAWriter(message)).into(), id, block)
+            }
+            Error::NoEffect { id, block, .. } => in_block(Self::lost(message), id, block),
+            Error::Dropped { id, dropped } => {
+                let (_, message, hint) = ApiError::dropped(&dropped, false).parts();
+                Self::lost(message).hint(hint).seen(Position::Trx(id))
+            }
+            Error::Lost(tx) => Self::lost(message).seen(tx),
+            Error::KeyReused(id) => Self::of(Code::IdempotencyKeyReused, message).seen(Position::Trx(id)),
+            Error::Undecided(at) => Self::of(Code::TransactionReplicationFailed, message).seen(at),
+            Error::Unconfirmed { id, source } => {
+                // Only the repetition of a request can find that the node lacks the result of its trx.
+                let repeated = matches!(*source, Error::Pruned { .. } | Error::NoResult(_));
+                let refusal = Self::from(*source).seen(Position::Trx(id));
+                if repeated {
+                    refusal.renamed(StatusCode::CONFLICT, Code::IdempotencyKeyReused.name())
+                } else {
+                    refusal.details(json!({ "transaction_id": id })).hint(OPEN)
+                }
+            }
+            Error::Pruned { first, .. } => Self::not_found(message).hint(PRUNED_TRX).pruned(first),
+            Error::NoResult(_) => Self::not_found(message)
+                .hint("it will not be executed again; ask a node that has the whole ledger for its status"),
+            Error::NotCurrent => Self::of(Code::NodeCannotHandleRequest, message)
+                .hint("nothing has changed; `quorate group status GROUP` shows what the group waits for"),
+            Error::Unreadable(at) => {
+                let hint = "a member reads the values written after the owner has approved it: `quorate group user add`";
+                Self::new(StatusCode::FORBIDDEN, "Unreadable", message, hint).seen(at)
+            }
+            Error::ProofShowsKey => forbidden(message, "use a token of a member: `quorate token create --member`"),
+            Error::EncryptedMap(_) => {
+                Self::input(message).hint("a cft group proves values of maps whose names begin with `public:`")
+            }
+            Error::NeverWritten => Self::not_found(message)
+                .hint("a cft group proves writes and deletions, but not that a key has never existed"),
+            Error::WritePruned { first } => Self::not_found(message)
+                .pruned(first)
+                .hint("ask a node that has the whole ledger, or write the value again"),
+            Error::Indexing => {
+                let hint = "ask again: each request goes on where the last one has stopped";
+                Self::new(StatusCode::SERVICE_UNAVAILABLE, "Indexing", message, hint)
+            }
+        }
     }
 }
 
@@ -200,8 +282,8 @@ impl From<AskError> for Refusal {
     fn from(error: AskError) -> Self {
         if let AskError::Command(CommandError::Unstored { trx_id, .. }) = &error {
             let details = trx_id.map(|id| json!({ "transaction_id": id }));
-            let open = Error::new(Code::TransactionReplicationFailed, error.to_string());
-            return Self { details, ..open.into() };
+            let open = Self::of(Code::TransactionReplicationFailed, error.to_string());
+            return Self { details, ..open };
         }
         let refusal = refusal_of(error.into());
         let code = match refusal.status {
@@ -220,7 +302,7 @@ pub fn refusal_of(error: ApiError) -> Refusal {
     let code = match status {
         StatusCode::BAD_REQUEST => return Refusal::input(message),
         StatusCode::PAYLOAD_TOO_LARGE => {
-            return Refusal::from(Error::new(Code::RequestBodyTooLarge, message)).cause(cause);
+            return Refusal::of(Code::RequestBodyTooLarge, message).cause(cause);
         }
         StatusCode::UNAUTHORIZED => "Unauthorized",
         StatusCode::FORBIDDEN => "Forbidden",

@@ -8,8 +8,6 @@
 //!
 //! The requests of a stream are independent, and the node may carry them out in any order.
 
-use std::collections::{HashMap, VecDeque};
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -18,25 +16,21 @@ use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::http::request::Parts;
 use quorate_ledger::ids::BlockId;
-use quorate_node::groups::cft::{CommandResult, ReplyChannel, patience, unanswered};
-use quorate_node::node::Hosted;
+use quorate_node::kv::{
+    Answer, Call, Code, Consistency, Error, Pipeline, Position, Terms, TxStatus, only_gets,
+};
 use quorate_p2p::budget::{ByteBudget, Purpose};
-use quorate_replica::cft::api::Command;
-use quorate_replica::kv::{Code, Consistency, Error, Wait};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
-use tokio::sync::{Semaphore, mpsc};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-use super::blocks::{self, ResultPermit};
 use super::key::redirection;
 use super::ops::{Encoding, Operation, Shown, Text, json_of, operations};
-use super::store::{Answer, Call, Position, Store, only_gets};
-use super::terms::{Terms, good_idempotency_key, good_timeout};
-use super::{Refusal, Served, status_name};
+use super::terms::{good_idempotency_key, good_timeout};
+use super::{Refusal, Served, Store};
+use crate::http::access::Authorization;
 use crate::http::download;
-use crate::limits::{MAX_BODY, MAX_OPENED_RESULTS, MAX_UNDER_WAY, MAX_UNSENT_BYTES};
+use crate::limits::{MAX_BODY, MAX_UNDER_WAY, MAX_UNSENT_BYTES};
 use crate::quorum::watch::{KeepAlive, close, dismiss, stopped};
 use crate::{ApiError, Context};
 
@@ -59,7 +53,7 @@ pub async fn open(
         let refusal = Refusal::input(error.body_text()).status(error.status());
         refusal.hint("open it as a websocket; POST /app/batch is for a single request")
     })?;
-    if store.pass.posts_to(store.group.id())
+    if store.caller.posts_to(store.group.id())
         && let Some(elsewhere) = redirection(&context, &store, &parts)
     {
         return Ok(elsewhere);
@@ -73,38 +67,18 @@ pub async fn open(
 async fn serve(context: Context, store: Store, mut pulse: KeepAlive, mut socket: WebSocket) {
     let budget = context.connections.budget();
     let mut stop = context.node.stop().subscribe();
-    let (line, mut outcomes) = mpsc::unbounded_channel();
-    let pass = store.pass.clone();
-    let mut desk = Dispatcher {
-        store,
-        line,
-        tasks: JoinSet::new(),
-        under_way: HashMap::new(),
-        next: 0,
-        unread: Bytes::new(),
-        permits: Arc::new(Semaphore::new(MAX_OPENED_RESULTS)),
-        decided: VecDeque::new(),
-        unsaid: Vec::new(),
-        budget: budget.clone(),
-    };
+    let pass = store.caller.clone();
+    let calls = Pipeline::new(store);
+    let mut desk =
+        Dispatcher { calls, unread: Bytes::new(), unsaid: Vec::new(), budget: budget.clone() };
     let mut look = interval(LOOK);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             () = std::future::ready(()), if desk.has_backlog() => pulse.heard(),
-            Some(batch) = outcomes.recv() => {
-                desk.answer(batch);
-                while let Ok(batch) = outcomes.try_recv() {
-                    desk.answer(batch);
-                }
-            }
-            Some(done) = desk.tasks.join_next() => {
-                let mut next = Some(done);
-                while let Some(done) = next {
-                    // Only the end of the runtime or a panic ends a task without an answer.
-                    let Ok(decided) = done else { return };
-                    desk.decided.push_back(decided);
-                    next = desk.tasks.try_join_next();
+            answered = desk.calls.collect() => {
+                if !answered {
+                    return;
                 }
             }
             message = socket.recv(), if !desk.is_full() && !desk.has_backlog() => match message {
@@ -124,7 +98,7 @@ async fn serve(context: Context, store: Store, mut pulse: KeepAlive, mut socket:
                 if !pass.still_holds(&context) {
                     return dismiss(socket).await;
                 }
-                desk.give_up(Instant::now());
+                desk.calls.give_up(Instant::now());
             }
             () = pulse.due() => {
                 // With so many requests in progress the node reads nothing, so this time does not
@@ -207,7 +181,7 @@ impl Request<'_> {
             idempotency: key.transpose()?,
             session,
         };
-        if only_gets(&ops) { Ok(terms.read(ops)) } else { terms.transaction(store, ops) }
+        Ok(if only_gets(&ops) { terms.read(ops) } else { terms.transaction(store, ops)? })
     }
 }
 
@@ -224,7 +198,7 @@ struct StreamAnswer {
     #[serde(serialize_with = "as_text")]
     transaction_id: Position,
     #[serde(skip_serializing_if = "Option::is_none")]
-    status: Option<&'static str>,
+    status: Option<TxStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
     block: Option<BlockId>,
     results: Vec<Shown>,
@@ -236,36 +210,12 @@ fn as_text<S: Serializer>(tx: &Position, serializer: S) -> Result<S::Ok, S::Erro
     serializer.collect_str(tx)
 }
 
-/// A request without an answer yet.
-struct PendingRequest {
-    id: u64,
-    encoding: Encoding,
-    wait: Wait,
-    limit: Duration,
-    until: Instant,
-}
-
-/// A completed request whose answer is not written yet.
-struct Decided {
-    id: u64,
-    encoding: Encoding,
-    answer: Result<Answer, Refusal>,
-    _permit: ResultPermit,
-}
-
 /// Takes the requests of a stream and collects the answers.
 struct Dispatcher {
-    store: Store,
-    /// Requests to a group with blocks. Each has a task that waits for its block.
-    tasks: JoinSet<Decided>,
-    line: ReplyChannel,
-    /// Requests to a `cft` group, by the number under which the service knows them.
-    under_way: HashMap<u64, PendingRequest>,
-    next: u64,
+    /// Each call has the id and the encoding of its request.
+    calls: Pipeline<Authorization, (u64, Encoding)>,
     /// The rest of the last message.
     unread: Bytes,
-    permits: Arc<Semaphore>,
-    decided: VecDeque<Decided>,
     /// Answers that have not been sent, one per line.
     unsaid: Vec<u8>,
     budget: ByteBudget,
@@ -273,30 +223,29 @@ struct Dispatcher {
 
 impl Dispatcher {
     fn is_full(&self) -> bool {
-        self.under_way.len() + self.tasks.len() >= MAX_UNDER_WAY
+        self.calls.in_progress() >= MAX_UNDER_WAY
     }
 
     fn has_backlog(&self) -> bool {
-        !self.unread.is_empty() || !self.decided.is_empty()
+        !self.unread.is_empty() || self.calls.has_decided()
     }
 
     /// Writes answers and reads requests, until there is enough to send. A line of a few bytes can
     /// have an answer of megabytes, so the node must not answer a whole message at once.
     fn work(&mut self) {
         while self.unsaid.len() < MAX_UNSENT_BYTES
-            && let Some(decided) = self.decided.pop_front()
+            && let Some(decided) = self.calls.pop()
         {
-            self.finish(decided.id, decided.encoding, decided.answer);
+            self.finish(decided.tag, decided.answer);
         }
         if !self.unread.is_empty() {
             self.take();
         }
     }
 
-    /// Reads requests, and gives them to the service.
+    /// Reads requests, and gives them to the group.
     fn take(&mut self) {
         let now = Instant::now();
-        let mut commands = Vec::new();
         let message = std::mem::take(&mut self.unread);
         let mut read = 0;
         for line in message.split_inclusive(|byte| *byte == b'\n') {
@@ -305,27 +254,15 @@ impl Dispatcher {
                 break;
             }
             read += line.len();
-            if line.iter().all(u8::is_ascii_whitespace) {
-                continue;
-            }
-            if let Some(command) = self.read(line.trim_ascii_end(), now) {
-                commands.push((self.next, command));
+            if !line.iter().all(u8::is_ascii_whitespace) {
+                self.read(line.trim_ascii_end(), now);
             }
         }
-        let Some(service) = self.store.group.service() else { return };
-        let numbers: Vec<u64> = commands.iter().map(|(number, _)| *number).collect();
-        if let Err((taken, error)) = service.submit(commands, &self.line) {
-            let error = Refusal::from(error);
-            for number in &numbers[taken..] {
-                let id = self.under_way.remove(number).map(|request| request.id);
-                self.refuse(id, &error);
-            }
-        }
+        self.calls.flush();
     }
 
-    /// Reads a request. For a `cft` group it returns the command, which has the number `next`. An
-    /// invalid request is answered at once.
-    fn read(&mut self, line: &[u8], now: Instant) -> Option<Command> {
+    /// Reads a request. An invalid one is answered at once.
+    fn read(&mut self, line: &[u8], now: Instant) {
         let request: Result<Request<'_>, Refusal> = json_of(line);
         let id = match &request {
             Ok(request) => Some(request.id),
@@ -335,55 +272,18 @@ impl Dispatcher {
         let read = request.and_then(|request| {
             if full {
                 let what = format!("more than {MAX_UNDER_WAY} requests are under way here");
-                return Err(Error::new(Code::TooManyPendingTransactions, what).into());
+                return Err(Refusal::of(Code::TooManyPendingTransactions, what));
             }
-            Ok((request.id, request.encoding, request.call(&self.store)?))
+            Ok(((request.id, request.encoding), request.call(self.calls.store())?))
         });
-        let (id, encoding, call) = match read {
-            Ok(read) => read,
-            Err(refusal) => {
-                self.refuse(id, &refusal);
-                return None;
-            }
-        };
-        if let Hosted::Group(group) = &self.store.group {
-            let (group, pass) = (Arc::clone(group), self.store.pass.clone());
-            let mut permit = ResultPermit::of(&self.permits);
-            self.tasks.spawn(async move {
-                let answer = blocks::call(&group, &pass, call, &mut permit).await;
-                Decided { id, encoding, answer, _permit: permit }
-            });
-            return None;
-        }
-        let (wait, limit, command) = (call.wait(), call.read_limit(), self.store.command(call));
-        let limit = limit.unwrap_or_else(|| patience(&command));
-        let until = now + limit;
-        self.next += 1;
-        self.under_way.insert(self.next, PendingRequest { id, encoding, wait, limit, until });
-        Some(command)
-    }
-
-    /// Collects the answers to completed requests.
-    fn answer(&mut self, outcomes: Vec<(u64, CommandResult)>) {
-        for (number, outcome) in outcomes {
-            // A request may be completed after it has already got an error for lack of an answer in
-            // time.
-            let Some(request) = self.under_way.remove(&number) else { continue };
-            let answer = outcome
-                .map_err(Refusal::from)
-                .and_then(|reply| Answer::of_reply(reply, request.wait));
-            let PendingRequest { id, encoding, .. } = request;
-            self.decided.push_back(Decided {
-                id,
-                encoding,
-                answer,
-                _permit: ResultPermit::default(),
-            });
+        match read {
+            Ok((tag, call)) => self.calls.push(tag, call, now),
+            Err(refusal) => self.refuse(id, &refusal),
         }
     }
 
-    fn finish(&mut self, id: u64, encoding: Encoding, answer: Result<Answer, Refusal>) {
-        match answer.and_then(|answer| answer_to(id, encoding, &answer)) {
+    fn finish(&mut self, (id, encoding): (u64, Encoding), answer: Result<Answer, Error>) {
+        match answer.map_err(Refusal::from).and_then(|answer| answer_to(id, encoding, &answer)) {
             Ok(answer) => {
                 let before = self.unsaid.len();
                 self.say(&answer);
@@ -395,15 +295,6 @@ impl Dispatcher {
                 }
             }
             Err(refusal) => self.refuse(Some(id), &refusal),
-        }
-    }
-
-    /// Answers requests that had no answer in time.
-    fn give_up(&mut self, now: Instant) {
-        let late = self.under_way.extract_if(|_, request| request.until <= now);
-        let late: Vec<PendingRequest> = late.map(|(_, request)| request).collect();
-        for PendingRequest { id, limit, .. } in late {
-            self.refuse(Some(id), &unanswered(limit).into());
         }
     }
 
@@ -428,6 +319,5 @@ impl Dispatcher {
 fn answer_to(id: u64, encoding: Encoding, answer: &Answer) -> Result<StreamAnswer, Refusal> {
     let Answer { at, status, block, replayed, .. } = *answer;
     let results = Shown::all(answer, encoding, status.is_some())?;
-    let status = status.map(status_name);
     Ok(StreamAnswer { id, transaction_id: at, status, block, results, replayed })
 }

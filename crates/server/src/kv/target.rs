@@ -1,4 +1,4 @@
-//! Finds the service to which a request goes.
+//! Finds the group to which a request goes.
 
 use std::sync::Arc;
 
@@ -6,13 +6,58 @@ use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use quorate_client::answers::error::Cause;
+use quorate_ledger::cft::stamp;
 use quorate_ledger::ids::GroupId;
+use quorate_ledger::proto::{MapWrite, TrxType};
+use quorate_node::groups::blocks::Group;
 use quorate_node::groups::cft::Service;
+use quorate_node::kv::{self, Caller};
 use quorate_node::node::{Hosted, Node};
+use quorate_replica::blocks::api::CommandError;
 
 use super::Refusal;
 use crate::Context;
+use crate::http::access::{Authorization, members};
 use crate::http::error::RECOVER;
+
+/// The maps of a request's group, with the rights of its caller.
+pub type Store = kv::Store<Authorization>;
+
+impl FromRequestParts<Context> for Store {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, context: &Context) -> Result<Self, Refusal> {
+        let path = RawPathParams::from_request_parts(parts, context).await;
+        let path = path.map_err(|error| Refusal::input(error.to_string()))?;
+        let gid = path.iter().find(|(name, _)| *name == "gid").map(|(_, id)| id);
+        let caller = parts.extensions.get::<Authorization>().expect("the guard has run").clone();
+        Ok(Self { group: hosted(context, gid)?, caller })
+    }
+}
+
+impl Caller for Authorization {
+    fn may_write(&self, group: GroupId) -> bool {
+        self.posts_to(group)
+    }
+
+    fn may_see_key(&self, group: GroupId) -> bool {
+        self.sees_key(group)
+    }
+
+    fn may_send(
+        &self,
+        group: &Group,
+        kind: TrxType,
+        writes: &[MapWrite],
+    ) -> Result<(), CommandError> {
+        members::check_sender(self, group, kind, writes)
+    }
+
+    fn stamp(&self) -> stamp::Caller {
+        let name = self.grant().map(|grant| grant.claims.name.as_str().into());
+        name.map_or(stamp::Caller::Local, stamp::Caller::Token)
+    }
+}
 
 /// A service, and the other parameters of the path.
 pub struct ServiceTarget {

@@ -1,5 +1,5 @@
-//! Reads the terms of a request, and makes a call of them. Single keys, lists, batches and streams all
-//! do that here, so a term means the same for each.
+//! Reads the terms of a request. Single keys, lists, batches and streams all do that here, so a term
+//! is written in the same way for each.
 
 use std::sync::Arc;
 
@@ -9,111 +9,51 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
 use percent_encoding::percent_decode_str;
 use quorate_ledger::state::Value;
-use quorate_replica::kv::{Code, Consistency, Error, Op, Wait};
+use quorate_node::kv::{Code, Consistency, IdempotencyKey, Op, Terms, Wait};
+use quorate_node::limits::MAX_IDEMPOTENCY_KEY;
+use quorate_replica::cft::limits::MAX_WAIT_MS;
 use serde::{Deserialize, Deserializer};
 
-use super::store::{Call, Mode, Position, Store, only_gets};
-use super::{COMMIT_WAIT_MS, IDEMPOTENCY, Refusal, SESSION, refusal_of};
-use crate::ApiError;
-use crate::limits::{MAX_IDEMPOTENCY_KEY, MAX_WAIT_MS};
+use super::{IDEMPOTENCY, Refusal, SESSION, Store};
 
-/// What a caller asks for besides its operations. `None` stands for the default of the group's kind.
-#[derive(Default)]
-pub struct Terms {
-    /// Whether the caller waits for the commit.
-    pub waits: Option<bool>,
-    pub timeout_ms: Option<u64>,
-    pub consistency: Option<Consistency>,
-    pub idempotency: Option<Vec<u8>>,
-    pub session: Option<Position>,
+/// The terms in the query and the headers of a request.
+///
+/// # Errors
+/// If one is invalid, or has two values.
+pub fn terms_of(store: &Store, parts: &Parts) -> Result<Terms, Refusal> {
+    let session = header(&parts.headers, SESSION)?.map(|value| {
+        str::from_utf8(value).ok().and_then(|text| store.position(text)).ok_or_else(|| {
+            let form = if store.has_blocks() { "or a block's number" } else { "(`view.seqno`)" };
+            wrong_header(format!("{SESSION} must be a transaction id {form}"))
+        })
+    });
+    Ok(Terms {
+        idempotency: idempotency_key(&parts.headers)?,
+        session: session.transpose()?,
+        ..of_query(parts.uri.query().unwrap_or_default())?
+    })
 }
 
-impl Terms {
-    /// The terms in the query and the headers of a request.
-    ///
-    /// # Errors
-    /// If one is invalid, or has two values.
-    pub fn of(store: &Store, parts: &Parts) -> Result<Self, Refusal> {
-        let session = header(&parts.headers, SESSION)?.map(|value| {
-            str::from_utf8(value).ok().and_then(|text| store.position(text)).ok_or_else(|| {
-                let form =
-                    if store.has_blocks() { "or a block's number" } else { "(`view.seqno`)" };
-                wrong_header(format!("{SESSION} must be a transaction id {form}"))
-            })
-        });
-        Ok(Self {
-            idempotency: idempotency_key(&parts.headers)?,
-            session: session.transpose()?,
-            ..Self::of_query(parts.uri.query().unwrap_or_default())?
-        })
-    }
-
-    fn of_query(query: &str) -> Result<Self, Refusal> {
-        let waits = match parameter(query, "wait")? {
-            None | Some("") => None,
-            Some("committed") => Some(true),
-            Some("response") => Some(false),
-            Some(_) => return Err(Refusal::parameter("wait must be `committed` or `response`")),
-        };
-        let timeout_ms = parameter(query, "timeout_ms")?;
-        let timeout_ms = timeout_ms.map(|text| good_timeout(text.parse().unwrap_or(u64::MAX)));
-        let consistency = match parameter(query, "consistency")? {
-            None => None,
-            Some("linearizable") => Some(Consistency::Linearizable),
-            Some("committed") => Some(Consistency::Committed),
-            Some("local") => Some(Consistency::Local),
-            Some(_) => {
-                let message = "consistency must be `linearizable`, `committed` or `local`";
-                return Err(Refusal::parameter(message));
-            }
-        };
-        Ok(Self { waits, timeout_ms: timeout_ms.transpose()?, consistency, ..Self::default() })
-    }
-
-    /// When the caller wants its answer. `waits` tells whether it waits for the commit by default.
-    pub fn wait(&self, waits: bool) -> Wait {
-        if self.waits.unwrap_or(waits) {
-            Wait::Committed { timeout_ms: self.timeout_ms.unwrap_or(COMMIT_WAIT_MS) }
-        } else {
-            Wait::Response
-        }
-    }
-
-    /// The consistency of a read. A caller that waits for the commit must see nothing that an election
-    /// can undo.
-    pub fn read_level(&self) -> Option<Consistency> {
-        match (self.consistency, self.waits) {
-            (Some(Consistency::Local), Some(true)) => Some(Consistency::Committed),
-            (level, _) => level,
-        }
-    }
-
-    /// The call for operations that only read.
-    pub fn read(self, ops: Vec<Op>) -> Call {
-        let mode = Mode::Read(self.read_level());
-        Call { ops, mode, session: self.session, timeout_ms: self.timeout_ms }
-    }
-
-    /// The call for operations as one transaction.
-    ///
-    /// # Errors
-    /// 403 if they write and the caller may only read; 400 if the terms contradict each other.
-    pub fn transaction(self, store: &Store, ops: Vec<Op>) -> Result<Call, Refusal> {
-        let writes = !only_gets(&ops);
-        if writes && !store.pass.posts_to(store.group.id()) {
-            let error = ApiError::forbidden("this token may only read");
-            return Err(refusal_of(error.hint("send gets alone, or use a token of the role post")));
-        }
-        // What a transaction has seen is final, and was the latest state, only after its commit.
-        let needs_commit = self.consistency.is_some_and(|level| level != Consistency::Local);
-        if needs_commit && self.waits == Some(false) {
-            let message = "a write with this `consistency` cannot have `wait=response`";
+fn of_query(query: &str) -> Result<Terms, Refusal> {
+    let waits = match parameter(query, "wait")? {
+        None | Some("") => None,
+        Some("committed") => Some(true),
+        Some("response") => Some(false),
+        Some(_) => return Err(Refusal::parameter("wait must be `committed` or `response`")),
+    };
+    let timeout_ms = parameter(query, "timeout_ms")?;
+    let timeout_ms = timeout_ms.map(|text| good_timeout(text.parse().unwrap_or(u64::MAX)));
+    let consistency = match parameter(query, "consistency")? {
+        None => None,
+        Some("linearizable") => Some(Consistency::Linearizable),
+        Some("committed") => Some(Consistency::Committed),
+        Some("local") => Some(Consistency::Local),
+        Some(_) => {
+            let message = "consistency must be `linearizable`, `committed` or `local`";
             return Err(Refusal::parameter(message));
         }
-        let wait = self.wait(needs_commit || store.has_blocks());
-        let mode = Mode::Write { idempotency: self.idempotency.filter(|_| writes), wait };
-        Ok(Call { ops, mode, session: self.session, timeout_ms: self.timeout_ms })
-    }
+    };
+    Ok(Terms { waits, timeout_ms: timeout_ms.transpose()?, consistency, ..Terms::default() })
 }
 
 /// The names and values of a query, as they are written.
@@ -143,7 +83,7 @@ fn header<'a>(headers: &'a HeaderMap, name: &'static str) -> Result<Option<&'a [
 }
 
 fn wrong_header(message: impl Into<String>) -> Refusal {
-    Error::new(Code::InvalidHeaderValue, message).into()
+    Refusal::of(Code::InvalidHeaderValue, message)
 }
 
 /// When a caller that asks about a transaction wants its answer: at once, unless it says otherwise.
@@ -151,7 +91,7 @@ fn wrong_header(message: impl Into<String>) -> Refusal {
 /// # Errors
 /// If a term is invalid.
 pub fn wait_of(query: &str) -> Result<Wait, Refusal> {
-    Ok(Terms::of_query(query)?.wait(false))
+    Ok(of_query(query)?.wait(false))
 }
 
 /// Checks a `timeout_ms`.
@@ -169,7 +109,7 @@ pub fn good_timeout(timeout_ms: u64) -> Result<u64, Refusal> {
 ///
 /// # Errors
 /// If it is invalid, or there are two.
-pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<Vec<u8>>, Refusal> {
+pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<IdempotencyKey>, Refusal> {
     header(headers, IDEMPOTENCY)?.map(good_idempotency_key).transpose()
 }
 
@@ -177,13 +117,12 @@ pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<Vec<u8>>, Refusal> 
 ///
 /// # Errors
 /// If it is empty, too long, or has other than visible characters.
-pub fn good_idempotency_key(bytes: &[u8]) -> Result<Vec<u8>, Refusal> {
-    if (1..=MAX_IDEMPOTENCY_KEY).contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_graphic) {
-        return Ok(bytes.to_vec());
-    }
-    Err(wrong_header(format!(
-        "Idempotency-Key must be 1 to {MAX_IDEMPOTENCY_KEY} visible characters"
-    )))
+pub fn good_idempotency_key(bytes: &[u8]) -> Result<IdempotencyKey, Refusal> {
+    IdempotencyKey::new(bytes).ok_or_else(|| {
+        wrong_header(format!(
+            "Idempotency-Key must be 1 to {MAX_IDEMPOTENCY_KEY} visible characters"
+        ))
+    })
 }
 
 /// What a key must have before a write: a value, or `Some(None)` for none. `None` is no condition.

@@ -12,14 +12,12 @@ use crate::quorum::pubqueue::why_dropped;
 /// Header of a list from a ledger that lacks its first blocks. Its value is their range, such as `1-255`.
 pub const MISSING: HeaderName = HeaderName::from_static("quorate-missing");
 
-/// The first block that this node has.
-pub fn first_block(group: &Group) -> u64 {
-    group.live().status.first.0
-}
+/// What to do about a trx in one of the blocks that this node lacks.
+pub const PRUNED_TRX: &str = "the transaction is in a final block, so do not send it again; another node or the archive has that block";
 
 /// Adds [`MISSING`] to a list, if this node lacks blocks.
 pub fn note(group: &Group, mut list: Response) -> Response {
-    if let first @ 2.. = first_block(group) {
+    if let first @ 2.. = group.first_block() {
         let range = HeaderValue::try_from(format!("1-{}", first - 1)).expect("it is visible");
         list.headers_mut().insert(MISSING, range);
     }
@@ -28,9 +26,8 @@ pub fn note(group: &Group, mut list: Response) -> Response {
 
 /// The error for a trx in one of the blocks that this node lacks.
 pub fn pruned_trx(group: &Group, id: TrxId) -> ApiError {
-    ApiError::pruned(&format!("the block of transaction {id}"), first_block(group)).hint(
-        "the transaction is in a final block, so do not send it again; another node or the archive has that block",
-    )
+    ApiError::pruned(&format!("the block of transaction {id}"), group.first_block())
+        .hint(PRUNED_TRX)
 }
 
 /// The error for a trx that no block of this node has.
@@ -38,7 +35,7 @@ pub async fn trx(group: &Group, id: TrxId) -> ApiError {
     if let Some(dropped) = why_dropped(group, id).await {
         return dropped;
     }
-    let first = first_block(group);
+    let first = group.first_block();
     if first <= 1 {
         return ApiError::no_trx();
     }
@@ -56,7 +53,7 @@ pub async fn trx(group: &Group, id: TrxId) -> ApiError {
 
 /// The error for a block that this node does not have.
 pub fn block(group: &Group, id: BlockId) -> ApiError {
-    match first_block(group) {
+    match group.first_block() {
         first if (1..first).contains(&id.0) => ApiError::pruned(&format!("block {}", id.0), first),
         _ => ApiError::missing("Block not found"),
     }

@@ -439,7 +439,7 @@ pub async fn write(
     let part = |title: String, writes| ParallelPart { title, writes: Some(writes) };
     let main = match (entries(&input, "main")?, &group) {
         (Some(batch), Hosted::Group(group)) => {
-            Some(crate::kv::match_conditions(group, batch).await?)
+            Some(quorate_node::kv::match_conditions(group, batch).await?)
         }
         (main, _) => main,
     };

@@ -13,6 +13,7 @@ use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::result::TrxResult;
 use quorate_node::groups::AskError;
 use quorate_node::groups::blocks::Group;
+use quorate_node::kv::idempotency;
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::blocks::query::search::{FoundPost, SearchCriteria};
 use serde_json::{Value, json};
@@ -23,7 +24,7 @@ use crate::http::input::{Params, PostRequest};
 use crate::kv::{REPLAYED, Refusal, idempotency_key};
 use crate::limits::MAX_POST;
 use crate::limits::TIMEOUT;
-use crate::own::{idempotency, missing};
+use crate::own::missing;
 use crate::{ApiError, Context};
 
 /// How long a post waits for the disk. It ends before the request does, so that the error has the id.

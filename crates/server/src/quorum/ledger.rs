@@ -134,7 +134,7 @@ pub async fn written(
             "block_id": written.header.id,
             "writes": written.writes.len(),
         }))),
-        Err(AskError::Query(QueryError::NotFound(_))) if id.0 < missing::first_block(&group) => {
+        Err(AskError::Query(QueryError::NotFound(_))) if id.0 < group.first_block() => {
             Err(missing::block(&group, id))
         }
         Err(AskError::Query(QueryError::NotFound("write set"))) => Err(ApiError::missing(

@@ -51,7 +51,7 @@ impl Waiters {
 }
 
 /// A caller's registration for the end of one trx.
-pub struct Awaited<'a> {
+pub(crate) struct Awaited<'a> {
     waiters: &'a Waiters,
     id: String,
     /// `None` only during the drop.
@@ -60,7 +60,7 @@ pub struct Awaited<'a> {
 
 impl Awaited<'_> {
     /// Returns when the trx is ordered or dropped; `None` at the deadline, or if the group stops.
-    pub async fn until(&mut self, deadline: Instant) -> Option<Progress> {
+    pub(crate) async fn until(&mut self, deadline: Instant) -> Option<Progress> {
         let end = self.end.as_mut()?;
         timeout_at(deadline, end.changed()).await.ok()?.ok()?;
         end.borrow().clone()
@@ -79,7 +79,7 @@ impl Drop for Awaited<'_> {
 
 impl Group {
     /// Registers for a later end of a trx. Register before you submit the trx or look it up.
-    pub fn await_trx(&self, id: TrxId) -> Result<Awaited<'_>, AskError> {
+    pub(crate) fn await_trx(&self, id: TrxId) -> Result<Awaited<'_>, AskError> {
         let (waiters, id) = (&self.port.waiters, id.to_string());
         let mut waiting = waiters.trxs.lock();
         if waiting.len() >= MAX_AWAITED_TRXS {
@@ -90,7 +90,11 @@ impl Group {
     }
 
     /// How far a trx has come when it ends, or else at the deadline.
-    pub async fn progress(&self, id: TrxId, deadline: Instant) -> Result<Progress, AskError> {
+    pub(crate) async fn progress(
+        &self,
+        id: TrxId,
+        deadline: Instant,
+    ) -> Result<Progress, AskError> {
         let mut awaited = self.await_trx(id)?;
         Ok(match self.read(move |ledger| ledger.progress(id)).await? {
             open @ (Progress::Unknown | Progress::Waiting(_)) => {
@@ -101,7 +105,7 @@ impl Group {
     }
 
     /// Waits for a block. Returns whether this node has it by the deadline.
-    pub async fn reaches(&self, block: BlockId, deadline: Instant) -> bool {
+    pub(crate) async fn reaches(&self, block: BlockId, deadline: Instant) -> bool {
         let mut moved = self.port.waiters.head.subscribe();
         timeout_at(deadline, moved.wait_for(|()| self.live().status.head >= block)).await.is_ok()
     }

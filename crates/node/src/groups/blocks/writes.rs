@@ -25,12 +25,12 @@ fn now_ns() -> i64 {
 
 impl Group {
     /// A random id for a trx of this node's member.
-    pub fn fresh_id(&self) -> TrxId {
+    pub(crate) fn fresh_id(&self) -> TrxId {
         self.author.fresh_id(&mut rand::rng(), now_ns())
     }
 
     /// Signs a MAP_WRITE trx of this node's member. Returns when it is durable on this node.
-    pub async fn write_maps(&self, id: TrxId, payload: &[u8]) -> Result<(), AskError> {
+    pub(crate) async fn write_maps(&self, id: TrxId, payload: &[u8]) -> Result<(), AskError> {
         self.port.check_room()?;
         let draft =
             self.author.draft(&mut rand::rng(), now_ns(), TrxType::MapWrite, payload, &[])?;
@@ -44,8 +44,16 @@ impl Group {
         self.order_draft(draft.with_id(id), false).await.map(drop)
     }
 
+    /// The first block that this node has.
+    pub fn first_block(&self) -> u64 {
+        self.live().status.first.0
+    }
+
     /// What each trx of a block has written; `None` if this node has not stored that.
-    pub async fn writes_of(&self, id: BlockId) -> Result<Option<Arc<BlockWrites>>, AskError> {
+    pub(crate) async fn writes_of(
+        &self,
+        id: BlockId,
+    ) -> Result<Option<Arc<BlockWrites>>, AskError> {
         let mut decoded = self.port.decoded.lock().await;
         if let Some((_, writes)) = decoded.iter().find(|(block, _)| *block == id) {
             return Ok(Some(Arc::clone(writes)));

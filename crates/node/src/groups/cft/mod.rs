@@ -42,8 +42,9 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
 
 use self::cleanup::Cleanup;
+pub use self::worker::Ledger;
 use self::worker::{CftWorker, CommandAnswer};
-pub use self::worker::{CommandResult, Ledger, ReplyChannel};
+pub(crate) use self::worker::{CommandResult, ReplyChannel};
 use crate::groups::{Busy, Class, Host};
 use crate::keystore::GroupKeys;
 use crate::stream::index::SharedIndex;
@@ -297,7 +298,7 @@ impl Service {
     ///
     /// # Errors
     /// How many commands were accepted, and why the others were not.
-    pub fn submit(
+    pub(crate) fn submit(
         &self,
         commands: Vec<(u64, Command)>,
         line: &ReplyChannel,
@@ -382,7 +383,7 @@ pub fn member_change(add: &[NodeId], remove: &[NodeId]) -> Result<MemberChange, 
 
 /// How long a caller waits for the answer to a command: [`ANSWER`], and the time for which the
 /// command asks to wait.
-pub fn patience(command: &Command) -> Duration {
+pub(crate) fn patience(command: &Command) -> Duration {
     match command {
         Command::Write { wait: Wait::Committed { timeout_ms }, .. }
         | Command::Await { timeout_ms, .. } => ANSWER + Duration::from_millis(*timeout_ms),
@@ -391,7 +392,7 @@ pub fn patience(command: &Command) -> Duration {
 }
 
 /// The error for a command that had no answer in time.
-pub fn unanswered(limit: Duration) -> Error {
+pub(crate) fn unanswered(limit: Duration) -> Error {
     let message = format!("no answer within {} s", limit.as_secs());
     Error::new(Code::TransactionReplicationFailed, message)
 }

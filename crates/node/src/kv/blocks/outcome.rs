@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_client::answers::error::Cause;
+use quorate_client::answers::kv::{BlockRange, TransactionStatus};
 use quorate_ledger::block::Block;
 use quorate_ledger::changes::{Before, BlockWrites};
 use quorate_ledger::ids::{BlockId, TrxId};
@@ -11,22 +11,15 @@ use quorate_ledger::proto::MapWriteOp;
 use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::Value;
 use quorate_ledger::trx::read_map_writes;
-use quorate_node::groups::AskError;
-use quorate_node::groups::blocks::Group;
-use quorate_replica::blocks::api::CommandError;
-use quorate_replica::blocks::dropped::Dropped;
 use quorate_replica::blocks::query::progress::Progress;
-use quorate_replica::cft::api::TxStatus;
 use quorate_replica::cft::limits::MAX_RESULTS;
 use quorate_replica::executor::writers::authority;
-use quorate_replica::kv::{Code, Error, Op, OpResult, Wait};
-use serde_json::json;
+use quorate_replica::kv::{Op, OpResult, Wait};
 
-use super::{deadline, read, values};
-use crate::ApiError;
-use crate::kv::store::{Content, Found};
-use crate::kv::{Refusal, status_name};
-use crate::own::missing;
+use super::{read, values};
+use crate::groups::AskError;
+use crate::groups::blocks::Group;
+use crate::kv::{Content, Error, Found, TxStatus, deadline};
 
 /// The result of an ordered trx.
 enum Effect {
@@ -36,25 +29,7 @@ enum Effect {
     Refused(Reason),
 }
 
-/// The error for an ordered trx whose result this node lacks.
-fn unknown(id: impl std::fmt::Display) -> Refusal {
-    Refusal::not_found(format!("transaction {id} is in a block whose results this node lacks"))
-        .hint("it will not be executed again; ask a node that has the whole ledger for its status")
-}
-
-/// The error for a trx in one of the blocks that this node lacks.
-pub fn pruned(group: &Group, id: TrxId) -> Refusal {
-    let (_, message, hint) = missing::pruned_trx(group, id).parts();
-    Refusal::not_found(message).hint(hint).pruned(missing::first_block(group))
-}
-
-/// The error for a write that this node has dropped.
-pub fn dropped(dropped: &Dropped) -> Refusal {
-    let (_, message, hint) = ApiError::dropped(dropped, false).parts();
-    Refusal::lost(message).hint(hint)
-}
-
-async fn effect(group: &Group, block: &Block, place: usize) -> Result<Effect, Refusal> {
+async fn effect(group: &Group, id: TrxId, block: &Block, place: usize) -> Result<Effect, Error> {
     match block.results.get(place) {
         Some(TrxResult::Done) => return Ok(Effect::Done),
         Some(TrxResult::ConditionFailed { write }) => {
@@ -70,48 +45,43 @@ async fn effect(group: &Group, block: &Block, place: usize) -> Result<Effect, Re
     {
         return Ok(Effect::Done);
     }
-    let writes = group.writes_of(block.header.id).await?.ok_or_else(|| unknown(&trx.trx_id))?;
+    let writes = group.writes_of(block.header.id).await?.ok_or(Error::NoResult(id))?;
     let wrote = writes.authors.iter().any(|author| author.trx == trx.trx_id);
     Ok(if wrote { Effect::Done } else { Effect::ConditionFailed(None) })
 }
 
 /// Checks that the trx of these operations has taken effect.
-///
-/// # Errors
-/// 412 if a condition has failed, 403 if a rule has refused it.
 pub async fn require_effect(
     group: &Arc<Group>,
     ops: &[Op],
+    id: TrxId,
     block: &Block,
     place: usize,
-) -> Result<(), Refusal> {
-    let details =
-        || json!({ "transaction_id": block.trxs[place].trx_id, "block": block.header.id });
-    match effect(group, block, place).await? {
+) -> Result<(), Error> {
+    let (effect, block) = (effect(group, id, block, place).await?, block.header.id);
+    match effect {
         Effect::Done => Ok(()),
         Effect::Refused(Reason::NotAWriter) => {
             let (_, view) = group.read(|ledger| ledger.committee()).await?;
             let authority = authority(&group.descriptor().owner, &view);
-            let why =
-                format!("a new rule has kept this member from writing; {authority} can allow it");
-            Err(Refusal::from(AskError::from(CommandError::NotAWriter(why))).details(details()))
+            Err(Error::NotAWriter { id, block, authority })
         }
-        Effect::Refused(reason) => Err(Refusal::lost(reason.to_string()).details(details())),
+        Effect::Refused(reason) => Err(Error::NoEffect { id, block, reason }),
         Effect::ConditionFailed(entry) => {
-            let mut details = details();
+            let mut current = None;
             if let [Op::CompareAndSet { map, key, .. }] = ops {
                 let get = vec![Op::Get { map: Arc::clone(map), key: key.clone() }];
-                if let Ok(answer) = read(group, get).await
-                    && let [Found::Value(current)] = answer.results.as_slice()
+                if let Ok(mut answer) = read(group, get).await
+                    && let Some(Found::Value(value)) = answer.results.pop()
                 {
-                    current.show(&mut details, "current");
+                    current = Some(value);
                 }
             }
             let message = match entry.and_then(|entry| operation_of(ops, entry)) {
                 Some(at) => format!("the comparison of operation {at} failed"),
                 None => "a comparison failed".to_owned(),
             };
-            Err(Refusal::from(Error::new(Code::PreconditionFailed, message)).details(details))
+            Err(Error::ConditionFailed { message, ordered: Some((id, block)), current })
         }
     }
 }
@@ -125,41 +95,36 @@ fn operation_of(ops: &[Op], entry: u16) -> Option<usize> {
     })
 }
 
-/// `GET /app/tx`. A trx is `Committed` only if it has taken effect.
-pub async fn status(group: &Group, id: &str, wait: Wait) -> Result<serde_json::Value, Refusal> {
-    let id = TrxId::from_canonical(id).ok_or_else(|| {
-        Refusal::parameter("transaction_id must be a UUID in this group")
-            .cause(Cause::InvalidTransactionId)
-    })?;
-    let mut shown = json!({ "transaction_id": id });
+/// See [`Store::status`](crate::kv::Store::status).
+pub async fn status(group: &Group, id: TrxId, wait: Wait) -> Result<TransactionStatus, Error> {
+    let mut found = TransactionStatus::new(id.to_string(), TxStatus::Invalid);
     let timeout_ms = if let Wait::Committed { timeout_ms } = wait { timeout_ms } else { 0 };
-    let (status, reason) = match group.progress(id, deadline(Some(timeout_ms))).await? {
+    match group.progress(id, deadline(Some(timeout_ms))).await? {
         Progress::Unknown => {
+            found.status = TxStatus::Unknown;
             // A node that has joined with a state does not know the ids of all earlier blocks.
-            if let first @ 2.. = missing::first_block(group) {
-                shown["missing"] = json!({ "first": 1, "last": first - 1 });
+            if let first @ 2.. = group.first_block() {
+                found.missing = Some(BlockRange { first: 1, last: first - 1 });
             }
-            (TxStatus::Unknown, None)
         }
-        Progress::Waiting(_) => (TxStatus::Pending, None),
-        Progress::Pruned => return Err(pruned(group, id)),
+        Progress::Waiting(_) => found.status = TxStatus::Pending,
+        Progress::Pruned => return Err(Error::Pruned { id, first: group.first_block() }),
         Progress::Dropped(dropped) => {
-            (TxStatus::Invalid, Some(json!(quorate_node::dropped::code(&dropped))))
+            found.reason = Some(crate::dropped::code(&dropped).to_owned())
         }
         Progress::Ordered(block, place) => {
-            shown["block"] = json!(block.header.id);
-            match effect(group, &block, place).await? {
-                Effect::Done => (TxStatus::Committed, None),
-                Effect::ConditionFailed(_) => (TxStatus::Invalid, Some(json!("condition_failed"))),
-                Effect::Refused(reason) => (TxStatus::Invalid, Some(json!(reason))),
+            found.block = Some(block.header.id.0);
+            match effect(group, id, &block, place).await? {
+                Effect::Done => found.status = TxStatus::Committed,
+                Effect::ConditionFailed(_) => found.reason = Some("condition_failed".to_owned()),
+                // Only its serialized form has the name of a reason.
+                Effect::Refused(reason) => {
+                    found.reason = serde_json::json!(reason).as_str().map(str::to_owned)
+                }
             }
         }
-    };
-    shown["status"] = status_name(status).into();
-    if let Some(reason) = reason {
-        shown["reason"] = reason;
     }
-    Ok(shown)
+    Ok(found)
 }
 
 /// Values by map and key; `None` for an absent key.
@@ -172,7 +137,7 @@ pub async fn results(
     ops: &[Op],
     block: BlockId,
     trx: &str,
-) -> Result<Vec<Found>, Refusal> {
+) -> Result<Vec<Found>, Error> {
     if !ops.iter().any(|op| matches!(op, Op::Get { .. })) {
         return Ok(ops.iter().map(|_| Found::Done).collect());
     }

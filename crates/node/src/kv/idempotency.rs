@@ -1,4 +1,4 @@
-//! Idempotency keys in `poa` and `bft` groups. A key determines the id of a trx, and a ledger has each id
+//! Idempotency keys. In a `poa` or `bft` group a key determines the id of a trx, and a ledger has each id
 //! once. Posts and writes to maps share these ids, and the clients compute them, too.
 
 use quorate_ledger::ids::TrxId;
@@ -7,8 +7,29 @@ use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::executor::Refusal;
 use quorate_replica::kv::{Code, Error};
 
-use quorate_node::groups::AskError;
-use quorate_node::groups::blocks::Group;
+use crate::groups::AskError;
+use crate::groups::blocks::Group;
+use crate::limits::MAX_IDEMPOTENCY_KEY;
+
+/// Names a write that must take effect only once.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct IdempotencyKey(pub(super) Vec<u8>);
+
+impl IdempotencyKey {
+    /// `None` unless the key has 1 to [`MAX_IDEMPOTENCY_KEY`] visible ASCII characters.
+    pub fn new(key: &[u8]) -> Option<Self> {
+        let fits = (1..=MAX_IDEMPOTENCY_KEY).contains(&key.len());
+        (fits && key.iter().all(u8::is_ascii_graphic)).then(|| Self(key.to_vec()))
+    }
+}
+
+impl std::ops::Deref for IdempotencyKey {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0
+    }
+}
 
 /// The id for the trx of a request: that of its key, which is the same at all nodes, or else a random one.
 pub fn trx_id(group: &Group, key: Option<&[u8]>) -> TrxId {

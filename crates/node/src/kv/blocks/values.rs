@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_client::answers::error::Cause;
 use quorate_crypto::cipher::OVERHEAD;
 use quorate_crypto::recipient::EncryptPublicKey;
 use quorate_ledger::group::Encryption;
@@ -13,13 +12,12 @@ use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use quorate_ledger::sealed::{self, is_encrypted};
 use quorate_ledger::state::{State, Value};
 use quorate_ledger::trx::{Limits, MAX_MAP_WRITES, decrypt_payload, read_map_writes};
-use quorate_node::groups::AskError;
-use quorate_node::groups::blocks::Group;
-use quorate_replica::kv::{Code, Error, Op, OpResult};
+use quorate_replica::kv::{Code, Op, OpResult};
 
 use super::is_system;
-use crate::kv::Refusal;
-use crate::kv::store::{Content, Found};
+use crate::groups::AskError;
+use crate::groups::blocks::Group;
+use crate::kv::{Content, Error, Found};
 
 fn is_private(group: &Group) -> bool {
     group.descriptor().encryption == Encryption::Private
@@ -102,16 +100,14 @@ pub fn entries_of(op: &Op) -> Vec<MapWrite> {
 ///
 /// # Errors
 /// If they are too many, or write to a map of the system.
-pub fn entries(ops: &[Op]) -> Result<Vec<MapWrite>, Refusal> {
+pub fn entries(ops: &[Op]) -> Result<Vec<MapWrite>, Error> {
     let entries: Vec<MapWrite> = ops.iter().flat_map(entries_of).collect();
     if let Some(entry) = entries.iter().find(|entry| is_system(&entry.map)) {
-        return Err(
-            Refusal::reserved(&entry.map).hint("use a map whose name does not begin with quorate.")
-        );
+        return Err(Error::SystemMap(entry.map.clone()));
     }
     if entries.len() > MAX_MAP_WRITES {
         let message = format!("a transaction of this group has at most {MAX_MAP_WRITES} writes");
-        return Err(Error::new(Code::RequestBodyTooLarge, message).into());
+        return Err(Error::new(Code::RequestBodyTooLarge, message));
     }
     Ok(entries)
 }
@@ -127,8 +123,8 @@ pub struct Sealed {
 /// Encrypts the values and conditions of entries.
 ///
 /// # Errors
-/// 413 if they do not fit into a trx.
-pub async fn seal(group: &Arc<Group>, plain: &Arc<Vec<MapWrite>>) -> Result<Sealed, Refusal> {
+/// If they do not fit into a trx.
+pub async fn seal(group: &Arc<Group>, plain: &Arc<Vec<MapWrite>>) -> Result<Sealed, Error> {
     let private = is_private(group);
     let needs_state =
         |entry: &MapWrite| is_encrypted(&entry.map) && (private || entry.expected.is_some());
@@ -149,7 +145,7 @@ fn seal_in(
     state: &State,
     readers: &[String],
     plain: &[MapWrite],
-) -> Result<Sealed, Refusal> {
+) -> Result<Sealed, Error> {
     let readers = readers.iter().filter_map(|reader| reader.parse().ok());
     let readers: BTreeSet<EncryptPublicKey> =
         readers.chain([group.keys().encrypt.public()]).collect();
@@ -181,19 +177,8 @@ fn seal_in(
         // Protobuf encodes a list as its elements in a row, so the work can stop at the limit.
         out.payload.extend(MapWriteBatch { entries: vec![entry] }.encode_to_vec());
         if out.payload.len() + OVERHEAD > Limits::REFERENCE.data {
-            let message = format!(
-                "the keys, values and conditions of a transaction of this group have at most {} KiB, \
-                 encrypted",
-                Limits::REFERENCE.data / 1024
-            );
-            let refusal = Refusal::from(Error::new(Code::RequestBodyTooLarge, message));
-            if plain.iter().all(|write| write.expected.is_none()) {
-                return Err(refusal);
-            }
-            return Err(refusal.cause(Cause::ConditionTooLarge).hint(
-                "the transaction holds each expected value, too: keep a version of a large value under \
-                 a second key, and compare that in a batch",
-            ));
+            let conditions = plain.iter().any(|write| write.expected.is_some());
+            return Err(Error::TooLarge { limit_kib: Limits::REFERENCE.data / 1024, conditions });
         }
     }
     Ok(out)

@@ -1,13 +1,11 @@
-//! The key-value API over a `poa` or `bft` group. A read uses the certified state of this node. A
+//! Calls to a `poa` or `bft` group. A read uses the certified state of this node. A
 //! write is a MAP_WRITE trx of its member, and counts as done only in a certified block.
 
 mod outcome;
 mod values;
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use axum::http::StatusCode;
 use prost::Message as _;
 use quorate_ledger::block::Block;
 use quorate_ledger::ccf::maps::is_reserved;
@@ -15,36 +13,28 @@ use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use quorate_ledger::state::SYSTEM;
 use quorate_ledger::trx::MARKERS;
-use quorate_node::groups::AskError;
-use quorate_node::groups::blocks::Group;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::progress::Progress;
-use quorate_replica::cft::api::TxStatus;
 use quorate_replica::cft::{check_ops, read_state};
-use quorate_replica::kv::{Code, Consistency, Error, Op, Wait};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 pub use self::outcome::status;
 pub use self::values::{match_conditions, open};
-use super::store::{Answer, Call, Mode, Position};
-use super::{COMMIT_WAIT_MS, Refusal, refusal_of};
-use crate::ApiError;
-use crate::http::access::{Authorization, members};
-use crate::http::error::leaves_open;
-use crate::own::idempotency;
+use super::call::Mode;
+use super::{
+    Answer, Call, Caller, Code, Consistency, Error, Op, Position, TxStatus, Wait, deadline,
+    idempotency,
+};
+use crate::groups::AskError;
+use crate::groups::blocks::Group;
 
 /// Whether only the group itself writes this map.
 pub fn is_system(map: &str) -> bool {
     map.starts_with(SYSTEM) || is_reserved(map)
 }
 
-/// When a caller that names this `timeout_ms` stops waiting.
-pub fn deadline(timeout_ms: Option<u64>) -> Instant {
-    Instant::now() + Duration::from_millis(timeout_ms.unwrap_or(COMMIT_WAIT_MS))
-}
-
-/// Limits how many calls of one stream hold decrypted values. A call takes a permit just before it reads
+/// Limits how many calls of one pipeline hold decrypted values. A call takes a permit just before it reads
 /// values, so one that waits for a block keeps no other waiting. The default has no limit.
 #[derive(Default)]
 pub struct ResultPermit {
@@ -68,37 +58,34 @@ impl ResultPermit {
 /// Carries out a call. The caller keeps `permit` as long as the answer.
 pub async fn call(
     group: &Arc<Group>,
-    pass: &Authorization,
+    caller: &dyn Caller,
     call: Call,
     permit: &mut ResultPermit,
-) -> Result<Answer, Refusal> {
+) -> Result<Answer, Error> {
     let Call { ops, mode, session, timeout_ms } = call;
     let deadline = deadline(timeout_ms);
     check_ops(&ops, matches!(mode, Mode::Read(_)), None)?;
     match mode {
         Mode::Read(consistency) => {
-            catch_up(group, pass, consistency, session, deadline).await?;
+            catch_up(group, caller, consistency, session, deadline).await?;
             permit.take().await;
             read(group, ops).await
         }
         Mode::Write { idempotency, wait } => {
-            catch_up(group, pass, None, session, deadline).await?;
-            write(group, pass, &ops, idempotency.as_deref(), (wait, deadline), permit).await
+            catch_up(group, caller, None, session, deadline).await?;
+            write(group, caller, &ops, idempotency.as_deref(), (wait, deadline), permit).await
         }
     }
 }
 
 /// Waits until this node's state is as recent as a caller asks for.
-///
-/// # Errors
-/// 503 if that takes too long; 403 if the caller may not order a barrier.
 pub async fn catch_up(
     group: &Group,
-    pass: &Authorization,
+    caller: &dyn Caller,
     consistency: Option<Consistency>,
     session: Option<Position>,
     deadline: Instant,
-) -> Result<(), Refusal> {
+) -> Result<(), Error> {
     let reached = match session {
         Some(Position::Block(block)) => group.reaches(block, deadline).await,
         Some(Position::Trx(id)) => {
@@ -108,15 +95,13 @@ pub async fn catch_up(
     };
     if !reached {
         let message = "this node has not reached the block or transaction of the session";
-        return Err(Error::new(Code::NodeCannotHandleRequest, message).into());
+        return Err(Error::new(Code::NodeCannotHandleRequest, message));
     }
     if consistency == Some(Consistency::Linearizable) {
-        if !pass.posts_to(group.id()) {
-            let error =
-                ApiError::forbidden("a linearizable read orders a transaction in this group");
-            return Err(refusal_of(error.hint("use a token of the role post, or a session")));
+        if !caller.may_write(group.id()) {
+            return Err(Error::ReadWouldWrite);
         }
-        members::check_sender(pass, group, TrxType::MapWrite, &[]).map_err(AskError::from)?;
+        caller.may_send(group, TrxType::MapWrite, &[]).map_err(AskError::from)?;
         barrier(group, deadline).await?;
     }
     Ok(())
@@ -133,7 +118,7 @@ fn marker() -> Vec<u8> {
 ///
 /// A caller that may only read can cause this: the trx's id follows from the head, so all callers
 /// together add one trx to the ledger.
-pub async fn reach_a_state_root(group: &Group, deadline: Instant) -> Result<(), Refusal> {
+pub async fn reach_a_state_root(group: &Group, deadline: Instant) -> Result<(), Error> {
     let Some(head) = group.read(|ledger| ledger.head_before_first_root()).await? else {
         return Ok(());
     };
@@ -148,7 +133,7 @@ pub async fn reach_a_state_root(group: &Group, deadline: Instant) -> Result<(), 
 }
 
 /// Orders a trx that changes nothing. Its block follows every block that was final before.
-async fn barrier(group: &Group, deadline: Instant) -> Result<(), Refusal> {
+async fn barrier(group: &Group, deadline: Instant) -> Result<(), Error> {
     let id = group.fresh_id();
     let mut awaited = group.await_trx(id)?;
     let sent = group.write_maps(id, &marker()).await;
@@ -159,15 +144,13 @@ async fn barrier(group: &Group, deadline: Instant) -> Result<(), Refusal> {
         }
         error => error,
     })?;
-    if let Some(Progress::Ordered(..)) = awaited.until(deadline).await {
-        return Ok(());
+    match awaited.until(deadline).await {
+        Some(Progress::Ordered(..)) => Ok(()),
+        _ => Err(Error::NotCurrent),
     }
-    let message = "this node cannot confirm that its state is current: no block has come in time";
-    Err(Refusal::from(Error::new(Code::NodeCannotHandleRequest, message))
-        .hint("nothing has changed; `quorate group status GROUP` shows what the group waits for"))
 }
 
-async fn read(group: &Arc<Group>, ops: Vec<Op>) -> Result<Answer, Refusal> {
+async fn read(group: &Arc<Group>, ops: Vec<Op>) -> Result<Answer, Error> {
     let found = group.read(|ledger| Ok((ledger.head()?, read_state(ledger.state()?, &ops), ops)));
     let (head, results, ops) = found.await?;
     Ok(Answer::read(Position::Block(head), values::open_all(group, ops, results?).await?))
@@ -175,14 +158,14 @@ async fn read(group: &Arc<Group>, ops: Vec<Op>) -> Result<Answer, Refusal> {
 
 async fn write(
     group: &Arc<Group>,
-    pass: &Authorization,
+    caller: &dyn Caller,
     ops: &[Op],
     key: Option<&[u8]>,
     (wait, deadline): (Wait, Instant),
     permit: &mut ResultPermit,
-) -> Result<Answer, Refusal> {
+) -> Result<Answer, Error> {
     let plain = Arc::new(values::entries(ops)?);
-    let permitted = members::check_sender(pass, group, TrxType::MapWrite, &plain);
+    let permitted = caller.may_send(group, TrxType::MapWrite, &plain);
     let mut sealed = values::seal(group, &plain).await?;
     // The expected value may be in a block that this node lacks.
     if sealed.must_fail && wait != Wait::Response && permitted.is_ok() {
@@ -202,12 +185,12 @@ async fn write(
         Err(error) => Err(error),
     };
     let earlier = earlier.map_err(|error| {
-        if leaves_open(&error) { Refusal::from(error).open(id) } else { error.into() }
+        if error.leaves_open() { Error::from(error).unconfirmed(id) } else { error.into() }
     })?;
     let replayed = earlier.is_some();
     let sent = Submission { group, id, plain, payload: sealed.payload, replayed };
     if let Some(Progress::Waiting(trx)) = &earlier {
-        sent.compare(trx).await.map_err(|refusal| sent.failed(refusal))?;
+        sent.compare(trx).await.map_err(|error| error.unconfirmed(id))?;
     }
     let end = match earlier {
         None | Some(Progress::Waiting(_)) if wait != Wait::Response => {
@@ -222,11 +205,11 @@ async fn write(
     }
     let answer = match end {
         Some(Progress::Ordered(block, place)) => sent.ordered(ops, &block, place).await,
-        Some(Progress::Dropped(dropped)) => Err(outcome::dropped(&dropped)),
-        Some(Progress::Pruned) => Err(outcome::pruned(group, id)),
+        Some(Progress::Dropped(dropped)) => Err(Error::Dropped { id, dropped }),
+        Some(Progress::Pruned) => Err(Error::Pruned { id, first: group.first_block() }),
         None | Some(Progress::Unknown | Progress::Waiting(_)) => Ok(sent.pending()),
     };
-    answer.map_err(|refusal| sent.failed(refusal))
+    answer.map_err(|error| error.unconfirmed(id))
 }
 
 /// A write whose trx id the group knows.
@@ -240,28 +223,10 @@ struct Submission<'a> {
 }
 
 impl Submission<'_> {
-    /// An error that comes after the group has taken a trx with this id. It must not read as a refusal.
-    fn failed(&self, refusal: Refusal) -> Refusal {
-        let refusal = refusal.seen(Position::Trx(self.id));
-        match refusal.http_status() {
-            // The node lacks the result of an earlier request.
-            StatusCode::NOT_FOUND => {
-                refusal.renamed(StatusCode::CONFLICT, Code::IdempotencyKeyReused.name())
-            }
-            status
-                if status.is_server_error()
-                    && refusal.code() != Code::TransactionInvalid.name() =>
-            {
-                refusal.open(self.id)
-            }
-            _ => refusal,
-        }
-    }
-
     const fn pending(&self) -> Answer {
         Answer {
             at: Position::Trx(self.id),
-            code: StatusCode::ACCEPTED,
+            undecided: true,
             status: Some(TxStatus::Pending),
             block: None,
             results: Vec::new(),
@@ -270,23 +235,19 @@ impl Submission<'_> {
     }
 
     /// Checks that a trx with this id has the caller's writes. Any member can send one with others.
-    async fn compare(&self, trx: &Trx) -> Result<(), Refusal> {
+    async fn compare(&self, trx: &Trx) -> Result<(), Error> {
         let same = match values::payload_of(self.group, trx) {
             Some(payload) if payload == self.payload => true,
             Some(payload) => values::opens_to(self.group, payload, &self.plain).await?,
             None => false,
         };
-        if same {
-            return Ok(());
-        }
-        let message = format!("transaction {} has other writes than this request", self.id);
-        Err(Error::new(Code::IdempotencyKeyReused, message).into())
+        if same { Ok(()) } else { Err(Error::KeyReused(self.id)) }
     }
 
-    async fn ordered(&self, ops: &[Op], block: &Block, place: usize) -> Result<Answer, Refusal> {
+    async fn ordered(&self, ops: &[Op], block: &Block, place: usize) -> Result<Answer, Error> {
         let (group, trx) = (self.group, &block.trxs[place]);
         self.compare(trx).await?;
-        outcome::require_effect(group, ops, block, place).await?;
+        outcome::require_effect(group, ops, self.id, block, place).await?;
         let replayed =
             self.replayed || trx.sender_pubkey != group.keys().member.public().to_string();
         let id = block.header.id;
@@ -296,7 +257,7 @@ impl Submission<'_> {
             // The answer must tell the caller that the write is final, also without results.
             outcome::results(group, ops, id, &trx.trx_id).await.unwrap_or_default()
         };
-        let (code, status) = (StatusCode::OK, Some(TxStatus::Committed));
-        Ok(Answer { at: Position::Trx(self.id), code, status, block: Some(id), results, replayed })
+        let (at, status) = (Position::Trx(self.id), Some(TxStatus::Committed));
+        Ok(Answer { at, undecided: false, status, block: Some(id), results, replayed })
     }
 }

@@ -1,0 +1,303 @@
+//! Reads and writes the maps of a group of any kind.
+//!
+//! [`Node::kv`](crate::Node::kv) returns the [`Store`] of a group. The key-value API of the server calls the same
+//! code, so a call means the same here and there.
+//!
+//! ```no_run
+//! use quorate_node::kv::{IdempotencyKey, Op, Terms};
+//!
+//! # async fn example(kv: quorate_node::kv::Store) -> Result<(), quorate_node::kv::Error> {
+//! kv.put("orders", "17", "ordered").await?;
+//! assert_eq!(kv.get("orders", "17").await?.as_deref(), Some(b"ordered".as_slice()));
+//!
+//! // A transaction with a condition. It takes effect once, however often it is sent.
+//! let ship = Op::CompareAndSet {
+//!     map: "orders".into(),
+//!     key: "17".into(),
+//!     expected: Some(b"ordered".as_slice().into()),
+//!     value: Some(b"shipped".as_slice().into()),
+//! };
+//! let terms = Terms { idempotency: IdempotencyKey::new(b"ship-17"), ..Terms::committed() };
+//! let answer = kv.call(terms.transaction(&kv, vec![ship])?).await?;
+//! assert!(!answer.undecided);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! | by default | `cft` | `poa`, `bft` |
+//! |---|---|---|
+//! | a read sees | all that was committed before it | the last certified block on this node |
+//! | [`Store::call`] answers a write | when the leader has it on its disk | when it is in a certified block |
+//!
+//! [`Terms`] change these defaults. [`Store::put`] and [`Store::delete`] always wait for the commit.
+
+mod blocks;
+mod call;
+mod error;
+pub mod idempotency;
+mod pipeline;
+mod proof;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use quorate_client::answers::kv::TxStatus;
+use quorate_client::answers::kv::{MapInfo, Maps, TransactionStatus};
+use quorate_ledger::ccf::TxId;
+use quorate_ledger::ccf::entry::PUBLIC;
+use quorate_ledger::ccf::maps::{GENESIS, is_reserved};
+use quorate_ledger::cft::stamp;
+use quorate_ledger::ids::{BlockId, GroupId, TrxId};
+use quorate_ledger::proto::{MapWrite, TrxType};
+use quorate_ledger::sealed::is_encrypted;
+use quorate_ledger::state::Value;
+use quorate_replica::blocks::api::CommandError;
+use quorate_replica::cft::api::Command;
+pub use quorate_replica::kv::{Code, Consistency, Op, Wait};
+
+pub use self::blocks::match_conditions;
+pub use self::call::{Answer, Call, Content, Found, Position, Terms, only_gets};
+use self::call::{Mode, status_of};
+pub use self::error::Error;
+pub use self::idempotency::IdempotencyKey;
+pub use self::pipeline::{Decided, Pipeline};
+pub use self::proof::{Proof, Proved};
+use crate::groups::Hosted;
+use crate::groups::blocks::Group;
+use crate::groups::cft::{Service, unanswered};
+
+/// How long a caller waits for a commit if it does not say, in milliseconds.
+const COMMIT_WAIT_MS: u64 = 10_000;
+
+/// The rights of the caller for which a [`Store`] acts. The group itself sees only this node's member.
+pub trait Caller: Send + Sync {
+    /// Whether it may write to the group as this node's member.
+    fn may_write(&self, group: GroupId) -> bool;
+
+    /// Whether it may know the group's key, which the proofs of `poa` and `bft` groups contain.
+    fn may_see_key(&self, group: GroupId) -> bool;
+
+    /// Checks that the lists and rules of a `poa` or `bft` group let it send such a trx with these writes.
+    fn may_send(
+        &self,
+        group: &Group,
+        kind: TrxType,
+        writes: &[MapWrite],
+    ) -> Result<(), CommandError>;
+
+    /// The name that a `cft` group records with its writes.
+    fn stamp(&self) -> stamp::Caller;
+}
+
+/// The program that embeds the node. It may do all that the node's member may do.
+#[derive(Clone, Copy, Debug)]
+pub struct Local;
+
+impl Caller for Local {
+    fn may_write(&self, _: GroupId) -> bool {
+        true
+    }
+
+    fn may_see_key(&self, _: GroupId) -> bool {
+        true
+    }
+
+    fn may_send(&self, _: &Group, _: TrxType, _: &[MapWrite]) -> Result<(), CommandError> {
+        Ok(())
+    }
+
+    fn stamp(&self) -> stamp::Caller {
+        stamp::Caller::Local
+    }
+}
+
+/// The maps of one group, for one caller. Clones are cheap.
+#[derive(Clone)]
+pub struct Store<C = Local> {
+    /// The group.
+    pub group: Hosted,
+    /// Whose rights apply.
+    pub caller: C,
+}
+
+impl<C: Caller> Store<C> {
+    /// The value of a key; `None` if it has none.
+    pub async fn get(&self, map: &str, key: impl Into<Vec<u8>>) -> Result<Option<Value>, Error> {
+        let get = Op::Get { map: map.into(), key: key.into() };
+        self.call(Terms::default().read(vec![get])).await?.value()
+    }
+
+    /// Writes a value. Returns when the write is committed, or else [`Error::Undecided`] after ten seconds.
+    pub async fn put(
+        &self,
+        map: &str,
+        key: impl Into<Vec<u8>>,
+        value: impl AsRef<[u8]>,
+    ) -> Result<Position, Error> {
+        self.commit(Op::Put { map: map.into(), key: key.into(), value: value.as_ref().into() })
+            .await
+    }
+
+    /// Removes a key. Returns like [`Self::put`].
+    pub async fn delete(&self, map: &str, key: impl Into<Vec<u8>>) -> Result<Position, Error> {
+        self.commit(Op::Delete { map: map.into(), key: key.into() }).await
+    }
+
+    async fn commit(&self, op: Op) -> Result<Position, Error> {
+        let Answer { at, undecided, .. } =
+            self.call(Terms::committed().transaction(self, vec![op])?).await?;
+        if undecided { Err(Error::Undecided(at)) } else { Ok(at) }
+    }
+
+    /// Carries out a call. [`Terms`] make one of any operations.
+    pub async fn call(&self, call: Call) -> Result<Answer, Error> {
+        let service = match &self.group {
+            // The box keeps this large future out of each request to a `cft` group.
+            Hosted::Group(group) => {
+                let permit = &mut blocks::ResultPermit::default();
+                return Box::pin(blocks::call(group, &self.caller, call, permit)).await;
+            }
+            Hosted::Service(service) => service,
+        };
+        let compared = match call.ops.as_slice() {
+            [Op::CompareAndSet { map, key, .. }] => Some((Arc::clone(map), key.clone())),
+            _ => None,
+        };
+        let (wait, limit) = (call.wait(), call.read_limit());
+        let reply = service.command(self.command(call));
+        let reply = match limit {
+            Some(limit) => {
+                tokio::time::timeout(limit, reply).await.map_err(|_| unanswered(limit))?
+            }
+            None => reply.await,
+        };
+        match (reply, compared) {
+            (Err(error), Some((map, key))) if error.code == Code::PreconditionFailed => {
+                let found = service.read(move |ledger| ledger.local_value(&map, &key)).await;
+                let current = Some(found.ok().flatten().into());
+                Err(Error::ConditionFailed { message: error.message, ordered: None, current })
+            }
+            (reply, _) => Answer::of_reply(reply?, wait),
+        }
+    }
+
+    /// A call as a command for a `cft` group.
+    fn command(&self, call: Call) -> Command {
+        let Call { ops, mode, session, .. } = call;
+        let session = if let Some(Position::Entry(tx)) = session { Some(tx) } else { None };
+        match mode {
+            Mode::Read(level) => {
+                Command::Read { ops, consistency: level.unwrap_or_default(), session }
+            }
+            Mode::Write { idempotency, wait } => {
+                Command::Write { ops, idempotency, wait, session, caller: self.caller.stamp() }
+            }
+        }
+    }
+
+    /// Whether the group is a `poa` or `bft` group. Such a group decides a write only in its block,
+    /// so its writes wait for that by default.
+    pub const fn has_blocks(&self) -> bool {
+        self.group.service().is_none()
+    }
+
+    /// Reads the text of a position in this kind of group.
+    pub fn position(&self, text: &str) -> Option<Position> {
+        if !self.has_blocks() {
+            return text.parse().ok().map(Position::Entry);
+        }
+        let block = text.parse().ok().map(BlockId).map(Position::Block);
+        block.or_else(|| TrxId::from_canonical(text).map(Position::Trx))
+    }
+
+    /// Waits until the final ledger of this node has what the session has seen, and for a linearizable
+    /// read all that was final before.
+    pub async fn catch_up(&self, terms: &Terms) -> Result<(), Error> {
+        let Terms { consistency, session, timeout_ms, .. } = *terms;
+        let service = match &self.group {
+            Hosted::Group(group) => {
+                let deadline = deadline(timeout_ms);
+                return blocks::catch_up(group, &self.caller, consistency, session, deadline).await;
+            }
+            Hosted::Service(service) => service,
+        };
+        let mut latest = None;
+        if consistency == Some(Consistency::Linearizable) {
+            let ops = vec![Op::Get { map: Arc::from(GENESIS), key: Vec::new() }];
+            let call = Call { ops, mode: Mode::Read(consistency), session, timeout_ms };
+            latest = Some(self.call(call).await?.at);
+        }
+        for position in [session, latest] {
+            if let Some(Position::Entry(tx)) = position {
+                await_commit(service, tx, timeout_ms.unwrap_or(COMMIT_WAIT_MS)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// What has become of a write, at once or when it is decided. It is `Committed` only if it has taken effect.
+    pub async fn status(&self, write: Position, wait: Wait) -> Result<TransactionStatus, Error> {
+        let status = match (&self.group, write, wait) {
+            (Hosted::Group(group), Position::Trx(id), _) => {
+                return blocks::status(group, id, wait).await;
+            }
+            (Hosted::Service(service), Position::Entry(tx), Wait::Response) => {
+                service.read(move |ledger| ledger.tx_status(tx)).await?
+            }
+            (Hosted::Service(service), Position::Entry(tx), Wait::Committed { timeout_ms }) => {
+                service.write(Command::Await { tx, timeout_ms }).await?.status
+            }
+            _ => {
+                return Err(Error::new(
+                    Code::InvalidInput,
+                    format!("{write} is no transaction of this group"),
+                ));
+            }
+        };
+        Ok(TransactionStatus::new(write.to_string(), status_of(status)))
+    }
+
+    /// Up to `limit` maps that have keys, from the name `from` on, and the position of that state.
+    pub async fn maps(&self, from: &str, limit: usize) -> Result<(Maps, Position), Error> {
+        let (state, at) = match &self.group {
+            Hosted::Service(service) => {
+                service
+                    .read(|ledger| Ok((ledger.contents()?.0, Position::Entry(ledger.commit()?))))
+                    .await?
+            }
+            Hosted::Group(group) => {
+                group
+                    .read(|ledger| Ok((ledger.state()?.clone(), Position::Block(ledger.head()?))))
+                    .await?
+            }
+        };
+        let mut names = state.maps().skip_while(|name| *name < from);
+        let maps = names.by_ref().take(limit).map(|name| {
+            let (encrypted, system) = if self.has_blocks() {
+                (is_encrypted(name), blocks::is_system(name))
+            } else {
+                (!name.starts_with(PUBLIC), is_reserved(name))
+            };
+            MapInfo { name: name.to_owned(), keys: state.len(name), encrypted, system }
+        });
+        Ok((Maps { maps: maps.collect(), next: names.next().map(str::to_owned) }, at))
+    }
+}
+
+/// When a caller that names this `timeout_ms` stops waiting.
+fn deadline(timeout_ms: Option<u64>) -> tokio::time::Instant {
+    tokio::time::Instant::now() + Duration::from_millis(timeout_ms.unwrap_or(COMMIT_WAIT_MS))
+}
+
+/// Waits until this node knows that a transaction which the caller has seen is committed.
+async fn await_commit(service: &Service, tx: TxId, timeout_ms: u64) -> Result<(), Error> {
+    let (code, why) =
+        match status_of(service.write(Command::Await { tx, timeout_ms }).await?.status) {
+            TxStatus::Committed => return Ok(()),
+            TxStatus::Invalid => (Code::SessionConsistencyLost, "was rolled back"),
+            TxStatus::Pending | TxStatus::Unknown => {
+                (Code::NodeCannotHandleRequest, "is not committed on this node yet")
+            }
+        };
+    Err(Error::new(code, format!("transaction {tx} {why}")))
+}

@@ -1,0 +1,261 @@
+//! Calls, their terms and their answers.
+
+use std::fmt;
+use std::time::Duration;
+
+use quorate_ledger::ccf::TxId;
+use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::state::Value;
+use quorate_replica::cft::api::{self, Reply};
+use quorate_replica::kv::{Code, Consistency, Op, OpResult, Wait};
+
+use super::{COMMIT_WAIT_MS, Caller, Error, IdempotencyKey, Store, TxStatus};
+use crate::groups::cft::unexpected;
+
+/// The place in a ledger on which an answer is based.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Position {
+    /// A transaction of a `cft` group.
+    Entry(TxId),
+    /// The last block that a read has seen.
+    Block(BlockId),
+    /// The trx of a write to a group with blocks.
+    Trx(TrxId),
+}
+
+impl From<TxId> for Position {
+    fn from(tx: TxId) -> Self {
+        Self::Entry(tx)
+    }
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Entry(tx) => tx.fmt(f),
+            Self::Block(block) => block.fmt(f),
+            Self::Trx(trx) => trx.fmt(f),
+        }
+    }
+}
+
+/// What a caller asks for besides its operations. `None` stands for the default of the group's kind.
+#[derive(Clone, Debug, Default)]
+pub struct Terms {
+    /// Whether the caller waits for the commit.
+    pub waits: Option<bool>,
+    /// How long the caller waits, in milliseconds. A commit gets ten seconds by default.
+    pub timeout_ms: Option<u64>,
+    /// How recent the state must be that the call sees.
+    pub consistency: Option<Consistency>,
+    /// Makes a write take effect only once. A repetition gets the outcome of the first call.
+    pub idempotency: Option<IdempotencyKey>,
+    /// The last position that the caller has seen, on any node. The call sees no older state.
+    pub session: Option<Position>,
+}
+
+impl Terms {
+    /// The terms of a caller that waits for the commit.
+    pub fn committed() -> Self {
+        Self { waits: Some(true), ..Self::default() }
+    }
+
+    /// When the caller wants its answer. `waits` tells whether it waits for the commit by default.
+    #[inline]
+    pub fn wait(&self, waits: bool) -> Wait {
+        if self.waits.unwrap_or(waits) {
+            Wait::Committed { timeout_ms: self.timeout_ms.unwrap_or(COMMIT_WAIT_MS) }
+        } else {
+            Wait::Response
+        }
+    }
+
+    /// The consistency of a read. A caller that waits for the commit must see nothing that an election
+    /// can undo.
+    pub fn read_level(&self) -> Option<Consistency> {
+        match (self.consistency, self.waits) {
+            (Some(Consistency::Local), Some(true)) => Some(Consistency::Committed),
+            (level, _) => level,
+        }
+    }
+
+    /// The call for operations that only read.
+    #[inline]
+    pub fn read(self, ops: Vec<Op>) -> Call {
+        let mode = Mode::Read(self.read_level());
+        Call { ops, mode, session: self.session, timeout_ms: self.timeout_ms }
+    }
+
+    /// The call for operations as one transaction: all take effect, or none.
+    ///
+    /// # Errors
+    /// If they write and the caller may only read, or if the terms contradict each other.
+    pub fn transaction(self, store: &Store<impl Caller>, ops: Vec<Op>) -> Result<Call, Error> {
+        let writes = !only_gets(&ops);
+        if writes && !store.caller.may_write(store.group.id()) {
+            return Err(Error::ReadOnly);
+        }
+        // What a transaction has seen is final, and was the latest state, only after its commit.
+        let needs_commit = self.consistency.is_some_and(|level| level != Consistency::Local);
+        if needs_commit && self.waits == Some(false) {
+            let message = "a write with this `consistency` cannot have `wait=response`";
+            return Err(Error::new(Code::InvalidQueryParameterValue, message));
+        }
+        let wait = self.wait(needs_commit || store.has_blocks());
+        let mode =
+            Mode::Write { idempotency: self.idempotency.filter(|_| writes).map(|key| key.0), wait };
+        Ok(Call { ops, mode, session: self.session, timeout_ms: self.timeout_ms })
+    }
+
+    /// As [`Self::transaction`], also for gets alone. The leader of a `cft` group runs them as a transaction
+    /// unless they have a `consistency`, so they see the writes that wait for their commit. A `poa` or `bft`
+    /// group reads them, because its trxs need a write.
+    pub fn batch(self, store: &Store<impl Caller>, ops: Vec<Op>) -> Result<Call, Error> {
+        let is_read = only_gets(&ops) && (store.has_blocks() || self.consistency.is_some());
+        if is_read { Ok(self.read(ops)) } else { self.transaction(store, ops) }
+    }
+}
+
+/// Whether a call only reads or is a transaction.
+pub(super) enum Mode {
+    /// `None` selects the default of the group's kind.
+    Read(Option<Consistency>),
+    Write {
+        idempotency: Option<Vec<u8>>,
+        wait: Wait,
+    },
+}
+
+/// Operations with their [`Terms`].
+pub struct Call {
+    pub(super) ops: Vec<Op>,
+    pub(super) mode: Mode,
+    pub(super) session: Option<Position>,
+    pub(super) timeout_ms: Option<u64>,
+}
+
+impl Call {
+    /// How long the caller of a read waits, if it says so. The command of a write has its own limit.
+    pub(super) fn read_limit(&self) -> Option<Duration> {
+        self.timeout_ms.filter(|_| matches!(self.mode, Mode::Read(_))).map(Duration::from_millis)
+    }
+
+    /// When the caller wants its answer.
+    pub(super) const fn wait(&self) -> Wait {
+        match self.mode {
+            Mode::Write { wait, .. } => wait,
+            Mode::Read(_) => Wait::Response,
+        }
+    }
+}
+
+/// Whether the operations consist of gets alone.
+#[inline]
+pub fn only_gets(ops: &[Op]) -> bool {
+    ops.iter().all(|op| matches!(op, Op::Get { .. }))
+}
+
+/// The value of a key, as far as this node can show it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Content {
+    /// The key has no value.
+    Absent,
+    /// The value, decrypted.
+    Plain(Value),
+    /// The value is encrypted to other members.
+    Unreadable,
+}
+
+impl From<Option<Value>> for Content {
+    fn from(value: Option<Value>) -> Self {
+        value.map_or(Self::Absent, Self::Plain)
+    }
+}
+
+/// The result of one operation.
+#[derive(Debug)]
+pub enum Found {
+    /// Of a write.
+    Done,
+    /// Of a get.
+    Value(Content),
+    /// Of a range: entries, and whether more follow.
+    Range(Vec<(Vec<u8>, Content)>, bool),
+}
+
+impl From<OpResult> for Found {
+    fn from(result: OpResult) -> Self {
+        match result {
+            OpResult::Done => Self::Done,
+            OpResult::Value(value) => Self::Value(value.into()),
+            OpResult::Range(entries, more) => {
+                let plain = entries.into_iter().map(|(key, value)| (key, Content::Plain(value)));
+                Self::Range(plain.collect(), more)
+            }
+        }
+    }
+}
+
+/// The answer to a call that has not failed.
+#[derive(Debug)]
+pub struct Answer {
+    /// The transaction of a write, or the state that a read has seen. It is the next call's [`Terms::session`].
+    pub at: Position,
+    /// Whether the caller must still ask for the outcome, with [`Store::status`]: its time is over, or it has
+    /// not waited for the block that decides its write.
+    pub undecided: bool,
+    /// The status of a write's transaction.
+    pub status: Option<TxStatus>,
+    /// The block that has a write's trx.
+    pub block: Option<BlockId>,
+    /// The result of each operation. Empty if the call is replayed, or if this node does not know them.
+    pub results: Vec<Found>,
+    /// Whether the transaction is that of an earlier call with the same idempotency key.
+    pub replayed: bool,
+}
+
+impl Answer {
+    /// The result of a call that is one get.
+    #[inline]
+    pub fn value(self) -> Result<Option<Value>, Error> {
+        match self.results.into_iter().next() {
+            Some(Found::Value(Content::Plain(value))) => Ok(Some(value)),
+            Some(Found::Value(Content::Absent)) => Ok(None),
+            Some(Found::Value(Content::Unreadable)) => Err(Error::Unreadable(self.at)),
+            other => Err(unexpected(&other).into()),
+        }
+    }
+
+    /// The answer to a read.
+    pub(super) const fn read(at: Position, results: Vec<Found>) -> Self {
+        Self { at, undecided: false, status: None, block: None, results, replayed: false }
+    }
+
+    /// Converts the reply of a `cft` group.
+    #[inline]
+    pub(super) fn of_reply(reply: Reply, wait: Wait) -> Result<Self, Error> {
+        let (tx, status, results, replayed) = match reply {
+            Reply::Written { tx, status, results, repeated } => {
+                (tx, Some(status_of(status)), results, repeated)
+            }
+            Reply::Read { tx, results } => (tx, None, results, false),
+            other => return Err(unexpected(&other).into()),
+        };
+        let undecided = match status {
+            Some(TxStatus::Invalid) => return Err(Error::Lost(tx)),
+            Some(TxStatus::Pending | TxStatus::Unknown) => wait != Wait::Response,
+            Some(TxStatus::Committed) | None => false,
+        };
+        let results = results.into_iter().map(Found::from).collect();
+        Ok(Self { at: tx.into(), undecided, status, block: None, results, replayed })
+    }
+}
+
+pub(super) const fn status_of(status: api::TxStatus) -> TxStatus {
+    match status {
+        api::TxStatus::Unknown => TxStatus::Unknown,
+        api::TxStatus::Pending => TxStatus::Pending,
+        api::TxStatus::Committed => TxStatus::Committed,
+        api::TxStatus::Invalid => TxStatus::Invalid,
+    }
+}

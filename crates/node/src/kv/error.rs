@@ -1,0 +1,121 @@
+//! Why a call has failed.
+
+use std::sync::Arc;
+
+use quorate_ledger::ccf::TxId;
+use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::result::Reason;
+use quorate_replica::blocks::dropped::Dropped;
+use quorate_replica::kv::{self, Code};
+
+use super::{Content, Position};
+use crate::groups::AskError;
+
+/// Why a call has failed. A write may still take effect after [`Self::Undecided`], [`Self::Unconfirmed`], and a
+/// [`Self::Request`] whose code says so.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the comment of a variant explains its fields")]
+pub enum Error {
+    /// The call is invalid, or the group cannot carry it out now. The code tells which.
+    #[error(transparent)]
+    Request(kv::Error),
+    /// A `poa` or `bft` group has refused the call, or cannot answer.
+    #[error(transparent)]
+    Group(#[from] AskError),
+    /// The caller may not write.
+    #[error("this token may only read")]
+    ReadOnly,
+    /// The caller may not write, which a linearizable read in a `poa` or `bft` group does.
+    #[error("a linearizable read orders a transaction in this group")]
+    ReadWouldWrite,
+    /// Only the group itself writes this map.
+    #[error("the map {0} is written by the service itself")]
+    SystemMap(String),
+    /// The writes do not fit into one trx. With `conditions`, expected values take some of the room.
+    #[error(
+        "the keys, values and conditions of a transaction of this group have at most {limit_kib} KiB, encrypted"
+    )]
+    TooLarge { limit_kib: usize, conditions: bool },
+    /// A condition has failed, so nothing was written. `ordered` is the trx and its block, in a `poa` or `bft`
+    /// group. `current` is the value of the key, if the call has only this operation.
+    #[error("{message}")]
+    ConditionFailed { message: String, ordered: Option<(TrxId, BlockId)>, current: Option<Content> },
+    /// A rule that is newer than the trx has refused it in its block.
+    #[error("a new rule has kept this member from writing; {authority} can allow it")]
+    NotAWriter { id: TrxId, block: BlockId, authority: String },
+    /// The trx is in a block, and has had no effect for another reason.
+    #[error("{reason}")]
+    NoEffect { id: TrxId, block: BlockId, reason: Reason },
+    /// This node has accepted the trx and then dropped it.
+    #[error("transaction {id} was dropped: {}", dropped.reason)]
+    Dropped { id: TrxId, dropped: Arc<Dropped> },
+    /// An election has undone the transaction.
+    #[error("the transaction {0} was lost in an election")]
+    Lost(TxId),
+    /// An earlier call with other writes has used the idempotency key.
+    #[error("transaction {0} has other writes than this request")]
+    KeyReused(TrxId),
+    /// The write is not decided in time. [`Store::status`](super::Store::status) tells its outcome later.
+    #[error("transaction {0} is not committed yet")]
+    Undecided(Position),
+    /// The group has, or may have, a trx with this id, but `source` keeps this node from telling its outcome.
+    #[error("the outcome of transaction {id} is not known: {source}")]
+    Unconfirmed { id: TrxId, source: Box<Self> },
+    /// The trx is in a block before `first`, the first one that this node has.
+    #[error("this node lacks the block of transaction {id}: its ledger begins with block {first}")]
+    Pruned { id: TrxId, first: u64 },
+    /// The trx is in a block of format 1, and this node has not noted what that block has written.
+    #[error("transaction {0} is in a block whose results this node lacks")]
+    NoResult(TrxId),
+    /// The block that a linearizable read needs has not come in time.
+    #[error("this node cannot confirm that its state is current: no block has come in time")]
+    NotCurrent,
+    /// At this position the key has a value that only other members of the private group can read.
+    #[error("the value is not encrypted to this node's member")]
+    Unreadable(Position),
+    /// The caller may not know the group's key, and so gets no proof.
+    #[error("a proof contains the group's key, which this token may not read")]
+    ProofShowsKey,
+    /// A `cft` group proves only the values of public maps.
+    #[error("the ledger has the map {0} encrypted, so no receipt can show its values")]
+    EncryptedMap(String),
+    /// A `cft` group proves writes, and this key has none.
+    #[error("no transaction has written this key")]
+    NeverWritten,
+    /// The last write to the key, if there is one, is before `first`, the first entry that this node has.
+    #[error("no transaction after {} has written this key, and this node lacks the ledger up to there", first - 1)]
+    WritePruned { first: u64 },
+    /// The search for earlier writes has run out of time. The next one goes on where it has stopped.
+    #[error("this node is still indexing the keys of its ledger")]
+    Indexing,
+    /// The search for earlier writes has failed.
+    #[error(transparent)]
+    History(AskError),
+}
+
+impl Error {
+    pub(super) fn new(code: Code, message: impl Into<String>) -> Self {
+        Self::Request(kv::Error::new(code, message))
+    }
+
+    /// The same error, after the group may have taken the trx `id`. It must not read as a refusal.
+    pub(super) fn unconfirmed(self, id: TrxId) -> Self {
+        match self {
+            Self::Group(_) | Self::Pruned { .. } | Self::NoResult(_) => {
+                Self::Unconfirmed { id, source: Box::new(self) }
+            }
+            outcome => outcome,
+        }
+    }
+}
+
+impl From<kv::Error> for Error {
+    fn from(error: kv::Error) -> Self {
+        match error.code {
+            Code::PreconditionFailed => {
+                Self::ConditionFailed { message: error.message, ordered: None, current: None }
+            }
+            _ => Self::Request(error),
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Many calls in progress at once.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_replica::cft::api::Command;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::blocks::{self, ResultPermit};
+use super::{Answer, Call, Caller, Error, Store, Wait};
+use crate::groups::Hosted;
+use crate::groups::cft::{CommandResult, ReplyChannel, patience, unanswered};
+use crate::limits::MAX_OPENED_RESULTS;
+
+/// Carries out independent calls in any order. Each has a tag `T`, which comes back with its answer.
+///
+/// A `cft` group takes all calls of one [`flush`](Self::flush) at once, and wakes no task for a single call. That
+/// costs a fraction of as many [`Store::call`]s.
+pub struct Pipeline<C, T> {
+    store: Store<C>,
+    /// Calls to a group with blocks. Each has a task that waits for its block.
+    tasks: JoinSet<Decided<T>>,
+    permits: Arc<Semaphore>,
+    /// Calls to a `cft` group, by the number under which the group knows them.
+    under_way: HashMap<u64, Pending<T>>,
+    last: u64,
+    unsent: Vec<(u64, Command)>,
+    line: ReplyChannel,
+    replies: mpsc::UnboundedReceiver<Vec<(u64, CommandResult)>>,
+    decided: VecDeque<Decided<T>>,
+}
+
+/// A call to a `cft` group that has no answer yet.
+struct Pending<T> {
+    tag: T,
+    wait: Wait,
+    limit: Duration,
+    until: Instant,
+}
+
+/// A completed call. Drop it when its values are used: only a few calls may hold decrypted values.
+pub struct Decided<T> {
+    /// The tag of the call.
+    pub tag: T,
+    /// Its answer.
+    pub answer: Result<Answer, Error>,
+    _permit: ResultPermit,
+}
+
+impl<T> Pending<T> {
+    fn decide(self, answer: Result<Answer, Error>) -> Decided<T> {
+        Decided { tag: self.tag, answer, _permit: ResultPermit::default() }
+    }
+}
+
+impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
+    /// A pipeline without calls.
+    pub fn new(store: Store<C>) -> Self {
+        let (line, replies) = mpsc::unbounded_channel();
+        Self {
+            store,
+            tasks: JoinSet::new(),
+            permits: Arc::new(Semaphore::new(MAX_OPENED_RESULTS)),
+            under_way: HashMap::new(),
+            last: 0,
+            unsent: Vec::new(),
+            line,
+            replies,
+            decided: VecDeque::new(),
+        }
+    }
+
+    /// The store that gets the calls.
+    pub const fn store(&self) -> &Store<C> {
+        &self.store
+    }
+
+    /// How many calls have no answer yet.
+    pub fn in_progress(&self) -> usize {
+        self.under_way.len() + self.tasks.len()
+    }
+
+    /// Adds a call that has arrived at `now`. It begins with the next [`Self::flush`] at the latest.
+    pub fn push(&mut self, tag: T, call: Call, now: Instant) {
+        if let Hosted::Group(group) = &self.store.group {
+            let (group, caller) = (Arc::clone(group), self.store.caller.clone());
+            let mut permit = ResultPermit::of(&self.permits);
+            self.tasks.spawn(async move {
+                let answer = blocks::call(&group, &caller, call, &mut permit).await;
+                Decided { tag, answer, _permit: permit }
+            });
+            return;
+        }
+        let (wait, limit, command) = (call.wait(), call.read_limit(), self.store.command(call));
+        let limit = limit.unwrap_or_else(|| patience(&command));
+        self.last += 1;
+        self.under_way.insert(self.last, Pending { tag, wait, limit, until: now + limit });
+        self.unsent.push((self.last, command));
+    }
+
+    /// Gives the added calls to the group.
+    pub fn flush(&mut self) {
+        let Some(service) = self.store.group.service() else { return };
+        let numbers = self.last + 1 - self.unsent.len() as u64..=self.last;
+        if let Err((taken, error)) = service.submit(std::mem::take(&mut self.unsent), &self.line) {
+            let refused = numbers.skip(taken).filter_map(|number| self.under_way.remove(&number));
+            self.decided.extend(refused.map(|call| call.decide(Err(error.clone().into()))));
+        }
+    }
+
+    /// Waits for answers, and keeps them for [`Self::pop`]. Cancelling it loses none. Returns `false` if a call
+    /// has ended without an answer, which only a panic or the end of the runtime causes.
+    pub async fn collect(&mut self) -> bool {
+        if self.store.has_blocks() {
+            let mut next = self.tasks.join_next().await;
+            if next.is_none() {
+                return std::future::pending().await;
+            }
+            while let Some(done) = next {
+                let Ok(decided) = done else { return false };
+                self.decided.push_back(decided);
+                next = self.tasks.try_join_next();
+            }
+            return true;
+        }
+        let mut next = self.replies.recv().await;
+        while let Some(replies) = next {
+            for (number, reply) in replies {
+                // `give_up` may have answered the call.
+                let Some(call) = self.under_way.remove(&number) else { continue };
+                let answer =
+                    reply.map_err(Error::from).and_then(|reply| Answer::of_reply(reply, call.wait));
+                self.decided.push_back(call.decide(answer));
+            }
+            next = self.replies.try_recv().ok();
+        }
+        true
+    }
+
+    /// Fails the calls that have had no answer in time. Call it about once a second.
+    pub fn give_up(&mut self, now: Instant) {
+        for (_, call) in self.under_way.extract_if(|_, call| call.until <= now) {
+            let error = unanswered(call.limit).into();
+            self.decided.push_back(call.decide(Err(error)));
+        }
+    }
+
+    /// Whether [`Self::pop`] has a call.
+    pub fn has_decided(&self) -> bool {
+        !self.decided.is_empty()
+    }
+
+    /// The next completed call.
+    pub fn pop(&mut self) -> Option<Decided<T>> {
+        self.decided.pop_front()
+    }
+}

@@ -1,0 +1,115 @@
+//! Values with proofs that need no trust in this node.
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_ledger::ccf::TxId;
+use quorate_ledger::ccf::entry::PUBLIC;
+use quorate_ledger::proofs::{ValueFile, WriteFile};
+use quorate_replica::cft::check_ops;
+use serde::Serialize;
+
+use super::{
+    COMMIT_WAIT_MS, Caller, Content, Error, Op, Position, Store, Terms, await_commit, blocks,
+    deadline,
+};
+use crate::groups::Hosted;
+use crate::groups::cft::{Service, unexpected};
+use crate::stream::history::{Query, check_name, entries_of};
+use crate::stream::index::first_after;
+use crate::stream::{FinalEntry, StreamedLedger, entry};
+
+/// A value with its proof.
+pub struct Proved {
+    /// The state that the read has seen.
+    pub at: Position,
+    /// The value.
+    pub value: Content,
+    /// The proof.
+    pub proof: Proof,
+}
+
+/// A file that `quorate verify value` checks.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub enum Proof {
+    /// In a `poa` or `bft` group: what the key has after a certified block.
+    Value(ValueFile),
+    /// In a `cft` group: the latest write to the key.
+    Write(WriteFile),
+}
+
+impl<C: Caller> Store<C> {
+    /// Reads a key, and proves its value.
+    pub async fn prove(
+        &self,
+        map: &str,
+        key: impl Into<Vec<u8>>,
+        terms: Terms,
+    ) -> Result<Proved, Error> {
+        let key = key.into();
+        let ops = vec![Op::Get { map: Arc::from(map), key: key.clone() }];
+        let group = match &self.group {
+            Hosted::Group(group) => group,
+            Hosted::Service(service) => {
+                let at = self.call(terms.read(ops)).await?.at;
+                let Position::Entry(seen) = at else { return Err(unexpected(&at).into()) };
+                return prove_write(service, seen, map, key).await;
+            }
+        };
+        check_ops(&ops, true, None)?;
+        if !self.caller.may_see_key(group.id()) {
+            return Err(Error::ProofShowsKey);
+        }
+        self.catch_up(&terms).await?;
+        blocks::reach_a_state_root(group, deadline(terms.timeout_ms)).await?;
+        let map = map.to_owned();
+        let proven =
+            group.read(move |ledger| Ok((ledger.prove(&map, &key)?, ledger.view_chain()?)));
+        let (proof, views) = proven.await?;
+        Ok(Proved {
+            at: Position::Block(proof.header.id),
+            value: blocks::open(group, &proof.map, &proof.key, proof.value()),
+            proof: Proof::Value(ValueFile::new(&proof, &views)),
+        })
+    }
+}
+
+/// Proves the latest write to a key in a `cft` group, after a read that has seen `seen`.
+async fn prove_write(
+    service: &Arc<Service>,
+    seen: TxId,
+    map: &str,
+    key: Vec<u8>,
+) -> Result<Proved, Error> {
+    check_name(map, &key)?;
+    if !map.starts_with(PUBLIC) {
+        return Err(Error::EncryptedMap(map.to_owned()));
+    }
+    await_commit(service, seen, COMMIT_WAIT_MS).await?;
+    let group = Hosted::Service(Arc::clone(service));
+    let query = Query { map: map.to_owned(), key, from: None, newest_first: true, limit: 1 };
+    let found = entries_of(&group, &query, seen.seqno).await.map_err(Error::History)?;
+    let (numbers, missing) = found.ok_or(Error::Indexing)?;
+    let latest = numbers.first().copied().unwrap_or_default();
+    let found =
+        entry(&StreamedLedger::Group(group.clone()), latest).await.map_err(Error::History)?;
+    let Some(FinalEntry::Transaction { transaction, bytes, .. }) = found else {
+        let first = first_after(&group, missing.max(latest)).await.map_err(Error::History)?;
+        return Err(if first == 1 { Error::NeverWritten } else { Error::WritePruned { first } });
+    };
+    let tx = transaction.id;
+    let receipt = service.read(move |ledger| ledger.receipt(tx)).await?;
+    Ok(Proved {
+        at: seen.into(),
+        value: transaction.writes.get(map, &query.key).flatten().cloned().into(),
+        proof: Proof::Write(WriteFile {
+            group_id: Some(service.id().to_string()),
+            key: STANDARD.encode(&query.key),
+            map: query.map,
+            receipt: serde_json::from_str(&receipt).unwrap_or_default(),
+            entry: Some(STANDARD.encode(bytes)),
+        }),
+    })
+}
