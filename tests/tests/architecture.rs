@@ -385,7 +385,7 @@ fn code_matches_on_the_protocol_so_that_the_compiler_finds_it() {
     }
 }
 
-fn rust_files(dir: &std::path::Path) -> Vec<std::path::PathBuf> {
+pub fn rust_files(dir: &std::path::Path) -> Vec<std::path::PathBuf> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(dir).expect("a source directory can be read") {
         let path = entry.expect("a directory entry").path();

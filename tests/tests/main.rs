@@ -23,6 +23,7 @@ mod examples;
 mod first_minutes;
 mod health;
 mod import;
+mod imports;
 mod incidents;
 mod late;
 mod load;

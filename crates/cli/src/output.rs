@@ -168,7 +168,7 @@ pub fn show(value: &Value, key: &str) -> String {
 /// A time in nanoseconds since the Unix epoch, as RFC 3339 writes it in UTC, to the second.
 #[must_use]
 pub fn utc(ns: i64) -> String {
-    quorate_node::waiting::utc(u64::try_from(ns / 1_000_000).unwrap_or_default())
+    quorate_node::clock::utc(u64::try_from(ns / 1_000_000).unwrap_or_default())
 }
 
 /// A progress bar on standard error; hidden unless that is a terminal.

@@ -27,20 +27,23 @@ mod states;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_ledger::ids::{BlockId, GroupId};
 
 use self::parts::Parts;
 use self::place::ArchiveStore;
 pub use self::reader::BlockReader;
-use crate::backup::{BackupError, Contents, GroupRole, Ledgers, SETTINGS, io, save};
+use crate::backup::save::{Archived, Groups, Running};
+use crate::backup::{BackupError, Contents, GroupRole, Ledgers, SETTINGS, io};
 use crate::config::{ArchiveConfig, Secret};
-use crate::groups::blocks::Group;
+use crate::groups::blocks::{Group, Retention};
+use crate::groups::{Hosted, Registry};
 use crate::keystore::Keystore;
-use crate::node::{Hosted, Node};
 
 /// Directory of the nodes' backups in an archive.
 const NODES: &str = "nodes";
@@ -75,6 +78,17 @@ pub enum ArchiveError {
     /// The archive has no backup of this node.
     #[error("the archive has {}", if .0.is_empty() { "no backup of a node".to_owned() } else { format!("backups of these nodes: {}", .0.join(", ")) })]
     Nodes(Vec<String>),
+}
+
+/// Why a node cannot be restored from an archive.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// The archive cannot be used, or lacks something that the backup names.
+    #[error(transparent)]
+    Archive(#[from] ArchiveError),
+    /// The backup cannot be used.
+    #[error(transparent)]
+    Backup(#[from] BackupError),
 }
 
 /// How far a group is in the archive.
@@ -162,6 +176,11 @@ impl Archive {
         self.groups.lock().get(&group).cloned().unwrap_or_default()
     }
 
+    pub(crate) fn archived(&self, group: GroupId) -> Archived {
+        let Progress { last, state, .. } = self.group(group);
+        (last, state)
+    }
+
     /// Checks that a group has taken all blocks that the archive has of it.
     ///
     /// # Errors
@@ -198,111 +217,120 @@ impl Archive {
     }
 }
 
-/// Sends what is new to the archive, at regular times, until the node stops.
-pub async fn keep(node: Node) {
-    let Some(to) = node.inner().archive.config.to.clone() else { return };
-    let pause = Duration::from_millis(node.inner().archive.config.interval_ms);
-    let mut stop = node.inner().stop.subscribe();
-    loop {
-        let archive = &node.inner().archive;
-        let number = archive.begun.fetch_add(1, Ordering::AcqRel) + 1;
-        tokio::select! {
-            () = run(&node, &to) => {}
-            _ = stop.wait_for(Option::is_some) => return,
-        }
-        archive.ended.store(number, Ordering::Release);
-        tokio::select! {
-            () = tokio::time::sleep(pause) => {}
-            () = archive.again.notified() => {}
-            _ = stop.wait_for(Option::is_some) => return,
-        }
+impl Retention for Archive {
+    fn last_removable(
+        &self,
+        group: GroupId,
+        first: BlockId,
+    ) -> BoxFuture<'_, Result<BlockId, String>> {
+        Box::pin(
+            async move { self.removable(group, first).await.map_err(|error| error.to_string()) },
+        )
     }
 }
 
-async fn run(node: &Node, to: &str) {
-    let archive = &node.inner().archive;
-    let saved = send(node, to).await;
-    if let Err(error) = &saved {
-        tracing::error!(%error, "the archive lacks the latest state of this node");
-    }
-    *archive.error.lock() = saved.err().map(|error| error.to_string());
-}
-
-async fn send(node: &Node, to: &str) -> Result<(), ArchiveError> {
-    let archive = &node.inner().archive;
-    let place = identity::open_or_begin(to, &archive.data_dir).await?;
-    // Ledgers may take days over a slow line, so new keys go first. But a node that has just started keeps
-    // its last backup, which says more about the archive than the node knows yet.
-    let known = archive.groups();
-    let is_new = node.groups().iter().any(|group| !known.contains_key(&group.id()));
-    if is_new
-        && (archive.surveyed.load(Ordering::Relaxed)
-            || place.length(&backup_name(node)).await?.is_none())
-        && let Err(error) = save_node(node, &place).await
-    {
-        tracing::warn!(%error, "the keys of this node go to the archive after its ledgers");
-    }
-    send_groups(node, &place).await?;
-    archive.surveyed.store(true, Ordering::Relaxed);
-    save_node(node, &place).await
-}
-
-fn backup_name(node: &Node) -> String {
-    format!("{NODES}/{}", node.peer_id())
-}
-
-/// Sends what is new of each group. Fails only if the archive itself cannot be used; then the other groups would have
-/// to wait for it in vain.
-async fn send_groups(node: &Node, place: &ArchiveStore) -> Result<(), ArchiveError> {
-    let archive = &node.inner().archive;
-    archive.groups.lock().retain(|group, _| node.group(*group).is_some());
-    for group in node.groups() {
-        let done = match &group {
-            Hosted::Group(group) => {
-                // A node that takes a state from the producers does not want the first blocks.
-                let late = node.joins_late(group.id()) && !group.live().status.ready;
-                send_group(place, group, late, &node.peer_id().to_string()).await
+impl Archive {
+    /// Sends what is new of the node with this peer id to the archive, at regular times.
+    pub(crate) async fn keep(self: Arc<Self>, node: Running, peer: String) {
+        let Some(to) = self.name() else { return };
+        let pause = Duration::from_millis(self.config.interval_ms);
+        loop {
+            let number = self.begun.fetch_add(1, Ordering::AcqRel) + 1;
+            let saved = self.send(to, &node, &peer).await;
+            if let Err(error) = &saved {
+                tracing::error!(%error, "the archive lacks the latest state of this node");
             }
-            Hosted::Service(service) => {
-                let last = files::send(place, service.id(), service.dir()).await;
-                last.map(|last| (last, None))
+            *self.error.lock() = saved.err().map(|error| error.to_string());
+            self.ended.store(number, Ordering::Release);
+            tokio::select! {
+                () = tokio::time::sleep(pause) => {}
+                () = self.again.notified() => {}
             }
-        };
-        if matches!(done, Err(ArchiveError::Place { .. })) {
-            // If the archive still answers, the fault concerns only this group's files.
-            identity::open(place.name(), &archive.data_dir).await?;
         }
-        archive.note(group.id(), done);
     }
-    Ok(())
+
+    async fn send(
+        self: &Arc<Self>,
+        to: &str,
+        node: &Running,
+        peer: &str,
+    ) -> Result<(), ArchiveError> {
+        let place = identity::open_or_begin(to, &self.data_dir).await?;
+        let backup = format!("{NODES}/{peer}");
+        // Ledgers may take days over a slow line, so new keys go first. But a node that has just started keeps
+        // its last backup, which says more about the archive than the node knows yet.
+        let known = self.groups();
+        let is_new = node.groups.all().iter().any(|group| !known.contains_key(&group.id()));
+        if is_new
+            && (self.surveyed.load(Ordering::Relaxed) || place.length(&backup).await?.is_none())
+            && let Err(error) = self.save_node(&place, node, &backup).await
+        {
+            tracing::warn!(%error, "the keys of this node go to the archive after its ledgers");
+        }
+        self.send_groups(&place, &node.groups, peer).await?;
+        self.surveyed.store(true, Ordering::Relaxed);
+        self.save_node(&place, node, &backup).await
+    }
+
+    /// Sends what is new of each group. Fails only if the archive itself cannot be used; then the other groups would
+    /// have to wait for it in vain.
+    async fn send_groups(
+        &self,
+        place: &ArchiveStore,
+        groups: &Registry,
+        peer: &str,
+    ) -> Result<(), ArchiveError> {
+        self.groups.lock().retain(|group, _| groups.get(*group).is_some());
+        for group in groups.all() {
+            let done = match &group {
+                Hosted::Group(group) => send_group(place, group, peer).await,
+                Hosted::Service(service) => {
+                    let last = files::send(place, service.id(), service.dir()).await;
+                    last.map(|last| (last, None))
+                }
+            };
+            if matches!(done, Err(ArchiveError::Place { .. })) {
+                // If the archive still answers, the fault concerns only this group's files.
+                identity::open(place.name(), &self.data_dir).await?;
+            }
+            self.note(group.id(), done);
+        }
+        Ok(())
+    }
+
+    /// Saves the node's keys, groups and settings in the archive, as `file`.
+    async fn save_node(
+        self: &Arc<Self>,
+        place: &ArchiveStore,
+        node: &Running,
+        file: &str,
+    ) -> Result<(), ArchiveError> {
+        let failed = |why: String| ArchiveError::Place { to: place.name().to_owned(), why };
+        let (archive, node) = (Arc::clone(self), node.clone());
+        let saved = tokio::task::spawn_blocking(move || {
+            let groups = Groups::read(&node.config.data_dir, &node.keystore)?;
+            let mut bytes = Vec::new();
+            node.write(&groups, &|id| archive.archived(id), Ledgers::None, &mut bytes)
+                .map(|()| bytes)
+        });
+        let saved = saved.await.map_err(|error| failed(error.to_string()))?;
+        let bytes = saved.map_err(|error: BackupError| failed(error.to_string()))?;
+        place.put(file, bytes).await
+    }
 }
 
 /// Returns the last block in the archive, and the state from which this node would be restored.
 async fn send_group(
     place: &ArchiveStore,
     group: &Group,
-    late: bool,
     node: &str,
 ) -> Result<(u64, Option<String>), ArchiveError> {
-    if !late {
+    // A node that takes a state from the producers does not want the first blocks.
+    if !group.from_checkpoint || group.live().status.ready {
         blocks::fetch(place, group).await?;
     }
     let last = blocks::send(place, group).await?;
     Ok((last, states::send(place, group, node, last).await?))
-}
-
-/// Saves the node's keys, groups and settings in the archive.
-async fn save_node(node: &Node, place: &ArchiveStore) -> Result<(), ArchiveError> {
-    let failed = |why: String| ArchiveError::Place { to: place.name().to_owned(), why };
-    let saver = node.clone();
-    let saved = tokio::task::spawn_blocking(move || {
-        let groups = save::Groups::of(&saver)?;
-        let mut bytes = Vec::new();
-        save::running(&saver, &groups, Ledgers::None, &mut bytes).map(|()| bytes)
-    });
-    let saved = saved.await.map_err(|error| failed(error.to_string()))?;
-    let bytes = saved.map_err(|error: BackupError| failed(error.to_string()))?;
-    place.put(&backup_name(node), bytes).await
 }
 
 /// The backup of a node in an archive. `wanted` is the node's id, or the beginning of it; without it the archive
@@ -330,16 +358,17 @@ pub async fn backup_of(
 /// checks that the archive still has all of them.
 ///
 /// # Errors
-/// [`BackupError::Archive`] if something is missing or damaged that the node cannot get from others, or an error of the
+/// [`RestoreError::Archive`] if something is missing or damaged that the node cannot get from others, or an error of the
 /// restored keystore.
 pub async fn bring_back(
     place: &ArchiveStore,
     password: &Secret,
     contents: &mut Contents,
     data_dir: &Path,
-) -> Result<(), BackupError> {
+) -> Result<(), RestoreError> {
     follow(place, data_dir).await?;
-    let keystore = Keystore::open(data_dir.join("keystore"), password, None)?;
+    let keystore =
+        Keystore::open(data_dir.join("keystore"), password, None).map_err(BackupError::from)?;
     for saved in &mut contents.groups {
         let group: GroupId = saved.id.parse().map_err(|_| BackupError::Damaged)?;
         let dir = data_dir.join("groups").join(group.to_string());
@@ -354,7 +383,7 @@ pub async fn bring_back(
         if let Some(state) = &saved.state {
             match states::bring_back(place, &keystore, group, state, data_dir).await {
                 Ok(last) => saved.ledger = Some(last),
-                Err(BackupError::Archive(error @ ArchiveError::Damaged { .. })) => {
+                Err(RestoreError::Archive(error @ ArchiveError::Damaged { .. })) => {
                     saved.without_state = Some(error.to_string());
                     if dir.exists() {
                         std::fs::remove_dir_all(&dir).map_err(io(&dir))?;
@@ -373,7 +402,7 @@ pub async fn bring_back(
 }
 
 /// Makes the settings of a restored node name the archive where it is now.
-async fn follow(place: &ArchiveStore, data_dir: &Path) -> Result<(), BackupError> {
+async fn follow(place: &ArchiveStore, data_dir: &Path) -> Result<(), RestoreError> {
     let (path, to) = (data_dir.join(SETTINGS), place.full_name());
     let text = std::fs::read_to_string(&path).map_err(io(&path))?;
     let mut settings: toml::Table = text.parse().map_err(|_| BackupError::Damaged)?;

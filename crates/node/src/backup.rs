@@ -3,7 +3,6 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | `keeper` | stores in the keystore the keys without which a small committee can order nothing |
 //! | [`file`] | the format of the file |
 //! | [`save`] | collects: from a running node, or from the data directory of a stopped one |
 //! | `service` | the ledger of a service of one node |
@@ -14,16 +13,14 @@
 //! (`replica/replica/recall.rs`).
 
 pub mod file;
-pub(crate) mod keeper;
 pub mod restore;
 pub mod save;
-pub mod service;
+pub(crate) mod service;
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::archive::ArchiveError;
 use crate::keystore::KeystoreError;
 
 /// Name of the item that describes the others.
@@ -62,9 +59,6 @@ pub enum BackupError {
     /// The file cannot be read.
     #[error("the backup cannot be read: {0}")]
     Read(String),
-    /// The archive with the ledgers cannot be used, or lacks something that the backup names.
-    #[error(transparent)]
-    Archive(#[from] ArchiveError),
     /// An error of the keystore.
     #[error(transparent)]
     Keystore(#[from] KeystoreError),
@@ -189,7 +183,7 @@ impl Ledgers {
     }
 }
 
-pub fn io(path: impl Into<PathBuf>) -> impl FnOnce(std::io::Error) -> BackupError {
+pub(crate) fn io(path: impl Into<PathBuf>) -> impl FnOnce(std::io::Error) -> BackupError {
     let path = path.into();
     move |source| BackupError::Io { path, source }
 }

@@ -18,7 +18,7 @@ impl Default for Drops {
 }
 
 impl Drops {
-    pub fn report(&self, dropped: Arc<Dropped>) {
+    pub(crate) fn report(&self, dropped: Arc<Dropped>) {
         let Dropped { trx, reason, .. } = &*dropped;
         let (group, code) = (trx.group_id.clone(), code(&dropped));
         tracing::warn!(%group, trx = %trx.trx_id, reason, "an accepted trx is dropped");
@@ -28,6 +28,7 @@ impl Drops {
         let _ = self.0.send(dropped);
     }
 
+    /// A receiver of the trxs that are dropped from now on.
     pub fn subscribe(&self) -> broadcast::Receiver<Arc<Dropped>> {
         self.0.subscribe()
     }

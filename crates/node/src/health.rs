@@ -20,4 +20,4 @@ mod observe;
 pub use facts::{Absence, Behind, Facts, Kind, Voter, Wait};
 pub use gauges::gauges;
 pub use judge::judge;
-pub use observe::{of, report, report_regularly};
+pub use observe::Observer;

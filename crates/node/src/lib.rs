@@ -1,32 +1,38 @@
 //! A node: configuration, keys, network and groups. The crate `server` puts the HTTP API in front of it.
 //!
+//! A module uses only modules that stand below it in this table.
+//!
 //! | module | what it does |
 //! |---|---|
-//! | [`config`] | merges defaults, file, environment and flags; later ones have precedence |
-//! | [`keystore`] | stores keys encrypted |
-//! | [`backup`] | one sealed file with everything that a node needs to be restored |
-//! | [`archive`] | copies of the ledgers in a directory or an S3-compatible store |
-//! | [`incident`] | the ring that records the turns of groups, and the files that are made from it |
-//! | [`verify`] | checks packets on a few threads |
-//! | [`groups`] | runs each group and parallel chain on a thread of its own |
+//! | [`node`] | starts the parts, gives each what it needs, and stops them |
 //! | [`kv`] | reads and writes the maps of a group |
-//! | [`node`] | starts everything, holds the groups, stops everything |
-//! | `witness` | records the heads of groups in other groups, and looks for forks |
-//! | [`tokens`] | makes, checks and revokes access tokens |
-//! | [`audit`] | records administrative acts |
-//! | [`telemetry`] | logs and metrics |
-//! | `bootstrap` | what differs in a bootstrap node |
 //! | [`health`] | judges whether a group works on this node, and how many of its voters may still fail |
 //! | [`waiting`] | reports what a group waits for while it makes no progress, and which members are missing |
-//! | [`memory`] | how the process uses the system's memory |
-//! | `resources` | measures disk and memory, and warns before the disk is full |
+//! | [`witness`] | records the heads of groups in other groups, and looks for forks |
+//! | [`stream`] | reads and follows the final entries of a ledger |
+//! | [`archive`] | copies of the ledgers in a directory or an S3-compatible store |
+//! | [`backup`] | one sealed file with everything that a node needs to be restored |
+//! | [`incident`] | the ring that records the turns of groups, and the files that are made from it |
+//! | [`resources`] | measures disk and memory, and warns before the disk is full |
+//! | `verify` | checks packets on a few threads |
+//! | [`groups`] | runs each group and parallel chain on a thread of its own |
+//! | [`data_dir`] | locks the data directory, and stores the seeds of groups in it |
+//! | [`audit`] | records administrative acts |
+//! | [`tokens`] | makes, checks and revokes access tokens |
+//! | [`keystore`] | stores keys encrypted |
+//! | [`telemetry`] | logs and metrics |
+//! | [`config`] | merges defaults, file, environment and flags; later ones have precedence |
+//! | [`dropped`] | announces accepted trxs that a group has dropped |
+//! | [`memory`], [`open_files`] | how the process uses the system's memory and file descriptors |
 //! | [`release`] | the version of the program |
-//! | [`open_files`] | how many files the process may have open |
+//! | [`clock`], [`stop`], [`limits`] | the wall clock, the signal that ends a node, and all bounds |
+
 pub mod archive;
 pub mod audit;
 pub mod backup;
-mod bootstrap;
+pub mod clock;
 pub mod config;
+pub mod data_dir;
 pub mod dropped;
 pub mod groups;
 pub mod health;
@@ -39,10 +45,11 @@ pub mod node;
 pub mod open_files;
 pub mod release;
 pub mod resources;
+pub mod stop;
 pub mod stream;
 pub mod telemetry;
 pub mod tokens;
-pub mod verify;
+mod verify;
 pub mod waiting;
 pub mod witness;
 

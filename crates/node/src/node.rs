@@ -1,32 +1,19 @@
 //! A running node: starts everything, holds the groups, stops everything.
-//!
-//! ```text
-//! <data>/lock                      held while a node runs
-//! <data>/keystore/                 see [`crate::keystore`] (unless configured elsewhere)
-//! <data>/descriptors/<gid>.json    sealed seed of a group, and whether this node is in it
-//! <data>/groups/<gid>/             the group's store
-//! ```
 
 mod address;
-mod files;
 mod groups;
-mod left;
 mod main_service;
 mod opening;
 mod parts;
-mod record;
 mod unopened;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 use arc_swap::ArcSwapOption;
 use futures::future::LocalBoxFuture;
-use parking_lot::{Mutex, RwLock};
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::Encryption;
@@ -34,40 +21,39 @@ use quorate_ledger::ids::GroupId;
 use quorate_ledger::seed::{ChainUrl, Seed, SeedError};
 use quorate_ledger::view::Protocol;
 use quorate_p2p::{Network, NetworkError, Settings};
-use tokio::sync::{SetOnce, broadcast, watch};
+use tokio::sync::{SetOnce, broadcast};
 
-use crate::archive::{self, Archive};
-use crate::audit;
-use crate::bootstrap;
+pub use self::address::address_of;
+use self::groups::stop_group;
+use crate::archive::Archive;
 use crate::config::NodeConfig;
+use crate::data_dir::{self, DataDirError, Files};
 use crate::dropped::Drops;
 pub use crate::groups::Hosted;
 use crate::groups::blocks::{Committed, GroupError, events};
 use crate::groups::cft::{Service, ServiceError};
-use crate::groups::parallel::Followers;
-use crate::incident::Ring;
+use crate::groups::parallel::{Followers, Recorder};
+use crate::groups::{Registry, ReservedError};
+use crate::health::Observer;
+use crate::incident::{Ring, Subject};
 use crate::keystore::{Keystore, KeystoreError, password_of};
+use crate::limits::MAX_GROUPS;
 use crate::resources::DiskMonitor;
-use crate::telemetry;
+use crate::stop::{ExitReason, Stop};
 use crate::tokens::{Grant, TokenError, Tokens};
 use crate::verify::Verifier;
-use crate::witness::{self, Forks, Witnesses};
-pub use address::address_of;
-pub(crate) use files::{Files, GroupRecord, make_private};
-pub use files::{lock, stored_groups};
-use groups::stop_group;
-pub use record::StoredGroup;
+use crate::witness::{Forks, Witnesses};
+use crate::{audit, telemetry};
 
-use crate::limits::MAX_GROUPS;
-pub(crate) use opening::ends_node;
-pub use unopened::Unopened;
+/// A bootstrap node accepts at least so many peers, because new nodes of all groups ask it first.
+const MIN_BOOTSTRAP_PEERS: u32 = 1000;
 
 /// The purpose of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum NodeKind {
     /// Hosts groups.
     Full,
-    /// Only tells others where nodes are.
+    /// Hosts no groups. It is a Kademlia server that stores provider records and tells nodes where others are.
     Bootstrap,
 }
 
@@ -100,25 +86,12 @@ pub enum NodeError {
     /// A seed is invalid.
     #[error(transparent)]
     Seed(#[from] SeedError),
-    /// Another process uses the data directory.
-    #[error("the data directory {0} is used by a running node; stop it or use another one")]
-    Locked(PathBuf),
-    /// A file or directory of the node cannot be used.
-    #[error("{path}: {source}")]
-    Io {
-        /// The path.
-        path: PathBuf,
-        /// The error of the operating system.
-        source: std::io::Error,
-    },
-    /// A descriptor is damaged.
-    #[error("{path} is damaged: {why}; restore it from a backup, or remove it and join again")]
-    Descriptor {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong.
-        why: String,
-    },
+    /// The data directory cannot be used.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// The operating system starts no more threads.
+    #[error("threads: {0}")]
+    Threads(#[source] std::io::Error),
     /// The list of tokens cannot be read.
     #[error(transparent)]
     Tokens(#[from] TokenError),
@@ -132,8 +105,8 @@ pub enum NodeError {
     #[error("Can not clear joined group")]
     Joined,
     /// A backup is reading the data of a group that this node has left.
-    #[error("a backup reads the data of group <{0}>; try again when it is done")]
-    Reserved(GroupId),
+    #[error(transparent)]
+    Reserved(#[from] ReservedError),
     /// This node is a member of the group, but could not open it.
     #[error("group <{id}> could not be opened on this node: {reason}")]
     NotOpen {
@@ -182,9 +155,6 @@ pub struct NewGroup {
     pub format: Option<Format>,
 }
 
-/// Why a node ends: who has asked for it, or which mistake in the program was the reason.
-pub type ExitReason = Result<String, String>;
-
 /// A data directory that no other process uses, with the settings that name it.
 #[derive(Debug)]
 pub struct Claim {
@@ -198,45 +168,39 @@ impl Claim {
     /// # Errors
     /// [`NodeError::Locked`], or the directory cannot be used.
     pub fn new(config: NodeConfig) -> Result<Self, NodeError> {
-        Ok(Self { lock: files::claim(&config.data_dir)?, config })
+        Ok(Self { lock: data_dir::claim(&config.data_dir)?, config })
     }
 }
 
-/// The state that all parts of a node share.
-pub struct Inner {
-    pub(crate) kind: NodeKind,
-    pub(crate) config: NodeConfig,
-    pub(crate) network: Network,
-    pub(crate) tokens: Tokens,
-    pub(crate) identity: MemberKey,
-    pub(crate) events: broadcast::Sender<Committed>,
-    pub(crate) drops: Drops,
-    pub(crate) stop: watch::Sender<Option<ExitReason>>,
-    pub(crate) api_addr: SocketAddr,
-    pub(crate) started: Instant,
-    pub(crate) keystore: Arc<Keystore>,
-    pub(crate) parallel: Arc<Followers>,
-    pub(crate) archive: Arc<Archive>,
-    pub(crate) incidents: Arc<Ring>,
-    pub(crate) witnesses: Witnesses,
-    pub(crate) forks: Forks,
-    pub(crate) disk: Arc<DiskMonitor>,
+/// The parts of a node. None of them knows the node: each gets what it needs when it starts.
+struct Inner {
+    kind: NodeKind,
+    config: Arc<NodeConfig>,
+    network: Network,
+    tokens: Tokens,
+    identity: MemberKey,
+    events: broadcast::Sender<Committed>,
+    drops: Drops,
+    stop: Stop,
+    api_addr: SocketAddr,
+    started: Instant,
+    keystore: Arc<Keystore>,
+    parallel: Arc<Followers>,
+    archive: Arc<Archive>,
+    incidents: Arc<Ring>,
+    witnesses: Arc<Witnesses>,
+    forks: Arc<Forks>,
+    health: Arc<Observer>,
+    disk: Arc<DiskMonitor>,
     verifier: Verifier,
     files: Files,
-    groups: RwLock<BTreeMap<GroupId, Hosted>>,
+    groups: Arc<Registry>,
     /// Set when the node has opened the groups of its last run.
     opened: SetOnce<()>,
-    /// Groups of which this node is a member and that could not be opened.
-    unopened: RwLock<BTreeMap<GroupId, Unopened>>,
-    /// Whether a task is trying to open them again.
+    /// Whether a task is trying again to open groups.
     reopens: AtomicBool,
-    /// Groups that this node has left, while a backup reads their files.
-    reserved: Mutex<BTreeSet<GroupId>>,
     /// The service at `/node` and `/app`.
     main: ArcSwapOption<Service>,
-    /// Held while a group is created, joined, left or cleared, so that these happen one after the
-    /// other.
-    changes: tokio::sync::Mutex<()>,
 }
 
 /// Handle of a running node. Clones refer to the same node.
@@ -254,7 +218,7 @@ impl std::fmt::Debug for Node {
 impl Node {
     /// Starts a node in the present tokio runtime, which needs at least one worker thread, and
     /// opens all groups of which the node is a member. It serves no HTTP, and listens for peers only
-    /// on the addresses in `network.listen`.
+    /// on the addresses in `network.listen`. If that list is empty it binds no port, not even for mDNS.
     ///
     /// # Errors
     /// [`NodeError`].
@@ -287,8 +251,9 @@ impl Node {
         api_addr: SocketAddr,
     ) -> Result<Self, NodeError> {
         telemetry::metrics();
-        let (witnesses, forks) =
-            (Witnesses::open(&config.data_dir)?, Forks::open(&config.data_dir));
+        let (groups, stop) = (Arc::<Registry>::default(), Stop::default());
+        let witnesses = Witnesses::open(&config.data_dir, Arc::clone(&groups), stop.clone())?;
+        let forks = Arc::new(Forks::open(&config.data_dir));
         quorate_p2p::clocks::keep_in(&config.data_dir);
         let keystore = Arc::new(open_keystore(&config).await?);
         let files = Files::new(&config.data_dir, &keystore, Some(lock));
@@ -296,25 +261,21 @@ impl Node {
         let identity = keystore.node_key()?;
         tracing::debug!("the keystore is open");
         let tokens = Tokens::of(&config, Arc::clone(&keystore))?;
-        let settings = match kind {
-            NodeKind::Full => settings(&config),
-            NodeKind::Bootstrap => bootstrap::settings(settings(&config)),
-        };
-        let network = Network::start(settings, &identity).await?;
+        let network = Network::start(settings(&config, kind), &identity).await?;
         network.remember(&config.data_dir).await?;
-        let verifier = Verifier::start(network.clone())
-            .map_err(|source| NodeError::Io { path: PathBuf::from("threads"), source })?;
-        let stop = watch::Sender::new(None);
+        let verifier = Verifier::start(network.clone()).map_err(NodeError::Threads)?;
         let archive = Arc::new(Archive::new(config.archive.clone(), &config.data_dir));
-        let incidents = Ring::start(&config)
-            .map(Arc::new)
-            .map_err(|source| NodeError::Io { path: PathBuf::from("threads"), source })?;
-        let parallel =
-            Followers::new(config.parallel.clone(), Arc::clone(&incidents), stop.clone());
+        let incidents = Arc::new(Ring::start(&config).map_err(NodeError::Threads)?);
+        let ring = Arc::clone(&incidents);
+        let recorder: Recorder = Box::new(move |group, title, key| {
+            ring.sink(Subject { group, chain: Some(title) }, key)
+        });
+        let parallel = Arc::new(Followers::new(config.parallel.clone(), recorder, stop.clone()));
+        let health = Observer::new(network.clone(), Arc::clone(&forks), Arc::clone(&parallel));
         let inner = Arc::new(Inner {
             kind,
             disk: DiskMonitor::start(&config),
-            config,
+            config: Arc::new(config),
             network,
             tokens,
             identity,
@@ -324,20 +285,18 @@ impl Node {
             api_addr,
             started: Instant::now(),
             keystore,
-            parallel: Arc::new(parallel),
+            parallel,
             archive,
             incidents,
-            witnesses,
+            witnesses: Arc::new(witnesses),
+            health: Arc::new(health),
             forks,
             verifier,
             files,
-            groups: RwLock::default(),
+            groups,
             opened: SetOnce::new(),
-            unopened: RwLock::default(),
             reopens: AtomicBool::new(false),
-            reserved: Mutex::default(),
             main: ArcSwapOption::empty(),
-            changes: tokio::sync::Mutex::new(()),
         });
         let node = Self { inner };
         node.end_with_network();
@@ -364,9 +323,11 @@ impl Node {
             tracing::debug!(groups = self.groups().len(), "the groups are open");
             self.reopen_later();
             if full {
-                tokio::spawn(archive::keep(self.clone()));
-                tokio::spawn(crate::health::report_regularly(self.clone()));
-                witness::start(self);
+                let Inner { stop, archive, health, groups, witnesses, network, forks, .. } =
+                    &*self.inner;
+                stop.spawn(Arc::clone(archive).keep(self.backup_source(), self.peer_id()));
+                stop.spawn(Arc::clone(health).report_regularly(Arc::clone(groups)));
+                witnesses.start(network.clone(), Arc::clone(forks));
             }
             self.inner.opened.set(()).expect("a node starts once");
             Ok(())
@@ -375,22 +336,13 @@ impl Node {
 
     /// Ends the node when its network's thread has ended. Otherwise it would run on without any peer.
     fn end_with_network(&self) {
-        let (network, stop) = (self.inner.network.clone(), self.inner.stop.clone());
+        // This handle keeps the data directory locked while the groups run, even if the caller drops its own.
+        let node = self.clone();
         tokio::spawn(async move {
-            network.ended().await;
-            stop.send_if_modified(|end| {
-                // If the node has already begun to stop, it has stopped its network itself.
-                let alone = end.is_none();
-                if alone {
-                    *end = Some(Err("the network's thread has ended".to_owned()));
-                }
-                alone
-            });
+            node.inner.network.ended().await;
+            // If the node has already begun to stop, it has stopped its network itself.
+            node.inner.stop.set_first(Err("the network's thread has ended".to_owned()));
         });
-    }
-
-    pub(crate) fn inner(&self) -> &Inner {
-        &self.inner
     }
 
     /// Whether the node is still opening the groups of its last run.
@@ -459,23 +411,14 @@ impl Node {
     /// # Errors
     /// A mistake in the program. The node should be started again.
     pub async fn ended(&self) -> ExitReason {
-        let mut stop = self.inner.stop.subscribe();
-        let end = stop.wait_for(Option::is_some).await.ok().and_then(|end| end.clone());
-        end.unwrap_or_else(|| Ok("the node has stopped".to_owned()))
+        self.inner.stop.wait().await
     }
 
     /// Tells all parts, and all who wait for [`Node::ended`], that the node stops. The groups still
     /// answer until [`Node::shutdown`].
     pub async fn announce_stop(&self) {
-        let unasked = self.inner.stop.send_if_modified(|why| {
-            let first = why.is_none();
-            if first {
-                *why = Some(Ok("stopped".to_owned()));
-            }
-            first
-        });
         // The API records the stops that its callers ask for.
-        if unasked {
+        if self.inner.stop.set_first(Ok("stopped".to_owned())) {
             let record = audit::AuditRecord::new("stop node", "signal", serde_json::json!({}));
             record.store_or_warn(&self.inner.config.data_dir).await;
         }
@@ -490,10 +433,10 @@ impl Node {
 
     async fn close(&self) {
         // Wait for a group that is being opened, which would otherwise keep its files open.
-        let _last = self.inner.changes.lock().await;
-        let groups = std::mem::take(&mut *self.inner.groups.write());
+        let _last = self.inner.groups.lock_changes().await;
+        let groups = self.inner.groups.remove_all();
         self.inner.main.store(None);
-        for group in groups.into_values() {
+        for group in groups {
             self.stop_parallel(group.id()).await;
             stop_group(group).await;
         }
@@ -510,7 +453,7 @@ impl Node {
     }
 }
 
-fn settings(config: &NodeConfig) -> Settings {
+fn settings(config: &NodeConfig, kind: NodeKind) -> Settings {
     let network = &config.network;
     Settings {
         name: network.name.clone(),
@@ -518,8 +461,11 @@ fn settings(config: &NodeConfig) -> Settings {
         listen: network.listen.clone(),
         external: network.external.clone(),
         bootstrap: network.bootstrap.clone(),
-        max_peers: network.max_peers,
-        mdns: network.mdns,
+        max_peers: match kind {
+            NodeKind::Full => network.max_peers,
+            NodeKind::Bootstrap => network.max_peers.max(MIN_BOOTSTRAP_PEERS),
+        },
+        mdns: network.mdns && !network.listen.is_empty(),
         relay: network.relay,
         relays: network.relays.clone(),
         closed: true,
@@ -536,8 +482,35 @@ async fn open_keystore(config: &NodeConfig) -> Result<Keystore, NodeError> {
     Ok(open.map_err(|_| NodeError::Stopping)??)
 }
 
-/// The wall clock, nanoseconds since the Unix epoch.
-pub fn now_ns() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_nanos()).unwrap_or(i64::MAX)
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::fs;
+
+    use super::{Node, NodeKind};
+    use crate::config::{NodeConfig, Secret};
+
+    /// How many TCP and UDP sockets this process has.
+    fn sockets() -> usize {
+        let table = |name| fs::read_to_string(format!("/proc/self/net/{name}")).unwrap_or_default();
+        let tables = ["tcp", "tcp6", "udp", "udp6"].map(table).concat();
+        let inodes = tables.lines().filter_map(|line| line.split_whitespace().nth(9));
+        let links: Vec<_> = inodes.map(|inode| format!("socket:[{inode}]")).collect();
+        let files = fs::read_dir("/proc/self/fd").expect("readable").flatten();
+        let files = files.filter_map(|file| fs::read_link(file.path()).ok());
+        files.filter(|file| links.iter().any(|link| file.as_os_str() == link.as_str())).count()
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_node_binds_only_the_ports_of_network_listen() {
+        for listen in [vec![], vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")]] {
+            let dir = tempfile::tempdir().expect("a directory");
+            let mut config = NodeConfig { data_dir: dir.path().into(), ..NodeConfig::default() };
+            config.keystore.password = Some(Secret::new("password"));
+            config.keystore.work_factor = Some(2);
+            config.network.listen.clone_from(&listen);
+            let node = Node::start(config, NodeKind::Full).await.expect("started");
+            assert_eq!(sockets(), listen.len());
+            node.shutdown().await;
+        }
+    }
 }

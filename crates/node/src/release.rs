@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use crate::waiting::utc;
+use crate::clock::utc;
 
 /// The version and the commit's hash.
 static RELEASE: OnceLock<(String, &str)> = OnceLock::new();

@@ -1,14 +1,15 @@
 //! Measures the node's disk and memory, and warns before the disk is full.
 
 use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use crate::config::NodeConfig;
-use crate::node::Node;
+use crate::data_dir::size_below;
+use crate::groups::Hosted;
 use crate::release;
 
 /// Interval between two measurements of the free space.
@@ -107,7 +108,7 @@ impl DiskMonitor {
 /// The gauges of release, disk, ledgers and memory in the text format of Prometheus. Reads directories.
 ///
 /// They bypass the process's recorder, which would keep the series of a group that the node has left.
-pub fn gauges(node: &Node) -> String {
+pub fn gauges(monitor: &DiskMonitor, groups: &[Hosted]) -> String {
     let mut text = String::new();
     let mut gauge = |name: &str, series: Vec<(String, u64)>| {
         writeln!(text, "# TYPE {name} gauge").expect("a text takes everything");
@@ -118,27 +119,16 @@ pub fn gauges(node: &Node) -> String {
     let single = |value: Option<u64>| Vec::from_iter(value.map(|value| (String::new(), value)));
     let (version, commit) = (release::version(), release::commit().unwrap_or_default());
     gauge("quorate_build_info", vec![(format!("{{version={version:?},commit={commit:?}}}"), 1)]);
-    let disk = *node.inner().disk.state.lock();
+    let disk = *monitor.state.lock();
     gauge("quorate_disk_free_bytes", single(disk.space.map(|space| space.free)));
     gauge("quorate_disk_size_bytes", single(disk.space.map(|space| space.size)));
     gauge("quorate_disk_low", single(Some(disk.warned_at.is_some().into())));
     gauge("process_resident_memory_bytes", single(resident_bytes()));
-    let groups = node.groups().into_iter();
-    let sizes =
-        groups.map(|group| (format!("{{group=\"{}\"}}", group.id()), bytes_in(group.dir())));
+    let sizes = groups
+        .iter()
+        .map(|group| (format!("{{group=\"{}\"}}", group.id()), size_below(group.dir())));
     gauge("quorate_ledger_bytes", sizes.collect());
     text
-}
-
-/// The length of all files below a directory. It follows no links, and skips files that vanish meanwhile.
-fn bytes_in(dir: &Path) -> u64 {
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    let sizes = entries.map(|entry| match entry.metadata() {
-        Ok(metadata) if metadata.is_dir() => bytes_in(&entry.path()),
-        Ok(metadata) => metadata.len(),
-        Err(_) => 0,
-    });
-    sizes.sum()
 }
 
 fn resident_bytes() -> Option<u64> {

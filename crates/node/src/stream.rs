@@ -34,10 +34,9 @@ use quorate_replica::kv;
 use quorate_replica::limits::MAX_STREAMED_BLOCKS;
 use quorate_replica::parallel::block::Block as ChainBlock;
 
-use crate::groups::AskError;
 use crate::groups::cft::{Ledger, Service};
 use crate::groups::parallel::{Finality, Follower};
-use crate::node::Hosted;
+use crate::groups::{AskError, Hosted};
 
 /// How long a reader waits before it asks again for entries that a node still examines.
 const EXAMINING: Duration = Duration::from_millis(100);

@@ -516,7 +516,7 @@ pub fn seconds_of(text: &str) -> Option<i64> {
 
 /// The wall clock, in seconds since the Unix epoch.
 pub fn now() -> i64 {
-    crate::node::now_ns() / 1_000_000_000
+    crate::clock::now_ns() / 1_000_000_000
 }
 
 #[cfg(test)]

@@ -4,9 +4,7 @@
 //! messages between members, however many trxs there are. Trxs that this node neither keeps nor
 //! passes on are not checked at all.
 
-mod lag;
 mod queue;
-mod recent;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -20,12 +18,11 @@ use quorate_replica::api::PeerRef;
 use quorate_replica::blocks::api::Input;
 use quorate_replica::blocks::wire::{self, Inbound, InboundBlock, PacketError};
 
-use crate::groups::blocks::{Message, Port};
+use crate::groups::blocks::{Lag, Message, Port};
+use crate::groups::peer_ref;
 use queue::{NextWork, Queue};
 
 use crate::limits::MAX_VERIFY_THREADS;
-pub use lag::Lag;
-pub use recent::Recent;
 
 enum Job {
     /// A packet for a group, and when it came.
@@ -193,7 +190,7 @@ impl Inner {
 
     fn trxs(&self, trxs: Trxs) {
         let Trxs { port, bytes, source } = trxs;
-        let peer = source.peer();
+        let peer = peer_ref(source.peer);
         let Some(inbound) = self.check(&port, &bytes, source) else { return };
         if let Inbound::Trxs { trxs, .. } = &inbound {
             port.recent().extend(trxs.iter().map(|trx| trx.get().leaf));
@@ -208,7 +205,7 @@ impl Inner {
 
     fn packet(&self, port: Arc<Port>, incoming: Incoming) {
         let size = incoming.bytes.len();
-        let peer = incoming.source.peer();
+        let peer = peer_ref(incoming.source.peer);
         // The packet counts against the budget until it has been checked.
         let Incoming { bytes, source, budget } = incoming;
         let inbound = self.check(&port, &bytes, source);
@@ -222,7 +219,7 @@ impl Inner {
                 self.blocks(Shared::new(port, peer, size, head, blocks));
             }
             (Some(mut inbound), _) => {
-                inbound.asked_by(|| self.network.member_at(port.context().group, &peer));
+                inbound.asked_by(|| self.network.member_at(port.context().group, &peer.0));
                 port.packet(Input::Inbound(peer, inbound), size);
             }
         }

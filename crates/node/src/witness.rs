@@ -4,19 +4,18 @@
 //! |---|---|
 //! | this one | the list of witnesses, in `<data>/witnesses.json` |
 //! | `poster` | one task for each of them, which records the heads of a group in the other group |
-//! | `sightings` | notes the heads that peers show |
 //! | `records` | finds new records in the groups of this node |
-//! | `lookout` | one task that compares both with the node's own ledgers |
+//! | `lookout` | one task that compares these, and the heads that peers show, with the node's own ledgers |
 //! | `forks` | the proofs, in `<data>/forks` |
 
 mod forks;
 mod lookout;
 mod poster;
 mod records;
-mod sightings;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::{fs, io};
 
 use parking_lot::Mutex;
@@ -24,16 +23,18 @@ use quorate_client::answers::own::{Witness, WitnessFailure, WitnessRecord};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::ids::GroupId;
+use quorate_p2p::Network;
 use quorate_storage::private_file;
 use serde::{Deserialize, Serialize};
 use tokio::task::AbortHandle;
 
 pub use self::forks::Forks;
 use self::poster::{Failure, Reason};
-pub(crate) use self::sightings::Sightings;
+use crate::clock::{seconds_since, utc};
+use crate::data_dir::DataDirError;
+use crate::groups::{Hosted, Registry};
 use crate::limits::{MAX_WITNESS_INTERVAL_MS, MAX_WITNESSES, MIN_WITNESS_INTERVAL_MS};
-use crate::node::{Hosted, Node, NodeError};
-use crate::waiting::{seconds_since, utc};
+use crate::stop::Stop;
 
 const FILE: &str = "witnesses.json";
 const VERSION: u32 = 1;
@@ -42,6 +43,7 @@ pub const DEFAULT_INTERVAL_MS: u64 = 60_000;
 
 /// Why the list of witnesses is not changed.
 #[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "the messages say it all")]
 pub enum WitnessError {
     #[error("a group cannot witness itself")]
     Itself,
@@ -60,7 +62,9 @@ pub enum WitnessError {
 /// A witnessed group, and the group that has its records.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct Pair {
+    /// The witnessed group.
     pub group_id: GroupId,
+    /// The group that has the records.
     pub witness_id: GroupId,
 }
 
@@ -138,6 +142,8 @@ pub struct Witnesses {
     entries: Mutex<BTreeMap<Pair, Entry>>,
     /// Held from reading the entries until the file has them. Readers of the entries never wait for the disk.
     writing: Mutex<()>,
+    groups: Arc<Registry>,
+    stop: Stop,
 }
 
 impl Witnesses {
@@ -145,8 +151,12 @@ impl Witnesses {
     ///
     /// # Errors
     /// If the file is damaged. A node that started without it would silently stop recording.
-    pub fn open(dir: &Path) -> Result<Self, NodeError> {
-        let failed = |source| NodeError::Io { path: dir.join(FILE), source };
+    pub(crate) fn open(
+        dir: &Path,
+        groups: Arc<Registry>,
+        stop: Stop,
+    ) -> Result<Self, DataDirError> {
+        let failed = |source| DataDirError::Io { path: dir.join(FILE), source };
         let damaged = |why: String| {
             failed(io::Error::other(format!(
                 "{why}; remove the file, and run `quorate witness add` again"
@@ -164,7 +174,7 @@ impl Witnesses {
         }
         let entry = |stored: Stored| (stored.pair, Entry { stored, failure: None, task: None });
         let entries = Mutex::new(file.witnesses.into_iter().map(entry).collect());
-        Ok(Self { dir: dir.to_owned(), entries, writing: Mutex::new(()) })
+        Ok(Self { dir: dir.to_owned(), entries, writing: Mutex::new(()), groups, stop })
     }
 
     /// The witnesses that `wanted` selects, as the API shows them.
@@ -213,75 +223,65 @@ impl Witnesses {
             publish(*pair, entry.age_seconds(), entry.failure.as_ref().map(|now| now.reason));
         }
     }
-}
 
-/// Runs a task until the node stops.
-fn spawn(node: &Node, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
-    let mut stop = node.inner().stop.subscribe();
-    let run = async move {
-        tokio::select! {
-            () = task => {}
-            _ = stop.wait_for(Option::is_some) => {}
+    /// Starts the lookout, and the posters of the stored witnesses.
+    pub(crate) fn start(self: &Arc<Self>, network: Network, forks: Arc<Forks>) {
+        self.stop.spawn(lookout::run(Arc::clone(self), network, forks));
+        for entry in self.entries.lock().values_mut() {
+            entry.task = Some(self.post(entry.stored.clone()));
         }
-    };
-    tokio::spawn(run).abort_handle()
-}
+    }
 
-/// Starts the lookout, and the posters of the stored witnesses.
-pub fn start(node: &Node) {
-    spawn(node, lookout::run(node.clone()));
-    for entry in node.inner().witnesses.entries.lock().values_mut() {
-        entry.task = Some(spawn(node, poster::run(node.clone(), entry.stored.clone())));
+    fn post(self: &Arc<Self>, stored: Stored) -> AbortHandle {
+        self.stop.spawn(poster::run(Arc::clone(self), stored))
     }
-}
 
-/// Records the heads of `group` in `witness` from now on, or changes the interval. Blocks until that is durable.
-pub fn add(
-    node: &Node,
-    group: &Hosted,
-    witness: &Hosted,
-    every_ms: u64,
-) -> Result<Witness, WitnessError> {
-    let pair = Pair { group_id: group.id(), witness_id: witness.id() };
-    if pair.group_id == pair.witness_id {
-        return Err(WitnessError::Itself);
+    /// Records the heads of `group` in `witness` from now on, or changes the interval. Blocks until that is durable.
+    pub fn add(
+        self: &Arc<Self>,
+        group: &Hosted,
+        witness: &Hosted,
+        every_ms: u64,
+    ) -> Result<Witness, WitnessError> {
+        let pair = Pair { group_id: group.id(), witness_id: witness.id() };
+        if pair.group_id == pair.witness_id {
+            return Err(WitnessError::Itself);
+        }
+        if witness.descriptor().encryption == Encryption::Private {
+            return Err(WitnessError::Private);
+        }
+        if !(MIN_WITNESS_INTERVAL_MS..=MAX_WITNESS_INTERVAL_MS).contains(&every_ms) {
+            return Err(WitnessError::Interval);
+        }
+        let _writing = self.writing.lock();
+        let mut all = self.stored();
+        let stored = Stored { pair, every_ms, last: all.remove(&pair).and_then(|old| old.last) };
+        if all.len() >= MAX_WITNESSES {
+            return Err(WitnessError::TooMany);
+        }
+        all.insert(pair, stored.clone());
+        self.write(all)?;
+        let mut entries = self.entries.lock();
+        let task = Some(self.post(stored.clone()));
+        let entry = Entry { stored, failure: None, task };
+        let shown = entry.shown();
+        if let Some(task) = entries.insert(pair, entry).and_then(|old| old.task) {
+            task.abort();
+        }
+        Ok(shown)
     }
-    if witness.descriptor().encryption == Encryption::Private {
-        return Err(WitnessError::Private);
-    }
-    if !(MIN_WITNESS_INTERVAL_MS..=MAX_WITNESS_INTERVAL_MS).contains(&every_ms) {
-        return Err(WitnessError::Interval);
-    }
-    let witnesses = &node.inner().witnesses;
-    let _writing = witnesses.writing.lock();
-    let mut all = witnesses.stored();
-    let stored = Stored { pair, every_ms, last: all.remove(&pair).and_then(|old| old.last) };
-    if all.len() >= MAX_WITNESSES {
-        return Err(WitnessError::TooMany);
-    }
-    all.insert(pair, stored.clone());
-    witnesses.write(all)?;
-    let mut entries = witnesses.entries.lock();
-    let task = Some(spawn(node, poster::run(node.clone(), stored.clone())));
-    let entry = Entry { stored, failure: None, task };
-    let shown = entry.shown();
-    if let Some(task) = entries.insert(pair, entry).and_then(|old| old.task) {
-        task.abort();
-    }
-    Ok(shown)
-}
 
-/// Stops recording. The records stay in the witness. Blocks until that is durable.
-pub fn remove(node: &Node, pair: Pair) -> Result<Witness, WitnessError> {
-    let witnesses = &node.inner().witnesses;
-    let _writing = witnesses.writing.lock();
-    let mut all = witnesses.stored();
-    all.remove(&pair).ok_or(WitnessError::Unknown)?;
-    witnesses.write(all)?;
-    let entry = witnesses.entries.lock().remove(&pair).ok_or(WitnessError::Unknown)?;
-    entry.task.iter().for_each(AbortHandle::abort);
-    publish(pair, None, None);
-    Ok(entry.shown())
+    /// Stops recording. The records stay in the witness. Blocks until that is durable.
+    pub fn remove(&self, pair: Pair) -> Result<Witness, WitnessError> {
+        let _writing = self.writing.lock();
+        let mut all = self.stored();
+        all.remove(&pair).ok_or(WitnessError::Unknown)?;
+        self.write(all)?;
+        let entry = self.entries.lock().remove(&pair).ok_or(WitnessError::Unknown)?;
+        entry.task.iter().for_each(AbortHandle::abort);
+        publish(pair, None, None);
+        Ok(entry.shown())
+    }
 }
 
 /// The last final block or seqno of a group on this node.

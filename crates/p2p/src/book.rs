@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
@@ -248,13 +249,14 @@ fn read(path: &Path) -> io::Result<Option<Stored>> {
     Ok(Some(stored))
 }
 
-/// Writes a file completely or not at all.
+/// Writes a file completely or not at all. Only the node's user may read it.
 ///
 /// # Errors
 /// An error of the disk.
 pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let half = path.with_extension("json.new");
-    let mut file = File::create(&half)?;
+    let mut file =
+        File::options().write(true).create(true).truncate(true).mode(0o600).open(&half)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(&half, path)

@@ -219,7 +219,7 @@ fn write_kept(peers: &Mutex<Peers>, mut write: impl FnMut(Comparison)) {
 
 fn store(dir: &Path, found: Comparison) {
     let text = serde_json::to_vec(&found).expect("numbers are JSON");
-    if let Err(error) = quorate_storage::private_file::replace(dir, FILE, &text) {
+    if let Err(error) = crate::book::write(&dir.join(FILE), &text) {
         tracing::debug!(%error, "the comparison of clocks is not kept");
     }
 }

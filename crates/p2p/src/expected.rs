@@ -6,16 +6,16 @@ use std::sync::Arc;
 use libp2p::PeerId;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::GroupId;
-use quorate_ledger::view::View;
-use quorate_replica::cft::api::NodeInfo;
 
 use crate::{Network, Shared};
+
+type Members = BTreeSet<MemberPublicKey>;
 
 /// The members that should run, according to the group's ledger.
 #[derive(Debug)]
 pub(super) enum Expected {
-    /// All but these former producers, while this view is in force.
-    AllBut(BTreeSet<MemberPublicKey>, Arc<View>),
+    /// All but the former producers. The second set has the present ones.
+    AllBut(Members, Arc<Members>),
     /// Those at the nodes of a `cft` group.
     At(BTreeSet<PeerId>),
 }
@@ -37,27 +37,19 @@ impl Shared {
 }
 
 impl Network {
-    /// Ends the warnings about producers that a group has taken out. `views` are all its views, in order.
-    pub fn expect_producers(&self, group: GroupId, views: &[Arc<View>]) {
-        let Some((present, earlier)) = views.split_last() else { return };
-        let producers = earlier.iter().flat_map(|view| &view.producers);
-        let mut former: BTreeSet<_> = producers.map(|producer| producer.member).collect();
-        for producer in &present.producers {
-            former.remove(&producer.member);
-        }
+    /// Names the members that order a group now, and those that did before. Ends the warnings about those that the
+    /// group has taken out.
+    pub fn expect_members(&self, group: GroupId, present: Members, earlier: Members) {
+        let former = &earlier - &present;
         if let Some(entry) = self.shared.groups.write().get_mut(&group) {
             entry.table.release(&former);
         }
-        self.shared.expected.lock().insert(group, Expected::AllBut(former, Arc::clone(present)));
+        self.shared.expected.lock().insert(group, Expected::AllBut(former, Arc::new(present)));
     }
 
-    /// Ends the warnings about nodes that a `cft` group has retired. `nodes` are those in its ledger.
-    pub fn expect_nodes(&self, group: GroupId, nodes: &[NodeInfo]) {
-        // A node that is still joining knows no nodes, and needs any member.
-        if !nodes.is_empty() {
-            let active = nodes.iter().filter(|node| !node.retired_committed);
-            let peers = active.filter_map(|node| PeerId::from_bytes(&node.peer.0).ok());
-            self.shared.expected.lock().insert(group, Expected::At(peers.collect()));
-        }
+    /// Names the peers of a group that knows its nodes by peer. Ends the warnings about all others.
+    pub fn expect_peers<'a>(&self, group: GroupId, peers: impl Iterator<Item = &'a [u8]>) {
+        let peers = peers.filter_map(|peer| PeerId::from_bytes(peer).ok());
+        self.shared.expected.lock().insert(group, Expected::At(peers.collect()));
     }
 }

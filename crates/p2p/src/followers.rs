@@ -23,15 +23,15 @@ impl Network {
 
     /// The connected peers that are no producers; `None` if a known follower is not among them.
     fn connected_followers(&self, group: GroupId) -> Option<BTreeSet<PeerId>> {
-        let view = match self.shared.expected.lock().get(&group)? {
-            Expected::AllBut(_, view) => Arc::clone(view),
+        let producers = match self.shared.expected.lock().get(&group)? {
+            Expected::AllBut(_, present) => Arc::clone(present),
             Expected::At(_) => return None,
         };
         let groups = self.shared.groups.read();
         let local = groups.get(&group)?;
         let mut followers = local.peers.clone();
         for presence in local.table.iter().filter(|presence| presence.peer != self.local) {
-            if view.index_of(&presence.member).is_some() {
+            if producers.contains(&presence.member) {
                 followers.remove(&presence.peer);
             } else if !local.peers.contains(&presence.peer) {
                 return None;

@@ -12,6 +12,9 @@
 //!   names ([`seed`]) lead to members without a bootstrap node. The node notices lost connections
 //!   and opens new ones ([`swarm`]).
 //!
+//! The network reads no ledger and no packet. It knows a group by its id, its seed, and the members or peers that the
+//! caller expects. A parameter `peer: &[u8]` is an encoded [`PeerId`], as ledgers and replicas hold it.
+//!
 //! The swarm runs in one task ([`swarm`]) on a thread of its own. Everything else only sends it
 //! commands, and no function here blocks its caller.
 
@@ -56,7 +59,6 @@ use libp2p::{Multiaddr, PeerId};
 use parking_lot::{Mutex, RwLock};
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::ids::GroupId;
-use quorate_replica::api::PeerRef;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use book::Book;
@@ -153,20 +155,12 @@ pub enum NetworkError {
 /// The origin of a packet, for [`Network::judge`].
 #[derive(Clone, Debug)]
 pub struct PacketSource {
-    /// The peer that has sent it.
+    /// The peer that has sent it. For gossip, the peer that has passed it on.
     pub peer: PeerId,
     /// Its id, if it has come by gossip.
     pub gossip: Option<MessageId>,
     /// Whether all peers to which this node could pass the packet on already have it.
     pub spread: bool,
-}
-
-impl PacketSource {
-    /// The peer that has sent the packet. For gossip, the peer that has passed it on.
-    #[must_use]
-    pub fn peer(&self) -> PeerRef {
-        peer_ref(self.peer)
-    }
 }
 
 /// A packet that has not been checked.
@@ -195,7 +189,7 @@ pub enum Delivery {
     /// A packet that must be checked. The group reports the result to [`Network::judge`].
     Packet(Incoming),
     /// A peer of the group connected.
-    Connected(PeerRef),
+    Connected(PeerId),
 }
 
 /// Takes what the network delivers to a group. Tasks of the network call it and wait meanwhile, so
@@ -489,16 +483,16 @@ impl Network {
     }
 
     /// Sends a packet to a peer.
-    pub fn send_to_peer(&self, group: GroupId, peer: &PeerRef, packet: Arc<[u8]>) {
-        if let Ok(peer) = PeerId::from_bytes(&peer.0) {
+    pub fn send_to_peer(&self, group: GroupId, peer: &[u8], packet: Arc<[u8]>) {
+        if let Ok(peer) = PeerId::from_bytes(peer) {
             self.send(group, peer, packet);
         }
     }
 
     /// Dials a peer at its known addresses, unless it is connected. Tries only once. If something
     /// was sent to an absent peer, its link tries again.
-    pub fn connect(&self, peer: &PeerRef) {
-        if let Ok(peer) = PeerId::from_bytes(&peer.0)
+    pub fn connect(&self, peer: &[u8]) {
+        if let Ok(peer) = PeerId::from_bytes(peer)
             && peer != self.local
             && !self.shared.peers.read().contains_key(&peer)
         {
@@ -609,11 +603,6 @@ impl Network {
             let _ = self.commands.try_send(SwarmCommand::LookUp(group, member));
         }
     }
-}
-
-/// A peer id in the form that the replica uses.
-fn peer_ref(peer: PeerId) -> PeerRef {
-    PeerRef(peer.to_bytes().into())
 }
 
 /// The network identity of a node with this key.

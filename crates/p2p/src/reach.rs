@@ -10,7 +10,6 @@ use libp2p::swarm::DialError;
 use libp2p::{Multiaddr, PeerId, TransportError};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::GroupId;
-use quorate_replica::api::PeerRef;
 
 use crate::limits::{MAX_CONTACTS, MAX_ERROR_TEXT};
 use crate::transport::UNRESOLVED;
@@ -278,8 +277,8 @@ impl Network {
 
     /// Whether a peer can be reached, for `cft` groups, which know their nodes by peer.
     #[must_use]
-    pub fn reachability_of(&self, peer: &PeerRef) -> Reachability {
-        match PeerId::from_bytes(&peer.0) {
+    pub fn reachability_of(&self, peer: &[u8]) -> Reachability {
+        match PeerId::from_bytes(peer) {
             Ok(peer) => self.peer_reachability(peer),
             Err(_) => {
                 Reachability { reason: Some(Unreachable::NoAddress), ..Reachability::default() }
@@ -289,8 +288,8 @@ impl Network {
 
     /// The member of the group that a peer has, if known. If the peer has named several, the latest.
     #[must_use]
-    pub fn member_at(&self, group: GroupId, peer: &PeerRef) -> Option<MemberPublicKey> {
-        let peer = PeerId::from_bytes(&peer.0).ok()?;
+    pub fn member_at(&self, group: GroupId, peer: &[u8]) -> Option<MemberPublicKey> {
+        let peer = PeerId::from_bytes(peer).ok()?;
         let groups = self.shared.groups.read();
         let here = groups.get(&group)?.table.iter().filter(|presence| presence.peer == peer);
         here.max_by_key(|presence| presence.time_ms).map(|presence| presence.member)

@@ -95,7 +95,7 @@ async fn two_nodes_find_each_other_through_a_bootstrap_node_and_talk() {
     a.send_to_member(group(), &key(13).public(), b"to a member"[..].into());
     let (bytes, source) = packet(&mut at_b).await;
     assert_eq!(bytes, b"to a member");
-    b.send_to_peer(group(), &source.peer(), b"an answer"[..].into());
+    b.send_to_peer(group(), &source.peer.to_bytes(), b"an answer"[..].into());
     assert_eq!(packet(&mut at_a).await.0, b"an answer");
     b.send_to_somebody(group(), b"to anybody"[..].into());
     assert_eq!(packet(&mut at_a).await.0, b"to anybody");
@@ -202,7 +202,7 @@ async fn a_peer_that_sends_rubbish_is_banned() {
 async fn what_is_said_to_a_node_before_its_groups_are_open_waits_for_them() {
     let late = start_with(2, &[], true).await;
     let early = start(3, &[&late]).await;
-    let there = crate::peer_ref(late.peer_id());
+    let there = late.peer_id().to_bytes();
     let count = 300_u16;
     for n in 0..count {
         early.send_to_peer(group(), &there, n.to_be_bytes()[..].into());

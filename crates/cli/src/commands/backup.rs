@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::Api;
 use quorate_node::archive::place::ArchiveStore;
-use quorate_node::archive::{self, ArchiveError};
+use quorate_node::archive::{self, ArchiveError, RestoreError};
 use quorate_node::backup::{
     BackupError, Contents, GroupRole, LEFT_OUT, Ledgers, SETTINGS, Saved, file,
     restore as restoring, save as saving,
 };
 use quorate_node::config::{NodeConfig, Overrides, Secret};
+use quorate_node::data_dir::lock;
 use quorate_node::keystore::{Keystore, password_of};
-use quorate_node::node::lock;
 use serde_json::json;
 
 use crate::args::{BackupArgs, BackupLedgers, RestoreArgs};
@@ -29,14 +29,22 @@ fn failed(error: BackupError) -> CliError {
         BackupError::WrongPassword => {
             "set QUORATE_KEYSTORE_PASSWORD, or name a file with --password-file"
         }
-        BackupError::Archive(ArchiveError::Damaged { .. }) => {
-            "nothing was restored. Put the file back from a copy of the archive. If there is none, `quorate restore \
-             FILE` with the archive's file nodes/ID restores the node without ledgers"
-        }
-        BackupError::Archive(_) => "nothing was restored; mend the cause and try again",
         _ => return CliError::failed(error.to_string()),
     };
     CliError::failed(error.to_string()).hint(hint)
+}
+
+fn not_restored(error: RestoreError) -> CliError {
+    let message = error.to_string();
+    let hint = match error {
+        RestoreError::Archive(ArchiveError::Damaged { .. }) => {
+            "nothing was restored. Put the file back from a copy of the archive. If there is none, `quorate restore \
+             FILE` with the archive's file nodes/ID restores the node without ledgers"
+        }
+        RestoreError::Archive(_) => "nothing was restored; mend the cause and try again",
+        RestoreError::Backup(error) => return failed(error),
+    };
+    CliError::failed(message).hint(hint)
 }
 
 /// `quorate backup`.
@@ -263,7 +271,7 @@ async fn from_archive(
             runtime.block_on(archive::bring_back(&place, &password, contents, dir))
         })
     });
-    restored.await.map_err(|error| CliError::failed(error.to_string()))?.map_err(failed)
+    restored.await.map_err(|error| CliError::failed(error.to_string()))?.map_err(not_restored)
 }
 
 /// What the operator must do for a group after the restored node has started, and the command for

@@ -7,8 +7,8 @@ use quorate_crypto::bls::BlsGeneration;
 use quorate_ledger::checkpoint::StateError;
 use quorate_ledger::ids::BlockId;
 use quorate_node::config::{NodeConfig, Overrides};
+use quorate_node::data_dir::{StoredGroup, lock, stored_groups};
 use quorate_node::keystore::{KeystoreError, password_of};
-use quorate_node::node::{StoredGroup, lock, stored_groups};
 use quorate_p2p::clocks::{self, Comparison};
 use quorate_replica::blocks::{AuditError, audit_state};
 use quorate_storage::check::{

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::Api;
 use quorate_ledger::ids::GroupId;
+use quorate_node::clock::{now_ms, utc};
 use quorate_node::config::Secret;
 use quorate_node::incident::{Incident, IncidentError, Recording, Subject, recorded};
 use quorate_node::keystore::{Keystore, password_in};
-use quorate_node::waiting::{now_ms, utc};
 use quorate_replica::incident::{
     Event, Form, Outline, Position, RecordingError, Replayed, Start, Tally, Until,
 };

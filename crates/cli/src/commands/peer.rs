@@ -7,7 +7,7 @@ use quorate_client::answers::Received;
 use quorate_client::answers::operations::{
     AddedPeer, AddedPeers, KnownMember, PeerList, Reach, RemovedPeer,
 };
-use quorate_node::waiting::seconds_since;
+use quorate_node::clock::seconds_since;
 use serde_json::json;
 
 use crate::args::PeerCommand;

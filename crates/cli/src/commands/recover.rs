@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use quorate_ledger::proofs::LedgerSummary;
 use quorate_node::config::{NodeConfig, Overrides};
+use quorate_node::data_dir::lock;
 use quorate_node::groups::cft::{self, Recovered, Recovery, ServiceError};
 use quorate_node::keystore::Keystore;
-use quorate_node::node::{address_of, lock};
+use quorate_node::node::address_of;
 use serde_json::{Value, json};
 
 use super::member::confirm;

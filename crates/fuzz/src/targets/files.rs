@@ -97,7 +97,7 @@ fn address_book(bytes: &[u8]) {
 fn descriptor(bytes: &[u8]) {
     let dir = scratch();
     write(&dir.path().join(format!("descriptors/{GROUP}.json")), bytes);
-    assert!(quorate_node::node::stored_groups(dir.path(), None).len() <= 1);
+    assert!(quorate_node::data_dir::stored_groups(dir.path(), None).len() <= 1);
 }
 
 /// One line for each setting that the reference names, with its value there.

@@ -22,11 +22,10 @@ use quorate_ledger::group::GenesisDocuments;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::state::State;
 
-use super::ArchiveError;
 use super::blocks::{blocks, genesis};
 use super::parts::Parts;
 use super::place::ArchiveStore;
-use crate::backup::BackupError;
+use super::{ArchiveError, RestoreError};
 use crate::backup::restore::LedgerWriter;
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
@@ -129,14 +128,14 @@ async fn tidy(place: &ArchiveStore, group: GroupId) -> Result<(), ArchiveError> 
 /// Writes the ledger of a group up to a state into the data directory `root`, with the state. Returns the last block.
 ///
 /// # Errors
-/// [`BackupError`]. Then some files may be there.
+/// [`RestoreError`]. Then some files may be there.
 pub async fn bring_back(
     place: &ArchiveStore,
     keystore: &Keystore,
     group: GroupId,
     name: &str,
     root: &Path,
-) -> Result<u64, BackupError> {
+) -> Result<u64, RestoreError> {
     let read = async |file: &str| {
         let why = "it is missing".to_owned();
         place.get(file).await?.ok_or(ArchiveError::Damaged { file: file.to_owned(), why })

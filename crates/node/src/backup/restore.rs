@@ -26,10 +26,10 @@ use quorate_storage::store::{GroupStore, Options};
 use super::file::{MAX_ITEM, Opener};
 use super::{BackupError, CONTENTS, Contents, FORMAT, io, service};
 use crate::config::Secret;
+use crate::data_dir::{Files, GroupRecord, make_private};
 use crate::groups::blocks::{Ordering, trx_ids};
 use crate::groups::rng;
 use crate::keystore::{Keystore, open_backup_key};
-use crate::node::{Files, GroupRecord, make_private};
 use crate::{audit, tokens};
 
 /// The temporary directory.
@@ -90,27 +90,28 @@ pub fn restore(file: &Path, password: &Secret, dir: &Path) -> Result<Contents, B
 ///
 /// # Errors
 /// [`BackupError`], or what `add` returns. Then nothing is written.
-pub fn restore_with(
+pub fn restore_with<E: From<BackupError>>(
     file: &Path,
     password: &Secret,
     dir: &Path,
-    add: impl FnOnce(&Path, &mut Contents) -> Result<(), BackupError>,
-) -> Result<Contents, BackupError> {
+    add: impl FnOnce(&Path, &mut Contents) -> Result<(), E>,
+) -> Result<Contents, E> {
     let mut contents = check(file, password)?;
     let found = match fs::read_dir(dir) {
         Ok(mut entries) => entries.next().is_some(),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
-        Err(error) => return Err(io(dir)(error)),
+        Err(error) => return Err(io(dir)(error).into()),
     };
     if found {
-        return Err(BackupError::NotEmpty(dir.to_owned()));
+        return Err(BackupError::NotEmpty(dir.to_owned()).into());
     }
     let half = dir.join(HALF);
     make_private(dir).and_then(|()| make_private(&half)).map_err(io(&half))?;
     let done = write(file, password, &half)
+        .map_err(E::from)
         .and_then(|()| add(&half, &mut contents))
-        .and_then(|()| note_restore(&half, &contents))
-        .and_then(|()| settle(&half, dir));
+        .and_then(|()| Ok(note_restore(&half, &contents)?))
+        .and_then(|()| Ok(settle(&half, dir)?));
     if done.is_err() {
         // The directory was empty before, so the leftovers are ours, and useless.
         let _ = fs::remove_dir_all(&half);

@@ -24,13 +24,13 @@ use super::file::{MAGIC, Sealer};
 use super::{
     BackupError, CONTENTS, Contents, FORMAT, GroupRole, Ledgers, SETTINGS, Saved, io, service,
 };
-use crate::archive::Progress;
+use crate::clock::now_ns;
 use crate::config::NodeConfig;
+use crate::data_dir::{Files, GroupRecord};
 use crate::groups::blocks::{Group, trx_ids};
-use crate::groups::rng;
+use crate::groups::{Hosted, Registry, rng};
 use crate::keystore::{Keystore, ProducerKeys};
 use crate::limits::MAX_SMALL_FILE;
-use crate::node::{Files, GroupRecord, Hosted, Node, now_ns};
 
 /// An item with blocks ends when it has so many bytes.
 const BATCH: usize = 4 << 20;
@@ -79,14 +79,6 @@ impl Groups {
         Ok(Self { listed, left_out })
     }
 
-    /// As [`Self::read`], for a running node.
-    ///
-    /// # Errors
-    /// As [`Self::read`].
-    pub fn of(node: &Node) -> Result<Self, BackupError> {
-        Self::read(&node.inner().config.data_dir, &node.inner().keystore)
-    }
-
     /// Groups whose descriptors cannot be read. The backup lacks them, and whoever asked for it must be told.
     #[must_use]
     pub fn left_out(&self) -> Vec<String> {
@@ -94,55 +86,63 @@ impl Groups {
     }
 }
 
-/// Writes a backup of a running node. Blocks the calling thread, which must not be one of the runtime.
-///
-/// # Errors
-/// [`BackupError`].
-pub fn running(
-    node: &Node,
-    groups: &Groups,
-    ledgers: Ledgers,
-    out: impl Write,
-) -> Result<(), BackupError> {
-    let inner = node.inner();
-    let runtime = tokio::runtime::Handle::current();
-    let read = |id: GroupId| -> Result<Option<LedgerReader>, String> {
-        loop {
-            match (node.group(id), node.unopened(id)) {
-                (Some(Hosted::Group(group)), _) => return of_running(&runtime, &group),
-                (Some(Hosted::Service(_)), _) => return Ok(None),
-                // The node may have the only copy of this ledger.
-                (None, Some(group)) => {
-                    return Err(format!(
-                        "its ledger cannot be saved, as it is not open: {}; mend that, or make a backup \
+/// What an archive has of a group: [`Saved::archived`] and [`Saved::state`].
+pub(crate) type Archived = (Option<u64>, Option<String>);
+
+/// What a backup needs of a running node.
+#[derive(Clone)]
+pub(crate) struct Running {
+    pub config: Arc<NodeConfig>,
+    pub keystore: Arc<Keystore>,
+    pub groups: Arc<Registry>,
+}
+
+impl Running {
+    /// Writes a backup. Blocks the calling thread, which must not be one of the runtime.
+    pub fn write(
+        &self,
+        groups: &Groups,
+        archived: &dyn Fn(GroupId) -> Archived,
+        ledgers: Ledgers,
+        out: impl Write,
+    ) -> Result<(), BackupError> {
+        let runtime = tokio::runtime::Handle::current();
+        let read = |id: GroupId| -> Result<Option<LedgerReader>, String> {
+            loop {
+                match (self.groups.get(id), self.groups.unopened(id)) {
+                    (Some(Hosted::Group(group)), _) => return of_running(&runtime, &group),
+                    (Some(Hosted::Service(_)), _) => return Ok(None),
+                    // The node may have the only copy of this ledger.
+                    (None, Some(group)) => {
+                        return Err(format!(
+                            "its ledger cannot be saved, as it is not open: {}; mend that, or make a backup \
                          without ledgers (--ledgers none)",
-                        group.reason
-                    ));
+                            group.reason
+                        ));
+                    }
+                    (None, None) => {}
                 }
-                (None, None) => {}
+                let reserved = runtime.block_on(self.groups.reserve_left(id));
+                // The node may have joined the group again meanwhile.
+                let Some(reserved) = reserved.map_err(|error| error.to_string())? else { continue };
+                let ledger = of_files(&self.config.data_dir, &self.keystore, id)?;
+                return Ok(ledger.map(|(documents, head, mut block)| {
+                    let block = move |id| {
+                        // Reserves the files until the backup has all blocks.
+                        let _files = &reserved;
+                        block(id)
+                    };
+                    (documents, head, Box::new(block) as Blocks)
+                }));
             }
-            let reserved = runtime.block_on(node.reserve_left(id));
-            // The node may have joined the group again meanwhile.
-            let Some(reserved) = reserved.map_err(|error| error.to_string())? else { continue };
-            let ledger = of_files(&inner.config.data_dir, &inner.keystore, id)?;
-            return Ok(ledger.map(|(documents, head, mut block)| {
-                let block = move |id| {
-                    // Reserves the files until the backup has all blocks.
-                    let _files = &reserved;
-                    block(id)
-                };
-                (documents, head, Box::new(block) as Blocks)
-            }));
-        }
-    };
-    let role = |id: GroupId| match node.group(id) {
-        Some(Hosted::Group(group)) => Some(group.live().status.producing),
-        _ => None,
-    };
-    let archived = |id: GroupId| inner.archive.group(id);
-    let source =
-        LedgerSource { read: &read, producing: &role, archived: &archived, knows_settings: true };
-    write(&inner.config, &inner.keystore, groups, &source, ledgers, out)
+        };
+        let role = |id: GroupId| match self.groups.get(id) {
+            Some(Hosted::Group(group)) => Some(group.live().status.producing),
+            _ => None,
+        };
+        let source = LedgerSource { read: &read, producing: &role, archived, knows_settings: true };
+        write(&self.config, &self.keystore, groups, &source, ledgers, out)
+    }
 }
 
 /// What a producer is told that has removed blocks: its ledger cannot be restored from what is left.
@@ -225,7 +225,7 @@ pub fn stopped(
         let (_, found) = open(&config.data_dir, keystore, id).ok()??;
         Some(found.secrets.keys().any(|name| name.starts_with("view-")))
     };
-    let archived = |_| Progress::default();
+    let archived = |_| (None, None);
     let source =
         LedgerSource { read: &read, producing: &producing, archived: &archived, knows_settings };
     write(config, keystore, groups, &source, ledgers, out)
@@ -236,7 +236,7 @@ struct LedgerSource<'a> {
     read: &'a dyn Fn(GroupId) -> Result<Option<LedgerReader>, String>,
     producing: &'a dyn Fn(GroupId) -> Option<bool>,
     /// What the node's archive has of a group.
-    archived: &'a dyn Fn(GroupId) -> Progress,
+    archived: &'a dyn Fn(GroupId) -> Archived,
     /// Whether the configuration is the one that the node runs with.
     knows_settings: bool,
 }
@@ -272,7 +272,7 @@ fn write(
         } else if ledgers.has(role) {
             ledger = (source.read)(*id).map_err(of_group(*id))?;
         }
-        let archived = (source.archived)(*id);
+        let (archived, state) = (source.archived)(*id);
         groups.push(Saved {
             id: id.to_string(),
             name: seed.group.name.clone(),
@@ -280,8 +280,8 @@ fn write(
             member: keystore.group_keys(*id)?.member.public().to_string(),
             role,
             ledger: ledger.as_ref().map(|(_, head, _)| *head).or(last),
-            state: archived.state,
-            archived: archived.last,
+            state,
+            archived,
             without_state: None,
         });
         open.extend(ledger.map(|ledger| (*id, ledger)));

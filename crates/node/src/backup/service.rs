@@ -16,11 +16,10 @@ use quorate_storage::disk::RealDisk;
 use serde_json::Value;
 
 use super::BackupError;
+use crate::groups::cft::files::LEDGER;
 use crate::groups::rng;
 use crate::keystore::{Keystore, ServiceKeys};
 
-/// Directory of the chunk files, in a group's directory.
-const LEDGER: &str = "ledger";
 /// The file in a group's directory that names the service's nodes.
 const NODES: &str = "nodes.json";
 

@@ -5,9 +5,12 @@
 //! queue of their own, behind the other packets. When the queue for commands or queries is full,
 //! further ones are refused.
 
+mod keeper;
+mod lag;
 mod limit;
 mod notices;
 mod permissions;
+mod recent;
 mod signing;
 mod waiters;
 mod writes;
@@ -54,21 +57,22 @@ use quorate_storage::store::{GroupStore, Options};
 use tokio::sync::{broadcast, oneshot, watch};
 
 use super::{
-    AskError, AtOnce, Busy, Callers, Class, Died, Host, NextTurn, QueueLimits, Timer, Worker,
-    log_stall, rng, send,
+    AskError, AtOnce, Busy, Callers, Class, Died, Host, NextTurn, QueueLimits, SharedIndex,
+    Sightings, Timer, Worker, log_stall, rng, send, waiting,
 };
-use crate::archive::Archive;
-use crate::backup::keeper::{self, ProducerKeyStore};
+use crate::clock::now_ms;
 use crate::dropped::Drops;
 use crate::groups::parallel::Followers;
 use crate::keystore::{GroupKeys, Keystore, KeystoreError};
 use crate::limits::{MAX_EPOCHS, MAX_EVENTS, MAX_LEADERS};
-use crate::stream::index::SharedIndex;
-use crate::verify::{Lag, Recent};
-use crate::waiting::{self, now_ms};
+use keeper::ProducerKeyStore;
+pub use lag::Lag;
+pub use limit::Retention;
 pub use permissions::Permissions;
+use recent::Recent;
 use signing::BatchSigner;
 
+/// The ordering protocols, with real signatures.
 pub type Ordering = ordering::Ordering<BlsGeneration>;
 /// The messages of the ordering protocols.
 pub type Message = <Ordering as Core>::Message;
@@ -116,7 +120,7 @@ pub struct Port {
     leaders: Mutex<VecDeque<LeaderTerm>>,
     waiters: waiters::Waiters,
     decoded: writes::DecodedWrites,
-    pub(crate) sightings: crate::witness::Sightings,
+    pub(crate) sightings: Sightings,
 }
 
 /// Who has led a group's committee from some time on.
@@ -155,7 +159,7 @@ impl Port {
             leaders: Mutex::default(),
             waiters: waiters::Waiters::default(),
             decoded: writes::DecodedWrites::default(),
-            sightings: crate::witness::Sightings::default(),
+            sightings: Sightings::default(),
         }
     }
 
@@ -206,7 +210,7 @@ impl Port {
 
     /// Trxs whose signatures were checked recently, and need no second check.
     #[must_use]
-    pub fn recent(&self) -> &Recent {
+    pub(crate) fn recent(&self) -> &Recent {
         &self.recent
     }
 
@@ -318,7 +322,7 @@ pub struct Opening {
     /// Whether posts that wait at the same time share one signature.
     pub batch_signatures: bool,
     /// The node's archive. Blocks that it must have and lacks are not removed.
-    pub archive: Arc<Archive>,
+    pub archive: Arc<dyn Retention>,
     /// The parallel chains of the node, which may need old blocks.
     pub parallel: Arc<Followers>,
     /// Takes the group's turns, if the node records them.
@@ -355,6 +359,8 @@ pub struct Group {
     signer: Arc<BatchSigner>,
     /// See [`Opening::batch_signatures`].
     batches_posts: bool,
+    /// See [`Opening::from_checkpoint`].
+    pub(crate) from_checkpoint: bool,
     port: Arc<Port>,
     live: Arc<ArcSwap<Live>>,
 }
@@ -466,6 +472,7 @@ impl Group {
             posts: Arc::default(),
             signer: BatchSigner::new(Arc::clone(&author), Arc::clone(&port)),
             batches_posts: opening.batch_signatures,
+            from_checkpoint: opening.from_checkpoint,
             key_index: Arc::default(),
             author,
             port,

@@ -5,11 +5,16 @@ use std::sync::Arc;
 
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::GroupId;
+use quorate_storage::disk::RealDisk;
+use quorate_storage::keys::KeyIndex;
+use tokio::sync::Mutex;
 
 use crate::groups::blocks::Group;
 use crate::groups::cft::Service;
 use crate::keystore::GroupKeys;
-use crate::stream::index::SharedIndex;
+
+/// A group's index of keys; `None` until a reader opens it, and after a failure.
+pub type SharedIndex = Arc<Mutex<Option<KeyIndex<RealDisk>>>>;
 
 /// A group of any kind.
 #[derive(Clone)]

@@ -6,6 +6,9 @@
 //! | `inbox` | the bounded queues in front of a host |
 //! | [`blocks`], [`cft`], [`parallel`] | for each kind: the handle that callers use, and the worker that dispatches the driver's outputs |
 //! | `hosted` | the handle of a group of any kind |
+//! | `registry` | the groups of one node |
+//! | `sightings` | notes the heads that peers show, for the search for forks |
+//! | `waiting` | logs and counts what a group waits for |
 //! | `clock`, `look` | the time of turns, and polling before a thread sleeps |
 
 pub mod blocks;
@@ -16,12 +19,17 @@ mod hosted;
 mod inbox;
 mod look;
 pub mod parallel;
+mod registry;
+mod sightings;
+mod waiting;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use libp2p::PeerId;
 use quorate_ledger::ids::GroupId;
-use quorate_replica::api::{Address, QueryError, Ticket};
+use quorate_p2p::Network;
+use quorate_replica::api::{Address, PeerRef, QueryError, Ticket};
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::kv::Code;
 use rand_chacha::ChaCha20Rng;
@@ -30,11 +38,29 @@ use rand_core::SeedableRng as _;
 use self::clock::{Clock, Timer};
 use self::host::{Host, Worker};
 pub use self::hosted::Hosted;
+pub(crate) use self::hosted::SharedIndex;
 use self::inbox::{AtOnce, Busy, Class, NextTurn, QueueLimits};
-use quorate_p2p::Network;
+pub(crate) use self::registry::Registry;
+pub use self::registry::{Reserved, ReservedError, Unopened};
+pub(crate) use self::sightings::{Sighting, Sightings};
+use crate::stop::Stop;
 
 /// Called with the reason if a group's thread ends because of a mistake in the program.
 pub type Died = Box<dyn FnOnce(String) + Send>;
+
+/// Ends the node when a thread has panicked.
+pub(crate) fn ends_node(stop: &Stop) -> Died {
+    let stop = stop.clone();
+    Box::new(move |why| {
+        tracing::error!(why, "a mistake of the program: the node ends");
+        stop.set(Err(why));
+    })
+}
+
+/// A peer id in the form that the replica uses.
+pub(crate) fn peer_ref(peer: PeerId) -> PeerRef {
+    PeerRef(peer.to_bytes().into())
+}
 
 /// Why a request to a group has no answer.
 #[derive(Debug, thiserror::Error)]
@@ -110,7 +136,7 @@ impl<A> Callers<A> {
 fn send(network: &Network, group: GroupId, to: &Address, packet: Arc<[u8]>) {
     match to {
         Address::Member(member) => network.send_to_member(group, member, packet),
-        Address::Peer(peer) => network.send_to_peer(group, peer, packet),
+        Address::Peer(peer) => network.send_to_peer(group, &peer.0, packet),
         Address::Everybody => network.gossip(group, packet),
         Address::Followers => network.send_to_followers(group, packet),
         Address::Somebody => network.send_to_somebody(group, packet),

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use quorate_client::answers::own::Health;
 
-use super::of;
-use crate::node::Node;
+use super::Observer;
+use crate::groups::Hosted;
 
 /// Reads a gauge's value; `None` if there is none.
 type Reader = fn(&Health) -> Option<f64>;
@@ -22,15 +22,15 @@ const GAUGES: [(&str, Reader); 7] = [
 
 /// The gauges in the text format of Prometheus. They bypass the process's recorder, so that they are never older
 /// than the status, and end when the node leaves a group.
-pub fn gauges(node: &Node) -> String {
+pub fn gauges(observer: &Observer, groups: &[Hosted], starting: bool) -> String {
     let mut series = Vec::new();
-    for group in node.groups() {
-        let (id, mut health) = (group.id(), of(node, &group));
+    for group in groups {
+        let (id, mut health) = (group.id(), observer.of(group));
         let chains = std::mem::take(&mut health.chains).into_iter();
         series.push((format!("group=\"{id}\""), health));
         series.extend(chains.map(|(title, of)| (format!("group=\"{id}\",chain=\"{title}\""), of)));
     }
-    let starting = u8::from(node.is_starting());
+    let starting = u8::from(starting);
     let mut text = format!("# TYPE quorate_starting gauge\nquorate_starting {starting}\n");
     for (name, read) in GAUGES {
         writeln!(text, "# TYPE {name} gauge").expect("a text takes everything");

@@ -2,6 +2,7 @@
 //! it answers while a group hangs.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
@@ -15,33 +16,43 @@ use super::lag::{self, Claim, Own};
 use super::{Absence, Behind, Facts, Kind, Voter, Wait, judge};
 use crate::groups::blocks::Group;
 use crate::groups::cft::Service;
-use crate::groups::parallel::Followed;
+use crate::groups::parallel::{Followed, Followers};
+use crate::groups::{Hosted, Registry};
 use crate::limits::MAX_LAG_BLOCKS;
-use crate::node::{Hosted, Node};
 use crate::waiting;
+use crate::witness::Forks;
 
 /// How often the node updates its reports. Its peers learn of trouble that much later.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 
-/// The health of a group on this node.
-pub fn of(node: &Node, group: &Hosted) -> Health {
-    judge(&observe(node, group).0)
+/// Judges the groups of one node.
+pub struct Observer {
+    network: Network,
+    forks: Arc<Forks>,
+    parallel: Arc<Followers>,
 }
 
-/// Updates what this node tells its peers about its own part in a group.
-pub fn report(node: &Node, group: &Hosted) {
-    node.inner().network.report(group.id(), observe(node, group).1);
-}
+impl Observer {
+    pub(crate) fn new(network: Network, forks: Arc<Forks>, parallel: Arc<Followers>) -> Self {
+        Self { network, forks, parallel }
+    }
 
-/// Calls [`report`] for all groups until the node stops.
-pub async fn report_regularly(node: Node) {
-    let mut stop = node.inner().stop.subscribe();
-    loop {
-        tokio::select! {
-            _ = stop.wait_for(Option::is_some) => return,
-            () = tokio::time::sleep(REPORT_EVERY) => {}
+    /// The health of a group on this node.
+    pub fn of(&self, group: &Hosted) -> Health {
+        judge(&observe(self, group).0)
+    }
+
+    /// Updates what this node tells its peers about its own part in a group.
+    pub(crate) fn report(&self, group: &Hosted) {
+        self.network.report(group.id(), observe(self, group).1);
+    }
+
+    /// Calls [`Self::report`] for all groups at regular times.
+    pub(crate) async fn report_regularly(self: Arc<Self>, groups: Arc<Registry>) {
+        loop {
+            tokio::time::sleep(REPORT_EVERY).await;
+            groups.all().iter().for_each(|group| self.report(group));
         }
-        node.groups().iter().for_each(|group| report(&node, group));
     }
 }
 
@@ -94,7 +105,7 @@ fn of_service(service: &Service, network: &Network) -> Local {
     let trusted = || live.nodes.iter().filter(|node| node.status == NodeStatus::Trusted);
     let seats = trusted().map(|node| Seat {
         key: node.node_id.to_string(),
-        reach: network.reachability_of(&node.peer),
+        reach: network.reachability_of(&node.peer.0),
         unheard: false,
     });
     let facts = Facts {
@@ -113,9 +124,8 @@ fn of_service(service: &Service, network: &Network) -> Local {
 }
 
 /// The facts about a group, and this node's report about it.
-fn observe(node: &Node, group: &Hosted) -> (Facts, Report) {
-    let (inner, id) = (node.inner(), group.id());
-    let network = &inner.network;
+fn observe(Observer { network, forks, parallel }: &Observer, group: &Hosted) -> (Facts, Report) {
+    let id = group.id();
     let Local { mut facts, seats, votes, lacks_ids, mut report } = match group {
         Hosted::Group(group) => of_blocks(group, network),
         Hosted::Service(service) => of_service(service, network),
@@ -123,7 +133,7 @@ fn observe(node: &Node, group: &Hosted) -> (Facts, Report) {
     let peers = Peers { own: network.peer_id(), said: network.said(id), now: Instant::now() };
     let has_seat = is_at(&seats, peers.own);
     facts.group = id.to_string();
-    facts.forked = !inner.forks.list(id).is_empty();
+    facts.forked = !forks.list(id).is_empty();
     facts.waiting = waiting::of(group, network).as_ref().and_then(Wait::of);
     if !facts.retired {
         let own = Own { kind: facts.kind, head: report.head, voters: seats.len(), votes };
@@ -131,12 +141,13 @@ fn observe(node: &Node, group: &Hosted) -> (Facts, Report) {
     }
     if let Some(behind) = &mut facts.behind {
         // Such a node takes a later state by itself.
-        behind.pruned_to.take_if(|_| !has_seat && node.joins_late(id));
+        let is_late = matches!(group, Hosted::Group(group) if group.from_checkpoint);
+        behind.pruned_to.take_if(|_| !has_seat && is_late);
     }
     let in_seat = if votes { lacks_ids.then_some(Absence::Behind) } else { Some(Absence::NoKeys) };
     let obstacle = obstacle(&facts).or(in_seat.filter(|_| has_seat));
     report.obstacle = obstacle.map_or(0, |absence| absence.number());
-    for chain in inner.parallel.followed(id) {
+    for chain in parallel.followed(id) {
         let (title, mut of_chain) = (chain.title.to_string(), of_chain(&chain, &facts.group));
         if of_chain.stopped.is_some() || of_chain.behind.is_some() {
             report.failing_chains.push(title.clone());

@@ -2,7 +2,7 @@
 //! next start.
 //!
 //! A fault of one group never stops the node or another group. A group that cannot be opened is kept as
-//! [`Unopened`](super::Unopened), with the reason.
+//! [`Unopened`](crate::groups::Unopened), with the reason.
 
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -16,23 +16,14 @@ use quorate_ledger::seed::Seed;
 use quorate_ledger::view::Protocol;
 use uuid::Uuid;
 
-use super::files::{GroupRecord, NEVER_OPEN};
 use super::unopened::{needs_recovery, reason_of};
-use super::{Hosted, MAX_GROUPS, NewGroup, Node, NodeError, now_ns};
+use super::{NewGroup, Node, NodeError};
+use crate::clock::now_ns;
+use crate::data_dir::{DataDirError, GroupRecord, NEVER_OPEN};
+use crate::groups::Hosted;
+use crate::limits::MAX_GROUPS;
 
 impl Node {
-    /// The groups of which this node is a member, by id.
-    #[must_use]
-    pub fn groups(&self) -> Vec<Hosted> {
-        self.inner.groups.read().values().cloned().collect()
-    }
-
-    /// A group of which this node is a member.
-    #[must_use]
-    pub fn group(&self, id: GroupId) -> Option<Hosted> {
-        self.inner.groups.read().get(&id).cloned()
-    }
-
     /// The maps of a group, with all rights of this node's member.
     ///
     /// # Errors
@@ -54,8 +45,8 @@ impl Node {
     ) -> Result<T, NodeError> {
         let node = self.clone();
         let done = tokio::spawn(async move {
-            let _one = node.inner.changes.lock().await;
-            if node.inner.stop.borrow().is_some() {
+            let _one = node.inner.groups.lock_changes().await;
+            if node.inner.stop.is_set() {
                 return Err(NodeError::Stopping);
             }
             change.await
@@ -146,7 +137,7 @@ impl Node {
         let opened = self.open_group(descriptor, true).await;
         if opened.is_err() {
             let keys = self.inner.keystore.remove_service_keys(id).map_err(NodeError::from);
-            if let Err(error) = keys.and_then(|()| self.inner.files.remove(id)) {
+            if let Err(error) = keys.and_then(|()| Ok(self.inner.files.remove(id)?)) {
                 // The node would create this group at its next start, although no caller has received its id.
                 tracing::warn!(%error, "a group that could not be made is still in the data directory");
             }
@@ -178,7 +169,7 @@ impl Node {
         if self.group(id).is_some() {
             return Err(NodeError::AlreadyExists(id));
         }
-        self.not_reserved(id)?;
+        self.inner.groups.not_reserved(id)?;
         supported(seed.group.consensus, seed.group.encryption)?;
         self.room()?;
         let before = self.inner.files.read_or_put_aside(id)?;
@@ -192,10 +183,7 @@ impl Node {
                 (record.create, old, record.seed.clone())
             }
             Some(_) => {
-                return Err(NodeError::Descriptor {
-                    path: self.inner.files.descriptor(id),
-                    why: "it is of another group with the same id".to_owned(),
-                });
+                return Err(self.damaged(id, "it is of another group with the same id".to_owned()));
             }
             None => (false, seed.group, url),
         };
@@ -209,7 +197,7 @@ impl Node {
         self.inner.files.write(id, &record)?;
         let opened = match self.open_group(descriptor.clone(), create).await {
             Ok(group) => {
-                self.forget_unopened(id);
+                self.inner.groups.set_unopened(id, None);
                 Ok(group)
             }
             Err(error) => {
@@ -233,14 +221,13 @@ impl Node {
     }
 
     async fn leave_alone(&self, id: GroupId) -> Result<(), NodeError> {
-        let group = self.group(id);
-        if group.is_none() && self.unopened(id).is_none() {
+        if !self.inner.groups.has(id) {
             return Err(NodeError::NotFound(id));
         }
         let record = self.inner.files.read_or_put_aside(id)?.unwrap_or_default();
         self.inner.files.write(id, &GroupRecord { joined: false, ..record })?;
-        self.forget_unopened(id);
-        self.inner.groups.write().remove(&id);
+        self.inner.groups.set_unopened(id, None);
+        let group = self.inner.groups.remove(id);
         self.choose_main();
         if let Some(group) = group {
             self.stop_parallel(id).await;
@@ -266,10 +253,10 @@ impl Node {
     }
 
     fn clear_alone(&self, id: GroupId) -> Result<(), NodeError> {
-        if self.group(id).is_some() || self.unopened(id).is_some() {
+        if self.inner.groups.has(id) {
             return Err(NodeError::Joined);
         }
-        self.not_reserved(id)?;
+        self.inner.groups.not_reserved(id)?;
         if self.inner.files.read_or_put_aside(id)?.is_none() {
             return Err(NodeError::NotFound(id));
         }
@@ -279,7 +266,7 @@ impl Node {
         // closed.
         self.inner.keystore.remove_recovering_keys(id)?;
         self.inner.incidents.remove(id);
-        self.inner.files.remove(id)
+        Ok(self.inner.files.remove(id)?)
     }
 
     /// Opens all groups of which this node is a member.
@@ -291,7 +278,7 @@ impl Node {
             let opened = match record {
                 Ok(record) if !record.joined => continue,
                 Ok(record) => self.open_record(id, &record).await,
-                Err(error) => Err((None, error)),
+                Err(error) => Err((None, error.into())),
             };
             if let Err((descriptor, error)) = opened {
                 self.not_opened(id, descriptor, &error);
@@ -310,18 +297,17 @@ impl Node {
         id: GroupId,
         record: &GroupRecord,
     ) -> Result<(), (Option<GroupDescriptor>, NodeError)> {
-        let seed = Seed::parse_verified(&record.seed).map_err(|error| {
-            let (path, why) = (self.inner.files.descriptor(id), error.to_string());
-            (None, NodeError::Descriptor { path, why })
-        })?;
-        let descriptor = seed.group;
+        let seed = Seed::parse_verified(&record.seed);
+        let descriptor = seed.map_err(|error| (None, self.damaged(id, error.to_string())))?.group;
         if descriptor.id != id {
-            let why = format!("it is of group {}", descriptor.id);
-            let path = self.inner.files.descriptor(id);
-            return Err((None, NodeError::Descriptor { path, why }));
+            return Err((None, self.damaged(id, format!("it is of group {}", descriptor.id))));
         }
         let opened = self.open_group(descriptor.clone(), record.create).await;
         opened.map(drop).map_err(|error| (Some(descriptor), error))
+    }
+
+    fn damaged(&self, id: GroupId, why: String) -> NodeError {
+        DataDirError::Descriptor { path: self.inner.files.descriptor(id), why }.into()
     }
 
     /// Ends the threads of a group's parallel chains, because they send questions to the group.
@@ -332,7 +318,7 @@ impl Node {
     }
 
     fn room(&self) -> Result<(), NodeError> {
-        if self.inner.groups.read().len() >= MAX_GROUPS {
+        if self.groups().len() >= MAX_GROUPS {
             return Err(NodeError::TooManyGroups);
         }
         Ok(())

@@ -11,8 +11,9 @@ use std::sync::Arc;
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::seed::Seed;
 
-use super::files::NEVER_OPEN;
-use super::{Hosted, Node};
+use super::Node;
+use crate::data_dir::NEVER_OPEN;
+use crate::groups::Hosted;
 use crate::groups::cft::Service;
 use crate::groups::cft::files::LEDGER;
 

@@ -1,30 +1,19 @@
 //! Opens groups. Only this module knows which kind of group needs which host.
 
-use crate::groups::parallel::Changes;
 use std::sync::Arc;
 
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
 use quorate_p2p::{Delivery, Sink};
-use tokio::sync::watch;
 
-use super::files::{GroupRecord, NEVER_OPEN};
 use super::groups::{stop_group, unsupported};
-use super::{ExitReason, Hosted, Node, NodeError};
-use crate::groups::Died;
+use super::{Node, NodeError};
+use crate::data_dir::{GroupRecord, NEVER_OPEN};
 use crate::groups::blocks::{Group, Opening};
 use crate::groups::cft::{self, Service};
-
-/// Ends the node when a thread has panicked.
-pub(crate) fn ends_node(stop: &watch::Sender<Option<ExitReason>>) -> Died {
-    let stop = stop.clone();
-    Box::new(move |why| {
-        tracing::error!(why, "a mistake of the program: the node ends");
-        stop.send_replace(Some(Err(why)));
-    })
-}
+use crate::groups::parallel::Changes;
+use crate::groups::{Hosted, ends_node, peer_ref};
 
 impl Node {
     /// Opens a group and connects it to the network.
@@ -45,14 +34,14 @@ impl Node {
             stop_group(group).await;
             return Err(error);
         }
-        self.inner.groups.write().insert(id, group.clone());
+        self.inner.groups.insert(group.clone());
         let changes = match &group {
             Hosted::Group(_) => Changes::Blocks(self.inner.events.subscribe()),
             Hosted::Service(service) => Changes::Log(service.parallel_changes()),
         };
         let key = self.inner.keystore.storage_key(id);
         self.inner.parallel.attach(group.clone(), key, changes);
-        crate::health::report(self, &group);
+        self.inner.health.report(&group);
         crate::open_files::check_limit();
         self.inner.archive.run_now();
         if let Ok(Some(record)) = self.inner.files.read(id) {
@@ -75,12 +64,6 @@ impl Node {
             }
         }
         Ok(self.inner.network.join(id, member, self.sink(group)).await?)
-    }
-
-    /// Whether the node has joined a group with a state of the producers instead of all blocks.
-    pub(crate) fn joins_late(&self, id: GroupId) -> bool {
-        let record = self.inner.files.read(id).ok().flatten();
-        record.is_some_and(|record| record.from_checkpoint)
     }
 
     /// Opens a group with the host for its protocol. Blocks.
@@ -114,17 +97,18 @@ impl Node {
             }
             Protocol::Poa | Protocol::Bft => {
                 let events = inner.events.clone();
+                let record = inner.files.read(id)?.unwrap_or_default();
                 let keystore = Arc::clone(&inner.keystore);
                 let opening = Opening {
                     descriptor,
                     keys,
                     create,
-                    genesis_format: inner.files.read(id)?.and_then(|record| record.format),
-                    from_checkpoint: self.joins_late(id),
+                    genesis_format: record.format,
+                    from_checkpoint: record.from_checkpoint,
                     max_ledger: inner.config.max_ledger,
                     batch_signatures: inner.config.batch_signatures,
                     parallel: Arc::clone(&inner.parallel),
-                    archive: Arc::clone(&inner.archive),
+                    archive: inner.archive.clone(),
                     recording: inner.incidents.sink(id.into(), &sealing_key),
                     dir,
                     sealing_key,
@@ -146,7 +130,7 @@ impl Node {
             Hosted::Service(service) => {
                 let service = Arc::clone(service);
                 Arc::new(move |delivery| match delivery {
-                    Delivery::Connected(peer) => service.connected(peer),
+                    Delivery::Connected(peer) => service.connected(peer_ref(peer)),
                     Delivery::Packet(incoming) => service.receive(incoming),
                 })
             }
@@ -155,7 +139,7 @@ impl Node {
                 // The network must not keep the node alive, because the node owns the network.
                 let node = Arc::downgrade(&self.inner);
                 Arc::new(move |delivery| match delivery {
-                    Delivery::Connected(peer) => port.connected(peer),
+                    Delivery::Connected(peer) => port.connected(peer_ref(peer)),
                     Delivery::Packet(incoming) => {
                         if let Some(inner) = node.upgrade() {
                             inner.verifier.submit(Arc::clone(&port), incoming);

@@ -1,6 +1,29 @@
-//! The parts of a running node.
+//! What callers can reach of a running node.
 
-use super::*;
+use std::io::Write;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_crypto::member::MemberKey;
+use quorate_ledger::ids::GroupId;
+use quorate_p2p::Network;
+use tokio::sync::broadcast;
+
+use super::{Node, NodeKind};
+use crate::archive::Archive;
+use crate::backup::{BackupError, Ledgers, save};
+use crate::config::NodeConfig;
+use crate::dropped::Drops;
+use crate::groups::blocks::Committed;
+use crate::groups::parallel::Followers;
+use crate::groups::{Hosted, Reserved, ReservedError, Unopened};
+use crate::health::Observer;
+use crate::incident::Ring;
+use crate::keystore::Keystore;
+use crate::resources::DiskMonitor;
+use crate::stop::Stop;
+use crate::tokens::Tokens;
+use crate::witness::{Forks, Witnesses};
 
 impl Node {
     /// The purpose of the node.
@@ -16,6 +39,34 @@ impl Node {
     /// The settings.
     pub fn config(&self) -> &NodeConfig {
         &self.inner.config
+    }
+
+    /// The open groups of which this node is a member, by id.
+    pub fn groups(&self) -> Vec<Hosted> {
+        self.inner.groups.all()
+    }
+
+    /// An open group of which this node is a member.
+    pub fn group(&self, id: GroupId) -> Option<Hosted> {
+        self.inner.groups.get(id)
+    }
+
+    /// Groups of which this node is a member and that could not be opened, by id.
+    pub fn all_unopened(&self) -> Vec<Unopened> {
+        self.inner.groups.all_unopened()
+    }
+
+    /// A group of which this node is a member, if it could not be opened.
+    pub fn unopened(&self, id: GroupId) -> Option<Unopened> {
+        self.inner.groups.unopened(id)
+    }
+
+    /// Reserves the files of a group that this node has left, as a backup does; `None` if the node is in the group.
+    ///
+    /// # Errors
+    /// If another reader has them.
+    pub async fn reserve_left(&self, id: GroupId) -> Result<Option<Reserved>, ReservedError> {
+        self.inner.groups.reserve_left(id).await
     }
 
     /// The peer-to-peer network.
@@ -49,7 +100,7 @@ impl Node {
     }
 
     /// Holds the reason once the node has to end.
-    pub fn stop(&self) -> &watch::Sender<Option<ExitReason>> {
+    pub fn stop(&self) -> &Stop {
         &self.inner.stop
     }
 
@@ -69,7 +120,7 @@ impl Node {
     }
 
     /// The groups whose heads the node records in other groups.
-    pub fn witnesses(&self) -> &Witnesses {
+    pub fn witnesses(&self) -> &Arc<Witnesses> {
         &self.inner.witnesses
     }
 
@@ -81,5 +132,31 @@ impl Node {
     /// Warns before the disk is full.
     pub fn disk(&self) -> &DiskMonitor {
         &self.inner.disk
+    }
+
+    /// Judges the health of the groups.
+    pub fn health(&self) -> &Observer {
+        &self.inner.health
+    }
+
+    /// Writes a backup with these groups. Blocks the calling thread, which must not be one of the runtime.
+    ///
+    /// # Errors
+    /// [`BackupError`].
+    pub fn back_up(
+        &self,
+        groups: &save::Groups,
+        ledgers: Ledgers,
+        out: impl Write,
+    ) -> Result<(), BackupError> {
+        self.backup_source().write(groups, &|id| self.inner.archive.archived(id), ledgers, out)
+    }
+
+    pub(super) fn backup_source(&self) -> save::Running {
+        save::Running {
+            config: Arc::clone(&self.inner.config),
+            keystore: Arc::clone(&self.inner.keystore),
+            groups: Arc::clone(&self.inner.groups),
+        }
     }
 }

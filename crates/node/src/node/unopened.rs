@@ -15,6 +15,7 @@ use quorate_storage::disk::DiskError;
 use quorate_storage::error::{OpenError, StoreError};
 
 use super::{Node, NodeError};
+use crate::groups::Unopened;
 use crate::groups::cft::ServiceError;
 
 /// Pause before the node tries again to open groups after an error of the disk. Each further pause
@@ -23,34 +24,7 @@ const FIRST_RETRY: Duration = Duration::from_secs(5);
 /// Longest pause between two attempts.
 const LAST_RETRY: Duration = Duration::from_secs(300);
 
-/// A group that could not be opened.
-#[derive(Clone, Debug)]
-pub struct Unopened {
-    /// The group.
-    pub id: GroupId,
-    /// The group's descriptor, if the seed can be read.
-    pub descriptor: Option<GroupDescriptor>,
-    /// Why it could not be opened, and what to do.
-    pub reason: String,
-    /// Whether the node tries again by itself.
-    pub tried_again: bool,
-    /// Whether the operator must recover the service from the ledger on this node.
-    pub recover: bool,
-}
-
 impl Node {
-    /// Groups of which this node is a member and that could not be opened, by id.
-    #[must_use]
-    pub fn all_unopened(&self) -> Vec<Unopened> {
-        self.inner.unopened.read().values().cloned().collect()
-    }
-
-    /// A group of which this node is a member, if it could not be opened.
-    #[must_use]
-    pub fn unopened(&self, id: GroupId) -> Option<Unopened> {
-        self.inner.unopened.read().get(&id).cloned()
-    }
-
     /// Logs that a group could not be opened, and lists it.
     pub(super) fn not_opened(
         &self,
@@ -62,26 +36,14 @@ impl Node {
         let name = descriptor.as_ref().map(|group| group.name.clone()).unwrap_or_default();
         let recover = needs_recovery(error);
         let group = Unopened { id, descriptor, reason: reason.clone(), tried_again, recover };
-        let before = self.inner.unopened.write().insert(id, group);
+        let before = self.inner.groups.set_unopened(id, Some(group));
         if before.is_none_or(|before| before.reason != reason) {
             tracing::error!(group = %id, name, reason, "a group is not open; all others are served");
         }
-        self.count_unopened();
-    }
-
-    /// Removes a group from the list, because it is open now or the node has left it.
-    pub(super) fn forget_unopened(&self, id: GroupId) {
-        self.inner.unopened.write().remove(&id);
-        self.count_unopened();
-    }
-
-    fn count_unopened(&self) {
-        let count = self.inner.unopened.read().len();
-        metrics::gauge!("quorate_groups_unopened").set(count as f64);
     }
 
     fn some_are_tried_again(&self) -> bool {
-        self.inner.unopened.read().values().any(|group| group.tried_again)
+        self.all_unopened().iter().any(|group| group.tried_again)
     }
 
     /// Tries again to open groups after an error of the disk, until they are open or the node stops.
@@ -91,11 +53,10 @@ impl Node {
         }
         let node = self.clone();
         tokio::spawn(async move {
-            let mut stop = node.inner.stop.subscribe();
             let mut pause = FIRST_RETRY;
             while node.some_are_tried_again() {
                 tokio::select! {
-                    _ = stop.wait_for(Option::is_some) => return,
+                    _ = node.inner.stop.wait() => return,
                     () = tokio::time::sleep(pause) => {}
                 }
                 pause = (pause * 2).min(LAST_RETRY);
@@ -111,19 +72,19 @@ impl Node {
     }
 
     async fn reopen(&self, id: GroupId) {
-        let _one = self.inner.changes.lock().await;
+        let _one = self.inner.groups.lock_changes().await;
         // Meanwhile the node may have left the group, joined it again, or be stopping.
-        if self.unopened(id).is_none() || self.inner.stop.borrow().is_some() {
+        if self.unopened(id).is_none() || self.inner.stop.is_set() {
             return;
         }
         let record = match self.inner.files.read(id) {
             Ok(Some(record)) => record,
             Ok(None) => return,
-            Err(error) => return self.not_opened(id, None, &error),
+            Err(error) => return self.not_opened(id, None, &error.into()),
         };
         match self.open_record(id, &record).await {
             Ok(()) => {
-                self.forget_unopened(id);
+                self.inner.groups.set_unopened(id, None);
                 self.choose_main();
                 tracing::info!(group = %id, "the group is open again");
             }
@@ -172,6 +133,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::{NodeError, ServiceError};
+    use crate::data_dir::DataDirError;
 
     #[test]
     fn only_what_the_disk_refused_is_tried_again() {
@@ -180,7 +142,7 @@ mod tests {
         let path = "journal".to_owned();
         assert!(log(OpenError::Disk(DiskError::Full { path: path.clone() })).is_of_disk());
         let source = std::io::Error::other("too many open files");
-        assert!(NodeError::Io { path: path.into(), source }.is_of_disk());
+        assert!(NodeError::from(DataDirError::Io { path: path.into(), source }).is_of_disk());
         let damage = Corruption { file: "j".into(), offset: 1, id: None, what: "x".into() };
         assert!(!log(OpenError::Corrupt(damage)).is_of_disk());
         assert!(!NodeError::Service(ServiceError::NoKey { group }).is_of_disk());

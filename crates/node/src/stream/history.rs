@@ -14,9 +14,8 @@ use tokio::time::Instant;
 
 use super::index::{Locked, Salt, first_after};
 use super::{FinalEntry, StreamedLedger, entry, write_sets};
-use crate::groups::AskError;
+use crate::groups::{AskError, Hosted};
 use crate::limits::MAX_HISTORY_BYTES;
-use crate::node::Hosted;
 
 /// A page ends with the entry that the node reads after this time.
 const PAGE_TIME: Duration = Duration::from_secs(2);

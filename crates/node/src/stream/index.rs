@@ -12,20 +12,16 @@ use quorate_replica::kv::{Code, Error};
 use quorate_storage::disk::RealDisk;
 use quorate_storage::error::StoreError;
 use quorate_storage::keys::{KeyHash, KeyIndex};
-use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
 use super::{StreamedLedger, entry, write_sets, write_sets_from};
-use crate::groups::AskError;
-use crate::node::Hosted;
+use crate::groups::{AskError, Hosted};
 
 /// How long one request extends the index. The next one goes on from there.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 type Index = KeyIndex<RealDisk>;
-
-/// A group's index; `None` until a reader opens it, and after a failure.
-pub type SharedIndex = Arc<Mutex<Option<Index>>>;
 
 /// Hashes keys with a secret of this node, so that the files do not reveal the keys of private maps.
 #[derive(Clone, Copy)]

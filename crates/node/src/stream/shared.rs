@@ -19,6 +19,7 @@ type Row = (MapName, Key, Option<Value>);
 
 /// A final entry. It counts against the node's budget until the last stream has dropped it.
 pub struct SharedEntry {
+    /// The entry as the ledger has it.
     pub entry: FinalEntry,
     posts: u32,
     hash: OnceLock<Digest>,

@@ -21,11 +21,10 @@ use tokio::time::timeout;
 use super::shared::SharedEntry;
 use super::topics::{TopicId, Topics};
 use super::{StreamedLedger, read};
-use crate::groups::AskError;
 use crate::groups::blocks::Committed;
 use crate::groups::parallel::Finality;
+use crate::groups::{AskError, Hosted};
 use crate::limits::{MAX_TAIL_AGE, MAX_TAIL_BYTES};
-use crate::node::Hosted;
 
 /// How often the task of an idle ledger looks for entries to drop.
 const TRIM: Duration = Duration::from_secs(1);

@@ -14,9 +14,9 @@ use quorate_ledger::ids::GroupId;
 use quorate_ledger::proofs::{Finding, Fork};
 use quorate_storage::private_file;
 
+use crate::clock::{now_ms, utc};
+use crate::data_dir::make_private;
 use crate::limits::MAX_FORKS;
-use crate::node::make_private;
-use crate::waiting::{now_ms, utc};
 
 const DIR: &str = "forks";
 

@@ -3,6 +3,7 @@
 //! The lookout never changes a ledger, and blames no peer. It only makes proofs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_crypto::hash::Digest;
@@ -12,18 +13,18 @@ use quorate_ledger::cft::root::SignedRoot;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::proofs::{Finding, Fork};
 use quorate_ledger::witness::{Head, signers};
+use quorate_p2p::Network;
 use quorate_replica::api::PeerRef;
 use quorate_replica::blocks::wire::encode_fetch_blocks;
 use tokio::time::{Instant, sleep};
 
 use super::height;
 use super::records::RecordReader;
-use super::sightings::Sighting;
-use crate::groups::AskError;
+use super::{Forks, Witnesses};
 use crate::groups::blocks::Group;
 use crate::groups::cft::Service;
+use crate::groups::{AskError, Hosted, Registry, Sighting};
 use crate::limits::{MAX_HEADS_AHEAD, MAX_SIGHTED_PEERS};
-use crate::node::{Hosted, Node};
 use crate::stream::is_missing;
 
 /// Time between two rounds.
@@ -70,20 +71,23 @@ struct Watch {
 }
 
 struct Lookout {
-    node: Node,
+    groups: Arc<Registry>,
+    network: Network,
+    forks: Arc<Forks>,
     watches: BTreeMap<GroupId, Watch>,
 }
 
 /// Looks for forks once a second.
-pub(super) async fn run(node: Node) {
-    let mut lookout = Lookout { node, watches: BTreeMap::new() };
+pub(super) async fn run(witnesses: Arc<Witnesses>, network: Network, forks: Arc<Forks>) {
+    let groups = Arc::clone(&witnesses.groups);
+    let mut lookout = Lookout { groups, network, forks, watches: BTreeMap::new() };
     loop {
         lookout.round().await;
-        let node = lookout.node.clone();
-        node.inner().witnesses.publish();
-        if !node.inner().forks.is_empty() {
+        let forks = Arc::clone(&lookout.forks);
+        witnesses.publish();
+        if !forks.is_empty() {
             // The thread has already reported any panic.
-            let _ = tokio::task::spawn_blocking(move || node.inner().forks.sync()).await;
+            let _ = tokio::task::spawn_blocking(move || forks.sync()).await;
         }
         sleep(PAUSE).await;
     }
@@ -106,7 +110,7 @@ impl Lookout {
 
     async fn round(&mut self) {
         let groups: BTreeMap<_, _> =
-            self.node.groups().into_iter().map(|group| (group.id(), group)).collect();
+            self.groups.all().into_iter().map(|group| (group.id(), group)).collect();
         self.watches.retain(|id, _| groups.contains_key(id));
         let mut has_new_group = false;
         for group in groups.values() {
@@ -249,7 +253,7 @@ impl Lookout {
 
     fn ask(&self, group: &Group, peer: &PeerRef, block: BlockId) {
         let packet = encode_fetch_blocks(&group.id(), block, 1);
-        self.node.inner().network.send_to_peer(group.id(), peer, packet.bytes().clone());
+        self.network.send_to_peer(group.id(), &peer.0, packet.bytes().clone());
     }
 
     async fn compare_block(&self, group: &Group, theirs: &BlockInfo) -> Result<Verdict, AskError> {
@@ -262,8 +266,7 @@ impl Lookout {
             return Ok(Verdict::Ahead);
         }
         let heads = [theirs.clone(), group.read(move |ledger| ledger.header(id)).await?];
-        let (finding, forks) =
-            (Finding::of_blocks(&heads, descriptor, &views), &self.node.inner().forks);
+        let (finding, forks) = (Finding::of_blocks(&heads, descriptor, &views), &self.forks);
         if finding.is_ok_and(|finding| forks.wants(group.id(), &finding)) {
             let chain = group.read(|ledger| ledger.view_chain()).await?;
             if let Ok(fork) =
@@ -293,7 +296,7 @@ impl Lookout {
             None => Fork::of_roots(group, &lineage, theirs, (&own, &tree)),
         };
         match fork {
-            Ok(fork) => self.node.inner().forks.add(&fork),
+            Ok(fork) => self.forks.add(&fork),
             Err(_) if is_ahead => return Ok(Verdict::Ahead),
             Err(_) => {}
         }

@@ -1,6 +1,7 @@
 //! Records the heads of one group in another.
 
 use std::fmt::Display;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_crypto::hash::Digest;
@@ -15,14 +16,13 @@ use quorate_replica::cft::api::{Caller, Command, TxStatus};
 use quorate_replica::kv::{Op, Wait};
 use tokio::time::{Instant, sleep};
 
-use super::{Pair, Recorded, Stored, height};
-use crate::groups::AskError;
+use super::{Pair, Recorded, Stored, Witnesses, height};
+use crate::clock::now_ms;
 use crate::groups::blocks::Group;
 use crate::groups::cft::Service;
+use crate::groups::{AskError, Hosted};
 use crate::limits::MIN_WITNESS_INTERVAL_MS;
-use crate::node::{Hosted, Node};
 use crate::stream::{FinalEntry, LedgerCursor, StreamedLedger, is_missing};
-use crate::waiting::now_ms;
 
 /// How long a record may take to become final before the poster reports a failure, in milliseconds.
 const PATIENCE_MS: u64 = 15_000;
@@ -132,7 +132,7 @@ impl News {
 type Position = (u64, Digest);
 
 struct Poster {
-    node: Node,
+    witnesses: Arc<Witnesses>,
     pair: Pair,
     /// The head in the last final record.
     last: Option<Position>,
@@ -143,11 +143,11 @@ struct Poster {
 }
 
 /// Records the group's head after each interval in which it has moved.
-pub(super) async fn run(node: Node, stored: Stored) {
+pub(super) async fn run(witnesses: Arc<Witnesses>, stored: Stored) {
     let Stored { pair, every_ms, last } = stored;
     let every = Duration::from_millis(every_ms.max(MIN_WITNESS_INTERVAL_MS));
     let last = last.map(|last| (last.height, last.hash));
-    let mut poster = Poster { node, pair, last, settled: None, waiting: None };
+    let mut poster = Poster { witnesses, pair, last, settled: None, waiting: None };
     loop {
         let round = poster.round().await;
         let pause = match round {
@@ -155,7 +155,7 @@ pub(super) async fn run(node: Node, stored: Stored) {
             Ok(Round::MoreViews) => Duration::ZERO,
             Err(_) => every.min(RETRY),
         };
-        poster.node.inner().witnesses.report(pair, round.err());
+        poster.witnesses.report(pair, round.err());
         sleep(pause).await;
     }
 }
@@ -168,7 +168,7 @@ enum Round {
 
 impl Poster {
     fn open(&self, id: GroupId) -> Result<Hosted, Failure> {
-        self.node.group(id).ok_or_else(|| Failure {
+        self.witnesses.groups.get(id).ok_or_else(|| Failure {
             reason: Reason::NotOpen,
             message: format!("group {id} is not open on this node; join it, or remove the witness"),
         })
@@ -285,10 +285,9 @@ impl Poster {
 
     async fn recorded(&mut self, trx_id: String, (height, hash): Position) {
         (self.last, self.settled) = (Some((height, hash)), Some(height));
-        let (node, pair) = (self.node.clone(), self.pair);
+        let (witnesses, pair) = (Arc::clone(&self.witnesses), self.pair);
         let last = Recorded { height, hash, trx_id, time_ms: now_ms() };
         // The thread has already reported any panic.
-        let _ =
-            tokio::task::spawn_blocking(move || node.inner().witnesses.recorded(pair, last)).await;
+        let _ = tokio::task::spawn_blocking(move || witnesses.recorded(pair, last)).await;
     }
 }

@@ -10,13 +10,12 @@ use quorate_ledger::trx::decrypt_payload;
 use quorate_ledger::witness::{RECORDS, Record};
 
 use super::height;
-use crate::groups::AskError;
 use crate::groups::blocks::Group;
 use crate::groups::cft::Service;
+use crate::groups::{AskError, Hosted};
 use crate::limits::{
     MAX_RECORD_LOOKBACK, MAX_RECORD_POSTERS, MAX_RECORD_READS, MAX_RECORDS_AT_ONCE,
 };
-use crate::node::Hosted;
 
 /// A post shorter than this, in bytes, has no room for a header and its certificate.
 const SHORTEST_RECORD: usize = 512;

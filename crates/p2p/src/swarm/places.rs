@@ -10,7 +10,7 @@ use quorate_ledger::ids::GroupId;
 use super::{PRESENCE_WAIT, Task};
 use crate::frame::{Frame, FrameKind};
 use crate::presence::{Presence, PresenceUpdate, with_clock, with_report};
-use crate::{Delivery, now_ms, peer_ref};
+use crate::{Delivery, now_ms};
 
 impl Task {
     pub(super) fn sign(&self, id: GroupId, key: &MemberKey) -> Arc<[u8]> {
@@ -114,7 +114,7 @@ impl Task {
             && let Some(sink) = self.shared.sink(id)
         {
             tracing::debug!(group = %id, %peer, "a peer of the group is connected");
-            sink(Delivery::Connected(peer_ref(peer)));
+            sink(Delivery::Connected(peer));
         }
     }
 

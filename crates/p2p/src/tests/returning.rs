@@ -317,12 +317,11 @@ async fn it_is_said_why_a_peer_cannot_be_reached() {
     let foreign = Network::start(foreign, &key(2)).await.expect("started");
     let stranger =
         Network::start(settings(anywhere(), Vec::new()), &key(3)).await.expect("started");
-    let of = |network: &Network| crate::peer_ref(network.peer_id());
-    let until = |peer: quorate_replica::api::PeerRef, reason: Unreachable| {
+    let until = |peer: libp2p::PeerId, reason: Unreachable| {
         let here = here.clone();
         async move {
             let wait = async {
-                while here.reachability_of(&peer).reason.as_ref() != Some(&reason) {
+                while here.reachability_of(&peer.to_bytes()).reason.as_ref() != Some(&reason) {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
             };
@@ -331,7 +330,7 @@ async fn it_is_said_why_a_peer_cannot_be_reached() {
     };
     let added = here.add_peer(foreign.listen_addresses()[0].clone(), DEADLINE).await;
     assert_eq!((added.peer, added.kept), (Some(foreign.peer_id()), true));
-    until(of(&foreign), Unreachable::OtherNetwork("other".to_owned())).await;
+    until(foreign.peer_id(), Unreachable::OtherNetwork("other".to_owned())).await;
     assert!(here.remove_peer(foreign.peer_id()).await);
     assert!(!here.kept_peers().contains_key(&foreign.peer_id()));
 
@@ -340,7 +339,7 @@ async fn it_is_said_why_a_peer_cannot_be_reached() {
     let address = bare(&stranger)[0].clone().with(libp2p::multiaddr::Protocol::P2p(gone));
     let added = here.add_peer(address, DEADLINE).await;
     assert!(added.kept && added.error.is_some(), "{added:?}");
-    until(crate::peer_ref(gone), Unreachable::WrongPeer(stranger.peer_id())).await;
+    until(gone, Unreachable::WrongPeer(stranger.peer_id())).await;
     for network in [here, foreign, stranger] {
         network.stop().await;
     }

@@ -137,7 +137,7 @@ impl FromRequestParts<Context> for ServiceTarget {
 impl ServiceTarget {
     /// The service's health on this node.
     pub fn health(&self) -> quorate_client::answers::own::Health {
-        quorate_node::health::of(&self.node, &Hosted::Service(Arc::clone(&self.service)))
+        self.node.health().of(&Hosted::Service(Arc::clone(&self.service)))
     }
 
     /// A parameter of the path.

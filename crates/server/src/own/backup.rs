@@ -63,14 +63,17 @@ async fn take(State(ctx): State<Context>, params: Params) -> Result<Response, Ap
         _ => Ledgers::Needed,
     };
     let node = ctx.node.clone();
-    let groups = tokio::task::spawn_blocking(move || save::Groups::of(&node)).await;
+    let groups = tokio::task::spawn_blocking(move || {
+        save::Groups::read(&node.config().data_dir, node.keystore())
+    })
+    .await;
     let groups = groups.map_err(|error| ApiError::internal(error.to_string()))?;
     let groups = groups.map_err(|error| ApiError::internal(error.to_string()))?;
     let left_out = groups.left_out();
     let (sender, mut parts) = mpsc::channel(MAX_BACKUP_PARTS);
     let node = ctx.node.clone();
     tokio::task::spawn_blocking(move || {
-        if let Err(error) = save::running(&node, &groups, ledgers, BodyWriter(sender.clone())) {
+        if let Err(error) = node.back_up(&groups, ledgers, BodyWriter(sender.clone())) {
             tracing::error!(%error, "a backup was not finished");
             // End the connection with an error, so that the client does not take the partial file for a
             // complete one.

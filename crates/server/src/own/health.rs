@@ -13,7 +13,6 @@ use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use quorate_client::answers::own::{Finding, Health, Level};
 use quorate_ledger::ids::GroupId;
-use quorate_node::health;
 
 use crate::Context;
 use crate::http::access::{Access, allowed};
@@ -72,7 +71,7 @@ async fn ready(
     let starting = ctx.node.is_starting();
     let network = &ctx.node.network();
     let groups = ctx.node.groups();
-    let groups: Vec<_> = groups.iter().map(|one| (one.id(), health::of(&ctx.node, one))).collect();
+    let groups: Vec<_> = groups.iter().map(|one| (one.id(), ctx.node.health().of(one))).collect();
     let mut checks = vec![HealthCheck::good("ping", "ok")];
     if starting {
         checks.push(HealthCheck::bad("start", "the node is opening its groups"));

@@ -248,7 +248,7 @@ fn chain_json(ctx: &Context, group: &Hosted, title: &Title, founded: &Founded) -
         "members": founded.members.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "final": founded.last.as_ref().map(outcome_json),
         "here": here.map(|follower| status_json(&follower.status())),
-        "health": quorate_node::health::of(&ctx.node, group).chains.get(title.as_str()),
+        "health": ctx.node.health().of(group).chains.get(title.as_str()),
     })
 }
 

@@ -101,7 +101,7 @@ async fn members(ctx: &Context) -> Vec<KnownMember> {
             }
             Hosted::Service(service) if !service.live().nodes.is_empty() => {
                 for node in service.live().nodes.iter().filter(|node| !node.retired_committed) {
-                    let found = network.reachability_of(&node.peer);
+                    let found = network.reachability_of(&node.peer.0);
                     if found.peer != Some(network.peer_id()) {
                         all.push(known(node.node_id.to_string(), "node", &found));
                     }

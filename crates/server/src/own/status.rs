@@ -4,7 +4,7 @@ use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use quorate_client::answers::own::{BlocksStatus, CftStatus, Clock, GroupStatus, KindStatus};
 use quorate_node::node::Hosted;
-use quorate_node::{health, waiting};
+use quorate_node::{clock, waiting};
 use quorate_p2p::clocks;
 use quorate_replica::blocks::api::{REFUSED, Silence};
 
@@ -22,7 +22,7 @@ pub async fn status(
     let (group_id, owner) = (id.to_string(), group.is_owner());
     let peers = node.network().group_peers(id).len();
     let waiting_for = waiting::of(&group, node.network());
-    let health = Some(health::of(node, &group));
+    let health = Some(node.health().of(&group));
     let witnesses = node.witnesses().list(|pair| pair.group_id == id && pass.sees(pair.witness_id));
     let forks = node.forks().list(id);
     Ok(Json(match &group {
@@ -103,7 +103,7 @@ fn clock(last_block: i64) -> Clock {
     Clock {
         ahead_of_peers_ms: found.map(|found| found.ahead_ms),
         compared_with: found.map_or(0, |found| found.peers),
-        behind_last_block_ms: (last_block / 1_000_000 - waiting::now_ms().cast_signed()).max(0),
+        behind_last_block_ms: (last_block / 1_000_000 - clock::now_ms().cast_signed()).max(0),
         wrong: clocks::wrong(last_block),
     }
 }

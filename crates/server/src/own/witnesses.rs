@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use quorate_client::answers::own::{ForkProof, Witness, WitnessList};
 use quorate_ledger::ids::GroupId;
-use quorate_node::witness::{self, DEFAULT_INTERVAL_MS, Pair, WitnessError};
+use quorate_node::witness::{DEFAULT_INTERVAL_MS, Pair, WitnessError};
 
 use crate::http::input::JsonInput;
 use crate::routes::{Endpoint, endpoint, may, must};
@@ -60,13 +60,13 @@ async fn add(State(ctx): State<Context>, input: JsonInput) -> Result<Json<Witnes
         (pair_of(&input)?, input.number("every_ms")?.unwrap_or(DEFAULT_INTERVAL_MS));
     let group = ctx.hosted(&pair.group_id.to_string())?;
     let other = ctx.hosted(&pair.witness_id.to_string())?;
-    Ok(Json(blocking(move || witness::add(&ctx.node, &group, &other, every_ms)).await??))
+    Ok(Json(blocking(move || ctx.node.witnesses().add(&group, &other, every_ms)).await??))
 }
 
 /// `POST /api/v1/witnesses/remove`
 async fn remove(State(ctx): State<Context>, input: JsonInput) -> Result<Json<Witness>, ApiError> {
     let pair = pair_of(&input)?;
-    Ok(Json(blocking(move || witness::remove(&ctx.node, pair)).await??))
+    Ok(Json(blocking(move || ctx.node.witnesses().remove(pair)).await??))
 }
 
 /// `GET /api/v1/group/:gid/forks/:number`

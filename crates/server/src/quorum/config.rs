@@ -8,8 +8,8 @@ use quorate_ledger::proto::{
     ChainSendTrxRuleListItem, SetTrxAuthModeItem, TrxAuthMode,
 };
 use quorate_ledger::trx::{Sender, TrxType};
+use quorate_node::clock::now_ns;
 use quorate_node::config::text;
-use quorate_node::node::now_ns;
 use quorate_replica::blocks::api::Command;
 use quorate_replica::executor::{ListEntry, configurable, sign_app_config, sign_chain_config};
 use serde_json::{Value, json};

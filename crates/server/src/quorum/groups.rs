@@ -6,8 +6,9 @@ use quorate_ledger::format::Format;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
+use quorate_node::groups::Unopened;
 use quorate_node::groups::parallel::PruneError;
-use quorate_node::node::{Hosted, NewGroup, Node, NodeError, Unopened};
+use quorate_node::node::{Hosted, NewGroup, Node, NodeError};
 use quorate_node::tokens::Role;
 use serde_json::{Value, json};
 

@@ -150,7 +150,11 @@ pub async fn reserve(State(ctx): State<Context>, Raw(body): Raw) -> HandlerResul
 /// `GET /metrics`
 pub async fn metrics(State(ctx): State<Context>) -> Response {
     let node = ctx.node.clone();
-    let measure = move || resources::gauges(&node) + &health::gauges(&node);
+    let measure = move || {
+        let groups = node.groups();
+        resources::gauges(node.disk(), &groups)
+            + &health::gauges(node.health(), &groups, node.is_starting())
+    };
     let measured = tokio::task::spawn_blocking(measure).await;
     match telemetry::metrics() {
         Some(metrics) => {
@@ -169,7 +173,7 @@ pub async fn openapi(State(ctx): State<Context>) -> Json<Value> {
 
 /// `GET /api/quit`
 pub async fn quit(State(ctx): State<Context>) -> HandlerResult {
-    ctx.node.stop().send_replace(Some(Ok("GET /api/quit".to_owned())));
+    ctx.node.stop().set(Ok("GET /api/quit".to_owned()));
     Ok(Json(json!({ "message": "the node is stopping" })))
 }
 

@@ -5,7 +5,7 @@ use std::{fs, io};
 use axum::body::Body;
 use axum::http::{Request, header};
 use quorate_node::backup::restore::check;
-use quorate_node::backup::save::{Groups, running};
+use quorate_node::backup::save::Groups;
 use quorate_node::backup::{BackupError, GroupRole, Ledgers};
 use quorate_node::config::Secret;
 use quorate_node::node::NodeKind;
@@ -19,8 +19,9 @@ async fn save(
     out: impl io::Write + Send + 'static,
 ) -> Result<(), BackupError> {
     let node = host.node.clone();
-    let done =
-        tokio::task::spawn_blocking(move || running(&node, &Groups::of(&node)?, ledgers, out));
+    let done = tokio::task::spawn_blocking(move || {
+        node.back_up(&Groups::read(&node.config().data_dir, node.keystore())?, ledgers, out)
+    });
     done.await.expect("no panic")
 }
 

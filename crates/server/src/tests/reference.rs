@@ -11,7 +11,8 @@ use quorate_ledger::announce::{self, Announcement};
 use quorate_ledger::ids::{GroupId, TrxId};
 use quorate_ledger::proto::{ActionType, AnnounceType, Trx};
 use quorate_ledger::trx::{self, TrxType, encrypt_payload};
-use quorate_node::node::{NodeKind, now_ns};
+use quorate_node::clock::now_ns;
+use quorate_node::node::NodeKind;
 use serde_json::{Value, json};
 
 use super::{TestNode, config, same_keys};

@@ -13,7 +13,7 @@ use quorate_ledger::proofs::Fork;
 use quorate_ledger::proto::TrxType;
 use quorate_ledger::trx::decrypt_payload;
 use quorate_ledger::witness::{RECORDS, Record};
-use quorate_node::waiting::utc;
+use quorate_node::clock::utc;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -1,9 +1,10 @@
 //! Removes old blocks of a group, and keeps its files within `ledger.max_size` that way.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_replica::blocks::api::{Command, Reply};
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
@@ -14,7 +15,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::{BlockWorker, Group};
-use crate::archive::Archive;
+use crate::data_dir::size_below;
 use crate::groups::AskError;
 use crate::groups::parallel::Followers;
 
@@ -36,6 +37,16 @@ pub(super) struct Extent {
     head: BlockId,
 }
 
+/// Says which blocks have a copy elsewhere, so that a group may remove them.
+pub trait Retention: Send + Sync {
+    /// The last block that may be removed from a ledger that begins with `first`, or why that is not known.
+    fn last_removable(
+        &self,
+        group: GroupId,
+        first: BlockId,
+    ) -> BoxFuture<'_, Result<BlockId, String>>;
+}
+
 /// How large the files of a group may become.
 pub(super) struct Limit {
     pub group: GroupId,
@@ -44,17 +55,7 @@ pub(super) struct Limit {
     pub dir: PathBuf,
     /// The parallel chains that this node derives from the ledger. They may need old blocks.
     pub parallel: Arc<Followers>,
-    pub archive: Arc<Archive>,
-}
-
-/// The size of all files below a directory, in bytes. The node may remove some meanwhile.
-fn size_below(dir: &Path) -> u64 {
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    let size = |entry: std::fs::DirEntry| match entry.metadata() {
-        Ok(found) if found.is_dir() => size_below(&entry.path()),
-        found => found.map_or(0, |file| file.len()),
-    };
-    entries.map(size).sum()
+    pub archive: Arc<dyn Retention>,
 }
 
 impl Limit {
@@ -108,10 +109,10 @@ impl Limit {
             );
         }
         let group = self.group;
-        let up_to = self.archive.removable(group, extent.first).await.map_err(|error| {
-            tracing::error!(%group, %error, "keeps old blocks that the archive may lack");
-            error.to_string()
-        })?;
+        let up_to =
+            self.archive.last_removable(group, extent.first).await.inspect_err(|error| {
+                tracing::error!(%group, %error, "keeps old blocks that the archive may lack");
+            })?;
         self.parallel.prune(group, up_to).await.map(drop).map_err(|error| error.to_string())
     }
 }

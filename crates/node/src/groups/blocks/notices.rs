@@ -34,7 +34,13 @@ impl BlockWorker {
             }
             Notice::Checked(leaves) => self.port.recent().extend(leaves),
             Notice::Views(views) => {
-                self.network.expect_producers(self.group, self.driver.replica().views());
+                if let Some((present, earlier)) = self.driver.replica().views().split_last() {
+                    let producers = earlier.iter().flat_map(|view| &view.producers);
+                    let earlier = producers.map(|producer| producer.member).collect();
+                    let present =
+                        present.producers.iter().map(|producer| producer.member).collect();
+                    self.network.expect_members(self.group, present, earlier);
+                }
                 self.port.set_views(views);
             }
             Notice::Dropped(dropped) => {

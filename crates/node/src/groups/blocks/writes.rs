@@ -11,9 +11,9 @@ use quorate_replica::api::QueryError;
 use tokio::sync::Mutex;
 
 use super::Group;
+use crate::clock::now_ms;
 use crate::groups::AskError;
 use crate::limits::MAX_DECODED_WRITES;
-use crate::waiting::now_ms;
 
 /// The writes of the blocks that were read last, newest first. All callers whose trxs are in one
 /// block ask at the same time, so they share one decoded copy.

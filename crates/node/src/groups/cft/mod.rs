@@ -46,9 +46,8 @@ pub use self::worker::Ledger;
 use self::worker::{CftWorker, CommandAnswer};
 pub(crate) use self::worker::{CommandResult, ReplyChannel};
 use crate::groups::{Busy, Class, Host};
+use crate::groups::{SharedIndex, Sightings, peer_ref, waiting};
 use crate::keystore::GroupKeys;
-use crate::stream::index::SharedIndex;
-use crate::witness::Sightings;
 pub use open::{Opening, ServiceError};
 pub use recover::{Recovered, Recovery, recover};
 
@@ -119,7 +118,9 @@ pub struct RequestedChange {
 
 /// A transaction and its status.
 pub struct Written {
+    /// Its id.
     pub tx: TxId,
+    /// How far it is.
     pub status: TxStatus,
 }
 
@@ -234,7 +235,7 @@ impl Service {
         let (bytes, source) = incoming.into_parts();
         match Packet::decode(&bytes) {
             Ok((of, packet)) if of == group => {
-                let peer = source.peer();
+                let peer = peer_ref(source.peer);
                 network.judge(source, Verdict::Good);
                 self.sightings.look_at_entries(&peer, &packet, || self.live());
                 let class = if matches!(packet, Packet::Forward(_)) {
@@ -363,7 +364,7 @@ impl Service {
     pub fn stop(&self) {
         self.cleanup.abort();
         if self.host.stop() {
-            crate::waiting::closed(self.id(), self.live().status.waiting_for.as_ref());
+            waiting::closed(self.id(), self.live().status.waiting_for.as_ref());
         }
     }
 }

@@ -90,7 +90,7 @@ pub struct ServiceMetrics {
 impl ServiceMetrics {
     /// The metrics of a group.
     pub fn new(group: GroupId) -> Self {
-        crate::waiting::opened(group);
+        crate::groups::waiting::opened(group);
         let group = || group.to_string();
         Self {
             turns: metrics::histogram!("quorate_service_turn_seconds", "group" => group()),
@@ -316,7 +316,7 @@ impl CftWorker {
         }
         log_stall(self.group, before.stalled.as_deref(), stalled.as_deref());
         let (was, is) = (before.status.waiting_for.as_ref(), status.waiting_for.as_ref());
-        crate::waiting::tell(self.group, was, is);
+        crate::groups::waiting::tell(self.group, was, is);
         let flag = |on: bool| if on { 1.0 } else { 0.0 };
         self.figures.committed.set(status.committed.seqno as f64);
         self.figures.last.set(status.last.seqno as f64);
@@ -348,9 +348,13 @@ impl CftWorker {
                 tracing::info!(group = %self.group, role, view, leader, "role");
             }
             Notice::Nodes(nodes) => {
-                self.network.expect_nodes(self.group, &nodes);
+                // A node that is still joining knows no nodes, and needs any member.
+                if !nodes.is_empty() {
+                    let active = nodes.iter().filter(|node| !node.retired_committed);
+                    self.network.expect_peers(self.group, active.map(|node| &*node.peer.0));
+                }
                 for node in &nodes {
-                    self.network.connect(&node.peer);
+                    self.network.connect(&node.peer.0);
                 }
                 if let Err(error) = known::write(&self.known, &nodes) {
                     tracing::warn!(group = %self.group, %error, "the nodes are not kept");

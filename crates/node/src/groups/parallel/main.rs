@@ -17,11 +17,10 @@ use quorate_replica::parallel::{ChainRecord, MainGroup, MainHeights, MainLedger,
 use tokio::runtime::Handle;
 use uuid::Uuid;
 
+use crate::clock::now_ms;
 use crate::config::ParallelConfig;
-use crate::groups::AskError;
 use crate::groups::cft::Written;
-use crate::node::Hosted;
-use crate::waiting::now_ms;
+use crate::groups::{AskError, Hosted};
 
 /// How long this node waits until a `cft` group has committed a trx, in milliseconds.
 const COMMIT_MS: u64 = 10_000;

@@ -18,6 +18,7 @@ use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::proto::TrxType;
 use quorate_replica::executor::parallel::{Founded, chains};
+use quorate_replica::incident::Sink;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
@@ -28,11 +29,10 @@ use self::main::Main;
 pub use self::main::{read_main, submit};
 pub use self::pruning::PruneError;
 use crate::config::ParallelConfig;
-use crate::groups::AskError;
 use crate::groups::blocks::Committed;
-use crate::incident::{Ring, Subject};
+use crate::groups::{AskError, Hosted, ends_node};
 use crate::limits::MAX_CHAINS;
-use crate::node::{ExitReason, Hosted, ends_node};
+use crate::stop::Stop;
 
 /// Reports when parallel chains may have something to do.
 pub enum Changes {
@@ -110,15 +110,19 @@ pub struct Followed {
     pub follower: Result<Arc<Follower>, String>,
 }
 
+/// Gives the sink for the turns of a chain, sealed with its group's key; `None` if the node records nothing.
+pub type Recorder =
+    Box<dyn Fn(GroupId, Title, &SymmetricKey) -> Option<Box<dyn Sink>> + Send + Sync>;
+
 /// All parallel chains that a node follows.
 pub struct Followers {
     groups: Mutex<BTreeMap<GroupId, Watched>>,
     config: ParallelConfig,
-    incidents: Arc<Ring>,
+    recorder: Recorder,
     /// Held while a chain is opened or its data are replaced, and while a group is pruned.
     opening: tokio::sync::Mutex<()>,
     /// Ends the node if the thread of a chain panics.
-    stop: watch::Sender<Option<ExitReason>>,
+    stop: Stop,
 }
 
 /// The directory with a group's parallel chains.
@@ -163,18 +167,14 @@ fn remove_chain(dir: &Path) -> std::io::Result<()> {
 impl Followers {
     /// The chains of a node that follows none yet.
     #[must_use]
-    pub fn new(
-        config: ParallelConfig,
-        incidents: Arc<Ring>,
-        stop: watch::Sender<Option<ExitReason>>,
-    ) -> Self {
+    pub fn new(config: ParallelConfig, recorder: Recorder, stop: Stop) -> Self {
         if config.wrong_results {
             tracing::warn!("parallel.wrong_results is set: this node computes wrong results");
         }
         Self {
             groups: Mutex::default(),
             config,
-            incidents,
+            recorder,
             opening: tokio::sync::Mutex::default(),
             stop,
         }
@@ -372,8 +372,7 @@ impl Followers {
         let runtime = tokio::runtime::Handle::current();
         let main = Main { group: group_, runtime, config: self.config.clone() };
         let died = ends_node(&self.stop);
-        let subject = Subject { group: group.id(), chain: Some(title.clone()) };
-        let recording = self.incidents.sink(subject, &key);
+        let recording = (self.recorder)(group.id(), title.clone(), &key);
         let open = move || Follower::open(main, title_, &founded, key, recording, died);
         let opened = tokio::task::spawn_blocking(open).await;
         let opened = opened.unwrap_or_else(|error| Err(error.to_string()));

@@ -9,8 +9,7 @@ use quorate_ledger::parallel::Title;
 use quorate_replica::blocks::api::CommandError;
 
 use super::{Followers, chains_of, dir_of, is_wanted};
-use crate::groups::AskError;
-use crate::node::Hosted;
+use crate::groups::{AskError, Hosted};
 
 /// Why a node has removed no blocks.
 #[derive(Debug, thiserror::Error)]

@@ -25,7 +25,7 @@ use crate::limits::MAX_SIGHTED_PEERS;
 
 /// What one peer has shown.
 #[derive(Default)]
-pub(super) struct Sighting {
+pub(crate) struct Sighting {
     /// Its latest head, which proves nothing.
     pub hint: Option<(BlockId, Digest)>,
     /// Its lowest block. So gossip does not replace the answer to a question of the lookout.
@@ -132,13 +132,13 @@ impl Sightings {
     }
 
     /// The first signature that a peer has sent after this node's commit, with its tree.
-    pub(super) fn take_next(&self) -> Option<(SignedRoot, Tree)> {
+    pub(crate) fn take_next(&self) -> Option<(SignedRoot, Tree)> {
         let entry = self.next.lock().take()?;
         let covering = Covering::new(&Transaction::decode_public(&entry.bytes).ok()?).ok()?;
         Some((SignedRoot::appended(&covering.signature)?, covering.tree))
     }
 
-    pub(super) fn take(&self) -> BTreeMap<PeerRef, Sighting> {
+    pub(crate) fn take(&self) -> BTreeMap<PeerRef, Sighting> {
         std::mem::take(&mut self.peers.lock())
     }
 }

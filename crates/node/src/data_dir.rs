@@ -1,4 +1,13 @@
 //! The data directory.
+//!
+//! ```text
+//! <data>/lock                      held while a node runs
+//! <data>/keystore/                 see [`crate::keystore`] (unless configured elsewhere)
+//! <data>/descriptors/<gid>.json    sealed seed of a group, and whether this node is in it
+//! <data>/groups/<gid>/             the group's store
+//! ```
+
+mod record;
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _};
@@ -13,35 +22,59 @@ use quorate_storage::private_file;
 use quorate_storage::vault::has_other_key;
 use rustix::fs::{FlockOperation, flock};
 
-use super::NodeError;
-pub use super::record::{GroupRecord, NEVER_OPEN};
-use super::record::{RecordFile, StoredGroup};
+use self::record::RecordFile;
+pub use self::record::StoredGroup;
+pub(crate) use self::record::{GroupRecord, NEVER_OPEN};
 use crate::keystore::Keystore;
 
 /// The directory of the records.
 const DESCRIPTORS: &str = "descriptors";
 
+/// Why the data directory or a file in it cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum DataDirError {
+    /// Another process uses the data directory.
+    #[error("the data directory {0} is used by a running node; stop it or use another one")]
+    Locked(PathBuf),
+    /// A file or directory of the node cannot be used.
+    #[error("{path}: {source}")]
+    Io {
+        /// The path.
+        path: PathBuf,
+        /// The error of the operating system.
+        source: std::io::Error,
+    },
+    /// A descriptor is damaged.
+    #[error("{path} is damaged: {why}; restore it from a backup, or remove it and join again")]
+    Descriptor {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong.
+        why: String,
+    },
+}
+
 /// A record, or the error that prevents reading it.
-pub type Read = Result<GroupRecord, NodeError>;
+pub(crate) type Read = Result<GroupRecord, DataDirError>;
 
 /// The data directory.
-pub struct Files {
+pub(crate) struct Files {
     root: PathBuf,
     /// Seals the seeds.
     key: SymmetricKey,
     lock: Mutex<Option<File>>,
 }
 
-fn error(path: &Path) -> impl FnOnce(io::Error) -> NodeError {
+fn error(path: &Path) -> impl FnOnce(io::Error) -> DataDirError {
     let path = path.to_owned();
-    move |source| NodeError::Io { path, source }
+    move |source| DataDirError::Io { path, source }
 }
 
 /// Locks a data directory against other processes as long as the returned file exists.
 ///
 /// # Errors
-/// [`NodeError::Locked`] if another process has locked it, [`NodeError::Io`].
-pub fn lock(root: &Path) -> Result<File, NodeError> {
+/// [`DataDirError::Locked`] if another process has locked it, [`DataDirError::Io`].
+pub fn lock(root: &Path) -> Result<File, DataDirError> {
     let path = root.join("lock");
     let file = OpenOptions::new()
         .write(true)
@@ -51,16 +84,16 @@ pub fn lock(root: &Path) -> Result<File, NodeError> {
         .map_err(error(&path))?;
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(file),
-        Err(rustix::io::Errno::WOULDBLOCK) => Err(NodeError::Locked(root.to_owned())),
-        Err(errno) => Err(NodeError::Io { path, source: errno.into() }),
+        Err(rustix::io::Errno::WOULDBLOCK) => Err(DataDirError::Locked(root.to_owned())),
+        Err(errno) => Err(DataDirError::Io { path, source: errno.into() }),
     }
 }
 
 /// Opens and locks the data directory, or makes it. Only the node's user can read it afterwards.
 ///
 /// # Errors
-/// [`NodeError::Locked`], [`NodeError::Io`].
-pub fn claim(root: &Path) -> Result<File, NodeError> {
+/// [`DataDirError::Locked`], [`DataDirError::Io`].
+pub(crate) fn claim(root: &Path) -> Result<File, DataDirError> {
     for dir in [root.to_owned(), root.join(DESCRIPTORS), root.join("groups")] {
         make_private(&dir).map_err(error(&dir))?;
     }
@@ -80,7 +113,7 @@ fn record_path(root: &Path, id: GroupId) -> PathBuf {
 }
 
 /// The groups that have a file with this ending among the records, in order.
-fn ids(root: &Path, ending: &str) -> Result<Vec<GroupId>, NodeError> {
+fn ids(root: &Path, ending: &str) -> Result<Vec<GroupId>, DataDirError> {
     let dir = root.join(DESCRIPTORS);
     let mut ids = Vec::new();
     for entry in fs::read_dir(&dir).map_err(error(&dir))? {
@@ -92,10 +125,10 @@ fn ids(root: &Path, ending: &str) -> Result<Vec<GroupId>, NodeError> {
     Ok(ids)
 }
 
-fn read_file(path: &Path) -> Result<Option<RecordFile>, NodeError> {
+fn read_file(path: &Path) -> Result<Option<RecordFile>, DataDirError> {
     match fs::read(path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| {
-            NodeError::Descriptor { path: path.to_owned(), why: error.to_string() }
+            DataDirError::Descriptor { path: path.to_owned(), why: error.to_string() }
         }),
         Err(source) if source.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(source) => Err(error(path)(source)),
@@ -104,7 +137,10 @@ fn read_file(path: &Path) -> Result<Option<RecordFile>, NodeError> {
 
 /// Lets `unlink` take the name of a file, and then overwrites the old content with zeros, unless a copy of the
 /// directory has a hard link to it.
-fn erase(path: &Path, unlink: impl FnOnce() -> Result<(), NodeError>) -> Result<(), NodeError> {
+fn erase(
+    path: &Path,
+    unlink: impl FnOnce() -> Result<(), DataDirError>,
+) -> Result<(), DataDirError> {
     let mut old = OpenOptions::new().write(true).open(path).map_err(error(path))?;
     unlink()?;
     let mut wipe = || -> io::Result<()> {
@@ -124,7 +160,7 @@ fn erase(path: &Path, unlink: impl FnOnce() -> Result<(), NodeError>) -> Result<
 ///
 /// # Errors
 /// If the directory cannot be made.
-pub fn make_private(dir: &Path) -> io::Result<()> {
+pub(crate) fn make_private(dir: &Path) -> io::Result<()> {
     const OTHERS: u32 = 0o077;
     const STICKY: u32 = 0o1000;
     fs::create_dir_all(dir)?;
@@ -139,6 +175,17 @@ pub fn make_private(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// The length of all files below a directory. It follows no links, and skips files that vanish meanwhile.
+pub(crate) fn size_below(dir: &Path) -> u64 {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    let sizes = entries.map(|entry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => size_below(&entry.path()),
+        Ok(metadata) => metadata.len(),
+        Err(_) => 0,
+    });
+    sizes.sum()
+}
+
 impl Files {
     /// The data directory whose seeds this keystore seals. `lock` is that of [`claim`], if the caller hands it over.
     pub fn new(root: &Path, keystore: &Keystore, lock: Option<File>) -> Self {
@@ -148,7 +195,7 @@ impl Files {
     /// Seals the seeds that earlier releases have stored in clear. Each record is replaced in one step, and both forms
     /// can be read. So a failure or a crash leaves the rest to the next start.
     pub fn seal_earlier_seeds(&self, keystore: &Keystore) {
-        let warn = |id: GroupId, done: Result<(), NodeError>| {
+        let warn = |id: GroupId, done: Result<(), DataDirError>| {
             if let Err(error) = done {
                 tracing::warn!(group = %id, %error, "the group's key may lie in clear in the data directory");
             }
@@ -163,7 +210,7 @@ impl Files {
         }
     }
 
-    fn seal_earlier_seed(&self, id: GroupId, keystore: &Keystore) -> Result<(), NodeError> {
+    fn seal_earlier_seed(&self, id: GroupId, keystore: &Keystore) -> Result<(), DataDirError> {
         let path = self.descriptor(id);
         if read_file(&path)?.is_none_or(|file| file.is_sealed()) {
             return Ok(());
@@ -171,18 +218,18 @@ impl Files {
         // A node whose keystore is not mounted makes a new one. The only copy of a seed must not depend on that.
         if has_other_key(&RealDisk::read_only(self.store(id)), &keystore.storage_key(id)) {
             let why = "the group's vault belongs to another keystore".to_owned();
-            return Err(NodeError::Descriptor { path, why });
+            return Err(DataDirError::Descriptor { path, why });
         }
         let Some(record) = self.read(id)? else { return Ok(()) };
         erase(&path, || self.write(id, &record))
     }
 
     /// Erases a half-written or damaged record, unless the group's data may have no other copy of their seed.
-    fn erase_leftover(&self, id: GroupId, ending: &str) -> Result<(), NodeError> {
+    fn erase_leftover(&self, id: GroupId, ending: &str) -> Result<(), DataDirError> {
         let path = self.root.join(DESCRIPTORS).join(format!("{id}{ending}"));
         let has_seed = matches!(self.read(id), Ok(Some(record)) if !record.seed.is_empty());
         if !has_seed && self.store(id).exists() {
-            return Err(NodeError::Descriptor {
+            return Err(DataDirError::Descriptor {
                 path,
                 why: "no record has replaced it".to_owned(),
             });
@@ -209,8 +256,8 @@ impl Files {
     /// All records, by id. If a record cannot be read, it has the error instead.
     ///
     /// # Errors
-    /// [`NodeError::Io`] if their directory cannot be read.
-    pub fn all(&self) -> Result<Vec<(GroupId, Read)>, NodeError> {
+    /// [`DataDirError::Io`] if their directory cannot be read.
+    pub fn all(&self) -> Result<Vec<(GroupId, Read)>, DataDirError> {
         let record = |id| Some((id, self.read(id).transpose()?));
         Ok(ids(&self.root, ".json")?.into_iter().filter_map(record).collect())
     }
@@ -218,20 +265,20 @@ impl Files {
     /// A group's record.
     ///
     /// # Errors
-    /// [`NodeError::Io`], [`NodeError::Descriptor`].
-    pub fn read(&self, id: GroupId) -> Result<Option<GroupRecord>, NodeError> {
+    /// [`DataDirError::Io`], [`DataDirError::Descriptor`].
+    pub fn read(&self, id: GroupId) -> Result<Option<GroupRecord>, DataDirError> {
         let path = self.descriptor(id);
         let record = read_file(&path)?.map(|file| file.open(&self.key, id));
-        record.transpose().map_err(|why| NodeError::Descriptor { path, why })
+        record.transpose().map_err(|why| DataDirError::Descriptor { path, why })
     }
 
     /// A group's record. A damaged one is renamed to `<gid>.json.damaged`, and counts as missing.
     ///
     /// # Errors
-    /// [`NodeError::Io`].
-    pub fn read_or_put_aside(&self, id: GroupId) -> Result<Option<GroupRecord>, NodeError> {
+    /// [`DataDirError::Io`].
+    pub fn read_or_put_aside(&self, id: GroupId) -> Result<Option<GroupRecord>, DataDirError> {
         match self.read(id) {
-            Err(NodeError::Descriptor { path, why }) => {
+            Err(DataDirError::Descriptor { path, why }) => {
                 tracing::warn!(path = %path.display(), why, "a damaged descriptor is put aside");
                 fs::rename(&path, path.with_extension("json.damaged")).map_err(error(&path))?;
                 Ok(None)
@@ -243,8 +290,8 @@ impl Files {
     /// Stores a group's record durably, completely or not at all.
     ///
     /// # Errors
-    /// [`NodeError::Io`].
-    pub fn write(&self, id: GroupId, record: &GroupRecord) -> Result<(), NodeError> {
+    /// [`DataDirError::Io`].
+    pub fn write(&self, id: GroupId, record: &GroupRecord) -> Result<(), DataDirError> {
         let file = RecordFile::seal(&self.key, id, record);
         let bytes = serde_json::to_vec_pretty(&file).expect("a record is JSON");
         let written =
@@ -256,13 +303,13 @@ impl Files {
     /// requested again.
     ///
     /// # Errors
-    /// [`NodeError::Io`].
-    pub fn remove(&self, id: GroupId) -> Result<(), NodeError> {
+    /// [`DataDirError::Io`].
+    pub fn remove(&self, id: GroupId) -> Result<(), DataDirError> {
         let store = self.store(id);
         match fs::remove_dir_all(&store) {
             Ok(()) => {}
             Err(source) if source.kind() == io::ErrorKind::NotFound => {}
-            Err(source) => return Err(NodeError::Io { path: store, source }),
+            Err(source) => return Err(DataDirError::Io { path: store, source }),
         }
         let path = self.descriptor(id);
         fs::remove_file(&path).map_err(error(&path))
@@ -275,14 +322,14 @@ mod tests {
 
     use quorate_ledger::ids::GroupId;
 
-    use super::{Files, GroupRecord, claim};
+    use super::{DataDirError, Files, GroupRecord, claim};
     use crate::config::Secret;
     use crate::keystore::Keystore;
-    use crate::node::NodeError;
 
-    fn open(root: &Path) -> Result<Files, NodeError> {
+    fn open(root: &Path) -> Result<Files, DataDirError> {
         let lock = claim(root)?;
-        let keystore = Keystore::open(root.join("keystore"), &Secret::new("password"), Some(2))?;
+        let keystore = Keystore::open(root.join("keystore"), &Secret::new("password"), Some(2))
+            .expect("a keystore");
         Ok(Files::new(root, &keystore, Some(lock)))
     }
 
@@ -290,7 +337,7 @@ mod tests {
     fn records_are_kept_and_the_directory_is_locked() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let files = open(dir.path()).expect("opened");
-        assert!(matches!(open(dir.path()), Err(NodeError::Locked(_))));
+        assert!(matches!(open(dir.path()), Err(DataDirError::Locked(_))));
         let id = GroupId(uuid::Uuid::from_u128(3));
         let seed = "rum://seed?".to_owned();
         let record =
@@ -334,7 +381,7 @@ mod tests {
         let record = r#"{"seed": "rum://seed?", "create": false, "joined": true}"#;
         std::fs::write(files.descriptor(old), record).expect("written");
         let all = files.all().expect("readable");
-        assert!(matches!(&all[..], [(_, Err(NodeError::Descriptor { .. })), (_, Ok(_))]));
+        assert!(matches!(&all[..], [(_, Err(DataDirError::Descriptor { .. })), (_, Ok(_))]));
         assert_eq!(files.read(old).expect("readable").expect("there").place, 0);
         assert_eq!(files.read_or_put_aside(bad).expect("put aside"), None);
         assert_eq!(files.all().expect("readable").len(), 1);
