@@ -119,11 +119,8 @@ fn new_and_upgraded_groups_prove_values_before_any_write() {
     run(async {
         let mut cluster = network();
         cluster.start_peers(1).await.expect("started");
-        let (api, url) = (cluster.node("p1").api(), cluster.node("p1").info().api.clone());
-        let command = |line: String| {
-            let line = format!("{line} --output json --api {url}");
-            json_of(&quorate(&line.split(' ').collect::<Vec<_>>()))
-        };
+        let api = cluster.node("p1").api();
+        let command = |line: String| crate::auditor::object(&api, &line);
         let head = async |id: &str| api.own(id, "status").await.expect("a status")["head"].as_u64();
         for flags in ["", " --consensus bft", " --consensus bft --block-format 3"] {
             let made = command(format!("group create --name shop{flags}"));

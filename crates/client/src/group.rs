@@ -123,9 +123,6 @@ impl Group {
     }
 
     /// Reads a key.
-    ///
-    /// # Errors
-    /// [`Error`].
     pub async fn get(&mut self, map: &str, key: impl AsRef<[u8]>) -> Result<Proved, Error> {
         self.require_readable(map)?;
         if self.descriptor.consensus.is_service() {
@@ -136,9 +133,6 @@ impl Group {
     }
 
     /// Gives a key a value.
-    ///
-    /// # Errors
-    /// As [`Self::batch`].
     pub async fn put(
         &mut self,
         map: &str,
@@ -149,9 +143,6 @@ impl Group {
     }
 
     /// Removes a key.
-    ///
-    /// # Errors
-    /// As [`Self::batch`].
     pub async fn delete(&mut self, map: &str, key: impl AsRef<[u8]>) -> Result<Committed, Error> {
         self.batch(&[Write::delete(map, key)], None).await
     }

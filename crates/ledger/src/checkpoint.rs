@@ -8,7 +8,7 @@ mod proof;
 use quorate_crypto::hash::{Digest, Hasher};
 
 pub use self::proof::{CertifiedCheckpoint, StateError, StateProof};
-use crate::codec::{Canonical, CodecError, Reader, Writer};
+use crate::codec::{Canonical, CodecError, Reader, Writer, fields_in_order};
 use crate::ids::BlockId;
 use crate::state::State;
 
@@ -95,19 +95,7 @@ pub struct Checkpoint {
 impl Canonical for Checkpoint {
     const MAX_BYTES: usize = 8 + 32 + Segments::MAX_BYTES;
 
-    fn write(&self, writer: &mut Writer) {
-        self.block.write(writer);
-        self.hash.write(writer);
-        self.segments.write(writer);
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
-        Ok(Self {
-            block: BlockId::read(reader)?,
-            hash: Digest::read(reader)?,
-            segments: Segments::read(reader)?,
-        })
-    }
+    fields_in_order!(block, hash, segments);
 }
 
 #[cfg(test)]

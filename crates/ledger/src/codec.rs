@@ -416,6 +416,20 @@ pub fn decode_message<M: prost::Message + Default>(
     Ok(message)
 }
 
+/// `write` and `read` of a struct whose encoding is that of these fields, one after the other.
+macro_rules! fields_in_order {
+    ($($field:ident),+) => {
+        fn write(&self, writer: &mut $crate::codec::Writer) {
+            $(self.$field.write(writer);)+
+        }
+
+        fn read(reader: &mut $crate::codec::Reader<'_>) -> Result<Self, $crate::codec::CodecError> {
+            Ok(Self { $($field: Canonical::read(reader)?),+ })
+        }
+    };
+}
+pub(crate) use fields_in_order;
+
 macro_rules! counter {
     ($name:ident) => {
         impl Canonical for $name {

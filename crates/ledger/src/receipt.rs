@@ -114,9 +114,6 @@ pub fn certified_among(
 impl Block {
     /// Checks certificate, body and each trx against a group's verified views, in order from view 0.
     /// Returns the view that has made the block.
-    ///
-    /// # Errors
-    /// [`ReceiptError`].
     pub fn verify_among<'a>(
         &self,
         certificate: &Certificate,
@@ -156,9 +153,6 @@ impl Receipt {
     }
 
     /// Checks everything against the view that made the block.
-    ///
-    /// # Errors
-    /// [`ReceiptError`].
     pub fn verify(&self, view: &View) -> Result<(), ReceiptError> {
         self.verify_inclusion()?;
         certified_by(&self.header, &self.certificate, view, None)
@@ -183,9 +177,6 @@ impl Receipt {
     }
 
     /// Checks everything against a group's verified views, in order from view 0.
-    ///
-    /// # Errors
-    /// [`ReceiptError`].
     pub fn verify_among(&self, views: &[View]) -> Result<(), ReceiptError> {
         self.verify_inclusion()?;
         certified_among(&self.header, &self.certificate, views)

@@ -98,19 +98,13 @@ fn a_block_outside_its_view_is_refused() {
     // The old committee goes on after the handover block.
     let mut old = GroupFixture::new();
     old.head = (BlockId(40), world.head.1);
-    let trx = old.trx(&member(3), TrxType::Post, b"late");
-    let id = trx.id().unwrap();
-    let (block, certificate) = old.block(vec![trx]);
-    let late = Receipt::new(&block, &certificate, id).unwrap();
+    let late = old.receipt(&member(3), TrxType::Post, b"late");
     assert_eq!(late.verify(&world.views[0]), Ok(()), "the view alone cannot tell");
     let outside = Err(ReceiptError::OutsideView(ViewNumber(0)));
     assert_eq!(late.verify_among(&world.views), outside);
     // The new committee certifies a block before its view.
     world.head = (BlockId(0), world.head.1);
-    let trx = world.trx(&member(3), TrxType::Post, b"early");
-    let id = trx.id().unwrap();
-    let (block, certificate) = world.block(vec![trx]);
-    let early = Receipt::new(&block, &certificate, id).unwrap();
+    let early = world.receipt(&member(3), TrxType::Post, b"early");
     let outside = Err(ReceiptError::OutsideView(ViewNumber(1)));
     assert_eq!(early.verify(world.view()), outside);
 }

@@ -233,6 +233,14 @@ impl GroupFixture {
         (change::build_bundle(ChangeResult::Success, req, resps), keys)
     }
 
+    /// The receipt of a trx in a block of its own.
+    pub fn receipt(&mut self, sender: &MemberKey, kind: TrxType, payload: &[u8]) -> Receipt {
+        let trx = self.trx(sender, kind, payload);
+        let id = trx.id().unwrap();
+        let (block, certificate) = self.block(vec![trx]);
+        Receipt::new(&block, &certificate, id).unwrap()
+    }
+
     /// A whole successful change: trx in a handover block, link, next view.
     pub fn change(&mut self, members: &[MemberKey]) -> Receipt {
         let nonce = self.view().nonce + 1;

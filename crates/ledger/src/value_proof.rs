@@ -50,9 +50,6 @@ impl ValueProof {
     }
 
     /// Checks everything against a group's verified views, in order from view 0.
-    ///
-    /// # Errors
-    /// [`ValueProofError`].
     pub fn verify_among(&self, views: &[View]) -> Result<(), ValueProofError> {
         let header = &self.header;
         let root = header.state_root().ok_or(ValueProofError::NoStateRoot(header.format()))?;

@@ -5,7 +5,7 @@
 
 use crate::block::BlockHeader;
 use crate::certificate::Certificate;
-use crate::codec::{Canonical, CodecError, Reader, Writer};
+use crate::codec::{Canonical, fields_in_order};
 use crate::receipt::{ReceiptError, certified_among};
 use crate::state::WriteSet;
 use crate::view::View;
@@ -23,9 +23,6 @@ pub struct Written {
 
 impl Written {
     /// Checks everything against a group's verified views, in order from view 0.
-    ///
-    /// # Errors
-    /// [`ReceiptError`].
     pub fn verify_among(&self, views: &[View]) -> Result<(), ReceiptError> {
         if self.writes.digest() != self.header.write_set {
             return Err(ReceiptError::Writes);
@@ -42,19 +39,7 @@ impl Canonical for Written {
         self.header.version()
     }
 
-    fn write(&self, writer: &mut Writer) {
-        self.header.write(writer);
-        self.certificate.write(writer);
-        self.writes.write(writer);
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
-        Ok(Self {
-            header: BlockHeader::read(reader)?,
-            certificate: Certificate::read(reader)?,
-            writes: WriteSet::read(reader)?,
-        })
-    }
+    fields_in_order!(header, certificate, writes);
 }
 
 #[cfg(test)]

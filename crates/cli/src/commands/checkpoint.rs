@@ -13,6 +13,7 @@ use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::seed::Seed;
 use serde_json::{Value, json};
 
+use super::verify::in_block;
 use crate::error::{CliError, Result};
 use crate::output::{Report, progress, text};
 
@@ -98,19 +99,13 @@ pub fn verify(path: &Path, seed: &Seed) -> Result<Report> {
     let entries = checkpoint.decode(&bytes).map_err(failed)?.entries();
     let (header, signatures) = (&checkpoint.header, checkpoint.certificate.signatures.len());
     let value = json!({
-        "ok": true,
         "kind": "state",
-        "group_id": header.group,
-        "block_id": header.id,
-        "block_hash": header.hash(),
         "state_root": header.state_root(),
-        "view": header.view,
         "entries": entries,
-        "signatures": signatures,
     });
     let human = format!(
         "this is the state of group {} after block {}\n  {entries} keys; {signatures} producers of view {} signed its root",
         header.group, header.id, header.view,
     );
-    Ok(Report::new(value, human))
+    Ok(Report::new(in_block(header, &checkpoint.certificate, value), human))
 }

@@ -50,9 +50,6 @@ pub fn anchor(url: &str) -> Result<Seed> {
 }
 
 /// As [`anchor`], for the checks of proof files.
-///
-/// # Errors
-/// If the seed is malformed or its signature is invalid.
 pub fn trust(url: &str) -> Result<Trust> {
     Ok(Trust::group(anchor(url)?.group))
 }

@@ -16,6 +16,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use pem::{EncodeConfig, LineEnding};
 use quorate_ledger::block::BlockHeader;
+use quorate_ledger::certificate::Certificate;
 use quorate_ledger::change::Answers;
 use quorate_ledger::proofs::{
     BlockFile, CftFinalFile, ChangeFile, FinalFile, FinalHeight, ProvedBlock, ProvedChange, Trust,
@@ -135,9 +136,6 @@ fn read(path: &Path) -> Result<Value> {
 }
 
 /// Reads JSON as a file of one kind.
-///
-/// # Errors
-/// If a field has the wrong type.
 pub fn typed<T: DeserializeOwned>(file: Value) -> Result<T> {
     serde_json::from_value(file).map_err(|e| CliError::usage(format!("the file is no proof: {e}")))
 }
@@ -173,15 +171,9 @@ fn block(trust: &Trust, file: Value) -> Result<Report> {
     });
     let (transactions, lines): (Vec<Value>, String) = described.unzip();
     let value = json!({
-        "ok": true,
         "kind": "block",
         "block_time": time,
         "transactions": transactions,
-        "group_id": header.group,
-        "block_id": header.id,
-        "block_hash": hex::encode(block.hash().0),
-        "view": number,
-        "signatures": certificate.signatures.len(),
         "producers": producers,
         "trxs": block.trxs.len(),
         "anchor": shown(&views),
@@ -196,67 +188,40 @@ fn block(trust: &Trust, file: Value) -> Result<Report> {
         output::count(block.trxs.len() as u64, "trx"),
         anchored(&views),
     );
-    Ok(Report::new(value, human))
-}
-
-fn settled_in_service(trust: &Trust, file: &CftFinalFile) -> Result<Report> {
-    let (FinalHeight { title, height, record: settled }, entry) = file.check(trust)?;
-    let id = entry.proven.id.map(|id| id.to_string()).unwrap_or_default();
-    let hash = settled.outcome.hash;
-    let value = json!({
-        "ok": true,
-        "kind": "final",
-        "group_id": file.group_id,
-        "title": title.as_str(),
-        "height": height,
-        "hash": hash,
-        "transaction_id": id,
-        "agreed": settled.agreed.len(),
-        "members": settled.members.len(),
-        "unproved": ["group_id"],
-    });
-    let human = format!(
-        "height {height} of the parallel chain {title} is final\n  hash {hash}\n  {} of {} members agreed; transaction \
-         {id} of the service records it",
-        settled.agreed.len(),
-        settled.members.len(),
-    );
-    Ok(Report::new(value, human))
+    Ok(Report::new(in_block(header, &certificate, value), human))
 }
 
 fn settled(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Report> {
     let file = read(&args.file)?;
-    if file.get("entry").is_some() {
+    let (found, mut value, group, recorded) = if file.get("entry").is_some() {
         let missing =
             CliError::usage("the file is checked by the certificate of the main group's service")
                 .hint("give it with --service-cert FILE");
-        return settled_in_service(&by_certificate(args, certificate, missing)?, &typed(file)?);
-    }
-    let trust = by_seed(args, certificate)?;
-    let (FinalHeight { title, height, record: settled }, written, views) =
-        typed::<FinalFile>(file)?.check(&trust)?;
-    let hash = settled.outcome.hash;
-    let value = json!({
-        "ok": true,
-        "kind": "final",
-        "group_id": written.header.group,
-        "title": title.as_str(),
-        "height": height,
-        "hash": hash,
-        "block_id": written.header.id,
-        "agreed": settled.agreed.len(),
-        "members": settled.members.len(),
-        "anchor": shown(&views),
-    });
+        let (trust, file) =
+            (by_certificate(args, certificate, missing)?, typed::<CftFinalFile>(file)?);
+        let (found, entry) = file.check(&trust)?;
+        let id = entry.proven.id.map(|id| id.to_string()).unwrap_or_default();
+        let value =
+            json!({ "group_id": file.group_id, "transaction_id": id, "unproved": ["group_id"] });
+        (found, value, String::new(), format!("transaction {id} of the service records it"))
+    } else {
+        let trust = by_seed(args, certificate)?;
+        let (found, written, views) = typed::<FinalFile>(file)?.check(&trust)?;
+        let BlockHeader { group, id, .. } = written.header;
+        let (signed, from) = (written.certificate.signatures.len(), anchored(&views));
+        let recorded = format!("{signed} producers signed block {id}, which records it\n{from}");
+        let value = json!({ "group_id": group, "block_id": id, "anchor": shown(&views) });
+        (found, value, format!(" of group {group}"), recorded)
+    };
+    let FinalHeight { title, height, record } = found;
+    let (hash, agreed, members) = (record.outcome.hash, record.agreed.len(), record.members.len());
+    (value["ok"], value["kind"]) = (json!(true), json!("final"));
+    (value["title"], value["height"]) = (json!(title.as_str()), json!(height));
+    (value["hash"], value["agreed"], value["members"]) =
+        (json!(hash), json!(agreed), json!(members));
     let human = format!(
-        "height {height} of the parallel chain {title} of group {} is final\n  hash {hash}\n  {} of {} members agreed; \
-         {} producers signed block {}, which records it\n{}",
-        written.header.group,
-        settled.agreed.len(),
-        settled.members.len(),
-        written.certificate.signatures.len(),
-        written.header.id,
-        anchored(&views),
+        "height {height} of the parallel chain {title}{group} is final\n  hash {hash}\n  {agreed} of {members} \
+         members agreed; {recorded}"
     );
     Ok(Report::new(value, human))
 }
@@ -339,6 +304,21 @@ fn proof(trust: &Trust, file: Value) -> Result<Report> {
         if trust.group.is_some() { "" } else { UNANCHORED },
     );
     Ok(Report::new(value, human))
+}
+
+/// A JSON report with the fields that name its certified block.
+pub(super) fn in_block(
+    header: &BlockHeader,
+    certificate: &Certificate,
+    mut report: Value,
+) -> Value {
+    report["ok"] = json!(true);
+    report["group_id"] = json!(header.group);
+    report["block_id"] = json!(header.id);
+    report["block_hash"] = json!(header.hash());
+    report["view"] = json!(header.view);
+    report["signatures"] = json!(certificate.signatures.len());
+    report
 }
 
 /// The size of the committee that has certified a header.

@@ -5,7 +5,9 @@ use quorate_crypto::keygen::KeyGeneration;
 use super::{Checkpoint, Segments};
 use crate::block::BlockHeader;
 use crate::certificate::Certificate;
-use crate::codec::{Canonical, CodecError, Reader, VERSION_WITH_SUCCESSIONS, Writer};
+use crate::codec::{
+    Canonical, CodecError, Reader, VERSION_WITH_SUCCESSIONS, Writer, fields_in_order,
+};
 use crate::group::GroupDescriptor;
 use crate::ids::BlockId;
 use crate::receipt::{ReceiptError, certified_among};
@@ -74,19 +76,7 @@ impl Canonical for CertifiedCheckpoint {
         self.header.version()
     }
 
-    fn write(&self, writer: &mut Writer) {
-        self.header.write(writer);
-        self.certificate.write(writer);
-        self.segments.write(writer);
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
-        Ok(Self {
-            header: BlockHeader::read(reader)?,
-            certificate: Certificate::read(reader)?,
-            segments: Segments::read(reader)?,
-        })
-    }
+    fields_in_order!(header, certificate, segments);
 }
 
 /// Everything beside the seed that proves a stored state. Unlike a [`ViewChain`] it lacks the group's cipher key.
@@ -103,9 +93,6 @@ pub struct StateProof {
 impl StateProof {
     /// Checks the views from the group's genesis block on, and the certificate of the state's block.
     /// [`CertifiedCheckpoint::decode`] then checks the state.
-    ///
-    /// # Errors
-    /// [`StateError`].
     pub fn verify<G: KeyGeneration>(
         self,
         group: &GroupDescriptor,

@@ -33,9 +33,6 @@ pub struct ViewsFile {
 
 impl ViewsFile {
     /// Verifies the view chain.
-    ///
-    /// # Errors
-    /// [`ProofError`].
     pub fn check(&self, trust: &Trust) -> Result<VerifiedViews, ProofError> {
         let views = trust.views(&self.views.decode("views")?)?;
         check_label("group_id", self.group_id.as_deref(), views.genesis.group.to_string())?;
@@ -69,9 +66,6 @@ pub struct ProvedBlock {
 
 impl BlockFile {
     /// Verifies the block.
-    ///
-    /// # Errors
-    /// [`ProofError`].
     pub fn check(&self, trust: &Trust) -> Result<ProvedBlock, ProofError> {
         let views = self.chain.check(trust)?;
         let (block, certificate) =
@@ -108,9 +102,6 @@ pub struct ProvedTrx {
 
 impl ReceiptFile {
     /// Verifies the receipt.
-    ///
-    /// # Errors
-    /// [`ProofError`].
     pub fn check(&self, trust: &Trust) -> Result<ProvedTrx, ProofError> {
         let (views, receipt) = (self.chain.check(trust)?, self.receipt.decode("receipt")?);
         receipt.verify_among(&views.all)?;
@@ -121,9 +112,6 @@ impl ReceiptFile {
 
 impl ProvedTrx {
     /// What the trx has written to a key; `None` if it has written only other keys.
-    ///
-    /// # Errors
-    /// [`NoWrites`].
     pub fn written(&self, map: &str, key: &[u8]) -> Result<Option<Content>, NoWrites> {
         let cipher = &self.views.cipher_key;
         let writes = self.receipt.writes(cipher)?;
@@ -190,9 +178,6 @@ impl ValueFile {
     }
 
     /// Verifies the proof, and decrypts the value.
-    ///
-    /// # Errors
-    /// [`ProofError`].
     pub fn check(&self, trust: &Trust) -> Result<ProvedValue, ProofError> {
         let (proof, views) = (self.proof.decode("proof")?, self.chain.check(trust)?);
         proof.verify_among(&views.all)?;

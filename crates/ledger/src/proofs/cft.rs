@@ -25,9 +25,6 @@ pub struct ProvedEntry {
 
 impl ProvedEntry {
     /// Verifies a [`Receipt`] in JSON, and that it covers `entry`, which is in base64.
-    ///
-    /// # Errors
-    /// [`ProofError`].
     pub fn check(receipt: &Value, entry: Option<&str>, trust: &Trust) -> Result<Self, ProofError> {
         let service = trust.service.as_deref().ok_or(ProofError::NoCertificate)?;
         let receipt = Receipt::from_json(receipt.to_string().as_bytes())?;
@@ -92,9 +89,6 @@ impl CftReceiptFile {
     }
 
     /// Verifies the receipt.
-    ///
-    /// # Errors
-    /// [`ProofError`].
     pub fn check(&self, trust: &Trust) -> Result<ProvedEntry, ProofError> {
         match self {
             Self::Cose(bytes) => {
@@ -140,9 +134,6 @@ pub struct ProvedWrite {
 
 impl WriteFile {
     /// Verifies the receipt, and finds the key in its entry.
-    ///
-    /// # Errors
-    /// [`ProofError`].
     pub fn check(&self, trust: &Trust) -> Result<ProvedWrite, ProofError> {
         let entry = ProvedEntry::check(&self.receipt, self.entry.as_deref(), trust)?;
         let key = STANDARD.decode(&self.key).map_err(|error| ProofError::Base64("key", error))?;

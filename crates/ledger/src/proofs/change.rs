@@ -36,9 +36,6 @@ pub struct ProvedChange {
 
 impl ChangeFile {
     /// Verifies request and answers.
-    ///
-    /// # Errors
-    /// [`ProofError`].
     pub fn check(&self, trust: &Trust) -> Result<ProvedChange, ProofError> {
         let req = self.req.clone().ok_or(ProofError::Incomplete("req"))?;
         let resps = self.resps.clone().ok_or(ProofError::Incomplete("resps"))?;

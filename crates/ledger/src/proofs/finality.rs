@@ -55,9 +55,6 @@ pub struct FinalFile {
 
 impl FinalFile {
     /// Verifies the record. Returns it with the block that has written it.
-    ///
-    /// # Errors
-    /// [`ProofError`].
     pub fn check(
         &self,
         trust: &Trust,
@@ -88,9 +85,6 @@ pub struct CftFinalFile {
 
 impl CftFinalFile {
     /// Verifies the record. Returns it with the transaction that has written it.
-    ///
-    /// # Errors
-    /// [`ProofError`].
     pub fn check(&self, trust: &Trust) -> Result<(FinalHeight, ProvedEntry), ProofError> {
         let entry = ProvedEntry::check(&self.receipt, self.entry.as_deref(), trust)?;
         let map = format!("{PUBLIC}{FINAL_MAP}");

@@ -203,9 +203,6 @@ impl Fork {
 
     /// Checks the proof from the group's seed. For a `cft` group, a trusted certificate takes the place of
     /// the owner's word for the service.
-    ///
-    /// # Errors
-    /// [`ForkError`].
     pub fn check(&self, trust: &Trust) -> Result<(), ForkError> {
         let (group, service) =
             (trust.group.as_ref().ok_or(ForkError::Group)?, trust.service.as_deref());

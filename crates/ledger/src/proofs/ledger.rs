@@ -59,9 +59,6 @@ impl LedgerSummary {
 
     /// Checks that a trusted certificate is the last one, and has signed. Checks that a trusted
     /// owner has signed the first certificate, and each service key the next one.
-    ///
-    /// # Errors
-    /// [`ProofError`].
     pub fn check(&self, trust: &Trust) -> Result<(), ProofError> {
         if let Some(certificate) = &trust.service {
             if certificate.trim() != self.service_certificate.trim() {
@@ -117,9 +114,6 @@ impl LedgerCheck {
     }
 
     /// Validates the next file, and shows `visit` each entry with its public writes.
-    ///
-    /// # Errors
-    /// [`ValidateError`].
     pub fn add(
         &mut self,
         name: &ChunkName,

@@ -37,9 +37,6 @@ pub enum NoWrites {
 impl Receipt {
     /// What the trx has written to the group's maps, with the values as the state stores them. A later trx of the
     /// same block may have replaced them. The caller has verified the receipt.
-    ///
-    /// # Errors
-    /// [`NoWrites`].
     pub fn writes(&self, cipher: &SymmetricKey) -> Result<WriteSet, NoWrites> {
         let result = self.result.as_ref().map(|proven| proven.result);
         if let Some(failed) = result.filter(|result| *result != TrxResult::Done) {
@@ -108,27 +105,21 @@ mod tests {
         writes
     }
 
-    fn receipt(world: &mut GroupFixture, kind: TrxType, payload: &[u8]) -> Receipt {
-        let trx = world.trx(&member(2), kind, payload);
-        let id = trx.id().unwrap();
-        let (block, certificate) = world.block(vec![trx]);
-        Receipt::new(&block, &certificate, id).unwrap()
-    }
-
     #[test]
     fn a_condition_in_format_1_has_held_only_if_the_block_shows_it() {
         let mut world = GroupFixture::new();
-        let put = receipt(&mut world, TrxType::MapWrite, &batch(MapWriteOp::Put).encode_to_vec());
+        let put =
+            world.receipt(&member(2), TrxType::MapWrite, &batch(MapWriteOp::Put).encode_to_vec());
         assert_eq!(put.writes(&world.cipher), Ok(written()));
         assert_eq!(put.writes(&SymmetricKey([0; 32])), Err(NoWrites::Unreadable));
         let payload = batch(MapWriteOp::CompareAndSet).encode_to_vec();
-        let mut set = receipt(&mut world, TrxType::MapWrite, &payload);
+        let mut set = world.receipt(&member(2), TrxType::MapWrite, &payload);
         assert_eq!(set.writes(&world.cipher), Err(NoWrites::NoResult));
         set.header.write_set = written().digest();
         assert_eq!(set.writes(&world.cipher), Ok(written()));
         set.header.trx_count = 2;
         assert_eq!(set.writes(&world.cipher), Err(NoWrites::NoResult));
-        let post = receipt(&mut world, TrxType::Post, &payload);
+        let post = world.receipt(&member(2), TrxType::Post, &payload);
         assert_eq!(post.writes(&world.cipher), Err(NoWrites::NoMapWrites));
     }
 
@@ -152,7 +143,7 @@ mod tests {
                 parts: parts.iter().map(part).collect(),
                 ..ParallelItem::default()
             };
-            let receipt = receipt(&mut world, TrxType::Parallel, &item.encode_to_vec());
+            let receipt = world.receipt(&member(2), TrxType::Parallel, &item.encode_to_vec());
             assert_eq!(receipt.writes(&world.cipher), expected, "{parts:?}");
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::block::BlockHeader;
 use crate::certificate::Certificate;
-use crate::codec::{Canonical, CodecError, Reader, Writer};
+use crate::codec::{Canonical, fields_in_order};
 use crate::ids::BlockId;
 use crate::receipt::certified_by;
 
@@ -60,17 +60,5 @@ impl Canonical for Succession {
         self.header.version().max(self.view.version())
     }
 
-    fn write(&self, writer: &mut Writer) {
-        self.header.write(writer);
-        self.certificate.write(writer);
-        self.view.write(writer);
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
-        Ok(Self {
-            header: BlockHeader::read(reader)?,
-            certificate: Certificate::read(reader)?,
-            view: View::read(reader)?,
-        })
-    }
+    fields_in_order!(header, certificate, view);
 }

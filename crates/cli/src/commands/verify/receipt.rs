@@ -11,7 +11,7 @@ use serde_json::json;
 use super::contents::Contents;
 use super::value::{got, show};
 use super::{
-    anchored, by_certificate, by_seed, bytes_named, bytes_of, name_of, read, shown, typed,
+    anchored, by_certificate, by_seed, bytes_named, bytes_of, in_block, name_of, read, shown, typed,
 };
 use crate::args::{VerifyArgs, WrittenArgs};
 use crate::commands::stream::date;
@@ -97,17 +97,11 @@ fn trx_report(ProvedTrx { views, receipt }: &ProvedTrx) -> Report {
     let (transaction, lines) = Contents(views).describe(&receipt.trx, result);
     let time = output::utc(header.timestamp);
     let value = json!({
-        "ok": true,
         "kind": "receipt",
         "block_time": time,
         "transaction": transaction,
-        "group_id": header.group,
         "trx_id": receipt.trx.trx_id,
         "sender": receipt.trx.sender_pubkey,
-        "block_id": header.id,
-        "block_hash": hex::encode(header.hash().0),
-        "view": header.view,
-        "signatures": receipt.certificate.signatures.len(),
         "result": result,
         "anchor": shown(views),
     });
@@ -121,7 +115,7 @@ fn trx_report(ProvedTrx { views, receipt }: &ProvedTrx) -> Report {
         header.view,
         anchored(views),
     );
-    Report::new(value, human)
+    Report::new(in_block(header, &receipt.certificate, value), human)
 }
 
 fn no_writes(why: NoWrites) -> CliError {

@@ -12,7 +12,8 @@ use time::format_description::well_known::Rfc3339;
 
 use super::receipt::entry_report;
 use super::{
-    anchored, by_certificate, by_seed, bytes_named, name_of, producers, read, shown, typed,
+    anchored, by_certificate, by_seed, bytes_named, in_block, name_of, producers, read, shown,
+    typed,
 };
 use crate::args::{VerifyArgs, WrittenArgs};
 use crate::error::{CliError, Result};
@@ -49,14 +50,8 @@ fn of_state(proved: &ProvedValue, expected: &WrittenArgs) -> Result<Report> {
     let time = OffsetDateTime::from_unix_timestamp_nanos(header.timestamp.into()).ok();
     let time = time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default();
     let value = json!({
-        "ok": true,
-        "group_id": header.group,
         "unreadable": *content == Content::Unreadable,
-        "block_id": header.id,
-        "block_hash": header.hash(),
         "time": time,
-        "view": header.view,
-        "signatures": certificate.signatures.len(),
         "anchor": shown(views),
     });
     let human = format!(
@@ -70,7 +65,12 @@ fn of_state(proved: &ProvedValue, expected: &WrittenArgs) -> Result<Report> {
         header.view,
         anchored(views),
     );
-    report((map, key, content), &has, expected, Report::new(value, human))
+    report(
+        (map, key, content),
+        &has,
+        expected,
+        Report::new(in_block(header, certificate, value), human),
+    )
 }
 
 fn of_write(proved: &ProvedWrite, expected: &WrittenArgs) -> Result<Report> {
