@@ -22,7 +22,7 @@ const ARROWS: [(&str, &str); 19] = [
     ("p2p", "crypto ledger replica storage"),
     ("node", "crypto ledger consensus replica storage client p2p"),
     ("server", "crypto ledger consensus replica storage client p2p node"),
-    ("examples", "ledger client"),
+    ("examples", "ledger client node"),
     ("cli", "commit crypto ledger consensus replica storage client connect p2p node server"),
     ("lab", "commit crypto ledger consensus replica storage simulator client p2p node server cli"),
     (

@@ -31,6 +31,13 @@ fn a_client_writes_a_value_whose_proof_holds_without_the_node() {
 }
 
 #[test]
+fn a_program_contains_a_node() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let said = example("embedded_node", &[dir.path().to_str().expect("UTF-8"), "a password"]);
+    assert_eq!(said.as_deref(), Some("order 1001 is shipped\n"));
+}
+
+#[test]
 fn the_manual_quotes_each_program() {
     let page = std::fs::read_to_string(root().join("docs/use/rust.md")).expect("the page");
     for file in std::fs::read_dir(root().join("examples")).expect("the examples").flatten() {
