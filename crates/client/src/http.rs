@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use crate::answers::error::Cause;
+use crate::answers::error::{Cause, ErrorBody, NestedError};
 use crate::tls;
 
 /// Timeout for the start of a response, and between two parts of it. It exceeds the node's own
@@ -73,17 +72,12 @@ impl ApiError {
 
 /// The error in a node's answer.
 pub fn refusal(path: &str, status: reqwest::StatusCode, body: &[u8]) -> ApiError {
-    let value: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
-    // The endpoints of a `cft` service nest the error in the field `error`.
-    let value = value.get("error").filter(|e| e.is_object()).cloned().unwrap_or(value);
-    let message = match value.get("message").and_then(Value::as_str) {
-        Some(text) => text.to_owned(),
-        None => format!("{path} answered {status}"),
-    };
-    let part = |key| value.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
-    let (code, hint) = (part("code"), part("hint"));
-    // A newer node may name a cause that this release does not know.
-    let cause = Cause::deserialize(&value["cause"]).ok();
+    let nested = serde_json::from_slice(body).map(|NestedError { error }| error);
+    let ErrorBody { code, message, hint, cause, .. } =
+        nested.or_else(|_| serde_json::from_slice(body)).unwrap_or_else(|_| ErrorBody {
+            message: format!("{path} answered {status}"),
+            ..ErrorBody::default()
+        });
     ApiError::Refused { status: status.as_u16(), message, code, cause, hint }
 }
 

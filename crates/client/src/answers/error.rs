@@ -1,7 +1,51 @@
 //! The body of an error answer.
 
-use serde::{Deserialize, Serialize};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 use utoipa::ToSchema;
+
+/// Why the node refuses a request.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[schema(as = Error)]
+pub struct ErrorBody {
+    /// The kind of the error.
+    #[serde(default, deserialize_with = "or_default")]
+    #[schema(required = true)]
+    pub code: String,
+    /// What has happened.
+    pub message: String,
+    /// What to do.
+    #[serde(default, deserialize_with = "or_default")]
+    #[schema(required = true)]
+    pub hint: String,
+    /// Tells apart errors with the same code.
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String, required = false)]
+    pub cause: Option<Cause>,
+    /// The transaction that may still take effect, or that has the idempotency key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trx_id: Option<String>,
+    /// Depends on the code.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    pub details: Option<Value>,
+}
+
+/// A later release may name a cause that this one does not know, and a proxy has codes of its own.
+fn or_default<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(
+    from: D,
+) -> Result<T, D::Error> {
+    Ok(T::deserialize(Value::deserialize(from)?).unwrap_or_default())
+}
+
+/// An error of the paths under /app and /node.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = ServiceError)]
+pub struct NestedError {
+    /// The error.
+    pub error: ErrorBody,
+}
 
 /// The field `cause` of an error. It tells apart errors that share a `code`, so that clients need
 /// not read the message.

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use quorate_client::answers::error::Cause;
+use quorate_client::answers::error::{Cause, ErrorBody};
 use quorate_ledger::ids::TrxId;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::CommandError;
@@ -27,7 +27,7 @@ pub const UPGRADE: &str = "the owner can raise the block format with `quorate gr
 pub const OPEN: &str = "the transaction may still take effect: look it up by its id, or repeat the request if it has an \
                         idempotency key";
 
-/// An error answer: `{"message", "code", "hint", "cause"?, "trx_id"?, "details"?}`.
+/// An error answer, with an [`ErrorBody`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ApiError {
     status: StatusCode,
@@ -287,16 +287,14 @@ impl ApiError {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let mut body = json!({ "message": self.message, "code": self.code, "hint": self.hint });
-        if let Some(cause) = self.cause {
-            body["cause"] = json!(cause);
-        }
-        if let Some(id) = self.trx_id {
-            body["trx_id"] = json!(id);
-        }
-        if let Some(first) = self.first {
-            body["details"] = json!({ "first": first });
-        }
+        let body = ErrorBody {
+            code: self.code.to_owned(),
+            message: self.message,
+            hint: self.hint.to_owned(),
+            cause: self.cause,
+            trx_id: self.trx_id,
+            details: self.first.map(|first| json!({ "first": first })),
+        };
         let mut response = (self.status, Json(body)).into_response();
         if let Some(seconds) = self.retry_seconds {
             response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));

@@ -2,7 +2,7 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use quorate_client::answers::error::Cause;
+use quorate_client::answers::error::{Cause, ErrorBody, NestedError};
 use quorate_ledger::ids::BlockId;
 use quorate_node::groups::AskError;
 use quorate_node::kv::{Code, Content, Error, Position};
@@ -17,7 +17,7 @@ use crate::ApiError;
 use crate::http::error::{OPEN, challenge};
 use crate::own::missing::PRUNED_TRX;
 
-/// An error answer: `{"error": {"code", "message", "hint", "cause"?, "details"?}}`.
+/// An error answer, with a [`NestedError`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Refusal {
     status: StatusCode,
@@ -83,16 +83,10 @@ impl Refusal {
         Self { tx: Some(tx.into()), ..self }
     }
 
-    /// The JSON of the error: `{"code", "message", "hint", "cause"?, "details"?}`.
-    pub fn to_json(&self) -> Value {
-        let mut error = json!({ "code": self.code, "message": self.message, "hint": self.hint });
-        if let Some(cause) = self.cause {
-            error["cause"] = json!(cause);
-        }
-        if let Some(details) = &self.details {
-            error["details"] = details.clone();
-        }
-        error
+    /// The error as clients read it.
+    pub fn body(&self) -> ErrorBody {
+        let Self { code, message, hint, cause, details, .. } = self.clone();
+        ErrorBody { code: code.into(), message, hint: hint.into(), cause, trx_id: None, details }
     }
 
     /// The same error in the form of the paths outside this API.
@@ -313,7 +307,7 @@ pub fn refusal_of(error: ApiError) -> Refusal {
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
-        let body = axum::Json(json!({ "error": self.to_json() }));
+        let body = axum::Json(NestedError { error: self.body() });
         let mut response = (self.status, body).into_response();
         let headers = response.headers_mut();
         if self.status == StatusCode::SERVICE_UNAVAILABLE

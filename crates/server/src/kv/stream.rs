@@ -299,7 +299,7 @@ impl Dispatcher {
     }
 
     fn refuse(&mut self, id: Option<u64>, refusal: &Refusal) {
-        let mut error = refusal.to_json();
+        let mut error = json!(refusal.body());
         error["status"] = json!(refusal.http_status().as_u16());
         let mut answer = json!({ "id": id, "error": error });
         if let Some(tx) = refusal.tx() {

@@ -1,12 +1,13 @@
 //! Media types and schemas of requests and answers.
 
+use quorate_client::answers::error::{ErrorBody, NestedError};
 use serde_json::Value;
 use utoipa::openapi::schema::{
     self, ArrayBuilder, KnownFormat, ObjectBuilder, OneOfBuilder, SchemaFormat, Type,
 };
 use utoipa::openapi::{Ref, RefOr};
 
-use super::answers::Shared;
+use super::answers::{Shared, schema};
 use crate::routes::{Body, Endpoint, Field, Kind, Manner, Method};
 
 const JSON: &str = "application/json";
@@ -37,6 +38,18 @@ fn list(items: Schema) -> Schema {
 
 fn bytes() -> Schema {
     of(Type::String).format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary))).into()
+}
+
+/// One server-sent event. It is no JSON, so no type stands for it.
+fn event(shared: &mut Shared) -> Schema {
+    let text = |about| of(Type::String).description(Some(about));
+    let event = of(Type::Object)
+        .description(Some("One server-sent event."))
+        .property("event", of(Type::String))
+        .property("data", text("JSON, as text."))
+        .property("id", text("The offset to go on from."));
+    shared.push(("Event".to_owned(), event.required("event").required("data").into()));
+    named("Event")
 }
 
 /// The schema of a parameter.
@@ -84,7 +97,7 @@ pub fn answer(endpoint: &Endpoint, shared: &mut Shared) -> Vec<Content> {
             Body::Json(describe) => json.push(describe(shared)),
             Body::Bytes => contents.push((BYTES, bytes())),
             Body::PlainText => contents.push(("text/plain", of(Type::String).into())),
-            Body::Events => contents.push(("text/event-stream", named("Event"))),
+            Body::Events => contents.push(("text/event-stream", event(shared))),
             Body::Cose => contents.push(("application/cose", bytes())),
             Body::Empty => {}
         }
@@ -97,6 +110,7 @@ pub fn answer(endpoint: &Endpoint, shared: &mut Shared) -> Vec<Content> {
 }
 
 /// The body of a refusal.
-pub fn refusal(endpoint: &Endpoint, _shared: &mut Shared) -> Content {
-    (JSON, named(if endpoint.manner == Manner::Kv { "ServiceError" } else { "Error" }))
+pub fn refusal(endpoint: &Endpoint, shared: &mut Shared) -> Content {
+    let is_nested = endpoint.manner == Manner::Kv;
+    (JSON, if is_nested { schema::<NestedError>(shared) } else { schema::<ErrorBody>(shared) })
 }
