@@ -147,17 +147,11 @@ impl Api {
     }
 
     /// Sends a GET request and parses the JSON response.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ApiError> {
         self.run(path, self.http.get(format!("{}{path}", self.base))).await
     }
 
     /// Sends a POST request with a JSON body and parses the JSON response.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn post<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -179,9 +173,6 @@ impl Api {
     }
 
     /// Sends any request to a path, with a body that need not be JSON.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn call(
         &self,
         method: reqwest::Method,

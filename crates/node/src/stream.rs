@@ -242,9 +242,6 @@ pub fn is_missing(error: &AskError) -> bool {
 }
 
 /// The final entry with a number; `None` if this node does not have it.
-///
-/// # Errors
-/// [`AskError`].
 pub async fn entry(ledger: &StreamedLedger, number: u64) -> Result<Option<FinalEntry>, AskError> {
     if number == 0 {
         return Ok(None);
@@ -378,9 +375,6 @@ async fn write_sets_from(group: &Hosted, first: u64) -> Result<Vec<WriteSet>, As
 }
 
 /// The final state, and the number of the last entry in it.
-///
-/// # Errors
-/// [`AskError`].
 pub async fn state(group: &Hosted) -> Result<(State, u64), AskError> {
     match group {
         Hosted::Group(group) => {

@@ -54,9 +54,6 @@ pub struct Events {
 
 impl Api {
     /// Opens a stream of events.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn events(&self, path: &str) -> Result<Events, ApiError> {
         let base = self.url().to_owned();
         match tokio::time::timeout(SILENCE, self.download(path, Duration::MAX)).await {

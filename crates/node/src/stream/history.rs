@@ -22,9 +22,6 @@ const PAGE_TIME: Duration = Duration::from_secs(2);
 
 /// What the keys of these changes had before their entries, by offset. The answer has the first
 /// change, and others up to about [`MAX_HISTORY_BYTES`].
-///
-/// # Errors
-/// [`AskError`].
 pub async fn values_before(
     group: &Hosted,
     changes: &[Change],
@@ -103,9 +100,6 @@ pub struct Page {
 }
 
 /// The entries up to `head` that a page may need, in its order, and [`Page::missing`].
-///
-/// # Errors
-/// [`AskError`].
 pub async fn entries_of(
     group: &Hosted,
     query: &Query,
@@ -141,9 +135,6 @@ pub async fn entries_of(
 }
 
 /// A page of the history up to entry `head`.
-///
-/// # Errors
-/// [`AskError`].
 pub async fn page(group: &Hosted, query: &Query, head: u64) -> Result<Option<Page>, AskError> {
     let Some((numbers, missing)) = entries_of(group, query, head).await? else { return Ok(None) };
     let mut page = read_page(group, query, &numbers).await?;

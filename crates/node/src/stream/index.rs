@@ -60,9 +60,6 @@ async fn has(group: &Hosted, number: u64) -> Result<bool, AskError> {
 }
 
 /// The first entry after the gap that `lacks` is in or borders on, whose writes this node has.
-///
-/// # Errors
-/// [`AskError`].
 pub async fn first_after(group: &Hosted, mut lacks: u64) -> Result<u64, AskError> {
     if has(group, lacks + 1).await? {
         return Ok(lacks + 1);

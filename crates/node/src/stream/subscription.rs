@@ -138,9 +138,6 @@ impl Subscription {
 
     /// Goes on with the first entry that this node has, after [`Self::next`] has found that it lacks one.
     /// Returns the entries that it leaves out.
-    ///
-    /// # Errors
-    /// [`AskError`].
     pub async fn skip_missing(&mut self) -> Result<RangeInclusive<u64>, AskError> {
         let missing = self.next;
         self.next = first_after(&self.ledger, missing).await?;
