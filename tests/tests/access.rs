@@ -252,8 +252,7 @@ fn a_posted_number_is_the_number_on_the_ledger() {
         let posted = r#"{"z": 12345678901234567890123, "a": 0.10000000000000000000001, "b": 1.0}"#;
         on_its_machine(&cluster, &["trx", "post", &group.id, posted, "--wait"]);
         let content = api.content(&group.id, 10, false, None).await.expect("the posts");
-        let data = STANDARD.decode(content[0]["Data"].as_str().expect("data")).expect("base64");
-        assert_eq!(String::from_utf8_lossy(&data), posted);
+        assert_eq!(String::from_utf8_lossy(&content[0].trx.data), posted);
         cluster.stop().await.expect("the node stops");
     });
 }

@@ -148,7 +148,7 @@ fn a_backup_of_the_running_only_producer_waits_for_its_operator() {
         .await;
         // The node follows the ledger and orders nothing until the operator confirms.
         let trx = api.trx(&group.id, &third).await.expect("an answer");
-        assert!(trx.is_none_or(|trx| trx.is_null()), "{found}");
+        assert!(trx.is_none(), "{found}");
         let shown = quorate(&cluster, &["group", "status", &group.id, "--api", api.url()]);
         let shown = String::from_utf8_lossy(&shown.stdout);
         assert!(shown.contains("orders nothing") && shown.contains(r#""works":false"#), "{shown}");
@@ -207,7 +207,7 @@ fn a_service_of_one_node_comes_back_under_a_new_identity() {
         let restored = quorate(&cluster, &["restore", text(&file), "--data-dir", text(&dir)]);
         assert_eq!(json_of(&restored)["groups"][0]["role"], "only_service_node");
         start(&mut cluster, "p1").await;
-        let groups = api.groups_value().await.expect("the node answers").to_string();
+        let groups = api.groups().await.expect("the node answers").json.to_string();
         assert!(groups.contains("quorate recover"), "the old identity is over: {groups}");
         cluster.node_mut("p1").stop().await.expect("it stops");
         let recover = ["recover", "--data-dir", text(&dir), "--group", &group, "--yes"];

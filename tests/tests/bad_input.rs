@@ -335,9 +335,8 @@ fn a_damaged_ledger_is_named_at_the_start_and_repaired_from_peers() {
         let node = cluster.node_mut("u1");
         node.start().expect("u1 starts");
         node.ready().await.expect("u1 is ready, for its other groups");
-        let groups = node.api().groups_value().await.expect("a list");
-        let reason =
-            groups["unopened"][0]["reason"].as_str().expect("damage is found at the start");
+        let groups = node.api().groups().await.expect("a list");
+        let reason = &groups.unopened.first().expect("damage is found at the start").reason;
         assert!(reason.contains(&file), "the file {file} is named: {reason}");
         node.stop().await.expect("u1 stops well");
 

@@ -165,12 +165,12 @@ fn a_change_that_timed_out_names_who_did_not_answer() {
         assert_eq!(ended["result"], "TIMEOUT", "{ended}");
         assert_eq!(ended["missing_producer"], json!([key("p3")]), "{ended}");
         let proof = api.proof(&group.id, "last").await.expect("a proof");
-        assert_eq!(proof["repononsed_producer"], json!([key("p1"), key("p2")]));
-        assert_eq!(proof["missing_producer"], json!([key("p3")]));
+        assert_eq!(proof.json["repononsed_producer"], json!([key("p1"), key("p2")]));
+        assert_eq!(proof.json["missing_producer"], json!([key("p3")]));
         let other = &group.member("p2").api;
         until("the same proof on the other node", LIMIT, || async {
             match other.proof(&group.id, "last").await {
-                Ok(found) if found == proof => Polled::Done(()),
+                Ok(found) if found.json == proof.json => Polled::Done(()),
                 other => Polled::NotYet(format!("{other:?}")),
             }
         })

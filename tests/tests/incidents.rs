@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Group, ServiceGroup, note};
 use quorate_cli::wait::{Polled, until};
+use quorate_client::answers::quorum::ShownBlock;
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
 use quorate_tests::{json_of, network, quorate, quorate_with, run};
 use serde_json::{Value, json};
@@ -156,11 +157,8 @@ fn the_turns_of_a_killed_producer_are_replayed_without_its_directory() {
 }
 
 /// The hash of a block of the API, in hexadecimal digits.
-fn hash_of(block: &Value) -> String {
-    use base64::Engine as _;
-    let hash = block["BlockHash"].as_str().expect("a hash");
-    let hash = base64::engine::general_purpose::STANDARD.decode(hash).expect("base64");
-    hash.iter().map(|byte| format!("{byte:02x}")).collect()
+fn hash_of(shown: &ShownBlock) -> String {
+    shown.block.block_hash.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[test]

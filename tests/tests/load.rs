@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use quorate_cli::cluster::Group;
-use quorate_ledger::proto::Trx;
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
 
@@ -31,8 +30,7 @@ fn only_a_node_with_the_setting_signs_posts_together() {
             let mut batched = None;
             for id in &ids {
                 let trx = follower.trx(&group.id, id).await.expect("an answer").expect("the trx");
-                let trx: Trx = serde_json::from_value(trx).expect("a trx");
-                batched = batched.or(trx.is_batched().then_some(id));
+                batched = batched.or(trx.trx.is_batched().then_some(id));
             }
             assert_eq!(batched.is_some(), batches, "{name}");
             let id = batched.unwrap_or(&ids[0]);

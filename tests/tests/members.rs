@@ -176,8 +176,8 @@ fn a_data_directory_that_is_older_than_its_archive_writes_no_second_history() {
         // The node recognises the old copy, and says what to do.
         node.start().expect("it starts");
         node.ready().await.expect("it is ready, for its other groups");
-        let groups = node.api().groups_value().await.expect("a list");
-        let reason = groups["unopened"][0]["reason"].as_str().expect("it writes no second history");
+        let groups = node.api().groups().await.expect("a list");
+        let reason = &groups.unopened.first().expect("it writes no second history").reason;
         assert!(reason.contains("old copy") && reason.contains("quorate recover"), "{reason}");
         node.stop().await.expect("it stops");
         // A recovery restores all entries that the archive has.

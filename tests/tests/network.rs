@@ -342,7 +342,7 @@ async fn all_there(group: &Group, posted: &[String]) {
     let mut hashes = BTreeSet::new();
     for member in &group.members {
         let block = member.api.block(&group.id, head).await.expect("an answer").expect("a block");
-        hashes.insert(block["BlockHash"].to_string());
+        hashes.insert(block.answer.block.block_hash);
     }
     assert_eq!(hashes.len(), 1, "the hash of a block covers all blocks before it");
     let (count, took) = (posted.len(), begin.elapsed());
@@ -352,8 +352,7 @@ async fn all_there(group: &Group, posted: &[String]) {
 async fn trxs_of(member: &GroupNode, group: &str, block: u64) -> Vec<String> {
     let block = member.api.block(group, block).await.expect("an answer");
     let block = block.expect("a node has the blocks up to its head");
-    let trxs = block["Trxs"].as_array().into_iter().flatten();
-    trxs.map(|trx| trx["TrxId"].as_str().expect("a trx has an id").to_owned()).collect()
+    block.answer.block.trxs.into_iter().map(|trx| trx.trx_id).collect()
 }
 
 /// Checks that a service of so many nodes goes on after its leader was cut off from the others.

@@ -76,7 +76,7 @@ impl Node {
 
     async fn works(&self) -> String {
         let made = self.api.create_group("operations", "quorate_dev", "poa", false).await;
-        let group = made.expect("a group is made")["group_id"].as_str().expect("an id").to_owned();
+        let group = made.expect("a group is made").group_id;
         let trx = self.api.post_content(&group, &note("hello")).await.expect("accepted");
         until("a post in a block", LIMIT, || async {
             match self.api.trx(&group, &trx).await {
@@ -331,7 +331,7 @@ fn a_certificate_verifies_as_mail_and_editors_leave_it() {
         let node = Node::start(node(&dir.path().join("data"), &[]));
         let api = node.api.url();
         let made = node.api.create_group("service", "quorate_dev", "cft", false).await;
-        let seed = made.expect("a group is made")["seed"].as_str().expect("a seed").to_owned();
+        let seed = made.expect("a group is made").seed;
         let put = ["kv", "put", "public:m", "k", "v", "--api", api, "--output", "json"];
         let trx = json_of(&quorate(&put))["transaction_id"].as_str().expect("an id").to_owned();
         let (receipt, plain) = (path("receipt"), path("plain.pem"));

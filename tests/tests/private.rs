@@ -4,8 +4,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use quorate_cli::cluster::{Cluster, Group, GroupNode, note};
 use quorate_tests::{json_of, network, quorate_with, run};
 use serde_json::{Value, json};
@@ -79,15 +77,14 @@ impl Private {
         let api = &self.group.member(name).api;
         let said = |content: &Value| content["object"]["content"].as_str().map(str::to_owned);
         let listed = api.content(&self.group.id, 100, false, None).await.expect("its posts");
-        let ids: Vec<&str> = listed.iter().filter_map(|post| post["TrxId"].as_str()).collect();
+        let ids: Vec<&str> = listed.iter().map(|post| &*post.trx.trx_id).collect();
         assert_eq!(ids, self.posts, "posts for others are there, too");
         let texts: Vec<_> = listed
             .iter()
             .map(|post| {
                 // Clients read every post like this.
-                let data = STANDARD.decode(post["Data"].as_str().expect("data")).expect("base64");
-                let content: Value = serde_json::from_slice(&data).expect("JSON");
-                assert_eq!(post["Unreadable"] == true, content == json!({}), "{post}");
+                let content: Value = serde_json::from_slice(&post.trx.data).expect("JSON");
+                assert_eq!(post.unreadable, content == json!({}), "{post:?}");
                 said(&content)
             })
             .collect();
@@ -240,7 +237,7 @@ fn a_cft_group_cannot_be_private() {
         let why = json_of(&refused).to_string();
         assert!(why.contains("not_supported") && why.contains("choose consensus_type"), "{why}");
         let groups = cluster.node("p1").api().groups().await.expect("its groups");
-        assert!(groups.is_empty(), "nothing is left of it");
+        assert!(groups.groups.is_empty(), "nothing is left of it");
         cluster.stop().await.expect("it stops well");
     });
 }

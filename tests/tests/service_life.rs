@@ -206,9 +206,9 @@ fn a_refused_join_is_over_when_it_is_refused() {
         node.stop().await.expect("it stops");
         node.start().expect("it starts");
         node.ready().await.expect("it is ready, with its other group");
-        let groups = other.groups_value().await.expect("groups");
-        assert_eq!(groups["groups"].as_array().map(Vec::len), Some(1), "{groups}");
-        assert_eq!(groups["unopened"][0]["group_id"], group.id.as_str(), "{groups}");
+        let groups = other.groups().await.expect("groups");
+        assert_eq!(groups.groups.len(), 1, "{groups:?}");
+        assert_eq!(groups.unopened[0].group_id, group.id, "{groups:?}");
         // The operator clears the copied files, and the node can join.
         let api = other.url().to_owned();
         let left = quorate(&["group", "leave", &group.id, "--clear", "--api", &api]);

@@ -8,6 +8,7 @@ pub mod door;
 pub mod download;
 pub mod error;
 pub mod front;
+pub mod group;
 pub mod input;
 pub mod openapi;
 pub mod router;

@@ -8,7 +8,7 @@ pub(crate) use self::line::endpoint;
 pub use self::line::{Body, Endpoint, Field, Kind, Manner, Method, Tag, may, must};
 use crate::kv::{self, Term};
 use crate::own::{
-    backup, checkpoint, committee, health, incident, parallel, peers, status, stream, tokens,
+    self, backup, checkpoint, committee, health, incident, parallel, peers, status, stream, tokens,
     users, witnesses, writers,
 };
 use crate::quorum::{
@@ -138,18 +138,18 @@ fn of_ledgers() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/trx/{gid}/{trx_id}", Trx, ledger::trx, "One trx"),
         endpoint!(GET "/api/v1/block/{gid}/{block_id}", Read, ledger::block, "One block"),
-        endpoint!(GET "/api/v1/group/{gid}/certified/{block_id}", Read, ledger::certified,
+        endpoint!(GET "/api/v1/group/{gid}/certified/{block_id}", Read, own::ledger::certified,
             "One block in canonical bytes"; strict()),
-        endpoint!(GET "/api/v1/group/{gid}/written/{block_id}", Read, ledger::written,
+        endpoint!(GET "/api/v1/group/{gid}/written/{block_id}", Read, own::ledger::written,
             "What a block has written, with proof"; strict()),
         endpoint!(GET "/api/v1/group/{gid}/checkpoint", Read, checkpoint::latest,
             "The proof of the latest stored state"),
         endpoint!(GET "/api/v1/group/{gid}/checkpoint/{block_id}", Read, checkpoint::segment,
             "A segment of a stored state", [may("segment", Integer)]),
-        endpoint!(GET "/api/v1/group/{gid}/views", GroupKey, ledger::views, "The view chain"),
-        endpoint!(GET "/api/v1/group/{gid}/receipt/{trx_id}", Read, ledger::receipt,
+        endpoint!(GET "/api/v1/group/{gid}/views", GroupKey, own::ledger::views, "The view chain"),
+        endpoint!(GET "/api/v1/group/{gid}/receipt/{trx_id}", Read, own::ledger::receipt,
             "Proof that a trx is on the ledger"; strict()),
-        endpoint!(GET "/api/v1/group/{gid}/genesis", Read, ledger::genesis, "The genesis documents"),
+        endpoint!(GET "/api/v1/group/{gid}/genesis", Read, own::ledger::genesis, "The genesis documents"),
         endpoint!(GET "/api/v1/group/{gid}/status", Status, status::status,
             "Where the group stands on this node"; tag(Tag::Groups)),
     ]

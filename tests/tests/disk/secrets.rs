@@ -126,8 +126,8 @@ fn no_file_of_a_node_has_a_secret_in_clear() {
         let groups = ["poa", "bft"].map(|kind| create(owner, kind).0);
         for id in &groups {
             let seed = owner.api().seed(id, true).await.expect("a seed");
-            secrets.extend(of_seed(text(&seed, "seed")));
-            user.api().join_group(text(&seed, "seed"), false).await.expect("it joins");
+            secrets.extend(of_seed(&seed.seed));
+            user.api().join_group(&seed.seed, false).await.expect("it joins");
         }
         let [left, main] = &groups;
         shown(&owner.api(), &format!("consensus change {main} --epoch-tick 500 --wait"));

@@ -342,7 +342,7 @@ fn pruning_keeps_what_the_chains_of_a_node_need() {
         let idle = ["para", "trx", &id, "idle", sent["trx_id"].as_str().expect("an id"), "--wait"];
         at(&store.cluster, "p1", &idle);
         at(&store.cluster, "p1", &["group", "prune", &id]);
-        assert_eq!(api.block(&id, 1).await.expect("an answer"), None);
+        assert!(api.block(&id, 1).await.expect("an answer").is_none());
         for node in ["p1", "p2"] {
             store.refuses(node, "recommit", &[], "from its beginning");
             store.restart(node).await;

@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use quorate_client::Api;
-use quorate_client::answers::quorum::ConsensusInfo;
+use quorate_client::answers::quorum::{ChangeProof, ConsensusInfo, CreatedGroup, ShownBlock};
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
+use quorate_ledger::change::ChangeResult;
 use quorate_replica::blocks::change::limits::MAX_ATTEMPT_TICKS;
-use serde_json::Value;
 
 use super::NodeProcess;
+use crate::commands::consensus::result_of;
 use crate::error::{CliError, Result};
-use crate::output::text;
 use crate::wait::{Polled, look, until};
 
 /// Timeout for steps that take a few epochs.
@@ -88,12 +90,8 @@ impl Group {
             "app_key": "quorate_dev",
             "block_format": format,
         });
-        let created: Value = owner.api().post("/api/v1/group", &body).await?;
-        let mut group = Self {
-            id: text(&created, "group_id").to_owned(),
-            seed: text(&created, "seed").to_owned(),
-            members: Vec::new(),
-        };
+        let created: CreatedGroup = owner.api().post("/api/v1/group", &body).await?;
+        let mut group = Self { id: created.group_id, seed: created.seed, members: Vec::new() };
         group.add(owner).await?;
         Ok(group)
     }
@@ -190,28 +188,16 @@ impl Group {
         change: &ConsensusChange,
         options: &ChangeOptions,
     ) -> Result<CompletedChange> {
-        let started = self.owner().api.change_consensus_on(&self.id, change, options).await?;
-        let trx_id = text(&started, "trx_id").to_owned();
+        let trx_id = self.owner().api.change_consensus_on(&self.id, change, options).await?.trx_id;
         let ticks = change.agreement_count * MAX_ATTEMPT_TICKS;
         let limit = LIMIT + Duration::from_millis(change.agreement_tick * ticks);
-        let known = self.proofs(self.owner()).await?.len();
+        let known = self.owner().api.proofs(&self.id).await?.len();
         for member in &self.members {
             let what = format!("the consensus change on {}", member.name);
-            until(&what, limit, || async {
-                // The change ends when its trx is ordered or a proof reports a failure.
-                match self.proofs(member).await {
-                    Ok(proofs) if ended_badly(proofs.get(known..)) => Polled::Done(Ok(None)),
-                    _ => match member.api.trx(&self.id, &trx_id).await {
-                        Ok(Some(trx)) => Polled::Done(Ok(Some(trx))),
-                        Ok(None) => Polled::NotYet("not ordered".to_owned()),
-                        Err(error) => Polled::NotYet(error.to_string()),
-                    },
-                }
-            })
-            .await?
-            .and_then(|trx| {
-                trx.ok_or_else(|| CliError::failed("the agreement ended without success"))
-            })?;
+            let result = until(&what, limit, || result_of(&member.api, &self.id, &trx_id, known));
+            if result.await? != ChangeResult::Success.as_str() {
+                return Err(CliError::failed("the agreement ended without success"));
+            }
             until(&what, LIMIT, || async {
                 match member.api.consensus(&self.id).await {
                     Ok(now) if now.keys() == change.producers => Polled::Done(()),
@@ -223,12 +209,6 @@ impl Group {
         }
         let consensus = self.owner().api.consensus(&self.id).await?;
         Ok(CompletedChange { trx_id, consensus })
-    }
-
-    /// All proofs that a node knows, by nonce.
-    async fn proofs(&self, member: &GroupNode) -> Result<Vec<Value>> {
-        let history = member.api.proof(&self.id, "history").await?;
-        Ok(history["proofs"].as_array().cloned().unwrap_or_default())
     }
 
     /// Waits until a node has all of these trxs in certified blocks.
@@ -270,11 +250,11 @@ impl Group {
     ///
     /// # Errors
     /// If a node has another one.
-    pub async fn same_proof(&self) -> Result<Value> {
+    pub async fn same_proof(&self) -> Result<ChangeProof> {
         let first = self.owner().api.proof(&self.id, "last").await?;
         for member in &self.members {
             let other = member.api.proof(&self.id, "last").await?;
-            if other != first {
+            if other.json != first.json {
                 return Err(CliError::failed(format!(
                     "{} has another last proof than {}",
                     member.name,
@@ -282,7 +262,7 @@ impl Group {
                 )));
             }
         }
-        Ok(first)
+        Ok(first.answer)
     }
 }
 
@@ -293,34 +273,23 @@ impl Group {
 /// The first difference.
 pub async fn same_blocks(group: &Group, head: u64) -> Result<BTreeMap<String, u64>> {
     let mut trxs = BTreeMap::new();
-    let mut previous = String::new();
+    let mut previous = Vec::new();
     for id in 0..=head {
-        let mut first: Option<Value> = None;
-        for member in &group.members {
-            let block = member.api.block(&group.id, id).await?;
-            let block = block
-                .ok_or_else(|| CliError::failed(format!("{} has no block {id}", member.name)))?;
-            match &first {
-                None => first = Some(block),
-                Some(other) if linked(other) == linked(&block) => {}
-                Some(other) => {
-                    return Err(CliError::failed(format!(
-                        "block {id} on {} is {}, on {} {}",
-                        group.owner().name,
-                        text(other, "BlockHash"),
-                        member.name,
-                        text(&block, "BlockHash"),
-                    )));
-                }
+        let first = unsigned_block(group.owner(), &group.id, id).await?;
+        for member in &group.members[1..] {
+            let other = unsigned_block(member, &group.id, id).await?;
+            if other != first {
+                let [first, other] = [&first, &other].map(hash_of);
+                let (owner, name) = (&group.owner().name, &member.name);
+                let differs = format!("block {id} on {owner} is {first}, on {name} {other}");
+                return Err(CliError::failed(differs));
             }
         }
-        let block = first.expect("a group has nodes");
-        if text(&block, "PrevHash") != previous {
+        if first.block.prev_hash != previous {
             return Err(CliError::failed(format!("block {id} does not follow block {}", id - 1)));
         }
-        text(&block, "BlockHash").clone_into(&mut previous);
-        for trx in block["Trxs"].as_array().into_iter().flatten() {
-            let trx = text(trx, "TrxId").to_owned();
+        previous = first.block.block_hash;
+        for trx in first.block.trxs.into_iter().map(|trx| trx.trx_id) {
             if let Some(before) = trxs.insert(trx.clone(), id) {
                 let twice = format!("trx {trx} is in block {before} and in block {id}");
                 return Err(CliError::failed(twice));
@@ -330,21 +299,22 @@ pub async fn same_blocks(group: &Group, head: u64) -> Result<BTreeMap<String, u6
     Ok(trxs)
 }
 
-/// Whether the last of the new proofs reports a failed change.
-fn ended_badly(new: Option<&[Value]>) -> bool {
-    new.and_then(<[Value]>::last).is_some_and(|last| text(last, "result") != "SUCCESS")
+/// The hash of a block as the API writes it.
+#[must_use]
+pub fn hash_of(shown: &ShownBlock) -> String {
+    STANDARD.encode(&shown.block.block_hash)
 }
 
-/// The block without its signatures. Those may differ between nodes, since any `2f + 1` producers
+/// A node's block without its signatures. Those may differ between nodes, since any `2f + 1` producers
 /// make a certificate.
-fn linked(block: &Value) -> Value {
-    let mut block = block.clone();
-    if let Some(object) = block.as_object_mut() {
-        object.remove("ProducerPubkey");
-        object.remove("ProducerSign");
-        if let Some(own) = object.get_mut("Quorate").and_then(Value::as_object_mut) {
-            own.remove("certificate");
-        }
+async fn unsigned_block(member: &GroupNode, group: &str, id: u64) -> Result<ShownBlock> {
+    let missing = || CliError::failed(format!("{} has no block {id}", member.name));
+    let mut shown = member.api.block(group, id).await?.ok_or_else(missing)?.answer;
+    shown.block.producer_pubkey.clear();
+    shown.block.producer_sign.clear();
+    if let Some(info) = &mut shown.info {
+        info.certificate.signatures.clear();
+        info.certificate.producer_sign.0.fill(0);
     }
-    block
+    Ok(shown)
 }

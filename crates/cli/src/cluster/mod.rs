@@ -14,7 +14,7 @@ use rand::RngExt as _;
 
 use crate::error::{CliError, Result};
 
-pub use group::{CompletedChange, Group, GroupNode, same_blocks};
+pub use group::{CompletedChange, Group, GroupNode, hash_of, same_blocks};
 pub use poster::{PostResults, Poster, note};
 pub use process::{Listen, NodeProcess, NodeSpec, ProcessError, Ready, Role};
 pub use service::{ServiceGroup, ServiceNode};

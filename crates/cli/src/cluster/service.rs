@@ -43,11 +43,7 @@ impl ServiceGroup {
     /// If the node refuses, or the service does not open in time.
     pub async fn create(first: &NodeProcess, name: &str) -> Result<Self> {
         let created = first.api().create_group(name, "quorate_dev", "cft", true).await?;
-        let mut group = Self {
-            id: text(&created, "group_id").to_owned(),
-            seed: text(&created, "seed").to_owned(),
-            nodes: Vec::new(),
-        };
+        let mut group = Self { id: created.group_id, seed: created.seed, nodes: Vec::new() };
         group.know(first).await?;
         let service = group.nodes[0].service.clone();
         until("the service opening", LIMIT, || async {

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use quorate_client::Api;
+use serde_json::json;
 
 use crate::args::{AnnounceArgs, AnnounceAs};
 use crate::error::Result;
-use crate::output::{Report, show, text};
+use crate::output::Report;
 
 pub async fn run(api: &Api, args: AnnounceArgs) -> Result<Report> {
     let kind = match args.kind {
@@ -16,11 +17,10 @@ pub async fn run(api: &Api, args: AnnounceArgs) -> Result<Report> {
     let action = if args.remove { "remove" } else { "add" };
     let memo = if args.memo.is_empty() { format!("announced as {kind}") } else { args.memo };
     let answer = api.announce(&args.group, kind, action, &memo).await?;
-    let trx = text(&answer, "trx_id");
+    let trx = &answer.trx_id;
     if args.wait {
         super::trx::ordered(api, &args.group, trx, Duration::from_secs(args.timeout)).await?;
     }
-    let human =
-        format!("announced {} as {kind} ({action}), trx {trx}", show(&answer, "sign_pubkey"));
-    Ok(Report::new(answer, human))
+    let human = format!("announced {} as {kind} ({action}), trx {trx}", answer.sign_pubkey);
+    Ok(Report::new(json!(answer), human))
 }

@@ -1,6 +1,7 @@
 //! `quorate block`.
 
 use quorate_client::Api;
+use quorate_client::answers::ledger::CertifiedBlock;
 use quorate_ledger::proofs::{BlockFile, ViewsFile};
 
 use super::trx::write_json;
@@ -10,7 +11,7 @@ use crate::output::Report;
 
 pub async fn run(api: &Api, command: BlockCommand) -> Result<Report> {
     let BlockCommand::Get { group, block, bundle } = command;
-    let Some(value) = api.block(&group, block).await? else {
+    let Some(found) = api.block(&group, block).await? else {
         let first = first_block(api, &group).await;
         return Err(if block < first {
             CliError::failed(format!(
@@ -25,13 +26,12 @@ pub async fn run(api: &Api, command: BlockCommand) -> Result<Report> {
     if let Some(path) = bundle {
         write_json(&path, &block_file(api, &group, block).await?)?;
     }
-    Ok(Report::plain(value))
+    Ok(Report::plain(found.json))
 }
 
 /// The part of a proof file that leads back to the seed.
 pub(super) async fn views_file(api: &Api, group: &str) -> Result<ViewsFile> {
-    let views = api.own(group, "views").await?["encoded"].take().into();
-    Ok(ViewsFile { group_id: Some(group.to_owned()), views })
+    Ok(ViewsFile { group_id: Some(group.to_owned()), views: api.views(group).await?.encoded })
 }
 
 /// The file for `verify block`.
@@ -43,8 +43,7 @@ pub async fn block_file(api: &Api, group: &str, block: u64) -> Result<BlockFile>
         return Err(CliError::usage("block 0 is the genesis block: the seed alone proves it")
             .hint("`quorate seed inspect URL` checks it"));
     }
-    let mut found = api.own(group, &format!("certified/{block}")).await?;
-    let (block, certificate) = (found["block"].take().into(), found["certificate"].take().into());
+    let CertifiedBlock { block, certificate } = api.certified(group, block).await?;
     Ok(BlockFile { chain: views_file(api, group).await?, block, certificate })
 }
 

@@ -4,8 +4,11 @@ mod history;
 
 use std::time::Duration;
 
+use quorate_client::answers::error::Cause;
+use quorate_client::answers::quorum::ChangeProof;
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
 use quorate_client::{Api, ApiError, KvApi};
+use quorate_ledger::change::ChangeResult;
 use quorate_ledger::format::Format;
 use quorate_ledger::proto::Admission;
 use quorate_ledger::trx::MARKERS;
@@ -16,7 +19,7 @@ use super::standing;
 use super::trx::write_json;
 use crate::args::{ChangeArgs, ConsensusCommand};
 use crate::error::{CliError, Result};
-use crate::output::{Report, or_blank, plain, print_note, show, spinner, table, text};
+use crate::output::{Report, inline, or_blank, plain, print_note, show, spinner, table, text};
 use crate::wait::{Polled, TimedOut, until};
 
 /// How long the command retries a change whose producer "is not announced". The announcement's
@@ -28,10 +31,9 @@ pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
         ConsensusCommand::Show { group } => show_current(api, &group).await,
         ConsensusCommand::Change(args) => change(api, args).await,
         ConsensusCommand::Renew { group, agreement_tick } => {
-            let status = api.own(&group, "status").await?;
             // A later format would cut off members that run an earlier release.
-            let format = status["block_format"].as_u64().and_then(|n| u8::try_from(n).ok());
-            keep_committee(api, &group, format.unwrap_or(Format::FIRST.0), agreement_tick).await
+            let format = block_format(api, &group).await?;
+            keep_committee(api, &group, format, agreement_tick).await
         }
         ConsensusCommand::History { group } => history::run(api, &group).await,
         ConsensusCommand::Proof { group, req_id, out } => {
@@ -39,31 +41,29 @@ pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
             let proof = api.proof(&group, which).await?;
             if let Some(path) = out {
                 // Only the proof fetched by request id has the responses that verification needs.
-                let full = api.proof(&group, text(&proof["req"], "ReqId")).await?;
-                write_json(&path, &full)?;
+                write_json(&path, &api.proof(&group, proof.req_id()).await?.json)?;
             }
-            Ok(Report::plain(proof))
+            Ok(Report::plain(proof.json))
         }
     }
 }
 
 async fn show_current(api: &Api, group: &str) -> Result<Report> {
-    let mut value = api.consensus_value(group).await?;
+    let now = api.consensus(group).await?;
     let status = api.status(group).await?;
     let last = api.proof(group, "last").await?;
     let mut rows = table(["#", "producer", "made by trx"]).with_ids(&["producer", "made by trx"]);
-    let producers = value.get("producers").and_then(Value::as_array);
-    for (n, producer) in producers.into_iter().flatten().enumerate() {
-        let proof = show(producer, "ProofTrxId");
-        let proof = if proof.is_empty() { "genesis".to_owned() } else { proof };
-        rows.add_row([n.to_string(), show(producer, "ProducerPubkey"), proof]);
+    for (n, producer) in now.producers.iter().enumerate() {
+        let proof =
+            if producer.proof_trx_id.is_empty() { "genesis" } else { &producer.proof_trx_id };
+        rows.add_row([&n.to_string(), &producer.producer_pubkey, &inline(proof)]);
     }
     let mut human = format!(
         "{rows}\nepoch {} every {} ms, block {}, by request {}",
-        show(&value, "curr_epoch"),
-        show(&value, "trx_epoch_interval"),
-        show(&value, "curr_block_id"),
-        show(&value, "proof_req_id"),
+        now.curr_epoch,
+        now.trx_epoch_interval,
+        now.curr_block_id,
+        inline(&now.proof_req_id),
     );
     // Nodes of earlier releases do not report the protocol.
     if let Some(blocks) = status.blocks() {
@@ -73,31 +73,32 @@ async fn show_current(api: &Api, group: &str) -> Result<Report> {
         human
             .extend(status.leader.as_ref().map(|key| format!("\nled by {key}, regency {regency}")));
     }
-    if text(&last, "result") != "SUCCESS" {
-        human.push_str(&format!("\nthe last change ended with {}", show(&last, "result")));
-        human.push_str(&unanswered(&last));
+    if !last.is_success() {
+        human += &format!("\nthe last change ended with {}{}", last.result, unanswered(&last));
     }
     human.push_str(&standing::findings(
         Some(&standing::health(&status)),
         status.waiting_for.as_ref(),
         &[],
     ));
+    let mut value = json!(now);
     for field in ["protocol", "block_format", "leader", "regency", "waiting_for", "health"] {
         value[field] = status.json[field].clone();
     }
-    value["last_change"] = last;
+    value["last_change"] = last.json;
     Ok(Report::new(value, human))
 }
 
+/// The format of the group's blocks. A node that does not report it knows only the first.
+async fn block_format(api: &Api, group: &str) -> Result<u8> {
+    let status = api.status(group).await?;
+    Ok(status.blocks().and_then(|blocks| blocks.block_format).unwrap_or(Format::FIRST.0))
+}
+
 /// The participants that did not answer a change, if known.
-fn unanswered(proof: &Value) -> String {
-    let Some(missing) = proof["missing_producer"].as_array() else { return String::new() };
-    let missing: Vec<&str> = missing.iter().filter_map(Value::as_str).collect();
-    if missing.is_empty() {
-        String::new()
-    } else {
-        format!("; no answer of {}", missing.join(", "))
-    }
+fn unanswered(proof: &ChangeProof) -> String {
+    let missing = proof.missing_producer.as_ref().filter(|missing| !missing.is_empty());
+    missing.map(|missing| format!("; no answer of {}", missing.join(", "))).unwrap_or_default()
 }
 
 /// The new committee: the one that is listed, or the present one with the named changes.
@@ -131,7 +132,7 @@ fn voted_settings(roster: &Value) -> Vec<String> {
 /// Makes a consensus change that keeps producers, protocol and epoch length, and waits for its result. Like every
 /// change, it gives all producers new keys.
 async fn keep_committee(api: &Api, group: &str, format: u8, agreement_tick: u64) -> Result<Report> {
-    let epoch = api.consensus_value(group).await?["curr_epoch"].as_u64().unwrap_or_default();
+    let epoch = api.consensus(group).await?.curr_epoch;
     let args = ChangeArgs {
         group: group.to_owned(),
         producer: Vec::new(),
@@ -151,16 +152,12 @@ async fn keep_committee(api: &Api, group: &str, format: u8, agreement_tick: u64)
 /// `quorate group upgrade`: a consensus change that keeps everything but the block format.
 pub async fn upgrade(api: &Api, group: &str) -> Result<Report> {
     // The node refuses this for a `cft` group, and says why.
-    api.consensus_value(group).await?;
-    let in_force = async || {
-        let status = api.own(group, "status").await;
-        status.map(|status| status["block_format"].as_u64().unwrap_or(1))
-    };
-    let (before, newest) = (in_force().await?, u64::from(Format::NEWEST.0));
+    api.consensus(group).await?;
+    let (before, newest) = (block_format(api, group).await?, Format::NEWEST.0);
     if before < newest {
-        keep_committee(api, group, Format::NEWEST.0, 1000).await?;
+        keep_committee(api, group, newest, 1000).await?;
     }
-    let now = in_force().await?;
+    let now = block_format(api, group).await?;
     let value = json!({ "group_id": group, "block_format": now, "changed": now != before });
     if now < newest {
         let message = format!(
@@ -200,23 +197,22 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     };
     // The node may be of a release that has no committees.
     let roster = api.own(&args.group, "committee").await.unwrap_or_default();
-    let status = api.own(&args.group, "status").await.unwrap_or_default();
+    let format = block_format(api, &args.group).await.unwrap_or_default();
     let stays_bft = terms.protocol.as_deref().is_none_or(|protocol| protocol == "bft");
-    let keeps =
-        stays_bft && status["block_format"].as_u64() >= Some(Format::WITH_REFUSALS.0.into());
+    let keeps = stays_bft && format >= Format::WITH_REFUSALS.0;
     let reset = if keeps { Vec::new() } else { voted_settings(&roster) };
     let start = async || api.change_consensus_on(&args.group, &change, &terms).await;
     let announced = until("the announcements", ANNOUNCED_WITHIN, async || match start().await {
-        Err(ApiError::Refused { message, .. }) if message.contains("is not announced") => {
+        Err(ApiError::Refused { message, cause: Some(Cause::ProducerNotAnnounced), .. }) => {
             Polled::NotYet(message)
         }
         other => Polled::Done(other),
     });
-    let mut started = match announced.await {
+    let started = match announced.await {
         Ok(started) => started?,
         Err(_) => start().await?,
     };
-    let trx = text(&started, "trx_id").to_owned();
+    let (mut started, trx) = (json!(started), started.trx_id);
     if !reset.is_empty() {
         let unless = if stays_bft {
             "unless it keeps all present producers and raises the block format to 4, "
@@ -236,31 +232,14 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
         );
         return Ok(Report::new(started, human));
     }
-    let before = api.proof(&args.group, "history").await?;
-    let known = before["proofs"].as_array().map_or(0, Vec::len);
+    let known = api.proofs(&args.group).await?.len();
     let ticks_ms = change.agreement_tick * change.agreement_count;
     let limit = Duration::from_millis(ticks_ms) + Duration::from_secs(30);
     let bar = spinner("waiting for the agreement");
-    let look = || async {
-        // The change ends when its trx is ordered or the history reports a new failure.
-        if let Ok(Some(_)) = api.trx(&args.group, &trx).await {
-            return Polled::Done("SUCCESS".to_owned());
-        }
-        let history = match api.proof(&args.group, "history").await {
-            Ok(history) => history,
-            Err(error) => return Polled::NotYet(error.to_string()),
-        };
-        let proofs = history["proofs"].as_array().cloned().unwrap_or_default();
-        match proofs.get(known..).and_then(<[Value]>::last) {
-            Some(last) if text(last, "result") != "SUCCESS" => {
-                Polled::Done(text(last, "result").to_owned())
-            }
-            _ => Polled::NotYet(format!("{} proofs", proofs.len())),
-        }
-    };
+    let look = || result_of(api, &args.group, &trx, known);
     let mut ended = until("the end of the agreement", limit, look).await;
     if ended.is_err()
-        && api.own(&args.group, "status").await.is_ok_and(|status| status["waiting_for"].is_null())
+        && api.status(&args.group).await.is_ok_and(|status| status.waiting_for.is_none())
     {
         // No member is missing, so the agreement has lengthened its rounds and needs more time.
         let more = Duration::from_millis(ticks_ms.saturating_mul(MAX_ATTEMPT_TICKS - 1));
@@ -271,28 +250,44 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     let result = match ended {
         Ok(result) => result,
         Err(late) => {
-            let status = api.own(&args.group, "status").await.unwrap_or_default();
+            let status =
+                api.status(&args.group).await.map(|status| status.json).unwrap_or_default();
             return Err(unfinished(late, &args.group, &status, started));
         }
     };
     started["result"] = Value::String(result.clone());
-    if result == "SUCCESS" {
+    if result == ChangeResult::Success.as_str() {
         let human = format!("changed: trx {trx} is ordered, the new committee works");
         return Ok(Report::new(started, human));
     }
-    let last = api.proof(&args.group, "last").await.unwrap_or_default();
-    started["missing_producer"] = last["missing_producer"].clone();
+    let last = api.proof(&args.group, "last").await.map(|last| last.answer).unwrap_or_default();
+    started["missing_producer"] = json!(last.missing_producer);
     let missing = unanswered(&last);
     let text = format!("the agreement ended with {result}{missing}; nothing has changed");
     Err(CliError::failed(text).hint(advice(&result, &last, change.agreement_tick)).with(started))
 }
 
+/// The result of the change with this trx, before which the node had `known` proofs. A change ends when its trx
+/// is ordered or the history reports a new failure.
+pub(crate) async fn result_of(api: &Api, group: &str, trx: &str, known: usize) -> Polled<String> {
+    if let Ok(Some(_)) = api.trx(group, trx).await {
+        return Polled::Done(ChangeResult::Success.as_str().to_owned());
+    }
+    match api.proofs(group).await {
+        Ok(proofs) => match proofs.get(known..).and_then(<[_]>::last) {
+            Some(last) if !last.is_success() => Polled::Done(last.result.clone()),
+            _ => Polled::NotYet(format!("{} proofs", proofs.len())),
+        },
+        Err(error) => Polled::NotYet(error.to_string()),
+    }
+}
+
 /// Advice for a change that has failed with this result and proof. `tick` is in milliseconds.
-fn advice(result: &str, proof: &Value, tick: u64) -> String {
+fn advice(result: &str, proof: &ChangeProof, tick: u64) -> String {
     if result != "TIMEOUT" {
         "a newer change has replaced this one, or a participant's answer was wrong or its release is too old; \
          update the nodes of all participants, and repeat the change".to_owned()
-    } else if proof["missing_producer"].as_array().is_some_and(Vec::is_empty) {
+    } else if proof.missing_producer.as_ref().is_some_and(Vec::is_empty) {
         format!(
             "all participants have answered the owner, but they are slow or do not reach each other: repeat the \
              change with `--agreement-tick {}`, and look at `quorate peer list` on their nodes",
@@ -334,7 +329,7 @@ mod tests {
     use clap::Parser as _;
     use serde_json::{Value, json};
 
-    use super::{advice, committee, unfinished};
+    use super::{ChangeProof, advice, committee, unfinished};
     use crate::args::{Cli, Command, ConsensusCommand};
     use crate::wait::TimedOut;
 
@@ -359,7 +354,8 @@ mod tests {
     #[test]
     fn only_missing_producers_are_to_be_started() {
         let after = |result, missing: &[&str]| {
-            advice(result, &json!({ "missing_producer": missing }), 1000)
+            let missing_producer = Some(missing.iter().map(ToString::to_string).collect());
+            advice(result, &ChangeProof { missing_producer, ..ChangeProof::default() }, 1000)
         };
         assert!(after("TIMEOUT", &["A"]).contains("start them"));
         assert!(after("TIMEOUT", &[]).contains("--agreement-tick 4000"));

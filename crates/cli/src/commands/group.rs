@@ -1,32 +1,29 @@
 //! `quorate group`.
 
 use quorate_client::Api;
-use serde_json::{Value, json};
+use quorate_client::answers::quorum::{CreatedGroup, GroupInfo, UnopenedGroup};
+use serde_json::json;
 
 use crate::args::GroupCommand;
 use crate::commands::{checkpoint, consensus, join, leave, peer, standing, users};
 use crate::error::{CliError, Result};
-use crate::output::{Report, plain, show, table, text};
+use crate::output::{Report, inline, plain, table};
 
 pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
     match command {
         GroupCommand::Create { name, app_key, consensus, private, no_chain_url, block_format } => {
-            let mut body = json!({
+            let body = json!({
                 "group_name": name,
                 "consensus_type": consensus,
                 "encryption_type": if private { "private" } else { "public" },
                 "app_key": app_key,
                 "include_chain_url": !no_chain_url,
+                "block_format": block_format,
             });
-            if let Some(format) = block_format {
-                body["block_format"] = format.into();
-            }
-            let created: Value = api.post("/api/v1/group", &body).await?;
-            let group = text(&created, "group_id");
-            let mut human = format!(
-                "created group {group}\n\nothers join with\n  quorate group join '{}'",
-                text(&created, "seed"),
-            );
+            let created: CreatedGroup = api.post("/api/v1/group", &body).await?;
+            let CreatedGroup { group_id: group, seed, .. } = &created;
+            let mut human =
+                format!("created group {group}\n\nothers join with\n  quorate group join '{seed}'");
             if consensus == "poa" {
                 human += "\n\nthe group is ordered by poa, in epochs of 500 ms and without a leader; other kinds are\n  \
                           --consensus bft    a leader orders each write at once: for a database of several parties\n  \
@@ -38,15 +35,14 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
                      and you let them with\n  quorate group user add {group} KEY"
                 );
             }
-            Ok(Report::new(created, human))
+            Ok(Report::new(json!(created), human))
         }
         GroupCommand::Join { seed, from_checkpoint } => {
             join::run(api, &seed, from_checkpoint).await
         }
         GroupCommand::Seed { group, no_chain_url } => {
             let seed = api.seed(&group, !no_chain_url).await?;
-            let human = text(&seed, "seed").to_owned();
-            Ok(Report::new(seed, human))
+            Ok(Report::new(json!(seed), seed.seed))
         }
         GroupCommand::List => list(api).await,
         GroupCommand::Status { group, check, strict } => status(api, &group, check, strict).await,
@@ -55,9 +51,8 @@ pub async fn run(api: &Api, command: GroupCommand) -> Result<Report> {
         GroupCommand::Checkpoint { group, out } => checkpoint::download(api, &group, &out).await,
         GroupCommand::Prune { group } => {
             let pruned = api.prune_group(&group).await?;
-            let first = show(&pruned, "first");
-            let human = format!("the ledger on this node begins with block {first} now");
-            Ok(Report::new(pruned, human))
+            let human = format!("the ledger on this node begins with block {} now", pruned.first);
+            Ok(Report::new(json!(pruned), human))
         }
         GroupCommand::Leave { group, clear, yes } => leave::run(api, &group, clear, yes).await,
     }
@@ -84,19 +79,17 @@ async fn status(api: &Api, group: &str, check: bool, strict: bool) -> Result<Rep
 }
 
 async fn list(api: &Api) -> Result<Report> {
-    let groups = api.groups_value().await?;
+    let groups = api.groups().await?;
     let mut rows =
         table(["group", "name", "kind", "block", "role", "key"]).with_ids(&["group", "key"]);
-    let list = groups.get("groups").and_then(Value::as_array);
-    for group in list.into_iter().flatten() {
-        let owner = text(group, "owner_pubkey") == text(group, "user_pubkey");
+    for group in &groups.groups {
         rows.add_row([
-            show(group, "group_id"),
-            show(group, "group_name"),
+            group.group_id.clone(),
+            inline(&group.group_name),
             kind(api, group).await,
-            show(group, "currt_top_block"),
-            if owner { "owner".to_owned() } else { "member".to_owned() },
-            show(group, "user_pubkey"),
+            group.currt_top_block.to_string(),
+            if group.owner_pubkey == group.user_pubkey { "owner" } else { "member" }.to_owned(),
+            group.user_pubkey.clone(),
         ]);
     }
     let human = if rows.is_empty() {
@@ -104,31 +97,25 @@ async fn list(api: &Api) -> Result<Report> {
     } else {
         rows.to_string()
     };
-    let human = human + &unopened(&groups);
-    Ok(Report::new(groups, human))
+    let unopened: String = groups.unopened.iter().map(unopened).collect();
+    Ok(Report::new(groups.json, human + &unopened))
 }
 
 /// How a group is ordered now, and whether it is private.
-async fn kind(api: &Api, group: &Value) -> String {
+async fn kind(api: &Api, group: &GroupInfo) -> String {
     // `consensus_type` is the protocol with which the group began.
-    let status = api.own(text(group, "group_id"), "status").await.unwrap_or_default();
-    let protocol = status["protocol"].as_str().unwrap_or_else(|| text(group, "consensus_type"));
-    let private = text(group, "encryption_type") == "PRIVATE";
-    plain(protocol).to_lowercase() + if private { " private" } else { "" }
+    let status = api.status(&group.group_id).await.ok();
+    let protocol = status.as_ref().and_then(|status| status.blocks()?.protocol.as_ref());
+    let private = group.encryption_type == "PRIVATE";
+    plain(protocol.unwrap_or(&group.consensus_type)).to_lowercase()
+        + if private { " private" } else { "" }
 }
 
-/// Groups that the node could not open, and why.
-fn unopened(groups: &Value) -> String {
-    let list = groups.get("unopened").and_then(Value::as_array);
-    let lines = list.into_iter().flatten().map(|group| {
-        format!(
-            "\nnot open: {} {}\n  {}\n  mend the cause and `quorate group join SEED`, or `quorate group \
-             leave {} --clear`",
-            text(group, "group_id"),
-            text(group, "group_name"),
-            text(group, "reason"),
-            text(group, "group_id"),
-        )
-    });
-    lines.collect()
+/// A group that the node could not open, and why.
+fn unopened(UnopenedGroup { group_id, group_name, reason, .. }: &UnopenedGroup) -> String {
+    format!(
+        "\nnot open: {group_id} {}\n  {reason}\n  mend the cause and `quorate group join SEED`, or `quorate \
+         group leave {group_id} --clear`",
+        group_name.as_deref().unwrap_or_default(),
+    )
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use quorate_client::Api;
-use serde_json::Value;
+use quorate_client::answers::quorum::ChangeProof;
 
 use crate::args::{
     AnnounceArgs, BlockCommand, ChangeArgs, ChangeFlags, Command, CommitteeCommand,
@@ -41,10 +41,11 @@ pub async fn complete(api: &Api, command: &mut Command) -> Result<()> {
     }
     let mut named = groups_of(command);
     if named.iter().any(|group| is_beginning_of_uuid(group)) {
-        let groups = api.groups_value().await?;
+        let groups = api.groups().await?;
         for group in named.iter_mut().filter(|group| is_beginning_of_uuid(group)) {
-            let unopened = texts(&groups["unopened"], "group_id");
-            one_of("groups", group, texts(&groups["groups"], "group_id").chain(unopened))?;
+            let open = groups.groups.iter().map(|group| &*group.group_id);
+            let unopened = groups.unopened.iter().map(|group| &*group.group_id);
+            one_of("groups", group, open.chain(unopened))?;
         }
     }
     let Some(group) = named.first().map(|group| group.to_string()) else { return Ok(()) };
@@ -60,8 +61,8 @@ pub async fn complete(api: &Api, command: &mut Command) -> Result<()> {
         Command::Trx(
             TrxCommand::Get { trx, .. } | TrxCommand::List(TrxListArgs { start: Some(trx), .. }),
         ) if is_beginning_of_uuid(trx) => {
-            let posts = Value::from(api.content(&group, NEWEST_POSTS, true, None).await?);
-            one_of("trxs", trx, texts(&posts, "TrxId"))?;
+            let posts = api.content(&group, NEWEST_POSTS, true, None).await?;
+            one_of("trxs", trx, posts.iter().map(|post| &*post.trx.trx_id))?;
             if trx.len() < UUID {
                 let message = format!("none of the newest {NEWEST_POSTS} posts begins with {trx}");
                 return Err(CliError::failed(message).hint("give the whole id of the trx"));
@@ -70,9 +71,7 @@ pub async fn complete(api: &Api, command: &mut Command) -> Result<()> {
         Command::Consensus(ConsensusCommand::Proof { req_id: Some(request), .. })
             if is_beginning_of_uuid(request) =>
         {
-            let history = api.proof(&group, "history").await?;
-            let proofs = history["proofs"].as_array().into_iter().flatten();
-            one_of("requests", request, proofs.filter_map(|proof| proof["req"]["ReqId"].as_str()))?;
+            one_of("requests", request, api.proofs(&group).await?.iter().map(ChangeProof::req_id))?;
         }
         _ => {}
     }
@@ -82,11 +81,6 @@ pub async fn complete(api: &Api, command: &mut Command) -> Result<()> {
 fn is_beginning_of_uuid(text: &str) -> bool {
     (SHORTEST..UUID).contains(&text.len())
         && text.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-')
-}
-
-/// The string `field` of each object in a list.
-fn texts<'a>(list: &'a Value, field: &'static str) -> impl Iterator<Item = &'a str> {
-    list.as_array().into_iter().flatten().filter_map(move |item| item[field].as_str())
 }
 
 /// Replaces a prefix by the one known id that has it.

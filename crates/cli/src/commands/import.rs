@@ -6,12 +6,13 @@ mod listing;
 mod posts;
 
 use quorate_client::Api;
-use serde_json::{Value, json};
+use quorate_client::answers::quorum::JoinedGroup;
+use serde_json::json;
 
 use super::seed::url_of;
 use crate::args::ImportCommand;
 use crate::error::{CliError, Result};
-use crate::output::{Report, text};
+use crate::output::Report;
 
 pub async fn run(api: &Api, command: ImportCommand) -> Result<Report> {
     match command {
@@ -28,10 +29,8 @@ async fn group(api: &Api, seed: &str) -> Result<Report> {
         return Err(CliError::usage(format!("the node at {} cannot import groups", api.url()))
             .hint("name a quorate node of this release with --api URL"));
     }
-    let joined: Value = api.post("/api/v2/group/join", &body).await?;
-    let group = text(&joined, "group_id");
-    let seed = api.seed(group, true).await?;
-    let seed = text(&seed, "seed");
+    let JoinedGroup { group_id: group, .. } = api.post("/api/v2/group/join", &body).await?;
+    let seed = api.seed(&group, true).await?.seed;
     let human = format!(
         "imported group {group}\nits ledger is empty, and every member may post\n\n\
          copy its posts with\n  quorate import posts {group} --from URL\n\

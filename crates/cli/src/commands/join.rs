@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::commands::peer;
 use crate::error::Result;
-use crate::output::{Report, show, spinner, text};
+use crate::output::{Report, inline, spinner};
 use crate::wait::{Polled, until};
 
 /// How long the command waits for a peer of the group. The node goes on looking after that.
@@ -21,19 +21,15 @@ const HINT: &str = "nobody of the group was reached yet; the node goes on trying
                     says who is missing, and why";
 
 pub async fn run(api: &Api, seed: &str, from_checkpoint: bool) -> Result<Report> {
-    let mut joined = api.join_group(&super::seed::url_of(seed)?, from_checkpoint).await?;
-    let group = text(&joined, "group_id").to_owned();
-    let mut human = format!(
-        "joined group {group} ({}) as {}",
-        show(&joined, "group_name"),
-        show(&joined, "user_pubkey"),
-    );
+    let answer = api.join_group(&super::seed::url_of(seed)?, from_checkpoint).await?;
+    let (mut joined, group, name) = (json!(answer), answer.group_id, inline(&answer.group_name));
+    let mut human = format!("joined group {group} ({name}) as {}", answer.user_pubkey);
     let wait = spinner("looking for the group's nodes");
     let peers = reached(api, &group).await;
     wait.finish_and_clear();
     joined["peers"] = json!(peers);
     // The owner may be the group's only member, and then needs no peers.
-    let owner = joined["owner_pubkey"] == joined["user_pubkey"];
+    let owner = answer.owner_pubkey == answer.user_pubkey;
     if peers == 0 && !owner {
         joined["hint"] = json!(HINT);
         human.push_str("\n\n");

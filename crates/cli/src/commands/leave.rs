@@ -20,11 +20,11 @@ pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Repor
             confirm("leave all the same?", Format::Human)?;
         }
     }
-    let mut left = api.leave_group(group).await?;
+    let left = api.leave_group(group).await?;
     if clear {
-        left = api.clear_group(group).await?;
+        api.clear_group(group).await?;
     }
-    left["cleared"] = json!(clear);
+    let left = json!({ "group_id": left.group_id, "cleared": clear });
     let rest = if clear { "and removed its data" } else { "its data stays" };
     Ok(Report::new(left, format!("left group {group}; {rest}")))
 }

@@ -8,7 +8,7 @@ pub(crate) mod block;
 mod changes;
 mod checkpoint;
 mod committee;
-mod consensus;
+pub(crate) mod consensus;
 mod doctor;
 mod group;
 mod idempotency;

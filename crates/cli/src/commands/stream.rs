@@ -1,5 +1,6 @@
 //! Commands that print events: `quorate stream`, `para stream` and `ledger show`.
 
+use quorate_client::answers::quorum::GroupInfo;
 use quorate_client::stream::data::{BlockEnd, Gap, Origin, Post, Write};
 use quorate_client::stream::{self, Event, EventKind, FollowError, Follower};
 use quorate_client::{Api, KvApi};
@@ -12,7 +13,7 @@ use super::seed::anchor;
 use super::trx::{UNREADABLE, describe};
 use crate::args::{Format, ParaStream, Selection, ShowArgs, StreamArgs};
 use crate::error::{CliError, Result};
-use crate::output::{one_line, print_line, print_note, text};
+use crate::output::{one_line, print_line, print_note};
 
 /// The selection that the flags name, with a verified seed.
 pub(super) fn selected(flags: Selection) -> Result<stream::Selection> {
@@ -131,18 +132,16 @@ fn heading(block: &BlockEnd) -> String {
 
 /// The id of the named `cft` group, or else of the node's main service.
 pub(super) async fn service_group(api: &Api, named: Option<&str>) -> Result<String> {
-    let groups: Value = api.get("/api/v1/groups").await?;
-    let mut groups = groups["groups"].as_array().into_iter().flatten();
-    let is_service = |group: &&Value| text(group, "consensus_type") == "CFT";
+    let groups = api.groups().await?.answer.groups;
+    let is_service = |group: &&GroupInfo| group.consensus_type == "CFT";
     if let Some(name) = named {
-        let found = groups.find(|group| text(group, "group_id") == name);
-        if found.is_some_and(|group| !is_service(&group)) {
+        if groups.iter().any(|group| group.group_id == name && !is_service(&group)) {
             return Err(CliError::usage("this group is not of the kind cft")
                 .hint("`quorate stream GROUP` follows groups of every kind"));
         }
         return Ok(name.to_owned());
     }
-    let services: Vec<_> = groups.filter(is_service).map(|group| text(group, "group_id")).collect();
+    let services: Vec<_> = groups.iter().filter(is_service).map(|group| &*group.group_id).collect();
     match services[..] {
         [] => Err(CliError::usage("this node is in no group of kind cft")
             .hint("`quorate group create --name NAME --consensus cft` makes one")),

@@ -3,24 +3,22 @@
 use std::path::Path;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use quorate_client::answers::kv::{TxStatus, Written};
+use quorate_client::answers::quorum::{AcceptedTrx, Outcome, ShownTrx};
 use quorate_client::{Api, ApiError, KvApi};
-use quorate_ledger::proofs::{Encoded, ReceiptFile};
+use quorate_ledger::proofs::ReceiptFile;
 use quorate_ledger::proto::TrxType;
-use quorate_ledger::receipt::Receipt;
 use quorate_ledger::result::TrxResult;
 use reqwest::Method;
 use serde::{Deserialize as _, Serialize};
 use serde_json::value::RawValue;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::block::{first_block, views_file};
 use super::idempotency::Key;
 use crate::args::{DEFAULT_API, Format, TrxCommand, TrxListArgs};
 use crate::error::{CliError, ErrorKind, Result};
-use crate::output::{Report, one_line, show, spinner, table, text, utc};
+use crate::output::{Report, inline, one_line, spinner, table, utc};
 use crate::wait::{Polled, look, until};
 
 /// How long a command asks the node why a wait has failed.
@@ -67,8 +65,7 @@ async fn post(
     let answer =
         api.call(Method::POST, &path, body.into(), &[("idempotency-key", key.text())]).await;
     let answer = answer.map_err(|error| key.explain(error, CliError::from))?;
-    let accepted: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-    let Some(trx) = accepted["trx_id"].as_str() else {
+    let Ok(AcceptedTrx { trx_id: trx }) = serde_json::from_slice(&answer.body) else {
         return Err(ApiError::Unexpected { path, reason: "it has no trx_id".to_owned() }.into());
     };
     let mut value = json!({ "trx_id": trx, "replayed": answer.replayed });
@@ -77,13 +74,13 @@ async fn post(
         let human = format!("accepted: trx {trx} is durable and will be ordered{again}");
         return Ok(Report::new(value, human));
     };
-    value["trx"] = ordered(api, group, trx, limit).await?;
+    value["trx"] = json!(ordered(api, group, &trx, limit).await?);
     Ok(Report::new(value, format!("ordered: trx {trx}{again}")))
 }
 
 /// An ordered trx; `None` if the node knows no block with it. Unlike [`Api::trx`], it fails if the node
 /// lacks that block.
-async fn look_up(api: &Api, group: &str, trx: &str) -> Result<Option<Value>, ApiError> {
+async fn look_up(api: &Api, group: &str, trx: &str) -> Result<Option<ShownTrx>, ApiError> {
     match api.get(&format!("/api/v1/trx/{group}/{trx}")).await {
         Err(ApiError::Refused { code, cause: None, .. }) if code == "not_found" => Ok(None),
         found => found.map(Some),
@@ -123,7 +120,7 @@ async fn advice(api: &Api, group: &str, trx: &str) -> String {
 ///
 /// # Errors
 /// If the wait times out, the node drops the trx, or it is in a block without effect.
-pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Result<Value> {
+pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Result<ShownTrx> {
     let bar = spinner("waiting for the block");
     let found = until(&format!("trx {trx} in a block"), limit, || async {
         match look_up(api, group, trx).await {
@@ -143,8 +140,8 @@ pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Resu
         }
     };
     match result(api, group, &found).await? {
-        Some(result) if result["status"] != "done" => {
-            let message = format!("trx {trx} is in a block, but {}", describe(&result));
+        Some(result) if result != Outcome::Known(TrxResult::Done) => {
+            let message = format!("trx {trx} is in a block, but {result}");
             Err(CliError::failed(message)
                 .with(json!({ "trx_id": trx, "result": result }))
                 .hint("it will never take effect; read the present state, and send a new trx"))
@@ -155,20 +152,17 @@ pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Resu
 
 /// The result of a trx as a sentence for people. One of a newer release stays JSON.
 pub fn describe(result: &Value) -> String {
-    TrxResult::deserialize(result).map_or_else(|_| result.to_string(), |result| result.to_string())
+    Outcome::deserialize(result).map(|result| result.to_string()).unwrap_or_default()
 }
 
 /// The result of an ordered trx. `None` for posts, which have no conditions, for blocks of format
 /// 1, and if the token may not read receipts.
-async fn result(api: &Api, group: &str, trx: &Value) -> Result<Option<Value>> {
-    if let Some(result) = trx.get("Result") {
-        return Ok(Some(result.clone()));
+async fn result(api: &Api, group: &str, found: &ShownTrx) -> Result<Option<Outcome>> {
+    if found.result.is_some() || found.trx.trx_type() == Some(TrxType::Post) {
+        return Ok(found.result.clone());
     }
-    if trx["Type"].as_i64().unwrap_or_default() == TrxType::Post as i64 {
-        return Ok(None);
-    }
-    match api.own(group, &format!("receipt/{}", text(trx, "TrxId"))).await {
-        Ok(proof) => Ok(proof["receipt"].get("result").filter(|result| !result.is_null()).cloned()),
+    match api.receipt(group, &found.trx.trx_id).await {
+        Ok(proof) => Ok(proof.receipt.result.map(|proven| Outcome::Known(proven.result))),
         Err(error) if error.status() == Some(403) => Ok(None),
         Err(error) => Err(error.into()),
     }
@@ -181,24 +175,21 @@ pub const UNREADABLE: &str = "(encrypted)";
 #[derive(Serialize)]
 struct Post {
     #[serde(flatten)]
-    trx: Map<String, Value>,
+    trx: Value,
     #[serde(rename = "Content", skip_serializing_if = "Option::is_none")]
     content: Option<Box<RawValue>>,
 }
 
 impl Post {
-    /// Decodes a post that the API lists with `Data` in base64. Also returns its text for the
-    /// terminal.
-    fn read(trx: Value) -> (Self, String) {
-        let text = STANDARD.decode(text(&trx, "Data")).ok().and_then(|b| String::from_utf8(b).ok());
-        let text = text.unwrap_or_default();
-        if trx["Unreadable"] == true {
-            let trx = trx.as_object().cloned().unwrap_or_default();
+    /// A decrypted post, and its text for the terminal.
+    fn read(post: &ShownTrx) -> (Self, String) {
+        let trx = json!(post);
+        if post.unreadable {
             return (Self { trx, content: None }, UNREADABLE.to_owned());
         }
+        let text = str::from_utf8(&post.trx.data).unwrap_or_default();
         let content = quorate_ledger::post::json(text.as_bytes()).map(RawValue::to_owned);
-        let shown = if content.is_some() { one_line(&text) } else { text };
-        let trx = trx.as_object().cloned().unwrap_or_default();
+        let shown = if content.is_some() { one_line(text) } else { text.to_owned() };
         (Self { trx, content }, shown)
     }
 }
@@ -225,23 +216,21 @@ async fn get(api: &Api, group: &str, trx: &str, receipt: Option<&Path>) -> Resul
     let decrypted = match api.post_at(group, trx).await {
         // A file may still have a block that the node has removed, but lists leave it out.
         Err(error) if error.is_pruned() => None,
-        post => post?.map(|post| Post::read(post).0),
+        post => post?.map(|post| Post::read(&post).0),
     };
     let content = decrypted.and_then(|post| post.content);
-    let mut trx = found.as_object().cloned().unwrap_or_default();
-    trx.extend(result(api, group, &found).await?.map(|result| ("Result".to_owned(), result)));
+    let trx = json!(ShownTrx { result: result(api, group, &found).await?, ..found });
     Ok(Report::exact(&Post { trx, content }, None))
 }
 
 /// The file for `verify receipt`.
 async fn receipt_file(api: &Api, group: &str, trx: &str) -> Result<ReceiptFile> {
-    let mut found = api.own(group, &format!("receipt/{trx}")).await?;
-    let receipt = Encoded::<Receipt>::from(found["encoded"].take());
-    let (chain, block) = (views_file(api, group).await?, receipt.decode("encoded")?.header.id);
+    let found = api.receipt(group, trx).await?;
+    let chain = views_file(api, group).await?;
     // A node lacks the write sets of some old blocks.
-    let written =
-        api.own(group, &format!("written/{block}")).await.unwrap_or_default()["encoded"].take();
-    Ok(ReceiptFile { chain, trx_id: Some(trx.to_owned()), receipt, written: written.into() })
+    let written = api.written(group, found.receipt.header.id.0).await;
+    let written = written.map(|written| written.encoded).unwrap_or_default();
+    Ok(ReceiptFile { chain, trx_id: Some(trx.to_owned()), receipt: found.encoded, written })
 }
 
 /// The JSON of `trx list`.
@@ -261,7 +250,7 @@ async fn list(api: &Api, args: &TrxListArgs, format: Format) -> Result<Report> {
     let latest = format == Format::Human && !reverse && !oldest && start.is_none();
     let backwards = latest || *reverse;
     let mut found = api.content(group, *num, backwards, start.as_deref()).await?;
-    let mut next = found.last().map(|trx| show(trx, "TrxId"));
+    let mut next = found.last().map(|post| inline(&post.trx.trx_id));
     if next.is_some() && api.content(group, 1, backwards, next.as_deref()).await?.is_empty() {
         next = None;
     }
@@ -272,12 +261,11 @@ async fn list(api: &Api, args: &TrxListArgs, format: Format) -> Result<Report> {
         .with_ids(&["trx", "sender"])
         .with_times(&["sent", "block"]);
     let mut trxs = Vec::new();
-    for trx in found {
-        let time = text(&trx, "TimeStamp").parse().map(utc).unwrap_or_default();
-        let (id, block, sender) =
-            (show(&trx, "TrxId"), show(&trx, "BlockId"), show(&trx, "SenderPubkey"));
-        let (post, text) = Post::read(trx);
-        rows.add_row([id, time, block, sender, text]);
+    for shown @ ShownTrx { trx, block_id, .. } in &found {
+        let time = if trx.time_stamp == 0 { String::new() } else { utc(trx.time_stamp) };
+        let block = block_id.map(|id| id.to_string()).unwrap_or_default();
+        let (post, text) = Post::read(shown);
+        rows.add_row([inline(&trx.trx_id), time, block, inline(&trx.sender_pubkey), text]);
         trxs.push(post);
     }
     let mut human = if rows.is_empty() { "no posts".to_owned() } else { rows.to_string() };

@@ -8,10 +8,9 @@ use serde_json::json;
 
 use super::{Demo, Steps};
 use crate::args::DevArgs;
-use crate::cluster::{Cluster, Group, Poster, note, same_blocks};
+use crate::cluster::{Cluster, Group, Poster, hash_of, note, same_blocks};
 use crate::commands::{block, seed, verify};
 use crate::error::{CliError, Result};
-use crate::output::text;
 use crate::wait::{Polled, until};
 
 /// How long posts may take to be ordered.
@@ -178,11 +177,10 @@ pub(super) async fn change(
 /// Checks that all nodes have the same proof, and verifies it offline.
 async fn verify_proof(group: &Group) -> Result<((), String)> {
     let last = group.same_proof().await?;
-    if text(&last, "result") != "SUCCESS" {
-        return Err(CliError::failed(format!("the last proof says {}", text(&last, "result"))));
+    if !last.is_success() {
+        return Err(CliError::failed(format!("the last proof says {}", last.result)));
     }
-    let req_id = text(&last["req"], "ReqId").to_owned();
-    let full = group.member("u1").api.proof(&group.id, &req_id).await?;
+    let full = group.member("u1").api.proof(&group.id, last.req_id()).await?.json;
     let proved = verify::typed::<ChangeFile>(full)?.check(&seed::trust(&group.seed)?)?;
     let answered = proved.answers.responders.len();
     Ok(((), format!("same on all nodes, {answered} signed answers hold offline")))
@@ -254,13 +252,9 @@ async fn compare(group: &Group, posted: &[String]) -> Result<(u64, String)> {
     if let Some(lost) = posted.iter().find(|trx| !trxs.contains_key(*trx)) {
         return Err(CliError::failed(format!("acknowledged trx {lost} is in no block")));
     }
-    let last = group.owner().api.block(&group.id, head).await?.unwrap_or_default();
-    let what = format!(
-        "block {head} is {} on all {} nodes",
-        text(&last, "BlockHash"),
-        group.members.len()
-    );
-    Ok((head, what))
+    let last = group.owner().api.block(&group.id, head).await?;
+    let hash = last.as_deref().map(hash_of).unwrap_or_default();
+    Ok((head, format!("block {head} is {hash} on all {} nodes", group.members.len())))
 }
 
 async fn verify_block(group: &Group, head: u64) -> Result<((), String)> {

@@ -4,9 +4,11 @@
 pub mod cft;
 pub mod error;
 pub mod kv;
+pub mod ledger;
 pub mod operations;
 pub mod own;
 pub mod quorum;
+pub mod schemas;
 
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;

@@ -3,6 +3,7 @@
 
 mod cft;
 pub mod kv;
+mod ledger;
 mod operations;
 mod own;
 pub mod quorum;

@@ -1,6 +1,6 @@
 //! Calls of the paths that quorate adds to quorum's API.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::answers::Received;
 use crate::answers::own::GroupStatus;
@@ -13,15 +13,6 @@ impl Api {
     /// [`ApiError`].
     pub async fn status(&self, group: &str) -> Result<Received<GroupStatus>, ApiError> {
         self.get(&format!("/api/v1/group/{group}/status")).await
-    }
-
-    /// Removes the old blocks that the node no longer needs. Returns `{first}`, the first remaining
-    /// block.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn prune_group(&self, group: &str) -> Result<Value, ApiError> {
-        self.post(&format!("/api/v1/group/{group}/prune"), &json!({})).await
     }
 
     /// Reads a group endpoint that quorate adds to quorum's API: `status`, `views`, `genesis`,

@@ -1,9 +1,14 @@
 //! Calls of the paths that quorate shares with quorum.
 
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 
-use crate::answers::quorum::{ConsensusInfo, GroupInfo};
+use crate::answers::Received;
+use crate::answers::quorum::{
+    AcceptedTrx, Announced, Announcement, ChangeProof, ChangeProofs, ConsensusInfo, CreatedGroup,
+    GroupInfo, Groups, JoinedGroup, LeftGroup, PrunedGroup, SeedUrl, ShownBlock, ShownTrx,
+    StartedChange,
+};
 use crate::{Api, ApiError};
 
 /// The parameters of an `updconsensus` request.
@@ -31,46 +36,24 @@ pub struct ChangeOptions {
 }
 
 impl Api {
-    /// The node's groups, as JSON.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn groups_value(&self) -> Result<Value, ApiError> {
+    /// The groups of the node.
+    pub async fn groups(&self) -> Result<Received<Groups>, ApiError> {
         self.get("/api/v1/groups").await
     }
 
-    /// Groups of the node.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn groups(&self) -> Result<Vec<GroupInfo>, ApiError> {
-        #[derive(Deserialize)]
-        struct Groups {
-            groups: Option<Vec<GroupInfo>>,
-        }
-        let groups: Groups = self.get("/api/v1/groups").await?;
-        Ok(groups.groups.unwrap_or_default())
-    }
-
     /// One group of the node.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn group(&self, group: &str) -> Result<GroupInfo, ApiError> {
         self.get(&format!("/api/v1/group/{group}")).await
     }
 
-    /// Creates a public group: `{seed, group_id}`.
-    ///
-    /// # Errors
-    /// [`ApiError`].
+    /// Creates a public group.
     pub async fn create_group(
         &self,
         name: &str,
         app_key: &str,
         consensus: &str,
         chain_url: bool,
-    ) -> Result<Value, ApiError> {
+    ) -> Result<CreatedGroup, ApiError> {
         self.post(
             "/api/v1/group",
             &json!({
@@ -86,46 +69,37 @@ impl Api {
 
     /// Joins a group by its seed URL. With `from_checkpoint` the node downloads a state from the
     /// producers instead of all blocks.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn join_group(&self, seed: &str, from_checkpoint: bool) -> Result<Value, ApiError> {
-        let mut body = json!({ "seed": seed });
-        if from_checkpoint {
-            body["from_checkpoint"] = json!(true);
-        }
+    pub async fn join_group(
+        &self,
+        seed: &str,
+        from_checkpoint: bool,
+    ) -> Result<JoinedGroup, ApiError> {
+        let body = json!({ "seed": seed, "from_checkpoint": from_checkpoint });
         self.post("/api/v2/group/join", &body).await
     }
 
     /// Leaves a group.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn leave_group(&self, group: &str) -> Result<Value, ApiError> {
+    pub async fn leave_group(&self, group: &str) -> Result<LeftGroup, ApiError> {
         self.post("/api/v1/group/leave", &json!({ "group_id": group })).await
     }
 
     /// Removes the data of a group that was left.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn clear_group(&self, group: &str) -> Result<Value, ApiError> {
+    pub async fn clear_group(&self, group: &str) -> Result<LeftGroup, ApiError> {
         self.post("/api/v1/group/clear", &json!({ "group_id": group })).await
     }
 
-    /// Seed URL of a group: `{seed}`.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn seed(&self, group: &str, chain_url: bool) -> Result<Value, ApiError> {
+    /// Removes the old blocks that the node no longer needs.
+    pub async fn prune_group(&self, group: &str) -> Result<PrunedGroup, ApiError> {
+        self.post(&format!("/api/v1/group/{group}/prune"), &json!({})).await
+    }
+
+    /// Seed URL of a group.
+    pub async fn seed(&self, group: &str, chain_url: bool) -> Result<SeedUrl, ApiError> {
         self.get(&format!("/api/v1/group/{group}/seed?include_chain_url={chain_url}")).await
     }
 
     /// Posts an object and returns the id of its trx. A [`RawValue`](serde_json::value::RawValue) is posted
     /// exactly as written.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn post_content(
         &self,
         group: &str,
@@ -135,26 +109,19 @@ impl Api {
         struct Post<'a, T> {
             data: &'a T,
         }
-        #[derive(Deserialize)]
-        struct Posted {
-            trx_id: String,
-        }
         let path = format!("/api/v1/group/{group}/content");
-        let posted: Posted = self.post(&path, &Post { data }).await?;
+        let posted: AcceptedTrx = self.post(&path, &Post { data }).await?;
         Ok(posted.trx_id)
     }
 
-    /// Posts of a group, with their payloads in base64.
-    ///
-    /// # Errors
-    /// [`ApiError`].
+    /// Posts of a group, decrypted.
     pub async fn content(
         &self,
         group: &str,
         num: usize,
         reverse: bool,
         start: Option<&str>,
-    ) -> Result<Vec<Value>, ApiError> {
+    ) -> Result<Vec<ShownTrx>, ApiError> {
         let start = start.map(|trx| format!("&start_trx={trx}")).unwrap_or_default();
         let path = format!(
             "/app/api/v1/group/{group}/content?with_block=true&num={num}&reverse={reverse}{start}"
@@ -162,44 +129,36 @@ impl Api {
         self.get(&path).await
     }
 
-    /// A post with its payload in base64; `None` if the trx is no post.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn post_at(&self, group: &str, trx: &str) -> Result<Option<Value>, ApiError> {
+    /// A decrypted post; `None` if the trx is no post.
+    pub async fn post_at(&self, group: &str, trx: &str) -> Result<Option<ShownTrx>, ApiError> {
         let start = format!("num=1&include_start_trx=true&start_trx={trx}");
         let path = format!("/app/api/v1/group/{group}/content?{start}");
-        let posts: Vec<Value> = self.get(&path).await?;
-        Ok(posts.into_iter().find(|post| post["TrxId"] == trx))
+        let posts: Vec<ShownTrx> = self.get(&path).await?;
+        Ok(posts.into_iter().find(|post| post.trx.trx_id == trx))
     }
 
     /// An ordered trx; `None` if there is no such trx (yet).
-    ///
-    /// # Errors
-    /// [`ApiError`]; an unknown trx is not an error.
-    pub async fn trx(&self, group: &str, trx: &str) -> Result<Option<Value>, ApiError> {
+    pub async fn trx(&self, group: &str, trx: &str) -> Result<Option<ShownTrx>, ApiError> {
         known(self.get(&format!("/api/v1/trx/{group}/{trx}")).await)
     }
 
     /// A block; `None` if there is no such block (yet).
-    ///
-    /// # Errors
-    /// [`ApiError`]; an unknown block is not an error.
-    pub async fn block(&self, group: &str, block: u64) -> Result<Option<Value>, ApiError> {
+    pub async fn block(
+        &self,
+        group: &str,
+        block: u64,
+    ) -> Result<Option<Received<ShownBlock>>, ApiError> {
         known(self.get(&format!("/api/v1/block/{group}/{block}")).await)
     }
 
     /// Announces this node's member.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn announce(
         &self,
         group: &str,
         kind: &str,
         action: &str,
         memo: &str,
-    ) -> Result<Value, ApiError> {
+    ) -> Result<Announcement, ApiError> {
         self.post(
             "/api/v1/group/announce",
             &json!({ "group_id": group, "type": kind, "action": action, "memo": memo }),
@@ -208,66 +167,43 @@ impl Api {
     }
 
     /// Keys of the announced producers.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn announced_producers(&self, group: &str) -> Result<Vec<String>, ApiError> {
         self.announced(group, "producers").await
     }
 
     /// Keys of the announced users.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn announced_users(&self, group: &str) -> Result<Vec<String>, ApiError> {
         self.announced(group, "users").await
     }
 
     async fn announced(&self, group: &str, kind: &str) -> Result<Vec<String>, ApiError> {
-        let answer: Value = self.get(&format!("/api/v1/group/{group}/announced/{kind}")).await?;
-        let items = answer.get(kind).and_then(Value::as_array);
-        let key = |item: &Value| item["Content"]["SignPubkey"].as_str().map(str::to_owned);
-        Ok(items.into_iter().flatten().filter_map(key).collect())
-    }
-
-    /// A group's committee and progress, as JSON.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn consensus_value(&self, group: &str) -> Result<Value, ApiError> {
-        self.get(&format!("/api/v1/group/{group}/consensus/")).await
+        let path = format!("/api/v1/group/{group}/announced/{kind}");
+        let Announced { producers, users } = self.get(&path).await?;
+        let items = producers.or(users).into_iter().flatten();
+        Ok(items.filter_map(|item| Some(item.content?.sign_pubkey)).collect())
     }
 
     /// A group's committee and progress.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn consensus(&self, group: &str) -> Result<ConsensusInfo, ApiError> {
         self.get(&format!("/api/v1/group/{group}/consensus/")).await
     }
 
     /// Starts a consensus change with the default protocol and block format.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn change_consensus(
         &self,
         group: &str,
         change: &ConsensusChange,
-    ) -> Result<Value, ApiError> {
+    ) -> Result<StartedChange, ApiError> {
         self.change_consensus_on(group, change, &ChangeOptions::default()).await
     }
 
     /// Starts a consensus change with the protocol and block format of `terms`.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn change_consensus_on(
         &self,
         group: &str,
         change: &ConsensusChange,
         terms: &ChangeOptions,
-    ) -> Result<Value, ApiError> {
+    ) -> Result<StartedChange, ApiError> {
         self.post(
             "/api/v1/group/updconsensus",
             &json!({
@@ -284,17 +220,20 @@ impl Api {
         .await
     }
 
-    /// A proof by its request id, or `last`, or all of them (`history`).
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn proof(&self, group: &str, which: &str) -> Result<Value, ApiError> {
+    /// The result of a consensus change, by its request id or as the `last` one.
+    pub async fn proof(&self, group: &str, which: &str) -> Result<Received<ChangeProof>, ApiError> {
         self.get(&format!("/api/v1/group/{group}/consensus/proof/{which}")).await
+    }
+
+    /// The results of all consensus changes, by nonce.
+    pub async fn proofs(&self, group: &str) -> Result<Vec<ChangeProof>, ApiError> {
+        let path = format!("/api/v1/group/{group}/consensus/proof/history");
+        Ok(self.get::<ChangeProofs>(&path).await?.proofs)
     }
 }
 
 /// Turns the error `not_found` into `None`. An unknown group remains an error.
-fn known(result: Result<Value, ApiError>) -> Result<Option<Value>, ApiError> {
+fn known<T>(result: Result<T, ApiError>) -> Result<Option<T>, ApiError> {
     match result {
         Ok(value) => Ok(Some(value)),
         Err(ApiError::Refused { code, .. }) if code == "not_found" => Ok(None),

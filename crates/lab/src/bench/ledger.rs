@@ -354,9 +354,8 @@ async fn longest_pause(api: &Api, group: &str, within: std::ops::Range<u64>) -> 
     let mut block = head(api, group).await;
     let (mut longest, mut after) = (0, None);
     while block > 0 {
-        let found = api.block(group, block).await?.unwrap_or_default();
-        let time = found["TimeStamp"].as_str().and_then(|time| time.parse::<u64>().ok());
-        let Some(time) = time else { break };
+        let Some(found) = api.block(group, block).await? else { break };
+        let time = found.block.time_stamp.unsigned_abs();
         if let Some(after) = after.filter(|_| time < within.end) {
             longest = longest.max(after - time);
         }

@@ -8,6 +8,7 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::{Extension, Json};
 use quorate_client::answers::error::Cause;
+use quorate_client::answers::quorum::CreatedGroup;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::format::Format;
@@ -145,7 +146,7 @@ impl From<FollowError> for ApiError {
 }
 
 /// `POST /api/v1/group` with `consensus_type: "para"`.
-pub async fn found(ctx: &Context, input: &JsonInput) -> HandlerResult {
+pub async fn found(ctx: &Context, input: &JsonInput) -> Result<Json<CreatedGroup>, ApiError> {
     let main = input.text("main_group_id")?;
     if main.is_empty() {
         return Err(ApiError::invalid("a parallel chain belongs to a group: main_group_id")
@@ -163,8 +164,8 @@ pub async fn found(ctx: &Context, input: &JsonInput) -> HandlerResult {
         empty_block_interval: EMPTY_BLOCK_INTERVAL,
         ..ParallelItem::default()
     };
-    let trx_id = submit(&group, item).await?;
-    Ok(Json(json!({ "group_id": group.id(), "title": title.as_str(), "trx_id": trx_id })))
+    let (group_id, trx_id) = (group.id().to_string(), submit(&group, item).await?.to_string());
+    Ok(Json(CreatedGroup { group_id, title: title.to_string(), trx_id, seed: String::new() }))
 }
 
 /// The writes of an item to the maps of the main group.

@@ -10,10 +10,9 @@ use quorate_ledger::trx::TrxType;
 use quorate_node::groups::blocks::Group;
 use quorate_replica::blocks::api::Command;
 use quorate_replica::executor::users::{UserError, member};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::http::input::JsonInput;
-use crate::quorum::content::to_json;
 use crate::routes::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context, HandlerResult};
 
@@ -100,8 +99,7 @@ async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerRes
         return Err(not_private());
     }
     let users = group.read(|ledger| ledger.users()).await?;
-    let users: Result<Vec<Value>, ApiError> = users.iter().map(to_json).collect();
-    Ok(Json(json!({ "users": users? })))
+    Ok(Json(json!({ "users": users })))
 }
 
 /// The encryption keys of the members who can read new posts of a private group. `None` if the group

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use prost::Message as _;
 use quorate_client::answers::error::Cause;
+use quorate_client::answers::quorum::AcceptedTrx;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::format::Format;
 use quorate_ledger::proto::{TrxType, WritersItem};
@@ -90,7 +91,7 @@ async fn change(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
-) -> HandlerResult {
+) -> Result<Json<AcceptedTrx>, ApiError> {
     let (payload, group) = (item_of(&input)?.encode_to_vec(), ctx.group(&gid)?);
     let (_, view) = group.read(|ledger| ledger.committee()).await?;
     if view.format < Format::WITH_REFUSALS {

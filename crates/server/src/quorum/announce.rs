@@ -2,20 +2,23 @@
 
 use axum::Json;
 use axum::extract::{Path, State};
+use quorate_client::answers::quorum::{Announced, Announcement};
 use quorate_ledger::announce::MAX_MEMO;
 use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType};
 use quorate_node::groups::blocks::Group;
-use serde_json::{Value, json};
 
-use super::content::to_json;
+use crate::http::group::PathGroup;
 use crate::http::input::JsonInput;
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 pub const ACTIONS: &[&str] = &["add", "remove"];
 pub const TYPES: &[&str] = &["user", "producer"];
 
 /// `POST /api/v1/group/announce`
-pub async fn announce(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+pub async fn announce(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<Announcement>, ApiError> {
     let id = input.group_id()?;
     let action = input.one_of("action", ACTIONS)?;
     let kind = input.one_of("type", TYPES)?;
@@ -28,21 +31,21 @@ pub async fn announce(State(ctx): State<Context>, input: JsonInput) -> HandlerRe
     let action = if action == "add" { ActionType::Add } else { ActionType::Remove };
     let kind = if kind == "user" { AnnounceType::AsUser } else { AnnounceType::AsProducer };
     let (item, trx_id) = group.announce(action, kind, memo).await?;
-    Ok(Json(shown(&item, &json!(trx_id))))
+    Ok(Json(shown(item, trx_id.to_string())))
 }
 
 /// An announcement that was sent, as the answer shows it.
-pub fn shown(item: &AnnounceItem, trx_id: &Value) -> Value {
-    let content = item.content.clone().unwrap_or_default();
-    json!({
-        "group_id": item.group_id,
-        "sign_pubkey": content.sign_pubkey,
-        "encrypt_pubkey": content.encrypt_pubkey,
-        "type": AnnounceType::try_from(content.r#type).unwrap_or_default().as_str_name(),
-        "action": ActionType::try_from(item.action).unwrap_or_default().as_str_name(),
-        "sign": hex::encode(&item.signature),
-        "trx_id": trx_id,
-    })
+pub fn shown(item: AnnounceItem, trx_id: String) -> Announcement {
+    let content = item.content.unwrap_or_default();
+    Announcement {
+        group_id: item.group_id,
+        sign_pubkey: content.sign_pubkey,
+        encrypt_pubkey: content.encrypt_pubkey,
+        r#type: AnnounceType::try_from(content.r#type).unwrap_or_default().as_str_name().into(),
+        action: ActionType::try_from(item.action).unwrap_or_default().as_str_name().into(),
+        sign: hex::encode(&item.signature),
+        trx_id,
+    }
 }
 
 /// The announced members of a kind.
@@ -55,43 +58,38 @@ pub fn key_of(item: &AnnounceItem) -> &str {
     item.content.as_ref().map_or("", |content| content.sign_pubkey.as_str())
 }
 
-async fn list(ctx: &Context, gid: &str, kind: AnnounceType, key: Option<&str>) -> HandlerResult {
-    let group = ctx.group(gid)?;
-    let items = announced(&group, kind).await?;
-    let wanted = items.iter().filter(|item| key.is_none_or(|key| key_of(item) == key));
-    let list: Result<Vec<Value>, ApiError> = wanted.map(to_json).collect();
-    let list = list?;
-    if let Some(key) = key
-        && list.is_empty()
-    {
-        return Err(ApiError::missing(format!("{key} is not announced, not found")));
+type List = Result<Json<Announced>, ApiError>;
+
+async fn list(group: &Group, kind: AnnounceType, key: Option<&str>) -> List {
+    let mut items = announced(group, kind).await?;
+    if let Some(key) = key {
+        items.retain(|item| key_of(item) == key);
+        if items.is_empty() {
+            return Err(ApiError::missing(format!("{key} is not announced, not found")));
+        }
     }
-    let name = if kind == AnnounceType::AsProducer { "producers" } else { "users" };
-    Ok(Json(json!({ name: list })))
+    Ok(Json(match kind {
+        AnnounceType::AsProducer => Announced { producers: Some(items), users: None },
+        AnnounceType::AsUser => Announced { producers: None, users: Some(items) },
+    }))
 }
 
 /// `GET /api/v1/group/:gid/announced/producers`
-pub async fn producers(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    list(&ctx, &gid, AnnounceType::AsProducer, None).await
+pub async fn producers(PathGroup(group): PathGroup) -> List {
+    list(&group, AnnounceType::AsProducer, None).await
 }
 
 /// `GET /api/v1/group/:gid/announced/users`
-pub async fn users(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    list(&ctx, &gid, AnnounceType::AsUser, None).await
+pub async fn users(PathGroup(group): PathGroup) -> List {
+    list(&group, AnnounceType::AsUser, None).await
 }
 
 /// `GET /api/v1/group/:gid/announced/producer/:pubkey`
-pub async fn producer(
-    State(ctx): State<Context>,
-    Path((gid, key)): Path<(String, String)>,
-) -> HandlerResult {
-    list(&ctx, &gid, AnnounceType::AsProducer, Some(&key)).await
+pub async fn producer(PathGroup(group): PathGroup, Path((_, key)): Path<(String, String)>) -> List {
+    list(&group, AnnounceType::AsProducer, Some(&key)).await
 }
 
 /// `GET /api/v1/group/:gid/announced/user/:pubkey`
-pub async fn user(
-    State(ctx): State<Context>,
-    Path((gid, key)): Path<(String, String)>,
-) -> HandlerResult {
-    list(&ctx, &gid, AnnounceType::AsUser, Some(&key)).await
+pub async fn user(PathGroup(group): PathGroup, Path((_, key)): Path<(String, String)>) -> List {
+    list(&group, AnnounceType::AsUser, Some(&key)).await
 }

@@ -3,6 +3,9 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use prost::Message as _;
+use quorate_client::answers::quorum::{
+    AppSetting, AppSettingName, AuthMode, ListedSender, SignedSetting,
+};
 use quorate_ledger::proto::{
     ActionType, AppConfigItem, AppConfigType, ChainConfigItem, ChainConfigType,
     ChainSendTrxRuleListItem, SetTrxAuthModeItem, TrxAuthMode,
@@ -12,10 +15,10 @@ use quorate_node::clock::now_ns;
 use quorate_node::config::text;
 use quorate_replica::blocks::api::Command;
 use quorate_replica::executor::{ListEntry, configurable, sign_app_config, sign_chain_config};
-use serde_json::{Value, json};
 
+use crate::http::group::PathGroup;
 use crate::http::input::JsonInput;
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 fn trx_type(text: &str) -> Result<TrxType, ApiError> {
     let kind = TrxType::from_str_name(&text.to_ascii_uppercase());
@@ -58,7 +61,10 @@ fn mode_rule(input: &JsonInput) -> Result<Vec<u8>, ApiError> {
 pub const CHAIN_TYPES: &[&str] = &["set_trx_auth_mode", "upd_alw_list", "upd_dny_list"];
 
 /// `POST /api/v1/group/chainconfig`
-pub async fn chain(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+pub async fn chain(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<SignedSetting>, ApiError> {
     let id = input.group_id()?;
     let kind = input.one_of("type", CHAIN_TYPES)?;
     let config = input.nested("config")?;
@@ -84,59 +90,50 @@ pub async fn chain(State(ctx): State<Context>, input: JsonInput) -> HandlerResul
     let trx_id = group
         .order(Command::Submit { kind: TrxType::ChainConfig, payload: item.encode_to_vec() })
         .await?;
-    Ok(Json(json!({
-        "group_id": id,
-        "owner_pubkey": item.owner_pubkey,
-        "signature": item.owner_signature,
-        "trx_id": trx_id,
-    })))
+    Ok(Json(SignedSetting {
+        group_id: item.group_id,
+        owner_pubkey: Some(item.owner_pubkey),
+        signature: item.owner_signature,
+        trx_id: trx_id.to_string(),
+    }))
 }
 
 /// `GET /api/v1/group/:gid/trx/auth/:trx_type`
 pub async fn auth_mode(
-    State(ctx): State<Context>,
-    Path((gid, kind)): Path<(String, String)>,
-) -> HandlerResult {
-    let group = ctx.group(&gid)?;
+    PathGroup(group): PathGroup,
+    Path((_, kind)): Path<(String, String)>,
+) -> Result<Json<AuthMode>, ApiError> {
     let kind = trx_type(&kind)?;
     let mode = group.read(|ledger| ledger.chain_config()).await?.mode(kind);
-    Ok(Json(json!({ "TrxType": kind.as_str_name(), "AuthType": mode.as_str_name() })))
+    Ok(Json(AuthMode { trx_type: kind.as_str_name().into(), auth_type: mode.as_str_name().into() }))
 }
 
-fn list_json(list: &[ListEntry]) -> Value {
-    if list.is_empty() {
-        return Value::Null;
-    }
-    let entry = |entry: &ListEntry| {
-        let types: Vec<&str> = entry
-            .rule
-            .r#type
-            .iter()
-            .filter_map(|kind| TrxType::try_from(*kind).ok())
-            .map(TrxType::as_str_name)
-            .collect();
-        json!({
-            "Pubkey": entry.rule.pubkey,
-            "TrxType": types,
-            "GroupOwnerPubkey": entry.item.owner_pubkey,
-            "GroupOwnerSign": entry.item.owner_signature,
-            "TimeStamp": entry.item.time_stamp,
-            "Memo": entry.item.memo,
-        })
+/// As in quorum, an empty list is null.
+type Senders = Json<Option<Vec<ListedSender>>>;
+
+fn senders(list: &[ListEntry]) -> Senders {
+    let sender = |ListEntry { rule, item, .. }: &ListEntry| {
+        let types = rule.r#type.iter().filter_map(|kind| TrxType::try_from(*kind).ok());
+        ListedSender {
+            pubkey: rule.pubkey.clone(),
+            trx_type: types.map(|kind| kind.as_str_name().into()).collect(),
+            group_owner_pubkey: item.owner_pubkey.clone(),
+            group_owner_sign: item.owner_signature.clone(),
+            time_stamp: item.time_stamp,
+            memo: item.memo.clone(),
+        }
     };
-    Value::Array(list.iter().map(entry).collect())
+    Json((!list.is_empty()).then(|| list.iter().map(sender).collect()))
 }
 
 /// `GET /api/v1/group/:gid/trx/allowlist`
-pub async fn allow_list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let group = ctx.group(&gid)?;
-    Ok(Json(list_json(&group.read(|ledger| ledger.chain_config()).await?.allow)))
+pub async fn allow_list(PathGroup(group): PathGroup) -> Result<Senders, ApiError> {
+    Ok(senders(&group.read(|ledger| ledger.chain_config()).await?.allow))
 }
 
 /// `GET /api/v1/group/:gid/trx/denylist`
-pub async fn deny_list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let group = ctx.group(&gid)?;
-    Ok(Json(list_json(&group.read(|ledger| ledger.chain_config()).await?.deny)))
+pub async fn deny_list(PathGroup(group): PathGroup) -> Result<Senders, ApiError> {
+    Ok(senders(&group.read(|ledger| ledger.chain_config()).await?.deny))
 }
 
 /// Whether a text is a value of this type, in a spelling that Go accepts.
@@ -153,7 +150,10 @@ pub const APP_ACTIONS: &[&str] = &["add", "del", "remove"];
 pub const APP_TYPES: &[&str] = &["int", "bool", "string"];
 
 /// `POST /api/v1/group/appconfig`
-pub async fn app(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+pub async fn app(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<SignedSetting>, ApiError> {
     let id = input.group_id()?;
     let action = match input.one_of("action", APP_ACTIONS)?.as_str() {
         "add" => ActionType::Add,
@@ -194,39 +194,30 @@ pub async fn app(State(ctx): State<Context>, input: JsonInput) -> HandlerResult 
     let trx_id = group
         .order(Command::Submit { kind: TrxType::AppConfig, payload: item.encode_to_vec() })
         .await?;
-    Ok(Json(json!({ "group_id": id, "signature": item.owner_sign, "trx_id": trx_id })))
+    let (group_id, signature) = (item.group_id, item.owner_sign);
+    Ok(Json(SignedSetting { group_id, owner_pubkey: None, signature, trx_id: trx_id.to_string() }))
 }
 
-fn type_name(item: &AppConfigItem) -> &'static str {
-    AppConfigType::try_from(item.r#type).map_or("STRING", AppConfigType::as_str_name)
+fn type_name(item: &AppConfigItem) -> String {
+    AppConfigType::try_from(item.r#type).map_or("STRING", AppConfigType::as_str_name).into()
 }
 
 /// `GET /api/v1/group/:gid/appconfig/keylist`
-pub async fn app_keys(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let group = ctx.group(&gid)?;
+pub async fn app_keys(PathGroup(group): PathGroup) -> Result<Json<Vec<AppSettingName>>, ApiError> {
     let items = group.read(|ledger| ledger.app_config()).await?;
-    let entry = |item: &AppConfigItem| json!({ "Name": item.name, "Type": type_name(item) });
-    Ok(Json(Value::Array(items.iter().map(entry).collect())))
+    let name = |item: AppConfigItem| AppSettingName { r#type: type_name(&item), name: item.name };
+    Ok(Json(items.into_iter().map(name).collect()))
 }
 
 /// `GET /api/v1/group/:gid/appconfig/:key`
 pub async fn app_value(
-    State(ctx): State<Context>,
-    Path((gid, key)): Path<(String, String)>,
-) -> HandlerResult {
-    let group = ctx.group(&gid)?;
+    PathGroup(group): PathGroup,
+    Path((_, key)): Path<(String, String)>,
+) -> Result<Json<AppSetting>, ApiError> {
     let items = group.read(|ledger| ledger.app_config()).await?;
-    let item = items
-        .iter()
-        .find(|item| item.name == key)
-        .ok_or_else(|| ApiError::missing(format!("app config key {key} not found")))?;
-    Ok(Json(json!({
-        "Name": item.name,
-        "Type": type_name(item),
-        "Value": item.value,
-        "OwnerPubkey": item.owner_pubkey,
-        "OwnerSign": item.owner_sign,
-        "Memo": item.memo,
-        "TimeStamp": item.time_stamp,
-    })))
+    let item = items.into_iter().find(|item| item.name == key);
+    let item = item.ok_or_else(|| ApiError::missing(format!("app config key {key} not found")))?;
+    let r#type = type_name(&item);
+    let AppConfigItem { name, value, owner_pubkey, owner_sign, memo, time_stamp, .. } = item;
+    Ok(Json(AppSetting { name, r#type, value, owner_pubkey, owner_sign, memo, time_stamp }))
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use axum::Json;
 use axum::extract::{Path, State};
 use quorate_client::answers::error::Cause;
+use quorate_client::answers::quorum::{ChangeProof, ChangeProofs, ConsensusInfo, StartedChange};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::change::{ChangeResult, Contract, MAX_NUMBER, MAX_TICK_COUNT, MAX_TICK_MS};
 use quorate_ledger::format::Format;
@@ -14,12 +15,11 @@ use quorate_node::groups::blocks::Group;
 use quorate_replica::blocks::api::{Command, CommandError};
 use quorate_replica::blocks::change::answers::{Answers, answers};
 use quorate_replica::executor;
-use serde_json::{Value, json};
 
 use super::announce::{announced, key_of};
-use super::content::to_json;
+use crate::http::group::PathGroup;
 use crate::http::input::JsonInput;
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// Shortest agreement tick, in milliseconds.
 const MIN_AGREEMENT_TICK: u64 = 1000;
@@ -29,7 +29,10 @@ const MIN_AGREEMENT_COUNT: u64 = 10;
 const MIN_EPOCH_TICK: u64 = 500;
 
 /// `POST /api/v1/group/updconsensus`. The checks and their order are those of quorum.
-pub async fn update(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+pub async fn update(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<StartedChange>, ApiError> {
     let id = input.group_id()?;
     let start_from_epoch = input.required_number("start_from_epoch")?;
     let trx_epoch_tick = input.required_number("trx_epoch_tick")?;
@@ -74,15 +77,15 @@ pub async fn update(State(ctx): State<Context>, input: JsonInput) -> HandlerResu
         contract,
     };
     let trx_id = group.order(command).await?;
-    Ok(Json(json!({
-        "group_id": id,
-        "failable_producers": (names.len() - 1) / 3,
-        "Producers": names,
-        "start_from_epoch": start_from_epoch,
-        "trx_epoch_tick": trx_epoch_tick,
-        "trx_id": trx_id,
-        "memo": memo,
-    })))
+    Ok(Json(StartedChange {
+        group_id: id.to_string(),
+        failable_producers: (names.len() - 1) / 3,
+        producers: names,
+        start_from_epoch,
+        trx_epoch_tick,
+        trx_id: trx_id.to_string(),
+        memo,
+    }))
 }
 
 /// The protocol and the format of blocks that the caller asks for. Both may be missing.
@@ -135,82 +138,62 @@ async fn producers(group: &Group, names: &[String]) -> Result<Vec<MemberPublicKe
 }
 
 /// `GET /api/v1/group/:gid/consensus`
-pub async fn info(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let group = ctx.group(&gid)?;
+pub async fn info(PathGroup(group): PathGroup) -> Result<Json<ConsensusInfo>, ApiError> {
     let info = group.read(|ledger| ledger.consensus()).await?;
-    Ok(Json(json!({
-        "producers": to_json(&info.producers)?,
-        "trx_epoch_interval": info.view.interval_ms,
-        "proof_req_id": info.proof_req_id,
-        "curr_epoch": info.status.epoch,
-        "curr_block_id": info.status.head,
-        "last_update": info.status.last_update,
-    })))
+    Ok(Json(ConsensusInfo {
+        producers: info.producers,
+        trx_epoch_interval: info.view.interval_ms,
+        proof_req_id: info.proof_req_id,
+        curr_epoch: info.status.epoch.0,
+        curr_block_id: info.status.head.0,
+        last_update: info.status.last_update,
+    }))
 }
 
-async fn proofs(ctx: &Context, gid: &str) -> Result<Vec<ChangeConsensusResultBundle>, ApiError> {
-    let group = ctx.group(gid)?;
-    Ok(group.read(|ledger| ledger.proofs()).await?)
-}
-
-fn result_of(proof: &ChangeConsensusResultBundle) -> &'static str {
-    let result = ChangeConsensusResult::try_from(proof.result);
-    result.map_or("FAILED", |result| ChangeResult::from(result).as_str())
-}
-
-/// A proof as `last` and `history` show it. One without success also names the participants that did not
+/// A proof without the signed answers. One without success also names the participants that did not
 /// answer, if its owner has recorded them.
-fn proof_json(proof: &ChangeConsensusResultBundle) -> Result<Value, ApiError> {
-    let mut shown = json!({
-        "result": result_of(proof),
-        "req": to_json(&proof.req)?,
-        "repononsed_producer": proof.responsed_producers,
-    });
-    if result_of(proof) != ChangeResult::Success.as_str()
+fn shown(proof: &ChangeConsensusResultBundle) -> ChangeProof {
+    let result = ChangeConsensusResult::try_from(proof.result);
+    let mut shown = ChangeProof {
+        result: result.map_or("FAILED", |result| ChangeResult::from(result).as_str()).into(),
+        req: proof.req.clone(),
+        repononsed_producer: proof.responsed_producers.clone(),
+        ..ChangeProof::default()
+    };
+    if !shown.is_success()
         && let Some(Answers { answered, missing }) = answers(proof)
     {
-        shown["repononsed_producer"] = json!(answered);
-        shown["missing_producer"] = json!(missing);
+        (shown.repononsed_producer, shown.missing_producer) = (answered, Some(missing));
     }
-    Ok(shown)
+    shown
 }
 
 /// `GET /api/v1/group/:gid/consensus/proof/last`
-pub async fn last(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let proofs = proofs(&ctx, &gid).await?;
-    let last = proofs.last().ok_or_else(|| ApiError::missing("proof not found"))?;
-    Ok(Json(proof_json(last)?))
+pub async fn last(PathGroup(group): PathGroup) -> Result<Json<ChangeProof>, ApiError> {
+    let proofs = group.read(|ledger| ledger.proofs()).await?;
+    Ok(Json(shown(proofs.last().ok_or_else(|| ApiError::missing("proof not found"))?)))
 }
 
 /// `GET /api/v1/group/:gid/consensus/proof/history`
-pub async fn history(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let group = ctx.group(&gid)?;
+pub async fn history(PathGroup(group): PathGroup) -> Result<Json<ChangeProofs>, ApiError> {
     let proofs: Vec<_> =
         group.read(|ledger| Ok(executor::proofs(ledger.state()?).collect())).await?;
-    let mut list = Vec::new();
-    for (_, proof) in proofs {
-        let mut shown = proof_json(&proof.bundle)?;
-        // The view chain has the trxs of the successful changes.
-        if result_of(&proof.bundle) != ChangeResult::Success.as_str() {
-            shown["trx_id"] = json!(proof.trx_id);
-        }
-        list.push(shown);
-    }
-    Ok(Json(json!({ "proofs": list })))
+    let proofs = proofs.into_iter().map(|(_, proof)| {
+        let shown = shown(&proof.bundle);
+        ChangeProof { trx_id: (!shown.is_success()).then_some(proof.trx_id), ..shown }
+    });
+    Ok(Json(ChangeProofs { proofs: proofs.collect() }))
 }
 
 /// `GET /api/v1/group/:gid/consensus/proof/:req_id`
 pub async fn by_request(
-    State(ctx): State<Context>,
-    Path((gid, req_id)): Path<(String, String)>,
-) -> HandlerResult {
-    let proofs = proofs(&ctx, &gid).await?;
-    let is_it = |proof: &&ChangeConsensusResultBundle| {
-        proof.req.as_ref().is_some_and(|req| req.req_id == req_id)
-    };
-    let proof = proofs.iter().find(is_it).ok_or_else(|| ApiError::missing("req_id not found"))?;
-    let mut shown = proof_json(proof)?;
-    shown["resps"] = to_json(&proof.resps)?;
-    shown["responsed_producer"] = shown["repononsed_producer"].clone();
-    Ok(Json(shown))
+    PathGroup(group): PathGroup,
+    Path((_, req_id)): Path<(String, String)>,
+) -> Result<Json<ChangeProof>, ApiError> {
+    let mut proofs = group.read(|ledger| ledger.proofs()).await?.into_iter();
+    let proof = proofs.find(|proof| proof.req.as_ref().is_some_and(|req| req.req_id == req_id));
+    let proof = proof.ok_or_else(|| ApiError::missing("req_id not found"))?;
+    let shown = shown(&proof);
+    let responsed_producer = Some(shown.repononsed_producer.clone());
+    Ok(Json(ChangeProof { resps: Some(proof.resps), responsed_producer, ..shown }))
 }

@@ -7,16 +7,16 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
+use quorate_client::answers::quorum::{AcceptedTrx, ShownTrx};
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::post::Opener;
 use quorate_ledger::proto::{Trx, TrxType};
-use quorate_ledger::result::TrxResult;
 use quorate_node::groups::AskError;
 use quorate_node::groups::blocks::Group;
 use quorate_node::kv::idempotency;
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::blocks::query::search::{FoundPost, SearchCriteria};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::http::access::{Authorization, members};
 use crate::http::error::OPEN;
@@ -130,8 +130,8 @@ fn without_spaces_and_escapes(json: &str) -> String {
 }
 
 /// The answer to a trx that will be ordered.
-pub fn accepted(trx_id: TrxId) -> Json<Value> {
-    Json(json!({ "trx_id": trx_id }))
+pub fn accepted(trx_id: TrxId) -> Json<AcceptedTrx> {
+    Json(AcceptedTrx { trx_id: trx_id.to_string() })
 }
 
 /// Reads the parameters of a content query.
@@ -163,45 +163,14 @@ pub async fn list(
     let group = ctx.group(&gid)?;
     // Clients of quorum may parse a post as a protobuf message, which has no such field.
     let with_block = params.flag("with_block", false)?;
-    let show = move |block: BlockId, post: FoundPost| {
-        let mut post = plain(post)?;
-        if with_block {
-            post["BlockId"] = json!(block);
-        }
-        Ok(post)
+    let show = move |block: BlockId, (trx, content): FoundPost| ShownTrx {
+        unreadable: content.is_none(),
+        // Clients read `Data` as a JSON object, so a post that this node cannot read has an empty one.
+        trx: Trx { data: content.unwrap_or_else(|| b"{}".to_vec()), ..trx },
+        result: None,
+        block_id: with_block.then_some(block.0),
     };
     ctx.searches.pages(&group, &params)?.answer(show).await
-}
-
-/// A post with its content. Clients read `Data` as a JSON object, so a post that this node cannot
-/// read has an empty one, and a member that says so.
-fn plain((trx, content): FoundPost) -> Result<Value, ApiError> {
-    let is_readable = content.is_some();
-    let data = content.unwrap_or_else(|| b"{}".to_vec());
-    let mut post = trx_json(&Trx { data, ..trx })?;
-    if !is_readable {
-        post["Unreadable"] = true.into();
-    }
-    Ok(post)
-}
-
-/// A trx as the API writes it.
-pub fn trx_json(trx: &Trx) -> Result<Value, ApiError> {
-    to_json(trx)
-}
-
-/// A trx of a block. One that has had no effect also has its `Result`.
-pub fn ordered_json(trx: &Trx, result: Option<TrxResult>) -> Result<Value, ApiError> {
-    let mut value = trx_json(trx)?;
-    if let Some(result) = result.filter(|result| *result != TrxResult::Done) {
-        value["Result"] = to_json(&result)?;
-    }
-    Ok(value)
-}
-
-/// A message as the API writes it.
-pub fn to_json(message: &impl serde::Serialize) -> Result<Value, ApiError> {
-    serde_json::to_value(message).map_err(|error| ApiError::internal(error.to_string()))
 }
 
 #[cfg(test)]

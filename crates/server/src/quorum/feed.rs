@@ -9,12 +9,13 @@ use std::sync::Arc;
 
 use axum::extract::ws::Utf8Bytes;
 use parking_lot::Mutex;
+use quorate_client::answers::quorum::ShownTrx;
+use quorate_ledger::proto::Trx;
 use quorate_node::groups::blocks::Committed;
 use quorate_p2p::budget::{ByteBudget, Purpose, Share};
 use tokio::sync::broadcast::{self, error::RecvError};
 use tokio::sync::{Semaphore, watch};
 
-use super::content::ordered_json;
 use crate::limits::MIN_FEED_BYTES;
 
 /// The trxs of one block, one text each.
@@ -157,10 +158,11 @@ impl Feed {
 }
 
 fn texts(committed: &Committed) -> Option<Vec<Utf8Bytes>> {
-    let trxs = committed.block.trxs.iter().enumerate();
-    let result = |place: usize| committed.block.results.get(place).copied();
-    trxs.map(|(place, trx)| Some(ordered_json(trx, result(place)).ok()?.to_string().into()))
-        .collect()
+    let text = |(place, trx): (usize, &Trx)| {
+        let shown = ShownTrx::new(trx.clone(), committed.block.results.get(place).copied());
+        serde_json::to_string(&shown).ok().map(Utf8Bytes::from)
+    };
+    committed.block.trxs.iter().enumerate().map(text).collect()
 }
 
 /// A place in a [`Feed`].

@@ -2,6 +2,9 @@
 
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
+use quorate_client::answers::quorum::{
+    CreatedGroup, GroupInfo, Groups, JoinedGroup, LeftGroup, PrunedGroup, SeedUrl, UnopenedGroup,
+};
 use quorate_ledger::format::Format;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::GroupId;
@@ -10,7 +13,7 @@ use quorate_node::groups::Unopened;
 use quorate_node::groups::parallel::PruneError;
 use quorate_node::node::{Hosted, NewGroup, Node, NodeError};
 use quorate_node::tokens::Role;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::http::access::Authorization;
 use crate::http::input::{JsonInput, Params};
@@ -25,7 +28,7 @@ pub async fn create(
     State(ctx): State<Context>,
     Extension(pass): Extension<Authorization>,
     input: JsonInput,
-) -> HandlerResult {
+) -> Result<Json<CreatedGroup>, ApiError> {
     if input.text("consensus_type")? == "para" {
         // This founds a chain as `POST /api/v1/group/:gid/parallel` does, so it needs the same role.
         if let Some(grant) = pass.grant().filter(|grant| grant.claims.role != Role::Chain) {
@@ -52,7 +55,7 @@ pub async fn create(
     let new = NewGroup { name, app_key, encryption, consensus, format };
     let group = ctx.node.create_group(new).await?;
     let seed = ctx.node.seed(&group, with_url, pass.grant())?;
-    Ok(Json(json!({ "seed": seed, "group_id": group.id() })))
+    Ok(Json(CreatedGroup { seed, group_id: group.id().to_string(), ..CreatedGroup::default() }))
 }
 
 /// The block format for the genesis request. The request names none for the protocol's first format, as
@@ -76,7 +79,10 @@ fn genesis_format(input: &JsonInput, protocol: Protocol) -> Result<Option<Format
 }
 
 /// `POST /api/v2/group/join`
-pub async fn join(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+pub async fn join(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<JoinedGroup>, ApiError> {
     let seed = input.required_text("seed")?;
     let from_checkpoint = input.flag("from_checkpoint", false)?;
     let group = if input.flag("take_over", false)? {
@@ -89,36 +95,45 @@ pub async fn join(State(ctx): State<Context>, input: JsonInput) -> HandlerResult
     let user = keys.member.public();
     let encrypt = keys.encrypt.public().to_string();
     let signature = keys.member.sign(&descriptor.join_digest(&user, &encrypt));
-    Ok(Json(json!({
-        "group_id": descriptor.id,
-        "group_name": descriptor.name,
-        "owner_pubkey": descriptor.owner,
-        "user_pubkey": user,
-        "user_encryptpubkey": encrypt,
-        "consensus_type": descriptor.consensus.name(),
-        "encryption_type": descriptor.encryption.name(),
-        "cipher_key": descriptor.cipher_key.to_string(),
-        "app_key": descriptor.app_key,
-        "signature": hex::encode(signature.0),
-    })))
+    Ok(Json(JoinedGroup {
+        group_id: descriptor.id.to_string(),
+        group_name: descriptor.name.clone(),
+        owner_pubkey: descriptor.owner.to_string(),
+        user_pubkey: user.to_string(),
+        user_encryptpubkey: encrypt,
+        consensus_type: descriptor.consensus.name().into(),
+        encryption_type: descriptor.encryption.name().into(),
+        cipher_key: descriptor.cipher_key.to_string(),
+        app_key: descriptor.app_key.clone(),
+        signature: hex::encode(signature.0),
+    }))
 }
 
 /// `POST /api/v1/group/leave`
-pub async fn leave(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+pub async fn leave(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<LeftGroup>, ApiError> {
     let id = input.group_id()?;
     ctx.node.leave_group(id).await?;
-    Ok(Json(json!({ "group_id": id })))
+    Ok(Json(LeftGroup { group_id: id.to_string() }))
 }
 
 /// `POST /api/v1/group/clear`
-pub async fn clear(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+pub async fn clear(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<LeftGroup>, ApiError> {
     let id = input.group_id()?;
     ctx.node.clear_group(id).await?;
-    Ok(Json(json!({ "group_id": id })))
+    Ok(Json(LeftGroup { group_id: id.to_string() }))
 }
 
 /// `POST /api/v1/group/:gid/prune`
-pub async fn prune(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+pub async fn prune(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+) -> Result<Json<PrunedGroup>, ApiError> {
     let group = ctx.group(&gid)?;
     let removable = ctx.node.archive().removable(group.id(), group.live().status.first).await;
     let up_to = removable.map_err(|error| {
@@ -126,7 +141,7 @@ pub async fn prune(State(ctx): State<Context>, Path(gid): Path<String>) -> Handl
             .hint("nothing was removed: the archive must have the blocks first; mend it, or change archive.to")
     })?;
     match ctx.node.parallel().prune(group.id(), up_to).await {
-        Ok(first) => Ok(Json(json!({ "group_id": group.id(), "first": first }))),
+        Ok(first) => Ok(Json(PrunedGroup { group_id: group.id().to_string(), first: first.0 })),
         Err(PruneError::Group(error)) => Err(error.into()),
         Err(error @ PruneError::Archive { .. }) => Err(ApiError::invalid(error.to_string())),
         Err(error @ PruneError::Chain(..)) => Err(ApiError::invalid(error.to_string())
@@ -135,7 +150,7 @@ pub async fn prune(State(ctx): State<Context>, Path(gid): Path<String>) -> Handl
 }
 
 /// What the API shows of a group.
-fn info(ctx: &Context, pass: &Authorization, group: &Hosted) -> Value {
+fn info(ctx: &Context, pass: &Authorization, group: &Hosted) -> GroupInfo {
     let descriptor = group.descriptor();
     let user = group.keys().member.public();
     let (head, last_update, syncing) = match group {
@@ -148,27 +163,24 @@ fn info(ctx: &Context, pass: &Authorization, group: &Hosted) -> Value {
             (live.committed().seqno, live.updated_ns, live.status.joining)
         }
     };
-    let syncer = if syncing { "SYNCING" } else { "IDLE" };
-    let peers = ctx.node.network().group_peers(group.id());
-    let peers: Vec<String> = peers.iter().map(ToString::to_string).collect();
     let key =
         if pass.sees_key(group.id()) { descriptor.cipher_key.to_string() } else { String::new() };
-    json!({
-        "group_id": descriptor.id,
-        "group_name": descriptor.name,
-        "owner_pubkey": descriptor.owner,
-        "user_pubkey": user,
-        "user_eth_addr": user.eth_address(),
-        "consensus_type": descriptor.consensus.name().to_uppercase(),
-        "encryption_type": descriptor.encryption.name().to_uppercase(),
-        "cipher_key": key,
-        "app_key": descriptor.app_key,
-        "currt_top_block": head,
-        "last_updated": last_update,
-        "rex_syncer_status": syncer,
-        "rex_Syncer_result": null,
-        "peers": peers,
-    })
+    GroupInfo {
+        group_id: descriptor.id.to_string(),
+        group_name: descriptor.name.clone(),
+        owner_pubkey: descriptor.owner.to_string(),
+        user_pubkey: user.to_string(),
+        user_eth_addr: user.eth_address(),
+        consensus_type: descriptor.consensus.name().to_uppercase(),
+        encryption_type: descriptor.encryption.name().to_uppercase(),
+        cipher_key: key,
+        app_key: descriptor.app_key.clone(),
+        currt_top_block: head,
+        last_updated: last_update,
+        rex_syncer_status: if syncing { "SYNCING" } else { "IDLE" }.into(),
+        rex_syncer_result: Value::Null,
+        peers: ctx.node.network().group_peers(group.id()).iter().map(ToString::to_string).collect(),
+    }
 }
 
 /// The error for a group that cannot be used, because this node is no member of it or could not
@@ -184,32 +196,25 @@ pub fn not_there(node: &Node, id: GroupId) -> ApiError {
 pub async fn list(
     State(ctx): State<Context>,
     Extension(pass): Extension<Authorization>,
-) -> HandlerResult {
+) -> Result<Json<Groups>, ApiError> {
     let mut groups = ctx.node.groups();
     groups.retain(|group| pass.sees(group.id()));
     let key = |descriptor: &GroupDescriptor| (descriptor.name.clone(), descriptor.id);
     groups.sort_by_key(|group| key(group.descriptor()));
-    let list: Vec<Value> = groups.iter().map(|group| info(&ctx, &pass, group)).collect();
-    let mut shown = json!({ "groups": list });
-    let mut unopened = ctx.node.all_unopened();
-    unopened.retain(|group| pass.sees(group.id));
-    if !unopened.is_empty() {
-        shown["unopened"] = unopened.iter().map(unopened_info).collect();
-    }
-    Ok(Json(shown))
+    let groups = groups.iter().map(|group| info(&ctx, &pass, group)).collect();
+    let unopened = ctx.node.all_unopened().into_iter().filter(|group| pass.sees(group.id));
+    Ok(Json(Groups { groups, unopened: unopened.map(unopened_info).collect() }))
 }
 
-/// What the API shows of a group that could not be opened. Its name and kind are null if its descriptor
-/// cannot be read.
-fn unopened_info(group: &Unopened) -> Value {
+fn unopened_info(group: Unopened) -> UnopenedGroup {
     let descriptor = group.descriptor.as_ref();
-    json!({
-        "group_id": group.id,
-        "group_name": descriptor.map(|group| &group.name),
-        "consensus_type": descriptor.map(|group| group.consensus.name().to_uppercase()),
-        "state": if group.tried_again { "WAITING" } else { "FAILED" },
-        "reason": group.reason,
-    })
+    UnopenedGroup {
+        group_id: group.id.to_string(),
+        group_name: descriptor.map(|group| group.name.clone()),
+        consensus_type: descriptor.map(|group| group.consensus.name().to_uppercase()),
+        state: if group.tried_again { "WAITING" } else { "FAILED" }.into(),
+        reason: group.reason,
+    }
 }
 
 /// `GET /api/v1/group/:gid`
@@ -217,7 +222,7 @@ pub async fn one(
     State(ctx): State<Context>,
     Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
-) -> HandlerResult {
+) -> Result<Json<GroupInfo>, ApiError> {
     let group = ctx.hosted(&gid)?;
     Ok(Json(info(&ctx, &pass, &group)))
 }
@@ -228,10 +233,10 @@ pub async fn seed(
     Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     params: Params,
-) -> HandlerResult {
+) -> Result<Json<SeedUrl>, ApiError> {
     let group = ctx.hosted(&gid)?;
     let with_url = params.flag("include_chain_url", true)?;
-    Ok(Json(json!({ "seed": ctx.node.seed(&group, with_url, pass.grant())? })))
+    Ok(Json(SeedUrl { seed: ctx.node.seed(&group, with_url, pass.grant())? }))
 }
 
 /// `POST /api/v1/group/:gid/startsync`

@@ -2,13 +2,13 @@
 
 use axum::Json;
 use axum::extract::State;
+use quorate_client::answers::quorum::SignedEthereumTx;
 use quorate_crypto::ethereum::{Address, Transaction};
 use quorate_ledger::ids::GroupId;
-use serde_json::json;
 
 use crate::http::input::JsonInput;
 use crate::routes::{Endpoint, endpoint, may, must};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -40,7 +40,10 @@ fn amount(input: &JsonInput, name: &str) -> Result<u128, ApiError> {
 }
 
 /// `POST /api/v1/keystore/signtx`
-async fn sign(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+async fn sign(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<SignedEthereumTx>, ApiError> {
     let alias = input.text("keyalias")?;
     let name = if alias.is_empty() { input.text("keyname")? } else { alias };
     let to = input.required_text("to")?;
@@ -69,5 +72,5 @@ async fn sign(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
     let signed = transaction.sign(&group.keys().member);
     let Transaction { nonce, value, chain_id, .. } = transaction;
     tracing::info!(key = %group.id(), nonce, value, chain_id, "signed an Ethereum transaction");
-    Ok(Json(json!({ "data": format!("0x{}", hex::encode(signed)) })))
+    Ok(Json(SignedEthereumTx { data: format!("0x{}", hex::encode(signed)) }))
 }

@@ -9,6 +9,9 @@ use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
+use quorate_client::answers::quorum::{
+    AcceptedTrx, Announcement, EncryptionKeys, ShownTrx, SignedGroupInfo,
+};
 use quorate_crypto::hash::Hasher;
 use quorate_ledger::proto::{AnnounceItem, AnnounceType, Trx};
 use quorate_ledger::trx::{TrxType, decrypt_payload};
@@ -17,10 +20,11 @@ use quorate_node::node::NodeError;
 use serde_json::{Value, json};
 
 use super::announce::{announced, shown};
-use super::content::{accepted, trx_json};
+use super::content::accepted;
 use crate::http::access::{Authorization, seeds};
+use crate::http::group::PathGroup;
 use crate::http::input::{JsonInput, Params};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// Header of a list of posts that is empty because the caller may see none. Its value is the reason.
 pub const WITHHELD: HeaderName = HeaderName::from_static("quorate-withheld");
@@ -31,7 +35,7 @@ pub async fn forward(
     pass: &Authorization,
     group: &Arc<Group>,
     trx: Trx,
-) -> HandlerResult {
+) -> Result<Json<AcceptedTrx>, ApiError> {
     seeds::check_sender(ctx, pass, group, &trx).await?;
     Ok(accepted(group.order_signed(trx).await?))
 }
@@ -66,7 +70,7 @@ pub async fn send(
     Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     input: JsonInput,
-) -> HandlerResult {
+) -> Result<Json<AcceptedTrx>, ApiError> {
     let group = ctx.group(&gid)?;
     let trx = signed(&group, TrxType::Post, &input)?;
     forward(&ctx, &pass, &group, trx).await
@@ -78,7 +82,7 @@ pub async fn announce(
     Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     input: JsonInput,
-) -> HandlerResult {
+) -> Result<Json<Announcement>, ApiError> {
     let group = ctx.group(&gid)?;
     // Quorum takes the announcement alone, and its node signs the trx.
     if matches!(input.value("data"), Some(Value::Object(_))) {
@@ -91,7 +95,7 @@ pub async fn announce(
         ApiError::invalid("data must be an AnnounceItem, encrypted with the group's cipher key")
     })?;
     let Json(sent) = forward(&ctx, &pass, &group, trx).await?;
-    Ok(Json(shown(&item, &sent["trx_id"])))
+    Ok(Json(shown(item, sent.trx_id)))
 }
 
 /// The error for an announcement without a trx of its announcer.
@@ -116,12 +120,11 @@ pub async fn content(
     if seeds::check_reader(&pass, &group).is_err() {
         return Ok(([(WITHHELD, seeds::WITHHELD)], Json(json!([]))).into_response());
     }
-    ctx.searches.pages(&group, &params)?.answer(|_, (trx, _)| trx_json(&trx)).await
+    ctx.searches.pages(&group, &params)?.answer(|_, (trx, _)| ShownTrx::new(trx, None)).await
 }
 
 /// `GET /api/v1/node/:gid/info`
-pub async fn info(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let group = ctx.group(&gid)?;
+pub async fn info(PathGroup(group): PathGroup) -> Result<Json<SignedGroupInfo>, ApiError> {
     let live = group.live();
     let key = &group.keys().member;
     let (epoch, update) = (live.status.epoch.0, live.status.last_update);
@@ -131,27 +134,22 @@ pub async fn info(State(ctx): State<Context>, Path(gid): Path<String>) -> Handle
         .field(&update.to_be_bytes())
         .field(key.public().as_bytes())
         .finish();
-    Ok(Json(json!({
-        "GroupId": group.id(),
-        "Owner": group.descriptor().owner,
-        "Epoch": epoch,
-        "LatestUpdate": update,
-        "Provider": key.public(),
-        "Singature": hex::encode(key.sign(&digest).0),
-    })))
+    Ok(Json(SignedGroupInfo {
+        group_id: group.id().to_string(),
+        owner: group.descriptor().owner.to_string(),
+        epoch,
+        latest_update: update,
+        provider: key.public().to_string(),
+        signature: hex::encode(key.sign(&digest).0),
+    }))
 }
 
 /// `GET /api/v1/node/:gid/encryptpubkeys`
-pub async fn encrypt_keys(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let group = ctx.group(&gid)?;
+pub async fn encrypt_keys(PathGroup(group): PathGroup) -> Result<Json<EncryptionKeys>, ApiError> {
     if let Some(keys) = crate::own::users::readers(&group).await? {
-        return Ok(Json(json!({ "keys": keys })));
+        return Ok(Json(EncryptionKeys { keys }));
     }
     let items = announced(&group, AnnounceType::AsUser).await?;
-    let keys: Vec<&str> = items
-        .iter()
-        .filter_map(|item| item.content.as_ref())
-        .map(|content| content.encrypt_pubkey.as_str())
-        .collect();
-    Ok(Json(json!({ "keys": keys })))
+    let keys = items.into_iter().filter_map(|item| Some(item.content?.encrypt_pubkey)).collect();
+    Ok(Json(EncryptionKeys { keys }))
 }

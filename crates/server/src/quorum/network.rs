@@ -17,7 +17,6 @@ use quorate_node::{health, release, resources, telemetry};
 use quorate_p2p::relay_of;
 use serde_json::{Value, json};
 
-use super::content::to_json;
 use crate::http::access::Authorization;
 use crate::http::input::{JsonInput, Raw, texts};
 use crate::limits::{MAX_DIALED_ADDRESSES, MAX_RELAYS};
@@ -194,7 +193,7 @@ pub async fn extend_seed(input: JsonInput) -> HandlerResult {
     let urls: Vec<String> = seed.urls.iter().map(|url| url.to_text()).collect();
     Ok(Json(json!({
         "seed": {
-            "genesis_block": to_json(&group.genesis.to_proto())?,
+            "genesis_block": group.genesis.to_proto(),
             "group_id": group.id,
             "group_name": group.name,
             "owner_pubkey": group.owner,

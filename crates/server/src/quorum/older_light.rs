@@ -1,12 +1,15 @@
 //! The API for light clients of quorum before version 2: the group is the last part of the path, and
 //! requests are encrypted with the group's cipher key.
 
+use std::sync::Arc;
+
 use axum::extract::{Path, State};
 use axum::response::Response;
 use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
+use quorate_client::answers::quorum::AcceptedTrx;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{TrxType, decrypt_payload};
 use quorate_node::groups::blocks::Group;
@@ -14,6 +17,7 @@ use serde_json::{Value, json};
 
 use super::{announce, config, light, producers};
 use crate::http::access::Authorization;
+use crate::http::group::PathGroup;
 use crate::http::input::{JsonInput, Params};
 use crate::routes::{Endpoint, endpoint, must};
 use crate::{ApiError, Context, HandlerResult};
@@ -58,7 +62,7 @@ async fn send(
     Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     input: JsonInput,
-) -> HandlerResult {
+) -> Result<Json<AcceptedTrx>, ApiError> {
     let group = ctx.group(&gid)?;
     let item = request(&group, &input, "TrxItem")?;
     let trx = STANDARD.decode(item.required_text("trxbytes")?).ok();
@@ -91,30 +95,32 @@ async fn chain_data(
 ) -> HandlerResult {
     let group = ctx.group(&gid)?;
     let item = request(&group, &input, "Req")?;
-    let (state, path) = (State(ctx), Path(gid.clone()));
-    match input.required_text("reqtype")?.as_str() {
+    let named = PathGroup(Arc::clone(&group));
+    let with = |name| Path((gid, name));
+    Ok(Json(match input.required_text("reqtype")?.as_str() {
         "group_info" => {
-            let Json(mut info) = light::info(state, path).await?;
-            let head = group.live().status.head;
+            let (mut info, head) = (json!(light::info(named).await?.0), group.live().status.head);
             info["HighestBlockId"] = json!(head.to_string());
             info["HighestHeight"] = json!(head);
-            Ok(Json(info))
+            info
         }
-        "auth_type" => config::auth_mode(state, Path((gid, item.required_text("trxtype")?))).await,
-        "auth_allowlist" => config::allow_list(state, path).await,
-        "auth_denylist" => config::deny_list(state, path).await,
-        "appconfig_listlist" => config::app_keys(state, path).await,
+        "auth_type" => {
+            json!(config::auth_mode(named, with(item.required_text("trxtype")?)).await?.0)
+        }
+        "auth_allowlist" => json!(config::allow_list(named).await?.0),
+        "auth_denylist" => json!(config::deny_list(named).await?.0),
+        "appconfig_listlist" => json!(config::app_keys(named).await?.0),
         "appconfig_item_bykey" => {
-            config::app_value(state, Path((gid, item.required_text("key")?))).await
+            json!(config::app_value(named, with(item.required_text("key")?)).await?.0)
         }
-        "announced_producer" => announce::producers(state, path).await,
+        "announced_producer" => json!(announce::producers(named).await?.0),
         "announced_user" => match item.text("signpubkey")? {
-            all if all.is_empty() => announce::users(state, path).await,
-            key => announce::user(state, Path((gid, key))).await,
+            all if all.is_empty() => json!(announce::users(named).await?.0),
+            key => json!(announce::user(named, with(key)).await?.0),
         },
-        "group_producer" => producers::list(state, path).await,
-        _ => Err(ApiError::invalid("UNKNOWN_REQ_TYPE")),
-    }
+        "group_producer" => json!(producers::list(named).await?.0),
+        _ => return Err(ApiError::invalid("UNKNOWN_REQ_TYPE")),
+    }))
 }
 
 /// `POST /api/v1/node/announce/:gid`

@@ -1,16 +1,18 @@
 //! The producers of a group in the form of quorum before it could change its consensus.
 
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::State;
 use quorate_client::answers::error::Cause;
+use quorate_client::answers::quorum::ListedProducer;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::proto::AnnounceType;
 use quorate_node::groups::blocks::Group;
 use quorate_node::node::NodeError;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::announce::{announced, key_of};
+use crate::http::group::PathGroup;
 use crate::http::input::JsonInput;
 use crate::routes::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context, HandlerResult};
@@ -38,27 +40,22 @@ async fn chosen_at(group: &Group, last: BlockId) -> Option<i64> {
 }
 
 /// `GET /api/v1/group/:gid/producers`, `GET /api/v1/node/:gid/producers`
-pub async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let group = ctx.group(&gid)?;
+pub async fn list(PathGroup(group): PathGroup) -> Result<Json<Vec<ListedProducer>>, ApiError> {
     let (info, proofs) = group.read(|ledger| Ok((ledger.consensus()?, ledger.proofs()?))).await?;
-    // The owner's signature of the request that named these producers. A committee that has chosen
-    // its successors has none.
     let requests = proofs.iter().filter_map(|proof| proof.req.as_ref());
     let request = requests.rev().find(|request| request.req_id == info.view.req_id);
     let sign = request.map(|request| hex::encode(&request.sender_sign)).unwrap_or_default();
     let last = info.view.parent.0;
     let time = chosen_at(&group, last).await;
     let blocks = info.status.head.0.saturating_sub(last.0);
-    let list = info.producers.iter().map(|producer| {
-        json!({
-            "ProducerPubkey": producer.producer_pubkey,
-            "OwnerPubkey": group.descriptor().owner,
-            "OwnerSign": sign,
-            "TimeStamp": time,
-            "BlockProduced": blocks,
-        })
+    let list = info.producers.into_iter().map(|producer| ListedProducer {
+        producer_pubkey: producer.producer_pubkey,
+        owner_pubkey: group.descriptor().owner.to_string(),
+        owner_sign: sign.clone(),
+        time_stamp: time,
+        block_produced: blocks,
     });
-    Ok(Json(Value::Array(list.collect())))
+    Ok(Json(list.collect()))
 }
 
 /// `POST /api/v1/group/producer`. A change names all producers at once, and they agree on it. If this

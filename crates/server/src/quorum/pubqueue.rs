@@ -9,6 +9,8 @@ use axum::extract::{Path, State};
 use axum::response::Response;
 use futures::stream;
 use parking_lot::Mutex;
+use quorate_client::answers::quorum::QueueState::{self, Fail, Pending, Success};
+use quorate_client::answers::quorum::QueuedTrx;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::Trx;
 use quorate_ledger::result::{Reason, TrxResult};
@@ -17,23 +19,16 @@ use quorate_node::groups::blocks::Group;
 use quorate_node::node::Hosted;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::dropped::Dropped;
-use serde_json::{Value, json};
+use serde::Deserialize as _;
+use serde::de::value::{self, StrDeserializer};
 use tokio::sync::broadcast;
 
-use super::content::trx_json;
 use super::search::json_in_parts;
 use crate::http::input::{JsonInput, Params};
 use crate::limits::{MAX_ACK_IDS, MAX_ACKNOWLEDGED, MAX_RECENT_POSTS};
 use crate::own::missing;
 use crate::routes::{Endpoint, endpoint, may, must};
-use crate::{ApiError, Context, HandlerResult};
-
-/// The state of a trx that waits.
-const PENDING: &str = "PENDING";
-/// The state of a trx that is in a certified block.
-const SUCCESS: &str = "SUCCESS";
-/// The state of a trx that this node has dropped, or that its block refuses.
-const FAIL: &str = "FAIL";
+use crate::{ApiError, Context};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -48,7 +43,7 @@ pub fn endpoints() -> Vec<Endpoint> {
 }
 
 /// A trx and its state. A client that has acknowledged a FAIL must still see a later SUCCESS.
-type TrxState = (TrxId, &'static str);
+type TrxState = (TrxId, QueueState);
 
 /// The trxs that clients have acknowledged since the node started.
 #[derive(Default)]
@@ -70,39 +65,33 @@ impl Acknowledged {
         true
     }
 
-    fn has(&self, trx: &Trx, state: &'static str) -> bool {
+    fn has(&self, trx: &Trx, state: QueueState) -> bool {
         trx.id().is_some_and(|id| self.0.lock().0.contains(&(id, state)))
     }
 }
 
-fn item(trx: &Trx, state: &str, repeats: u32) -> Result<Value, ApiError> {
-    Ok(json!({
-        "GroupId": trx.group_id,
-        "State": state,
-        "RetryCount": repeats,
-        "UpdateAt": trx.time_stamp.to_string(),
-        "Trx": trx_json(trx)?,
-        "StorageType": "CHAIN",
-    }))
+fn item(trx: Trx, state: QueueState) -> QueuedTrx {
+    let (group_id, update_at) = (trx.group_id.clone(), trx.time_stamp.to_string());
+    let storage_type = "CHAIN".to_owned();
+    QueuedTrx { group_id, state, update_at, trx, storage_type, ..QueuedTrx::default() }
 }
 
 /// The item of a dropped trx.
-fn failed_item(dropped: &Dropped) -> Result<Value, ApiError> {
-    let mut item = item(&dropped.trx, FAIL, 0)?;
-    item["UpdateAt"] = json!(dropped.at.0.saturating_mul(1_000_000).to_string());
-    item["Code"] = json!(quorate_node::dropped::code(dropped));
-    item["Reason"] = json!(dropped.reason);
-    item["Block"] = json!(dropped.block);
-    Ok(item)
+fn failed_item(dropped: &Dropped, is_final: Option<bool>) -> QueuedTrx {
+    QueuedTrx {
+        update_at: dropped.at.0.saturating_mul(1_000_000).to_string(),
+        code: Some(quorate_node::dropped::code(dropped).to_owned()),
+        reason: Some(dropped.reason.clone()),
+        block: Some(dropped.block.0),
+        r#final: is_final,
+        ..item(dropped.trx.clone(), Fail)
+    }
 }
 
 /// The item of a trx that its block refuses.
-fn refused_item(trx: &Trx, reason: Reason) -> Result<Value, ApiError> {
-    let mut item = item(trx, FAIL, 0)?;
-    item["Code"] = json!("trx_refused");
-    item["Reason"] = json!(reason.to_string());
-    item["Final"] = json!(true);
-    Ok(item)
+fn refused_item(trx: Trx, reason: Reason) -> QueuedTrx {
+    let (code, reason) = (Some("trx_refused".to_owned()), Some(reason.to_string()));
+    QueuedTrx { code, reason, r#final: Some(true), ..item(trx, Fail) }
 }
 
 /// The dropped trx of an id or the latest ones, each with whether no block can take it any more.
@@ -122,11 +111,11 @@ impl Failures {
         Self(wanted.then(|| ctx.node.drops().subscribe()))
     }
 
-    /// The next one as an item of the list; `None` if the reader was too slow and has missed some.
-    pub async fn next(&mut self) -> Option<Value> {
+    /// The next one as an item of the list, in JSON; `None` if the reader was too slow and has missed some.
+    pub async fn next(&mut self) -> Option<String> {
         let Some(drops) = &mut self.0 else { return std::future::pending().await };
         let dropped = drops.recv().await.ok()?;
-        failed_item(&dropped).ok()
+        serde_json::to_string(&failed_item(&dropped, None)).ok()
     }
 }
 
@@ -152,7 +141,7 @@ async fn arrived(group: &Group, id: TrxId) -> Result<Option<(Trx, Option<Reason>
 }
 
 /// An item of the list. It becomes JSON only when the client is ready for it, because all can have 100 MB.
-type Item = Box<dyn FnOnce() -> Result<Value, ApiError> + Send>;
+type Item = Box<dyn FnOnce() -> QueuedTrx + Send>;
 
 /// `GET /api/v1/group/:gid/pubqueue`
 async fn list(
@@ -161,44 +150,42 @@ async fn list(
     params: Params,
 ) -> Result<Response, ApiError> {
     let group = ctx.group(&gid)?;
-    let wanted = |state| params.get("status").is_none_or(|status| status == state);
+    let named = |text| QueueState::deserialize(StrDeserializer::<value::Error>::new(text)).ok();
+    let wanted = |state| params.get("status").is_none_or(|text| named(text) == Some(state));
     let only = params.get("trx");
     let mut items: Vec<Item> = Vec::new();
-    if wanted(PENDING) {
+    if wanted(Pending) {
         let waiting = group.read(|ledger| ledger.waiting()).await?;
-        for (own, repeats) in waiting {
+        for (own, retry_count) in waiting {
             if only.is_none_or(|id| id == own.trx.trx_id) {
-                items.push(Box::new(move || item(&own.trx, PENDING, repeats)));
+                let waiting = move || QueuedTrx { retry_count, ..item(own.trx.clone(), Pending) };
+                items.push(Box::new(waiting));
             }
         }
     }
     let asked = match only.and_then(TrxId::from_canonical) {
-        Some(id) if wanted(FAIL) || wanted(SUCCESS) => arrived(&group, id).await?,
+        Some(id) if wanted(Fail) || wanted(Success) => arrived(&group, id).await?,
         _ => None,
     };
-    if wanted(FAIL) {
+    if wanted(Fail) {
         if let Some((trx, Some(reason))) = &asked
-            && !ctx.acknowledged.has(trx, FAIL)
+            && !ctx.acknowledged.has(trx, Fail)
         {
-            let item = refused_item(trx, *reason);
+            let item = refused_item(trx.clone(), *reason);
             items.push(Box::new(|| item));
         }
         for (dropped, is_final) in failed(&group, only.and_then(TrxId::from_canonical)).await? {
             if only.is_none_or(|id| id == dropped.trx.trx_id)
-                && !ctx.acknowledged.has(&dropped.trx, FAIL)
+                && !ctx.acknowledged.has(&dropped.trx, Fail)
             {
-                items.push(Box::new(move || {
-                    let mut item = failed_item(&dropped)?;
-                    item["Final"] = json!(is_final);
-                    Ok(item)
-                }));
+                items.push(Box::new(move || failed_item(&dropped, Some(is_final))));
             }
         }
     }
-    if wanted(SUCCESS) {
+    if wanted(Success) {
         let mut add = |trx: Trx| {
-            if !ctx.acknowledged.has(&trx, SUCCESS) {
-                items.push(Box::new(move || item(&trx, SUCCESS, 0)));
+            if !ctx.acknowledged.has(&trx, Success) {
+                items.push(Box::new(move || item(trx, Success)));
             }
         };
         if let Some((trx, None)) = asked {
@@ -214,24 +201,27 @@ async fn list(
     }
     let items = items.into_iter().enumerate().map(|(place, item)| {
         let comma = if place == 0 { "" } else { "," };
-        Ok(format!("{comma}{}", item()?))
+        format!("{comma}{}", serde_json::to_string(&item()).expect("an item is JSON"))
     });
     let (start, end) = (r#"{"Data":["#.to_owned(), format!(r#"],"GroupId":"{}"}}"#, group.id()));
-    let parts = [Ok(start)].into_iter().chain(items).chain([Ok(end)]);
-    let list = json_in_parts(stream::iter(parts.map(|part| part.map(String::into_bytes))));
+    let parts = [start].into_iter().chain(items).chain([end]);
+    let list = json_in_parts(stream::iter(parts.map(|part| Ok(part.into_bytes()))));
     Ok(missing::note(&group, list))
 }
 
 /// The state of a trx of this node that waits no longer.
-async fn ended(group: &Group, id: TrxId) -> Result<Option<&'static str>, ApiError> {
+async fn ended(group: &Group, id: TrxId) -> Result<Option<QueueState>, ApiError> {
     if let Some((_, refusal)) = arrived(group, id).await? {
-        return Ok(Some(refusal.map_or(SUCCESS, |_| FAIL)));
+        return Ok(Some(refusal.map_or(Success, |_| Fail)));
     }
-    Ok(failed(group, Some(id)).await?.first().map(|_| FAIL))
+    Ok(failed(group, Some(id)).await?.first().map(|_| Fail))
 }
 
 /// `POST /api/v1/trx/ack`
-async fn acknowledge(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+async fn acknowledge(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<Vec<String>>, ApiError> {
     let texts = input.required_texts("trx_ids")?;
     if texts.is_empty() {
         return Err(ApiError::invalid("Trx id list can not be empty"));
@@ -255,5 +245,5 @@ async fn acknowledge(State(ctx): State<Context>, input: JsonInput) -> HandlerRes
             }
         }
     }
-    Ok(Json(json!(taken)))
+    Ok(Json(taken))
 }

@@ -5,11 +5,11 @@
 use axum::Json;
 use axum::extract::State;
 use libp2p::PeerId;
-use serde_json::json;
+use quorate_client::answers::quorum::{Done, PeerPermissions, RefusedPeers};
 
 use crate::http::input::{JsonInput, Params};
 use crate::routes::{Endpoint, endpoint, may, must};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -47,51 +47,55 @@ fn own_list(ctx: &Context, name: &str, text: &str) -> Result<(), ApiError> {
         .hint("leave it out, or give this node's own id"))
 }
 
-async fn change(ctx: &Context, peer: PeerId, refused: bool) -> HandlerResult {
+type Changed = Result<Json<Done>, ApiError>;
+
+async fn change(ctx: &Context, peer: PeerId, refused: bool) -> Changed {
     let network = &ctx.node.network();
     if peer == network.peer_id() {
         return Err(ApiError::invalid("this is the node itself"));
     }
     network.refuse(peer, refused).await.map_err(quorate_node::node::NodeError::Network)?;
-    Ok(Json(json!({ "ok": true })))
+    Ok(Json(Done { ok: true }))
 }
 
 /// `POST /api/v1/forbid`
-async fn forbid(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+async fn forbid(State(ctx): State<Context>, input: JsonInput) -> Changed {
     change(&ctx, peer("peer", &input.required_text("peer")?)?, true).await
 }
 
 /// `POST /api/v1/blacklist`
-async fn refuse(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+async fn refuse(State(ctx): State<Context>, input: JsonInput) -> Changed {
     own_list(&ctx, "from_peer", &input.text("from_peer")?)?;
     change(&ctx, peer("to_peer", &input.required_text("to_peer")?)?, true).await
 }
 
 /// `DELETE /api/v1/blacklist`. The fields may be in the query or in the body.
-async fn admit(State(ctx): State<Context>, params: Params, body: JsonInput) -> HandlerResult {
+async fn admit(State(ctx): State<Context>, params: Params, body: JsonInput) -> Changed {
     let input = if body.is_empty() { JsonInput::from(params) } else { body };
     own_list(&ctx, "from_peer", &input.text("from_peer")?)?;
     change(&ctx, peer("to_peer", &input.required_text("to_peer")?)?, false).await
 }
 
 /// `GET /api/v1/blacklist`
-async fn list(State(ctx): State<Context>, params: Params) -> HandlerResult {
+async fn list(State(ctx): State<Context>, params: Params) -> Result<Json<RefusedPeers>, ApiError> {
     own_list(&ctx, "peer", params.get("peer").unwrap_or_default())?;
-    let refused = ctx.node.network().refused();
-    let refused: Vec<String> = refused.iter().map(ToString::to_string).collect();
-    Ok(Json(json!({ "peers": refused })))
+    let peers = ctx.node.network().refused().iter().map(ToString::to_string).collect();
+    Ok(Json(RefusedPeers { peers }))
 }
 
 /// `GET /api/v1/permissions`
-async fn permissions(State(ctx): State<Context>, params: Params) -> HandlerResult {
+async fn permissions(
+    State(ctx): State<Context>,
+    params: Params,
+) -> Result<Json<PeerPermissions>, ApiError> {
     let text = params.get("peer").ok_or_else(|| ApiError::invalid("peer can't be nil."))?;
     let allowed = !ctx.node.network().refused().contains(&peer("peer", text)?);
-    Ok(Json(json!({ "AllowReserve": allowed, "AllowConnect": allowed })))
+    Ok(Json(PeerPermissions { allow_reserve: allowed, allow_connect: allowed }))
 }
 
 /// `POST /api/v1/disconnect`. A circuit between two peers runs over their connections to this node, so
 /// closing these ends it.
-async fn disconnect(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+async fn disconnect(State(ctx): State<Context>, input: JsonInput) -> Changed {
     let network = &ctx.node.network();
     let mut peers = vec![peer("from_peer", &input.required_text("from_peer")?)?];
     let other = input.text("to_peer")?;
@@ -102,5 +106,5 @@ async fn disconnect(State(ctx): State<Context>, input: JsonInput) -> HandlerResu
     for peer in peers {
         network.disconnect(peer).await.map_err(quorate_node::node::NodeError::Network)?;
     }
-    Ok(Json(json!({ "ok": true })))
+    Ok(Json(Done { ok: true }))
 }

@@ -8,6 +8,7 @@ use axum::body::Body;
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use futures::{Stream, StreamExt as _, stream};
+use quorate_client::answers::quorum::ShownTrx;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::stored::posts;
 use quorate_node::groups::blocks::Group;
@@ -16,7 +17,6 @@ use quorate_replica::blocks::query::search::{FoundPost, Search, SearchCriteria};
 use quorate_replica::limits::MAX_CONTENT;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::posts::{PostFinder, Tail};
-use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use super::content::query;
@@ -89,21 +89,21 @@ impl Pages {
     /// All posts as a JSON array.
     pub async fn answer(
         mut self,
-        show: impl Fn(BlockId, FoundPost) -> Result<Value, ApiError> + Copy + Send + Sync + 'static,
+        show: impl Fn(BlockId, FoundPost) -> ShownTrx + Copy + Send + Sync + 'static,
     ) -> Result<Response, ApiError> {
         let text = move |page: Page, before: u8, is_last: bool| {
             let mut text = Vec::new();
             for (block, post) in page {
                 text.push(if text.is_empty() { before } else { b',' });
-                serde_json::to_writer(&mut text, &show(block, post)?).expect("a vector takes all");
+                serde_json::to_writer(&mut text, &show(block, post)).expect("a vector takes all");
             }
             if text.is_empty() && before == b'[' {
                 text.push(before);
             }
             text.extend(is_last.then_some(b']'));
-            Ok::<_, ApiError>(text)
+            text
         };
-        let first = text(self.next().await?, b'[', self.has_ended())?;
+        let first = text(self.next().await?, b'[', self.has_ended());
         if self.has_ended() {
             return Ok(missing::note(&self.group, (JSON, first).into_response()));
         }
@@ -113,7 +113,7 @@ impl Pages {
                 return Ok(None);
             }
             let page = pages.next().await?;
-            Ok::<_, ApiError>(Some((text(page, b',', pages.has_ended())?, pages)))
+            Ok::<_, ApiError>(Some((text(page, b',', pages.has_ended()), pages)))
         });
         Ok(missing::note(&group, json_in_parts(stream::iter([Ok(first)]).chain(further))))
     }

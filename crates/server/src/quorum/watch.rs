@@ -104,7 +104,7 @@ async fn next_texts(
     tokio::select! {
         texts = reader.next() => texts,
         item = failures.next() => {
-            item.map(|item| reader.texts(vec![item.to_string().into()])).ok_or(Missed)
+            item.map(|item| reader.texts(vec![item.into()])).ok_or(Missed)
         }
     }
 }

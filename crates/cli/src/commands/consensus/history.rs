@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 
 use quorate_client::Api;
-use quorate_ledger::proofs::Encoded;
-use quorate_ledger::receipt::Receipt;
+use quorate_client::answers::quorum::ChangeProof;
 use quorate_ledger::view::{Link, ViewChain};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::unanswered;
 use crate::error::Result;
-use crate::output::{Report, show, table, utc};
+use crate::output::{Report, inline, show, table, utc};
 
 /// A request of the owner, or an election by the committee of a `bft` group.
 #[derive(Default, Serialize)]
@@ -31,18 +30,18 @@ struct Change {
 }
 
 pub async fn run(api: &Api, group: &str) -> Result<Report> {
-    let mut value = api.proof(group, "history").await?;
-    let chain = match api.own(group, "views").await {
-        Ok(views) => Some(Encoded::<ViewChain>::from(views["encoded"].clone()).decode("encoded")?),
+    let proofs = api.proofs(group).await?;
+    let chain = match api.views(group).await {
+        Ok(views) => Some(views.encoded.decode("encoded")?),
         // The view chain holds the group's key, which not every token may read.
         Err(error) if error.status() == Some(403) => None,
         Err(error) => return Err(error.into()),
     };
     let (blocks, mut elections) = chain.as_ref().map(read_chain).unwrap_or_default();
     let (mut changes, mut silent) = (Vec::new(), String::new());
-    for proof in value["proofs"].as_array().into_iter().flatten() {
-        let req = &proof["req"];
-        let nonce = show(req, "Nonce").parse().unwrap_or(0);
+    for proof in &proofs {
+        let req = proof.req.clone().unwrap_or_default();
+        let nonce = req.nonce;
         let recorded = match blocks.get(&nonce) {
             Some(block) => Some(*block),
             None => block_of(api, group, proof).await,
@@ -53,13 +52,12 @@ pub async fn run(api: &Api, group: &str) -> Result<Report> {
         );
         changes.push(Change {
             nonce: Some(nonce),
-            req_id: Some(show(req, "ReqId")),
-            result: show(proof, "result"),
+            req_id: Some(inline(&req.req_id)),
+            result: proof.result.clone(),
             block,
             time: recorded.map(|(_, time)| utc(time)),
-            producers: serde_json::from_value(req["ProducerPubkeyList"].clone())
-                .unwrap_or_default(),
-            answered: proof["repononsed_producer"].as_array().map(Vec::len),
+            producers: req.producer_pubkey_list,
+            answered: Some(proof.repononsed_producer.len()),
             ..Change::default()
         });
         let missing = unanswered(proof);
@@ -70,8 +68,7 @@ pub async fn run(api: &Api, group: &str) -> Result<Report> {
     changes.append(&mut elections);
     compare(&mut changes);
     let human = render(&changes) + &silent;
-    value["changes"] = json!(changes);
-    Ok(Report::new(value, human))
+    Ok(Report::new(json!({ "proofs": proofs, "changes": changes }), human))
 }
 
 /// The number and time of the block of each successful request by its nonce, and all elections.
@@ -97,10 +94,8 @@ fn read_chain(chain: &ViewChain) -> (BTreeMap<u64, (u64, i64)>, Vec<Change>) {
 }
 
 /// The number and time of the block that records a failed request, unless the node has pruned it.
-async fn block_of(api: &Api, group: &str, proof: &Value) -> Option<(u64, i64)> {
-    let receipt = api.own(group, &format!("receipt/{}", proof["trx_id"].as_str()?)).await.ok()?;
-    let header =
-        Encoded::<Receipt>::from(receipt["encoded"].clone()).decode("encoded").ok()?.header;
+async fn block_of(api: &Api, group: &str, proof: &ChangeProof) -> Option<(u64, i64)> {
+    let header = api.receipt(group, proof.trx_id.as_ref()?).await.ok()?.receipt.header;
     Some((header.id.0, header.timestamp))
 }
 

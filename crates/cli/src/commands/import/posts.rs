@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_client::answers::quorum::AcceptedTrx;
 use quorate_client::{Api, ApiError};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::trx::{self, Limits};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::listing::Listing;
 use crate::args::ImportPostsArgs;
@@ -92,7 +93,7 @@ impl Importer<'_> {
                 continue;
             }
             match api.trx(&group, &post.trx_id).await {
-                Ok(Some(found)) if is_same(found.clone(), post) => self.counts.present += 1,
+                Ok(Some(found)) if found.trx.digest() == post.digest() => self.counts.present += 1,
                 Ok(Some(_)) => self.leave_out(post, OTHER_TRX),
                 Err(error) if !error.is_dropped() => return Err(error.into()),
                 _ => match self.submit(post).await? {
@@ -108,12 +109,12 @@ impl Importer<'_> {
             let ended = until("the next block", self.timeout, || async {
                 match api.trx(&group, &post.trx_id).await {
                     Err(error) if error.is_dropped() => Polled::Done(Err(error)),
-                    other => look(other.map(|found| found.map(|found| Ok(is_same(found, post))))),
+                    other => look(other.map(|found| found.map(|found| Ok(found.trx.digest())))),
                 }
             });
             match ended.await.map_err(|late| CliError::from(late).hint(AGAIN))? {
-                Ok(true) => self.counts.imported += 1,
-                Ok(false) => self.leave_out(post, OTHER_TRX),
+                Ok(digest) if digest == post.digest() => self.counts.imported += 1,
+                Ok(_) => self.leave_out(post, OTHER_TRX),
                 Err(dropped) => self.leave_out(post, &dropped.to_string()),
             }
         }
@@ -121,7 +122,7 @@ impl Importer<'_> {
     }
 
     /// The node's answer to a post. Fails if the node stays overloaded.
-    async fn submit(&self, post: &Trx) -> Result<Result<Value, ApiError>> {
+    async fn submit(&self, post: &Trx) -> Result<Result<AcceptedTrx, ApiError>> {
         let path = format!("/api/v1/node/{}/trx", self.group);
         let body = json!({
             "trx_id": post.trx_id,
@@ -132,7 +133,7 @@ impl Importer<'_> {
             "sender_sign": STANDARD.encode(&post.sender_sign),
         });
         let answer = until("the acceptance of a post", self.timeout, || async {
-            match self.api.post::<Value>(&path, &body).await {
+            match self.api.post::<AcceptedTrx>(&path, &body).await {
                 Err(error) if matches!(error.status(), Some(429 | 503)) => {
                     Polled::NotYet(error.to_string())
                 }
@@ -150,10 +151,6 @@ impl Importer<'_> {
 
 const OTHER_TRX: &str = "the ledger has another trx with this id";
 const AGAIN: &str = "when `quorate group status` says that the group works, run the command again";
-
-fn is_same(found: Value, post: &Trx) -> bool {
-    serde_json::from_value::<Trx>(found).is_ok_and(|found| found.digest() == post.digest())
-}
 
 /// Checks that a post can enter the ledger with its signature.
 fn check(post: &Trx, group: GroupId) -> Result<(), String> {

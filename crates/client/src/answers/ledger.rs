@@ -1,0 +1,95 @@
+//! Answers with the proofs of a `poa` or `bft` group's ledger.
+
+#![allow(missing_docs, reason = "a field has a comment where its name and type do not say it all")]
+
+use quorate_ledger::block::Block;
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::group::GenesisDocuments;
+use quorate_ledger::proofs::Encoded;
+use quorate_ledger::proto::{AnnounceItem, ChangeConsensusResultBundle, ProtoBlock};
+use quorate_ledger::receipt::Receipt;
+use quorate_ledger::view::ViewChain;
+use quorate_ledger::written::Written;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::schemas::{self, AnyObject, Base64, Digest};
+
+/// A block and its certificate in canonical bytes.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct CertifiedBlock {
+    #[schema(value_type = Base64)]
+    pub block: Encoded<Block>,
+    #[schema(value_type = Base64)]
+    pub certificate: Encoded<Certificate>,
+}
+
+/// What a block has written, with its proof, in canonical bytes.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct BlockWrites {
+    #[schema(value_type = Base64)]
+    pub encoded: Encoded<Written>,
+    pub block_id: u64,
+    pub writes: usize,
+}
+
+/// A receipt in canonical bytes and in JSON.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct EncodedReceipt {
+    #[schema(value_type = Base64)]
+    pub encoded: Encoded<Receipt>,
+    #[schema(value_type = schemas::Receipt)]
+    pub receipt: Receipt,
+}
+
+/// The proofs of all views in canonical bytes, and the view in force.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[schema(as = ViewChain)]
+pub struct Views {
+    #[schema(value_type = Base64)]
+    pub encoded: Encoded<ViewChain>,
+    pub count: usize,
+    pub current: ShownView,
+}
+
+/// A committee with its protocol and block format.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[schema(as = View)]
+pub struct ShownView {
+    pub number: u64,
+    pub protocol: String,
+    /// Release 0.1.0 does not say it, and has format 1.
+    #[schema(value_type = u8)]
+    pub block_format: Option<u8>,
+    pub producers: Vec<Producer>,
+    #[schema(value_type = Base64)]
+    pub key_material: String,
+    pub interval_ms: u64,
+    pub start_epoch: u64,
+    pub parent_block: u64,
+    #[schema(value_type = Digest)]
+    pub parent_hash: String,
+    pub req_id: String,
+    pub nonce: u64,
+    pub proof_trx_id: String,
+}
+
+/// A member of a committee.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Producer {
+    pub member: String,
+    pub view_key: String,
+}
+
+/// The genesis documents of a group.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Genesis {
+    #[schema(value_type = Base64)]
+    pub encoded: Encoded<GenesisDocuments>,
+    #[schema(value_type = schemas::Block)]
+    pub genesis_block: ProtoBlock,
+    #[schema(value_type = AnyObject)]
+    pub announce: AnnounceItem,
+    #[schema(value_type = AnyObject)]
+    pub proof: ChangeConsensusResultBundle,
+}

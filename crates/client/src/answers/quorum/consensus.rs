@@ -1,0 +1,105 @@
+//! The producers of a group, and changes of its consensus.
+
+use quorate_ledger::change::ChangeResult;
+use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResp, ProducerItem};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::answers::schemas::AnyObject;
+
+/// A group's committee and progress.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = GroupConsensus)]
+pub struct ConsensusInfo {
+    /// The committee in its order. `ProofTrxId` is the trx that has made a producer; the first one has none.
+    #[schema(value_type = Vec<AnyObject>)]
+    pub producers: Vec<ProducerItem>,
+    /// Milliseconds.
+    pub trx_epoch_interval: u64,
+    /// The request that has made this configuration.
+    pub proof_req_id: String,
+    pub curr_epoch: u64,
+    pub curr_block_id: u64,
+    /// Nanoseconds since 1970.
+    pub last_update: i64,
+}
+
+impl ConsensusInfo {
+    /// Keys of the committee in its order.
+    #[must_use]
+    pub fn keys(&self) -> Vec<String> {
+        self.producers.iter().map(|p| p.producer_pubkey.clone()).collect()
+    }
+}
+
+/// A producer in the form of quorum before it could change its consensus.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "PascalCase")]
+pub struct ListedProducer {
+    pub producer_pubkey: String,
+    pub owner_pubkey: String,
+    /// The owner's signature of the request that named the producers; empty if a committee has chosen them.
+    pub owner_sign: String,
+    /// When they were chosen, in nanoseconds since 1970; null if this node has removed that block.
+    pub time_stamp: Option<i64>,
+    /// Blocks since then.
+    pub block_produced: u64,
+}
+
+/// A consensus change whose agreement has begun.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct StartedChange {
+    pub group_id: String,
+    #[serde(rename = "Producers")]
+    pub producers: Vec<String>,
+    pub failable_producers: usize,
+    pub start_from_epoch: u64,
+    pub trx_epoch_tick: u64,
+    /// The change has succeeded when this trx is in a block.
+    pub trx_id: String,
+    pub memo: String,
+}
+
+/// The result of a consensus change.
+#[derive(PartialEq, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ChangeProof {
+    /// `SUCCESS`, `FAILED` or `TIMEOUT`.
+    pub result: String,
+    #[schema(value_type = Option<AnyObject>)]
+    pub req: Option<ChangeConsensusReq>,
+    /// The participants that have answered.
+    pub repononsed_producer: Vec<String>,
+    /// Those that have not, if the change has failed and its owner has recorded them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing_producer: Option<Vec<String>>,
+    /// Only in the history, and for a failed change: the view chain has the trxs of the others.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trx_id: Option<String>,
+    /// The signed answers. Only in a proof that was asked for by its request id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<AnyObject>>)]
+    pub resps: Option<Vec<ChangeConsensusResp>>,
+    /// With `resps`: the same as `repononsed_producer`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub responsed_producer: Option<Vec<String>>,
+}
+
+impl ChangeProof {
+    /// Whether the change has taken effect.
+    #[must_use]
+    pub fn is_success(&self) -> bool {
+        self.result == ChangeResult::Success.as_str()
+    }
+
+    /// The id of its request.
+    #[must_use]
+    pub fn req_id(&self) -> &str {
+        self.req.as_ref().map_or("", |req| &req.req_id)
+    }
+}
+
+/// The results of all consensus changes, by nonce.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct ChangeProofs {
+    pub proofs: Vec<ChangeProof>,
+}

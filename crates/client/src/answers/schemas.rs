@@ -1,0 +1,181 @@
+//! Describes for `/openapi.json` the JSON that types of `ledger` write, so that a verifier needs no OpenAPI
+//! library. No value has these types. `tests/clients/openapi_test.py` compares them with a node's answers.
+
+#![allow(missing_docs, reason = "a field has a comment where its name and type do not say it all")]
+
+use utoipa::ToSchema;
+
+/// Gives an answer the schema of a type of this module.
+macro_rules! described_by {
+    ($answer:ty, $schema:ty) => {
+        impl utoipa::PartialSchema for $answer {
+            fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::Schema> {
+                <$schema as utoipa::PartialSchema>::schema()
+            }
+        }
+
+        impl ToSchema for $answer {
+            fn name() -> std::borrow::Cow<'static, str> {
+                <$schema>::name()
+            }
+
+            fn schemas(all: &mut Vec<(String, utoipa::openapi::RefOr<utoipa::openapi::Schema>)>) {
+                <$schema>::schemas(all);
+            }
+        }
+    };
+}
+pub(super) use described_by;
+
+/// A JSON object. The description of the answer names its members.
+#[derive(ToSchema)]
+pub struct AnyObject {}
+
+/// Bytes in base64.
+#[derive(ToSchema)]
+#[schema(content_encoding = "base64")]
+pub struct Base64(pub String);
+
+/// 32 bytes in hexadecimal.
+#[derive(ToSchema)]
+#[schema(pattern = "^[0-9a-f]{64}$")]
+pub struct Digest(pub String);
+
+/// Nanoseconds since 1970, in decimal.
+#[derive(ToSchema)]
+#[schema(pattern = "^-?[0-9]+$")]
+pub struct Nanoseconds(pub String);
+
+#[derive(ToSchema)]
+#[schema(rename_all = "UPPERCASE")]
+pub enum ConsensusType {
+    Poa,
+    Bft,
+    Cft,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "UPPERCASE")]
+pub enum EncryptionType {
+    Public,
+    Private,
+}
+
+/// A transaction. Members with default values are left out.
+#[derive(ToSchema)]
+#[schema(rename_all = "PascalCase")]
+pub struct Trx {
+    pub trx_id: String,
+    /// 0 POST, 1 ANNOUNCE, 2 CONSENSUS, 3 USER, 6 CHAIN_CONFIG, 7 APP_CONFIG, 16 MAP_WRITE, 17 COMMITTEE,
+    /// 18 PARALLEL, 19 WRITERS.
+    pub r#type: Option<i32>,
+    pub group_id: String,
+    /// Encrypted, except in the list of decrypted posts.
+    pub data: Option<Base64>,
+    pub time_stamp: Option<Nanoseconds>,
+    pub version: String,
+    /// Nanoseconds since 1970.
+    pub expired: Option<i64>,
+    pub resend_count: Option<i64>,
+    pub nonce: Option<i64>,
+    pub sender_pubkey: String,
+    pub sender_sign: Base64,
+    pub storage_type: Option<i32>,
+    pub result: Option<TrxResult>,
+    /// This node cannot decrypt the post.
+    pub unreadable: Option<bool>,
+    pub block_id: Option<u64>,
+}
+
+/// What became of a transaction in its block.
+#[derive(ToSchema)]
+pub struct TrxResult {
+    #[schema(inline)]
+    pub status: ResultStatus,
+    /// The write whose condition failed, from 0.
+    pub write: Option<u16>,
+    pub reason: Option<String>,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "snake_case")]
+pub enum ResultStatus {
+    Done,
+    ConditionFailed,
+    Refused,
+}
+
+/// A block. The genesis block has no BlockId and no Quorate.
+#[derive(ToSchema)]
+#[schema(rename_all = "PascalCase")]
+pub struct Block {
+    pub group_id: String,
+    pub block_id: Option<u64>,
+    pub epoch: Option<u64>,
+    pub prev_hash: Option<Base64>,
+    pub producer_pubkey: String,
+    pub trxs: Option<Vec<Trx>>,
+    pub time_stamp: Nanoseconds,
+    pub block_hash: Base64,
+    pub producer_sign: Base64,
+    pub quorate: Option<BlockProof>,
+}
+
+/// A block's header with its hash, and the signatures over that hash.
+#[derive(ToSchema)]
+pub struct BlockProof {
+    pub hash: Digest,
+    pub header: BlockHeader,
+    pub certificate: Certificate,
+}
+
+/// The fields that the hash of a block covers.
+#[derive(ToSchema)]
+pub struct BlockHeader {
+    pub group: String,
+    pub id: u64,
+    pub epoch: u64,
+    pub view: u64,
+    pub previous: Digest,
+    pub trx_root: Digest,
+    pub trx_count: u32,
+    pub write_set: Digest,
+    pub last_checkpoint: u64,
+    pub last_view_change: u64,
+    pub timestamp: Nanoseconds,
+    pub format: Option<u8>,
+    pub result_root: Option<Digest>,
+    pub checkpoint_root: Option<Digest>,
+    pub next_view: Option<Digest>,
+}
+
+/// The votes of 2f + 1 producers for a block.
+#[derive(ToSchema)]
+pub struct Certificate {
+    pub view: u64,
+    pub id: u64,
+    pub hash: Digest,
+    pub signatures: Vec<Vote>,
+    pub producer_sign: String,
+}
+
+/// A producer's signature over the hash of a block.
+#[derive(ToSchema)]
+pub struct Vote {
+    /// Position in the committee.
+    pub producer: u16,
+    /// Ed25519, in hexadecimal.
+    pub signature: String,
+}
+
+/// Proves that a transaction is in a certified block.
+#[derive(ToSchema)]
+pub struct Receipt {
+    pub trx: Trx,
+    pub index: u32,
+    pub path: Vec<Digest>,
+    pub header: BlockHeader,
+    pub certificate: Certificate,
+    pub result: Option<TrxResult>,
+    pub result_path: Option<Vec<Digest>>,
+}

@@ -1,0 +1,109 @@
+//! The proofs of a ledger: certified blocks, their writes, receipts, views and the genesis.
+
+use axum::Json;
+use axum::extract::Path;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_client::answers::ledger::{
+    BlockWrites, CertifiedBlock, EncodedReceipt, Genesis, Producer, ShownView, Views,
+};
+use quorate_ledger::ids::BlockId;
+use quorate_ledger::proofs::Encoded;
+use quorate_node::groups::AskError;
+use quorate_replica::api::QueryError;
+use quorate_replica::blocks::query::Certified;
+
+use super::missing;
+use crate::ApiError;
+use crate::http::group::PathGroup;
+use crate::quorum::ledger::{block_id_of, find_block, trx_id_of};
+
+/// `GET /api/v1/group/:gid/certified/:block_id`
+pub async fn certified(
+    PathGroup(group): PathGroup,
+    Path((_, block_id)): Path<(String, String)>,
+) -> Result<Json<CertifiedBlock>, ApiError> {
+    let id = block_id_of(&block_id)?;
+    if id == BlockId(0) {
+        return Err(ApiError::invalid("block 0 is the genesis block: its seed proves it"));
+    }
+    let Certified { block, certificate, .. } = find_block(&group, id).await?;
+    Ok(Json(CertifiedBlock {
+        block: Encoded::new(&block),
+        certificate: Encoded::new(&certificate),
+    }))
+}
+
+/// `GET /api/v1/group/:gid/written/:block_id`
+pub async fn written(
+    PathGroup(group): PathGroup,
+    Path((_, block)): Path<(String, String)>,
+) -> Result<Json<BlockWrites>, ApiError> {
+    let id = block_id_of(&block)?;
+    match group.read(move |ledger| ledger.written(id)).await {
+        Ok(written) => Ok(Json(BlockWrites {
+            encoded: Encoded::new(&written),
+            block_id: written.header.id.0,
+            writes: written.writes.len(),
+        })),
+        Err(AskError::Query(QueryError::NotFound(_))) if id.0 < group.first_block() => {
+            Err(missing::block(&group, id))
+        }
+        Err(AskError::Query(QueryError::NotFound("write set"))) => Err(ApiError::missing(
+            "this node does not know what the block has written",
+        )
+        .hint(
+            "ask another node of the group: one keeps it from the block on at which it began to",
+        )),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// `GET /api/v1/group/:gid/views`
+pub async fn views(PathGroup(group): PathGroup) -> Result<Json<Views>, ApiError> {
+    let (view, chain) =
+        group.read(|ledger| Ok((ledger.consensus()?.view, ledger.view_chain()?))).await?;
+    let producers = view.producers.iter().map(|producer| Producer {
+        member: producer.member.to_string(),
+        view_key: hex::encode(producer.view_key.0),
+    });
+    let current = ShownView {
+        number: view.number.0,
+        protocol: view.protocol.name().into(),
+        block_format: Some(view.format.0),
+        producers: producers.collect(),
+        key_material: STANDARD.encode(&view.key_material),
+        interval_ms: view.interval_ms,
+        start_epoch: view.start_epoch.0,
+        parent_block: view.parent.0.0,
+        parent_hash: view.parent.1.to_string(),
+        req_id: view.req_id.clone(),
+        nonce: view.nonce,
+        proof_trx_id: view.proof_trx_id.clone(),
+    };
+    Ok(Json(Views { encoded: Encoded::new(&chain), count: chain.links.len() + 1, current }))
+}
+
+/// `GET /api/v1/group/:gid/receipt/:trx_id`
+pub async fn receipt(
+    PathGroup(group): PathGroup,
+    Path((_, trx_id)): Path<(String, String)>,
+) -> Result<Json<EncodedReceipt>, ApiError> {
+    let id = trx_id_of(&trx_id)?;
+    match group.read(move |ledger| ledger.receipt(id)).await {
+        Ok(receipt) => Ok(Json(EncodedReceipt { encoded: Encoded::new(&receipt), receipt })),
+        Err(AskError::Query(QueryError::NotFound(_))) => Err(missing::trx(&group, id).await),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// `GET /api/v1/group/:gid/genesis`
+pub async fn genesis(PathGroup(group): PathGroup) -> Result<Json<Genesis>, ApiError> {
+    let documents = group.read(|ledger| ledger.genesis()).await?;
+    Ok(Json(Genesis {
+        encoded: Encoded::new(&*documents),
+        genesis_block: documents.genesis.to_proto(),
+        announce: documents.announce.clone(),
+        proof: documents.bundle.clone(),
+    }))
+}
