@@ -181,6 +181,8 @@ fn no_lie_of_a_proxy_is_believed() {
             assert!(is_false(group.batch(&[write], None).await.err()), "{protocol}");
 
             world.tell(Lie::None);
+            let mut ahead = world.client(0, Some(Position { block: 9999, ..seen }));
+            ahead.put(MAP, "1004", "open").await.expect("a node that is behind takes writes");
             let mut forked = world.client(0, Some(Position { hash: Default::default(), ..seen }));
             assert!(is_false(forked.put(MAP, "1001", "open").await.err()), "{protocol}");
             assert_eq!(group.get(MAP, "1001").await.expect("a value").value, Some(b"paid".into()));

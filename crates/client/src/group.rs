@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub use self::error::Error;
-use self::error::require;
+use self::error::{if_found, require};
 pub use self::position::Position;
 use crate::{Api, ApiError};
 

@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::{
     Committed, Error, Group, OTHER_HISTORY, OTHER_KEY, OTHER_REQUEST, Position, Proved, Write,
-    require,
+    if_found, require,
 };
 use crate::ApiError;
 
@@ -67,9 +67,8 @@ impl Group {
 
     /// The node's block with this id, if it has one.
     pub(super) async fn block_at(&mut self, id: u64) -> Result<Option<Position>, Error> {
-        let answer = match self.ask(&format!("certified/{id}")).await {
-            Err(ApiError::Refused { status: 404, .. }) => return Ok(None),
-            answer => answer?,
+        let Some(answer) = if_found(self.ask(&format!("certified/{id}")).await)? else {
+            return Ok(None);
         };
         let block = Encoded::<Block>::from(answer["block"].clone()).decode("block")?;
         let certificate = Encoded::<Certificate>::from(answer["certificate"].clone());
@@ -133,8 +132,8 @@ impl Group {
         }
         let id = TrxId::of_key(&self.descriptor.cipher_key, key.as_bytes()).to_string();
         let answer = match self.ask(&format!("receipt/{id}")).await {
-            Err(ApiError::Refused { status: 404, cause: None, .. }) => return Err(Error::NotFinal),
-            answer => answer?,
+            Err(error) if error.is_pruned() => return Err(error.into()),
+            answer => if_found(answer)?.ok_or(Error::NotFinal)?,
         };
         let receipt = Encoded::<Receipt>::from(answer["encoded"].clone()).decode("encoded")?;
         let verify = |views: &VerifiedViews| Ok(receipt.verify_among(&views.all)?);

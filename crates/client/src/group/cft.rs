@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 
 use super::{
     Committed, Error, Group, OTHER_HISTORY, OTHER_KEY, OTHER_REQUEST, Position, Proved, Write,
-    require,
+    if_found, require,
 };
 use crate::ApiError;
 use crate::limits::{MAX_RECALLED, MAX_RECOVERIES, MAX_REMEMBERED_KEYS, MAX_SIGNATURES_IN_A_ROW};
@@ -187,7 +187,7 @@ impl Group {
 
     /// The node's entry with this seqno, if it has one.
     pub(super) async fn entry_at(&mut self, seqno: u64) -> Result<Option<Position>, Error> {
-        let mut events = self.frames(seqno, false).await?;
+        let Some(mut events) = if_found(self.frames(seqno, false).await)? else { return Ok(None) };
         let Some(frame) = self.next_frame(&mut events).await? else { return Ok(None) };
         Ok(Some(self.verify(&frame).await?.1))
     }
@@ -201,7 +201,8 @@ impl Group {
             return Ok(());
         }
         let first = proved.max(limit.saturating_sub(MAX_SIGNATURES_IN_A_ROW));
-        let mut events = self.frames(first, false).await?;
+        let mut events =
+            if_found(self.frames(first, false).await)?.ok_or(Error::Stale(last.block))?;
         // The entries extend the edge of the first one to that of the last, whose receipt so proves them all.
         let (mut edge, mut oldest, mut transactions) = (Vec::new(), None, Vec::new());
         for seqno in first..=last.block {
