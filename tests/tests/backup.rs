@@ -169,7 +169,8 @@ fn a_group_of_one_node_comes_back_with_its_ledger() {
         ordered(&group, std::slice::from_ref(&first)).await;
         cluster.node_mut("p1").stop().await.expect("it stops");
         let (dir, file) = (cluster.node("p1").dir().to_owned(), cluster.dir().join("cold.backup"));
-        fs::write(dir.join("quorate.toml"), "api.require_token = true\n").expect("written");
+        let settings = "api.require_token = true\nparallel.batch = 5\n";
+        fs::write(dir.join("quorate.toml"), settings).expect("written");
         let saved = quorate(&cluster, &["backup", text(&file), "--data-dir", text(&dir)]);
         assert!(saved.status.success(), "{saved:?}");
         lose_disk(&cluster, "p1");
@@ -177,6 +178,9 @@ fn a_group_of_one_node_comes_back_with_its_ledger() {
         assert_eq!(json_of(&restored)["groups"][0]["role"], "only_producer_stopped");
         let settings = fs::read_to_string(dir.join("quorate.toml")).expect("they are there");
         assert!(settings.contains("require_token = true"), "{settings}");
+        assert!(settings.contains("batch = 5") && !settings.contains("password"), "{settings}");
+        let left_out = json!(["data_dir", "keystore.password"]);
+        assert_eq!(json_of(&restored)["settings_left_out"], left_out);
         start(&mut cluster, "p1").await;
         let second = post(&group, "p1", "goes on by itself").await;
         ordered(&group, &[first, second]).await;

@@ -104,6 +104,10 @@ pub struct Contents {
     /// Whether a restore suspends the tokens. Backups without this field promise that their tokens work after it.
     #[serde(default)]
     pub suspends_tokens: bool,
+    /// The keys that the node had set and that [`SETTINGS`] lacks: secrets, and paths of the old machine. `None` if the
+    /// backup has no settings, or only those few that releases up to 0.3.0 saved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings_left_out: Option<Vec<String>>,
 }
 
 /// A group in a backup.

@@ -3,11 +3,12 @@
 //! Every value has one dotted key (`api.listen`), which is its place in the TOML file. Its
 //! environment variable is the key in upper case with `_` for `.` (`QUORATE_API_LISTEN`). The error
 //! for an unknown key suggests the closest known one.
+//!
+//! A new setting is one row in `table.rs`, and one in `docs/reference/configuration.md`.
 
-mod archive;
-mod incident;
-mod parallel;
-mod service;
+mod readers;
+mod rows;
+mod table;
 pub mod text;
 
 use std::fmt;
@@ -16,106 +17,25 @@ use std::path::{Path, PathBuf};
 
 use libp2p::Multiaddr;
 use reqwest::Url;
+use serde::{Serialize, Serializer};
 use toml::Value;
 
-use quorate_p2p::relay_of;
+pub use self::readers::millis;
+use self::table::ROWS;
+pub use self::table::{
+    ApiConfig, ArchiveConfig, FilesCleanup, IncidentConfig, KeystoreConfig, LogConfig,
+    NetworkConfig, NodeConfig, ParallelConfig, ServiceConfig,
+};
 
-pub use self::archive::ArchiveConfig;
-pub use self::incident::IncidentConfig;
-pub use self::parallel::ParallelConfig;
-
-pub use service::{FilesCleanup, Restart, ServiceConfig, millis};
-
-/// The configuration of a node. [`NodeConfig::load`] is the usual way to make one.
-#[derive(Clone, Debug, PartialEq)]
-pub struct NodeConfig {
-    /// The directory with groups, ledgers and the node's state. Default `./data`.
-    pub data_dir: PathBuf,
-    /// How keys are stored.
-    pub keystore: KeystoreConfig,
-    /// The HTTP API.
-    pub api: ApiConfig,
-    /// The peer-to-peer network.
-    pub network: NetworkConfig,
-    /// Size of the blocks of a `poa` or `bft` group, in bytes, above which the node removes the old ones that it
-    /// can do without. Default 0: it keeps all.
-    pub max_ledger: u64,
-    /// Whether posts that wait at the same time share one signature. Clients of quorum cannot verify it.
-    pub batch_signatures: bool,
-    /// Free space of the data directory's disk, in bytes, below which the node warns. Default: a tenth of
-    /// the disk, at most 5 GiB.
-    pub disk_warn_below: Option<u64>,
-    /// Where the node sends copies of its ledgers.
-    pub archive: ArchiveConfig,
-    /// How much the node records for `quorate incident`.
-    pub incident: IncidentConfig,
-    /// How the node takes part in `cft` groups.
-    pub service: ServiceConfig,
-    /// How the node follows parallel chains.
-    pub parallel: ParallelConfig,
-    /// What the node logs.
-    pub log: LogConfig,
-}
-
-/// How keys are stored.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct KeystoreConfig {
-    /// Directory of key files. Default: `keystore` in the data directory.
-    pub dir: Option<PathBuf>,
-    /// The password.
-    pub password: Option<Secret>,
-    /// A file whose first line is the password. Used if `password` is not given in the same layer
-    /// or a higher one.
-    pub password_file: Option<PathBuf>,
-    /// The base-2 logarithm of scrypt's parameter N. Default: that of the keystore, which takes
-    /// about a second. Lower values are meant only for tests and demonstrations.
-    pub work_factor: Option<u8>,
-}
-
-/// The HTTP API.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ApiConfig {
-    /// The address on which the API listens. Default `127.0.0.1:8002`.
-    pub listen: SocketAddr,
-    /// The URL at which others reach the API. Seeds contain it. Default: the address on which the
-    /// API listens.
-    pub public_url: Option<String>,
-    /// HMAC key of access tokens, 32 bytes or more. Default: a random key, which the node stores in the keystore.
-    pub jwt_key: Option<Secret>,
-    /// Whether callers on this machine need a token too. Default no.
-    pub require_token: bool,
-    /// Origins of web pages that need no token in a browser on this machine, as browsers write them. Default: none.
-    pub allowed_origins: Vec<String>,
-}
-
-/// The peer-to-peer network.
-#[derive(Clone, Debug, PartialEq)]
-pub struct NetworkConfig {
-    /// The network's name. Nodes with different names do not talk to each other. Default `staten`.
-    pub name: String,
-    /// The addresses on which the node listens. Default: TCP and QUIC on 127.0.0.1:7002.
-    pub listen: Vec<Multiaddr>,
-    /// Further addresses to announce, for a node behind a NAT or in a container.
-    pub external: Vec<Multiaddr>,
-    /// Nodes to which the node connects first (`--peer`).
-    pub bootstrap: Vec<Multiaddr>,
-    /// Largest number of connected peers. Default 50.
-    pub max_peers: u32,
-    /// Whether the node looks for others in the local network by mDNS. Default no.
-    pub mdns: bool,
-    /// Whether the node passes on connections to others that cannot be reached directly. Default no.
-    pub relay: bool,
-    /// Relays at which the node reserves a place, so that others reach it through them.
-    pub relays: Vec<Multiaddr>,
-}
-
-/// What the node logs.
-#[derive(Clone, Debug, PartialEq)]
-pub struct LogConfig {
-    /// A level (`info`) or filter (`quorate_node=debug,libp2p=warn`). Default `info`.
-    pub level: String,
-    /// One JSON object per line instead of text. Default no.
-    pub json: bool,
+/// What a restarted node does with a `cft` group of which it was a member.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Restart {
+    /// It continues as the same node, with its log and its vote.
+    Resume,
+    /// It joins as a new node, with a new key and an empty log. The operator has to retire the old
+    /// node.
+    Rejoin,
 }
 
 /// A text that debug output does not show.
@@ -158,6 +78,13 @@ impl Secret {
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret(redacted)")
+    }
+}
+
+/// Writes only that there is a secret.
+impl Serialize for Secret {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str("redacted")
     }
 }
 
@@ -241,86 +168,12 @@ pub enum ConfigError {
     },
 }
 
-/// All keys but those of the sections that have modules of their own.
-const KEYS: &[&str] = &[
-    "data_dir",
-    "disk.warn_below",
-    "keystore.dir",
-    "keystore.password",
-    "keystore.password_file",
-    "keystore.work_factor",
-    "api.listen",
-    "api.public_url",
-    "api.jwt_key",
-    "api.require_token",
-    "api.allowed_origins",
-    "network.name",
-    "network.listen",
-    "network.external",
-    "network.bootstrap",
-    "network.max_peers",
-    "network.mdns",
-    "network.relay",
-    "network.relays",
-    "ledger.max_size",
-    "ledger.batch_signatures",
-    "log.level",
-    "log.json",
-];
-
-fn keys() -> impl Iterator<Item = &'static str> {
-    KEYS.iter()
-        .copied()
-        .chain(archive::KEYS)
-        .chain(incident::KEYS)
-        .chain(parallel::KEYS)
-        .chain(service::KEYS)
-}
-
 /// Prefix of the environment variables.
 const ENV_PREFIX: &str = "QUORATE_";
 
 /// An environment variable that differs by more edits than this from every key is ignored, because
 /// other programs of the project use the same prefix.
 const ENV_TYPO: usize = 3;
-
-impl Default for NodeConfig {
-    fn default() -> Self {
-        let address = |text: &str| text.parse().expect("a constant address parses");
-        Self {
-            data_dir: PathBuf::from("./data"),
-            keystore: KeystoreConfig::default(),
-            api: ApiConfig {
-                listen: SocketAddr::from(([127, 0, 0, 1], 8002)),
-                public_url: None,
-                jwt_key: None,
-                require_token: false,
-                allowed_origins: Vec::new(),
-            },
-            network: NetworkConfig {
-                name: "staten".to_owned(),
-                listen: vec![
-                    address("/ip4/127.0.0.1/tcp/7002"),
-                    address("/ip4/127.0.0.1/udp/7002/quic-v1"),
-                ],
-                external: Vec::new(),
-                bootstrap: Vec::new(),
-                max_peers: 50,
-                mdns: false,
-                relay: false,
-                relays: Vec::new(),
-            },
-            max_ledger: 0,
-            batch_signatures: false,
-            disk_warn_below: None,
-            archive: ArchiveConfig::default(),
-            incident: IncidentConfig::default(),
-            service: ServiceConfig::default(),
-            parallel: ParallelConfig::default(),
-            log: LogConfig { level: "info".to_owned(), json: false },
-        }
-    }
-}
 
 impl NodeConfig {
     /// Merges all layers. `environment` is usually [`std::env::vars`].
@@ -455,183 +308,61 @@ impl NodeConfig {
     }
 
     fn set(&mut self, place: &str, key: &str, value: Value) -> Result<(), ConfigError> {
-        let at = SettingLocation { place, key };
-        match key {
-            "data_dir" => self.data_dir = PathBuf::from(at.text(value)?),
-            "disk.warn_below" => self.disk_warn_below = Some(at.size(value)?),
-            "keystore.dir" => self.keystore.dir = Some(PathBuf::from(at.text(value)?)),
-            "keystore.password" => self.keystore.password = Some(password(&at.text(value)?)),
-            "keystore.password_file" => {
-                self.keystore.password_file = Some(PathBuf::from(at.text(value)?));
-            }
-            "keystore.work_factor" => self.keystore.work_factor = Some(at.number(value)?),
-            "api.listen" => self.api.listen = at.parsed(&at.text(value)?)?,
-            "api.public_url" => self.api.public_url = Some(at.text(value)?),
-            "api.jwt_key" => self.api.jwt_key = Some(Secret::new(at.text(value)?)),
-            "api.require_token" => self.api.require_token = at.flag(value)?,
-            "api.allowed_origins" => self.api.allowed_origins = at.origins(value)?,
-            "ledger.max_size" => self.max_ledger = at.size(value)?,
-            "ledger.batch_signatures" => self.batch_signatures = at.flag(value)?,
-            "network.name" => self.network.name = at.text(value)?,
-            "network.listen" => self.network.listen = at.addresses(value)?,
-            "network.external" => self.network.external = at.addresses(value)?,
-            "network.bootstrap" => self.network.bootstrap = at.addresses(value)?,
-            "network.max_peers" => self.network.max_peers = at.number(value)?,
-            "network.mdns" => self.network.mdns = at.flag(value)?,
-            "network.relay" => self.network.relay = at.flag(value)?,
-            "network.relays" => {
-                let through = |relay| relay_of(relay).map_err(|why| at.wrong(why));
-                let relays = at.addresses(value)?.into_iter().map(through);
-                self.network.relays = relays.collect::<Result<_, _>>()?;
-            }
-            "log.level" => self.log.level = at.text(value)?,
-            "log.json" => self.log.json = at.flag(value)?,
-            _ => {
-                if !self.archive.set(&at, &value)?
-                    && !self.incident.set(&at, &value)?
-                    && !self.parallel.set(&at, &value)?
-                    && !self.service.set(&at, value)?
-                {
-                    return Err(ConfigError::UnknownKey {
-                        place: place.to_owned(),
-                        key: key.to_owned(),
-                        suggestion: closest(key, keys().map(str::to_owned)).map(|(name, _)| name),
-                    });
-                }
-            }
-        }
-        Ok(())
+        let (place, key) = (place.to_owned(), key.to_owned());
+        let Some(row) = ROWS.iter().find(|row| row.key == key) else {
+            let suggestion = closest(&key, keys().map(str::to_owned)).map(|(name, _)| name);
+            return Err(ConfigError::UnknownKey { place, key, suggestion });
+        };
+        (row.read)(self, value).map_err(|why| ConfigError::Value { place, key, why })
     }
 
+    /// Checks the ranges of the merged values, and whether they fit each other.
     fn check(&self) -> Result<(), ConfigError> {
-        let wrong = |key: &str, why: &str| ConfigError::Value {
-            place: "configuration".to_owned(),
-            key: key.to_owned(),
-            why: why.to_owned(),
-        };
-        let name = &self.network.name;
-        let good = |c: char| c.is_ascii_alphanumeric() || c == '-';
-        if name.is_empty() || name.len() > 32 || !name.chars().all(good) {
-            return Err(wrong("network.name", "must be 1 to 32 letters, digits or `-`"));
-        }
-        if self.network.max_peers == 0 {
-            return Err(wrong("network.max_peers", "must be at least 1"));
-        }
-        if self.network.listen.is_empty() {
-            return Err(wrong("network.listen", "needs at least one address"));
-        }
+        let Self { network, service, .. } = self;
+        let (name, parallel, cleanup) =
+            (&network.name, self.parallel.settings, &service.files_cleanup);
+        let is_name = (1..=32).contains(&name.len())
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
         let url = self.api.public_url.as_deref();
-        if let Some(url) = url.filter(|url| !is_web_address(url)) {
-            let why = format!(
-                "must be a URL such as https://ledger.example or http://192.0.2.1:8002, not `{url}`"
-            );
-            return Err(wrong("api.public_url", &why));
-        }
-        if let Some((key, why)) = self.parallel.fault() {
-            return Err(wrong(key, why));
-        }
-        if let Some((key, why)) = self.service.fault() {
-            return Err(wrong(key, why));
-        }
-        Ok(())
+        let no_url = format!(
+            "must be a URL such as https://ledger.example or http://192.0.2.1:8002, not `{}`",
+            url.unwrap_or_default()
+        );
+        let chunks = cleanup.max_committed_ledger_chunks;
+        let chunks_key = "service.files_cleanup.max_committed_ledger_chunks";
+        let no_copies = "needs `service.ledger.read_only_directories`: a ledger file is removed only if a copy of it is \
+                         in one of them";
+        let rules = [
+            ("network.name", is_name, "must be 1 to 32 letters, digits or `-`"),
+            ("network.max_peers", network.max_peers > 0, "must be at least 1"),
+            ("network.listen", !network.listen.is_empty(), "needs at least one address"),
+            ("api.public_url", url.is_none_or(is_web_address), no_url.as_str()),
+            ("parallel.batch", (1..=20).contains(&parallel.batch), "must be 1 to 20"),
+            ("parallel.send_interval", parallel.send_ms > 0, "must be at least `1ms`"),
+            ("parallel.query_interval", parallel.query_ms > 0, "must be at least `1ms`"),
+            ("parallel.prune_interval", parallel.prune_ms > 0, "must be at least `1ms`"),
+            ("parallel.retry_interval", parallel.retry_ms > 0, "must be at least `1ms`"),
+            ("parallel.resend_after", parallel.resend_after >= 2, "must be at least 2"),
+            ("parallel.halt_after", parallel.halt_after > 0, "must be at least 1"),
+            ("parallel.fetch", (1..=1000).contains(&parallel.fetch), "must be 1 to 1000"),
+            ("service.files_cleanup.interval", cleanup.interval_ms > 0, "must be at least 1ms"),
+            (
+                "service.files_cleanup.max_snapshots",
+                cleanup.max_snapshots > 0,
+                "must be at least 1",
+            ),
+            (chunks_key, chunks != Some(0), "must be at least 1"),
+            (chunks_key, chunks.is_none() || !service.read_only_directories.is_empty(), no_copies),
+        ];
+        let broken = rules.into_iter().find_map(|(key, holds, why)| (!holds).then_some((key, why)));
+        let Some((key, why)) = broken.or(service.member.fault()) else { return Ok(()) };
+        let place = "configuration".to_owned();
+        Err(ConfigError::Value { place, key: key.to_owned(), why: why.to_owned() })
     }
 }
 
-/// The place of a value, for its error.
-struct SettingLocation<'a> {
-    place: &'a str,
-    key: &'a str,
-}
-
-impl SettingLocation<'_> {
-    fn wrong(&self, why: impl Into<String>) -> ConfigError {
-        ConfigError::Value {
-            place: self.place.to_owned(),
-            key: self.key.to_owned(),
-            why: why.into(),
-        }
-    }
-
-    fn text(&self, value: Value) -> Result<String, ConfigError> {
-        match value {
-            Value::String(text) => Ok(text),
-            other => Err(self.wrong(format!("must be a text, not a {}", other.type_str()))),
-        }
-    }
-
-    fn flag(&self, value: Value) -> Result<bool, ConfigError> {
-        match value {
-            Value::Boolean(flag) => Ok(flag),
-            Value::String(text) if matches!(text.as_str(), "true" | "1" | "on") => Ok(true),
-            Value::String(text) if matches!(text.as_str(), "false" | "0" | "off") => Ok(false),
-            _ => Err(self.wrong("must be true or false")),
-        }
-    }
-
-    fn number<T: TryFrom<i64>>(&self, value: Value) -> Result<T, ConfigError> {
-        let number = match value {
-            Value::Integer(number) => Some(number),
-            Value::String(text) => text.parse().ok(),
-            _ => None,
-        };
-        number
-            .and_then(|n| T::try_from(n).ok())
-            .ok_or_else(|| self.wrong("must be a number in range"))
-    }
-
-    fn millis(&self, value: Value) -> Result<u64, ConfigError> {
-        let text = self.text(value)?;
-        service::millis(&text).ok_or_else(|| {
-            self.wrong(format!("must be a time like `100ms` (us, ms, s, min, h), not `{text}`"))
-        })
-    }
-
-    fn size(&self, value: Value) -> Result<u64, ConfigError> {
-        let text = self.text(value)?;
-        service::size(&text).ok_or_else(|| {
-            self.wrong(format!("must be a size like `5MB` (B, KB, MB, GB, TB), not `{text}`"))
-        })
-    }
-
-    fn parsed<T: std::str::FromStr>(&self, text: &str) -> Result<T, ConfigError>
-    where
-        T::Err: fmt::Display,
-    {
-        text.trim().parse().map_err(|error| self.wrong(format!("`{text}`: {error}")))
-    }
-
-    /// A list, or a text of items separated by commas.
-    fn list(&self, of: &str, value: Value) -> Result<Vec<String>, ConfigError> {
-        match value {
-            Value::String(text) => {
-                let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
-                Ok(items.map(str::to_owned).collect())
-            }
-            Value::Array(items) => items.into_iter().map(|item| self.text(item)).collect(),
-            other => Err(self.wrong(format!("must be a list of {of}, not a {}", other.type_str()))),
-        }
-    }
-
-    /// Origins in the spelling of the header `Origin`: lower case, without a default port or a slash.
-    fn origins(&self, value: Value) -> Result<Vec<String>, ConfigError> {
-        let origin = |text: &String| {
-            let url = Url::parse(text).ok().filter(|url| matches!(url.path(), "" | "/"))?;
-            let host = url.host_str().filter(|host| !host.contains('*'))?;
-            let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
-            Some(format!("{}://{host}{port}", url.scheme()))
-        };
-        let wrong = |text| {
-            self.wrong(format!(
-                "must name origins such as http://localhost:3000, without a path or a wildcard, not `{text}`"
-            ))
-        };
-        let texts = self.list("origins", value)?;
-        texts.into_iter().map(|text| origin(&text).ok_or_else(|| wrong(text))).collect()
-    }
-
-    fn addresses(&self, value: Value) -> Result<Vec<Multiaddr>, ConfigError> {
-        self.list("multiaddrs", value)?.iter().map(|text| self.parsed(text)).collect()
-    }
+fn keys() -> impl Iterator<Item = &'static str> {
+    ROWS.iter().map(|row| row.key)
 }
 
 /// Whether a text is the URL of an HTTP server.

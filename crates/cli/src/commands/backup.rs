@@ -359,11 +359,22 @@ fn report(contents: &Contents, dir: &Path) -> Report {
     if settings.exists() {
         start.push_str(&format!(" --config {}", settings.display()));
     }
+    match contents.settings_left_out.as_deref() {
+        Some([]) => {}
+        Some(keys) => human.push_str(&format!(
+            "These settings are secrets or paths of the old machine, and are not restored: {}\n",
+            keys.join(", ")
+        )),
+        None if settings.exists() => human.push_str(
+            "The release that made this backup saved only some settings. Compare them with those of the old machine\n",
+        ),
+        None => human.push_str("The backup has no settings\n"),
+    }
     human.push_str(&format!(
         "The node whose backup this is must never run again. Start the restored one with\n  {start}"
     ));
     let left_out = &contents.left_out;
     let value = json!({ "data_dir": dir, "groups": groups, "left_out": left_out, "start": start,
-        "tokens_suspended": contents.suspends_tokens });
+        "tokens_suspended": contents.suspends_tokens, "settings_left_out": contents.settings_left_out });
     Report::new(value, human)
 }

@@ -18,7 +18,6 @@ use quorate_replica::blocks::genesis_of;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::error::StoreError;
 use quorate_storage::store::{GroupStore, Options};
-use toml::{Table, Value};
 
 use super::file::{MAGIC, Sealer};
 use super::{
@@ -288,6 +287,7 @@ fn write(
     }
     let release = crate::release::version().to_owned();
     let left_out = from.left_out();
+    let (settings, settings_left_out) = source.knows_settings.then(|| config.for_backup()).unzip();
     let contents = Contents {
         format: FORMAT,
         release,
@@ -295,6 +295,7 @@ fn write(
         groups,
         left_out,
         suspends_tokens: true,
+        settings_left_out,
     };
     let contents = serde_json::to_vec(&contents).expect("texts and numbers are JSON");
     sealer.item(CONTENTS, &contents).map_err(BackupError::Write)?;
@@ -311,8 +312,7 @@ fn write(
     for (name, bytes) in small_files(root)? {
         sealer.item(&name, &bytes).map_err(BackupError::Write)?;
     }
-    if source.knows_settings {
-        let settings = settings(config);
+    if let Some(settings) = settings {
         sealer.item(SETTINGS, settings.as_bytes()).map_err(BackupError::Write)?;
     }
     for (id, ledger) in open {
@@ -389,109 +389,12 @@ fn small_files(root: &Path) -> Result<Vec<(String, Vec<u8>)>, BackupError> {
     Ok(files)
 }
 
-/// The settings by which other nodes know this one, as a configuration file.
-fn settings(config: &NodeConfig) -> String {
-    let texts = |list: &[libp2p::Multiaddr]| {
-        Value::Array(list.iter().map(|address| Value::String(address.to_string())).collect())
-    };
-    let (api, network) = (&config.api, &config.network);
-    let mut of_api = Table::new();
-    of_api.insert("listen".into(), Value::String(api.listen.to_string()));
-    if let Some(url) = &api.public_url {
-        of_api.insert("public_url".into(), Value::String(url.clone()));
-    }
-    if !api.allowed_origins.is_empty() {
-        of_api.insert("allowed_origins".into(), api.allowed_origins.clone().into());
-    }
-    if api.require_token {
-        of_api.insert("require_token".into(), Value::Boolean(true));
-    }
-    let of_network = Table::from_iter([
-        ("name".to_owned(), Value::String(network.name.clone())),
-        ("listen".to_owned(), texts(&network.listen)),
-        ("external".to_owned(), texts(&network.external)),
-        ("bootstrap".to_owned(), texts(&network.bootstrap)),
-        ("max_peers".to_owned(), Value::Integer(network.max_peers.into())),
-        ("mdns".to_owned(), Value::Boolean(network.mdns)),
-        ("relay".to_owned(), Value::Boolean(network.relay)),
-        ("relays".to_owned(), texts(&network.relays)),
-    ]);
-    let mut of_service = Table::new();
-    if let Some(group) = config.service.group {
-        of_service.insert("group".into(), Value::String(group.to_string()));
-    }
-    let archives = &config.service.read_only_directories;
-    if !archives.is_empty() {
-        let paths = archives.iter().map(|path| Value::String(path.display().to_string()));
-        let paths = Value::Array(paths.collect());
-        let of_ledger = Table::from_iter([("read_only_directories".to_owned(), paths)]);
-        of_service.insert("ledger".into(), Value::Table(of_ledger));
-    }
-    let mut of_archive = Table::new();
-    if let Some(to) = &config.archive.to {
-        let interval = format!("{}ms", config.archive.interval_ms);
-        of_archive.insert("to".into(), Value::String(to.clone()));
-        of_archive.insert("interval".into(), Value::String(interval));
-    }
-    let max_size = Value::String(format!("{}B", config.max_ledger));
-    let mut of_ledger = Table::from_iter([("max_size".to_owned(), max_size)]);
-    // Earlier releases refuse this setting, so a backup has it only if it is on.
-    if config.batch_signatures {
-        of_ledger.insert("batch_signatures".into(), Value::Boolean(true));
-    }
-    let mut all = Table::from_iter([
-        ("api".to_owned(), Value::Table(of_api)),
-        ("archive".to_owned(), Value::Table(of_archive)),
-        ("ledger".to_owned(), Value::Table(of_ledger)),
-        ("network".to_owned(), Value::Table(of_network)),
-        ("service".to_owned(), Value::Table(of_service)),
-    ]);
-    // Earlier releases refuse this section, so a backup has it only if the operator has set it.
-    if config.incident != crate::config::IncidentConfig::default() {
-        let of_incident = Table::from_iter([
-            ("max_size".to_owned(), Value::String(format!("{}B", config.incident.max_size))),
-            ("keep".to_owned(), Value::String(format!("{}ms", config.incident.keep_ms))),
-        ]);
-        all.insert("incident".into(), Value::Table(of_incident));
-    }
-    all.to_string()
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs;
 
-    use quorate_ledger::ids::GroupId;
-
-    use super::{settings, small_files};
+    use super::small_files;
     use crate::backup::file::MAGIC;
-    use crate::config::{ArchiveConfig, NodeConfig, Overrides};
-
-    #[test]
-    fn the_settings_say_what_becomes_of_ledgers() {
-        let mut config = NodeConfig::default();
-        config.service.group = Some(GroupId(uuid::Uuid::from_u128(7)));
-        config.service.read_only_directories = vec!["/archive".into(), "/more".into()];
-        config.archive = ArchiveConfig { to: Some("s3://bucket/path".into()), interval_ms: 60_000 };
-        config.max_ledger = 5 << 30;
-        config.incident.max_size = 0;
-        config.batch_signatures = true;
-        let relay = format!("/ip4/192.0.2.1/tcp/1/p2p/{}/p2p-circuit", libp2p::PeerId::random());
-        config.network.relays = vec![relay.parse().expect("an address")];
-        config.network.relay = true;
-        config.api.allowed_origins = vec!["http://localhost:3000".into()];
-        let dir = tempfile::tempdir().expect("a directory");
-        let path = dir.path().join("quorate.toml");
-        for config in [NodeConfig::default(), config] {
-            fs::write(&path, settings(&config)).expect("written");
-            let read = NodeConfig::load(Some(&path), std::iter::empty(), Overrides::default());
-            let read = read.expect("good settings");
-            assert_eq!((read.network, read.incident), (config.network, config.incident));
-            assert_eq!((read.api, read.service), (config.api, config.service));
-            assert_eq!(read.batch_signatures, config.batch_signatures);
-            assert_eq!((read.archive, read.max_ledger), (config.archive, config.max_ledger));
-        }
-    }
 
     #[test]
     fn a_backup_has_no_earlier_ones_in_it() {

@@ -1,4 +1,7 @@
-use super::{ConfigError, NodeConfig, Overrides, Restart};
+use std::collections::BTreeSet;
+
+use super::rows::Writer;
+use super::{ConfigError, NodeConfig, Overrides, ROWS, Restart, keys};
 
 fn file(text: &str) -> (tempfile::TempDir, std::path::PathBuf) {
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -248,4 +251,60 @@ fn origins_are_spelled_as_browsers_send_them() {
     for wrong in ["*", "null", "localhost:3000", "https://*.example", "https://app.example/feed"] {
         assert!(origins(wrong).expect_err(wrong).to_string().contains("without a path"));
     }
+}
+
+#[test]
+fn a_backup_gives_back_every_setting_or_names_it() {
+    let relay = format!("/ip4/192.0.2.1/tcp/1/p2p/{}", libp2p::PeerId::random());
+    let id = uuid::Uuid::from_u128(7).to_string();
+    let values = [
+        "true",
+        "false",
+        "7",
+        "7s",
+        "rejoin",
+        "192.0.2.1:1",
+        "http://a.example",
+        "7MB",
+        &relay,
+        &id,
+    ];
+    let default = NodeConfig::default();
+    for row in ROWS {
+        let with = |value: &&str| {
+            let mut config = default.clone();
+            (row.read)(&mut config, (*value).into()).is_ok().then_some(config)
+        };
+        let changed: Vec<_> = values.iter().filter_map(with).filter(|c| *c != default).collect();
+        assert!(!changed.is_empty(), "add a value for {}", row.key);
+        for config in changed {
+            let (text, left_out) = config.for_backup();
+            let mut read = default.clone();
+            read.apply_table("backup", "", text.parse().expect("TOML")).expect(row.key);
+            match row.writer {
+                Writer::Never => {
+                    assert_eq!((&read, left_out), (&default, vec![row.key.to_owned()]))
+                }
+                _ => assert_eq!((read, left_out), (config, vec![])),
+            }
+        }
+    }
+}
+
+#[test]
+fn incident_files_have_numbers_and_no_names() {
+    let mut config = NodeConfig::default();
+    config.archive.to = Some("s3://bucket".to_owned());
+    let shown = config.for_incidents();
+    assert!(shown["archive"] == true && shown["incident.keep_ms"] == 3_600_000, "{shown}");
+    assert_eq!(shown["service"]["signatures.delay_ms"], 1000);
+    assert!(!shown.to_string().contains(":\""), "{shown}");
+}
+
+#[test]
+fn the_manual_lists_exactly_these_settings() {
+    let manual = include_str!("../../../../docs/reference/configuration.md");
+    let cells = manual.lines().filter_map(|line| line.strip_prefix("| `")?.split(" |").next());
+    let listed = cells.flat_map(|cell| cell.split(", ")).map(|key| key.trim_matches('`'));
+    assert_eq!(listed.collect::<BTreeSet<_>>(), keys().collect());
 }

@@ -122,33 +122,10 @@ impl Ring {
     /// # Errors
     /// The error of the operating system if no thread can be started.
     pub fn start(config: &NodeConfig) -> std::io::Result<Self> {
-        let member = &config.service.member;
-        let settings = json!({
-            "incident.max_size": config.incident.max_size,
-            "incident.keep_ms": config.incident.keep_ms,
-            "ledger.max_size": config.max_ledger,
-            "ledger.batch_signatures": config.batch_signatures,
-            "network.max_peers": config.network.max_peers,
-            "network.relay": config.network.relay,
-            "archive": config.archive.to.is_some(),
-            "service": {
-                "message_timeout_ms": member.message_timeout_ms,
-                "election_timeout_ms": member.election_timeout_ms,
-                "max_uncommitted_tx_count": member.max_uncommitted_tx_count,
-                "signatures.tx_count": member.signature_tx_count,
-                "signatures.delay_ms": member.signature_delay_ms,
-                "signatures.adaptive": member.signature_adaptive,
-                "signatures.max_in_flight": member.signature_max_in_flight,
-                "ledger.chunk_size": member.chunk_size,
-                "snapshots.tx_count": member.snapshot_tx_count,
-                "snapshots.min_tx_count": member.snapshot_min_tx_count,
-                "snapshots.time_interval_ms": member.snapshot_interval_ms,
-            },
-        });
         let shared = Arc::new(Shared {
             data_dir: config.data_dir.clone(),
             config: config.incident,
-            settings,
+            settings: config.for_incidents(),
             queue: Mutex::default(),
             wake: Condvar::new(),
             limit: AtomicU64::new(0),
