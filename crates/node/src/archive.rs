@@ -41,6 +41,7 @@ pub use self::reader::BlockReader;
 use crate::backup::save::{Archived, Groups, Running};
 use crate::backup::{BackupError, Contents, GroupRole, Ledgers, SETTINGS, io};
 use crate::config::{ArchiveConfig, Secret};
+use crate::data_dir::group_dir;
 use crate::groups::blocks::{Group, Retention};
 use crate::groups::{Hosted, Registry};
 use crate::keystore::Keystore;
@@ -122,7 +123,7 @@ pub struct Archive {
 impl Archive {
     /// That of a node with these settings.
     #[must_use]
-    pub fn new(config: ArchiveConfig, data_dir: &Path) -> Self {
+    pub(crate) fn new(config: ArchiveConfig, data_dir: &Path) -> Self {
         Self { config, data_dir: data_dir.to_owned(), ..Self::default() }
     }
 
@@ -371,7 +372,7 @@ pub async fn bring_back(
         Keystore::open(data_dir.join("keystore"), password, None).map_err(BackupError::from)?;
     for saved in &mut contents.groups {
         let group: GroupId = saved.id.parse().map_err(|_| BackupError::Damaged)?;
-        let dir = data_dir.join("groups").join(group.to_string());
+        let dir = group_dir(data_dir, group);
         let last = saved.archived.unwrap_or_default();
         if saved.role == GroupRole::OnlyServiceNode {
             saved.ledger = files::bring_back(place, group, last, &dir).await?;

@@ -108,6 +108,11 @@ pub fn stored_groups(root: &Path, keystore: Option<&Keystore>) -> Vec<StoredGrou
     ids(root, ".json").unwrap_or_default().into_iter().filter_map(group).collect()
 }
 
+/// The directory of a group's store.
+pub(crate) fn group_dir(root: &Path, id: GroupId) -> PathBuf {
+    root.join("groups").join(id.to_string())
+}
+
 fn record_path(root: &Path, id: GroupId) -> PathBuf {
     root.join(DESCRIPTORS).join(format!("{id}.json"))
 }
@@ -245,7 +250,7 @@ impl Files {
 
     /// Directory of a group's store.
     pub fn store(&self, id: GroupId) -> PathBuf {
-        self.root.join("groups").join(id.to_string())
+        group_dir(&self.root, id)
     }
 
     /// File of a group's record.

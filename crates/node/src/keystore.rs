@@ -369,7 +369,7 @@ impl Keystore {
     ///
     /// # Errors
     /// [`KeystoreError`].
-    pub fn remove_service_keys(&self, group: GroupId) -> Result<(), KeystoreError> {
+    pub(crate) fn remove_service_keys(&self, group: GroupId) -> Result<(), KeystoreError> {
         self.remove(&service_file(group))
     }
 
@@ -378,7 +378,7 @@ impl Keystore {
     ///
     /// # Errors
     /// [`KeystoreError`].
-    pub fn remove_recovering_keys(&self, group: GroupId) -> Result<(), KeystoreError> {
+    pub(crate) fn remove_recovering_keys(&self, group: GroupId) -> Result<(), KeystoreError> {
         self.remove(&recovering_file(group))
     }
 

@@ -60,7 +60,7 @@ pub struct DiskMonitor {
 
 impl DiskMonitor {
     /// Measures now, and then periodically until the monitor is dropped.
-    pub fn start(config: &NodeConfig) -> Arc<Self> {
+    pub(crate) fn start(config: &NodeConfig) -> Arc<Self> {
         let (dir, warn_below) = (config.data_dir.clone(), config.disk_warn_below);
         let monitor = Arc::new(Self { dir, warn_below, state: Mutex::default() });
         monitor.measure();

@@ -8,7 +8,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use libp2p::PeerId;
 use parking_lot::Mutex;
@@ -18,6 +17,7 @@ use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 use crate::limits::MAX_PEER_CLOCKS;
+use crate::now_ms;
 
 /// A clock counts as wrong if it differs by more than this. Message delays can explain smaller
 /// differences.
@@ -107,11 +107,6 @@ fn uptime() -> Uptime {
     time.tv_sec * 1000 + time.tv_nsec / 1_000_000
 }
 
-fn wall_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-}
-
 /// What a clock that shows `clock_ms` now showed when this machine was started.
 fn at_start(clock_ms: u64, now: Uptime) -> i64 {
     i64::try_from(clock_ms).unwrap_or(i64::MAX).saturating_sub(now)
@@ -180,7 +175,7 @@ pub(crate) fn hear(peer: PeerId, clock_ms: u64) {
     let now = uptime();
     let mut peers = PEERS.lock();
     peers.hear(peer, clock_ms, now);
-    let Some(found) = peers.compare(wall_ms(), now) else { return };
+    let Some(found) = peers.compare(now_ms(), now) else { return };
     metrics::gauge!("quorate_clock_ahead_seconds").set(found.ahead_ms as f64 / 1000.0);
     if found.is_wrong() && peers.said.is_none_or(|said| now - said >= SAY_EVERY_MS) {
         peers.said = Some(now);
@@ -245,7 +240,7 @@ pub(crate) fn ask_now() -> bool {
 /// The present comparison. `None` if no peer has told its time.
 #[must_use]
 pub fn compare() -> Option<Comparison> {
-    PEERS.lock().compare(wall_ms(), uptime())
+    PEERS.lock().compare(now_ms(), uptime())
 }
 
 /// The last comparison that the node of a data directory has recorded: when it found its clock to be wrong,
@@ -269,7 +264,7 @@ fn odd_block(last_block: i64, own_ms: u64) -> Option<String> {
 
 /// Logs a warning if the time of a group's last block lies in the future.
 pub fn check_block(group: GroupId, last_block: i64) {
-    if let Some(what) = odd_block(last_block, wall_ms()) {
+    if let Some(what) = odd_block(last_block, now_ms()) {
         tracing::warn!(%group, "{what}");
     }
 }
@@ -277,13 +272,13 @@ pub fn check_block(group: GroupId, last_block: i64) {
 /// What is wrong with this machine's clock, by its peers or by the time of a group's last block.
 pub fn wrong(last_block: i64) -> Option<String> {
     let found = compare().filter(Comparison::is_wrong);
-    found.map(|found| found.to_string()).or_else(|| odd_block(last_block, wall_ms()))
+    found.map(|found| found.to_string()).or_else(|| odd_block(last_block, now_ms()))
 }
 
 /// Why producers would refuse a trx made now: by the clocks of all peers, it has expired already.
 /// `last_block` is the time of the last block, in nanoseconds; trxs are never older than that.
 pub fn fault(last_block: i64) -> Option<String> {
-    let (own_ms, now) = (wall_ms(), uptime());
+    let (own_ms, now) = (now_ms(), uptime());
     let time = own_ms.max(u64::try_from(last_block / 1_000_000).unwrap_or(0));
     let peers = PEERS.lock();
     if !peers.is_hopeless(time, now) {

@@ -26,7 +26,7 @@ use quorate_storage::store::{GroupStore, Options};
 use super::file::{MAX_ITEM, Opener};
 use super::{BackupError, CONTENTS, Contents, FORMAT, io, service};
 use crate::config::Secret;
-use crate::data_dir::{Files, GroupRecord, make_private};
+use crate::data_dir::{Files, GroupRecord, group_dir, make_private};
 use crate::groups::blocks::{Ordering, trx_ids};
 use crate::groups::rng;
 use crate::keystore::{Keystore, open_backup_key};
@@ -164,7 +164,7 @@ fn write(file: &Path, password: &Secret, half: &Path) -> Result<(), BackupError>
         }
     }
     for group in services {
-        service::adopt(&half.join("groups").join(group.to_string()), keys()?, group)?;
+        service::adopt(&group_dir(half, group), keys()?, group)?;
     }
     Ok(())
 }
@@ -263,7 +263,7 @@ impl LedgerWriter {
         group: GroupId,
         documents: &[u8],
     ) -> Result<Self, BackupError> {
-        let dir = half.join("groups").join(group.to_string());
+        let dir = group_dir(half, group);
         let wrong = |why: String| BackupError::Group { group: group.to_string(), why };
         let disk = RealDisk::open(&dir).map_err(|error| wrong(error.to_string()))?;
         let options = Options::new(keystore.storage_key(group), rng(), trx_ids);

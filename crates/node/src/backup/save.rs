@@ -7,7 +7,7 @@
 
 use std::fs;
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Journal as _, Recovered};
@@ -25,7 +25,7 @@ use super::{
 };
 use crate::clock::now_ns;
 use crate::config::NodeConfig;
-use crate::data_dir::{Files, GroupRecord};
+use crate::data_dir::{Files, GroupRecord, group_dir};
 use crate::groups::blocks::{Group, trx_ids};
 use crate::groups::{Hosted, Registry, rng};
 use crate::keystore::{Keystore, ProducerKeys};
@@ -178,7 +178,7 @@ fn open(
     keystore: &Keystore,
     id: GroupId,
 ) -> Result<Option<(GroupStore<RealDisk>, Recovered)>, String> {
-    let dir = store(root, id);
+    let dir = group_dir(root, id);
     if !dir.is_dir() {
         return Ok(None);
     }
@@ -257,7 +257,7 @@ fn write(
     for (id, record, seed) in &from.listed {
         let keys = keystore.producer_keys(*id)?;
         let cft = seed.group.consensus.is_service();
-        let dir = store(root, *id);
+        let dir = group_dir(root, *id);
         let role = match cft {
             true if service::is_alone(&dir) => GroupRole::OnlyServiceNode,
             true => GroupRole::Service,
@@ -320,13 +320,9 @@ fn write(
     }
     for id in services {
         let add = |name: &str, bytes: &[u8]| sealer.item(&format!("groups/{id}/{name}"), bytes);
-        service::files(&store(root, id), add).map_err(BackupError::Write)?;
+        service::files(&group_dir(root, id), add).map_err(BackupError::Write)?;
     }
     sealer.end().map_err(BackupError::Write)
-}
-
-fn store(root: &Path, id: GroupId) -> PathBuf {
-    root.join("groups").join(id.to_string())
 }
 
 fn role(keys: Option<&ProducerKeys>, producing: Option<bool>) -> GroupRole {

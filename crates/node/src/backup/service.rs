@@ -13,27 +13,18 @@ use std::path::Path;
 use quorate_ledger::ids::GroupId;
 use quorate_storage::cft::{CftLog, Options};
 use quorate_storage::disk::RealDisk;
-use serde_json::Value;
 
 use super::BackupError;
 use crate::groups::cft::files::LEDGER;
+use crate::groups::cft::known;
 use crate::groups::rng;
 use crate::keystore::{Keystore, ServiceKeys};
 
-/// The file in a group's directory that names the service's nodes.
-const NODES: &str = "nodes.json";
-
 /// Whether this node has the ledger and knows of no other node that has it.
 pub fn is_alone(dir: &Path) -> bool {
+    // Without files the service has never admitted this node.
     let has_files = fs::read_dir(dir.join(LEDGER)).is_ok_and(|mut files| files.next().is_some());
-    if !has_files {
-        // The service has never admitted this node.
-        return false;
-    }
-    let nodes = fs::read(dir.join(NODES)).ok();
-    let nodes: Option<Vec<Value>> = nodes.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    let trusted = |node: &&Value| node["trusted"] == true;
-    nodes.is_none_or(|nodes| nodes.iter().filter(trusted).count() <= 1)
+    has_files && known::members(&dir.join(known::FILE)) <= 1
 }
 
 /// The first transaction of a chunk file.

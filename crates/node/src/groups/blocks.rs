@@ -66,8 +66,8 @@ use crate::groups::parallel::Followers;
 use crate::keystore::{GroupKeys, Keystore, KeystoreError};
 use crate::limits::{MAX_EPOCHS, MAX_EVENTS, MAX_LEADERS};
 use keeper::ProducerKeyStore;
-pub use lag::Lag;
-pub use limit::Retention;
+pub(crate) use lag::Lag;
+pub(crate) use limit::Retention;
 pub use permissions::Permissions;
 use recent::Recent;
 use signing::BatchSigner;
@@ -197,14 +197,14 @@ impl Port {
     /// The head of the group while it is behind, else `None`. While it is behind, other threads
     /// check the trxs of fetched blocks before the group's thread gets them.
     #[must_use]
-    pub fn behind(&self) -> Option<BlockId> {
+    pub(crate) fn behind(&self) -> Option<BlockId> {
         let head = self.behind.load(atomic::Ordering::Relaxed);
         (head != NOT_BEHIND).then_some(BlockId(head))
     }
 
     /// Whether the group keeps trxs of other nodes' clients: this node is a producer whose pool has room.
     #[must_use]
-    pub fn keeps_trxs(&self) -> bool {
+    pub(crate) fn keeps_trxs(&self) -> bool {
         self.keeps_trxs.load(atomic::Ordering::Relaxed)
     }
 
@@ -215,7 +215,7 @@ impl Port {
     }
 
     /// Opens the payload of a trx on the calling thread.
-    pub fn prepare(&self, trx: &CheckedTrx) {
+    pub(crate) fn prepare(&self, trx: &CheckedTrx) {
         trx.prepare(&self.descriptor);
     }
 
@@ -228,18 +228,18 @@ impl Port {
     }
 
     /// Queues a checked packet that had `size` bytes in the network. Drops it if there is no room.
-    pub fn packet(&self, input: Input<Message>, size: usize) {
+    pub(crate) fn packet(&self, input: Input<Message>, size: usize) {
         self.host.packet(Class::Protocol, input, size);
     }
 
     /// Queues checked trxs that had `size` bytes in the network, behind all other packets. Drops
     /// them if there is no room.
-    pub fn trxs(&self, input: Input<Message>, size: usize) {
+    pub(crate) fn trxs(&self, input: Input<Message>, size: usize) {
         self.host.packet(Class::Trxs, input, size);
     }
 
     /// Tells the group that a peer has connected.
-    pub fn connected(&self, peer: PeerRef) {
+    pub(crate) fn connected(&self, peer: PeerRef) {
         self.packet(Input::Connected(peer), 0);
     }
 }
@@ -305,7 +305,7 @@ pub struct Live {
 }
 
 /// What is needed to open a group.
-pub struct Opening {
+pub(crate) struct Opening {
     /// The group.
     pub descriptor: GroupDescriptor,
     /// The member's keys.
@@ -367,12 +367,12 @@ pub struct Group {
 
 /// A channel for [`Opening::events`].
 #[must_use]
-pub fn events() -> broadcast::Sender<Committed> {
+pub(crate) fn events() -> broadcast::Sender<Committed> {
     broadcast::Sender::new(MAX_EVENTS)
 }
 
 /// Ids of the trxs in an encoded block, for the index of the store.
-pub fn trx_ids(block: &[u8]) -> Vec<[u8; 16]> {
+pub(crate) fn trx_ids(block: &[u8]) -> Vec<[u8; 16]> {
     let ids = stored::trx_ids(block).unwrap_or_default();
     ids.iter().map(|id| *id.0.as_bytes()).collect()
 }
@@ -395,7 +395,7 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError`].
-    pub fn open(opening: Opening) -> Result<Self, GroupError> {
+    pub(crate) fn open(opening: Opening) -> Result<Self, GroupError> {
         let group = opening.descriptor.id;
         let disk =
             RealDisk::open(&opening.dir).map_err(|source| GroupError::Disk { group, source })?;

@@ -1,9 +1,11 @@
 //! The clock of a group's thread.
 
 use std::cell::Cell;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use quorate_consensus::core::{Env, Time};
+
+use crate::clock::now_ms;
 
 /// Nanoseconds in a millisecond.
 const MS: u64 = 1_000_000;
@@ -27,14 +29,14 @@ impl Clock {
     /// Starts at the wall clock's time.
     pub fn start() -> Self {
         Self {
-            last: Cell::new((wall_ms().saturating_mul(MS), Duration::ZERO)),
+            last: Cell::new((now_ms().saturating_mul(MS), Duration::ZERO)),
             start: Instant::now(),
         }
     }
 
     /// The present time.
     pub fn now(&self) -> Time {
-        Time(self.at(self.start.elapsed(), wall_ms()))
+        Time(self.at(self.start.elapsed(), now_ms()))
     }
 
     /// How long it is until `time`. Slightly too short while this clock runs slower.
@@ -90,11 +92,6 @@ impl Timer {
     pub fn wait(&self) -> Option<Duration> {
         self.wake.map(|time| self.clock.until(time))
     }
-}
-
-fn wall_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

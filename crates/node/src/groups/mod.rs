@@ -46,7 +46,7 @@ pub(crate) use self::sightings::{Sighting, Sightings};
 use crate::stop::Stop;
 
 /// Called with the reason if a group's thread ends because of a mistake in the program.
-pub type Died = Box<dyn FnOnce(String) + Send>;
+pub(crate) type Died = Box<dyn FnOnce(String) + Send>;
 
 /// Ends the node when a thread has panicked.
 pub(crate) fn ends_node(stop: &Stop) -> Died {
@@ -110,7 +110,7 @@ impl From<Busy> for AskError {
 }
 
 /// A random generator for one group.
-pub fn rng() -> ChaCha20Rng {
+pub(crate) fn rng() -> ChaCha20Rng {
     ChaCha20Rng::from_rng(&mut rand::rng())
 }
 

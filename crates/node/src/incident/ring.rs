@@ -121,7 +121,7 @@ impl Ring {
     ///
     /// # Errors
     /// The error of the operating system if no thread can be started.
-    pub fn start(config: &NodeConfig) -> std::io::Result<Self> {
+    pub(crate) fn start(config: &NodeConfig) -> std::io::Result<Self> {
         let shared = Arc::new(Shared {
             data_dir: config.data_dir.clone(),
             config: config.incident,
@@ -142,7 +142,7 @@ impl Ring {
 
     /// The sink for the driver of a group or chain, with the group's storage key. `None` if the node records nothing.
     #[must_use]
-    pub fn sink(&self, subject: Subject, key: &SymmetricKey) -> Option<Box<dyn Sink>> {
+    pub(crate) fn sink(&self, subject: Subject, key: &SymmetricKey) -> Option<Box<dyn Sink>> {
         if self.shared.config.max_size == 0 {
             return None;
         }
@@ -158,7 +158,7 @@ impl Ring {
     }
 
     /// Removes the recordings of a group that no longer runs, and of its chains. Blocks as [`Self::flush`] does.
-    pub fn remove(&self, group: GroupId) {
+    pub(crate) fn remove(&self, group: GroupId) {
         self.wait(Some(group));
     }
 
@@ -176,7 +176,7 @@ impl Ring {
     }
 
     /// Writes what is queued and ends the thread. Blocks until it has ended.
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.shared.queue.lock().closed = true;
         self.shared.wake.notify_one();
         if let Some(thread) = self.thread.lock().take() {

@@ -15,7 +15,7 @@ impl Keystore {
     ///
     /// # Errors
     /// [`KeystoreError::Io`].
-    pub fn master_file(&self) -> Result<Vec<u8>, KeystoreError> {
+    pub(crate) fn master_file(&self) -> Result<Vec<u8>, KeystoreError> {
         let path = self.dir.join(MASTER);
         fs::read(&path).map_err(|source| io_error(&path, source))
     }
@@ -24,7 +24,7 @@ impl Keystore {
     ///
     /// # Errors
     /// [`KeystoreError::Io`].
-    pub fn key_files(&self) -> Result<Vec<(String, Vec<u8>)>, KeystoreError> {
+    pub(crate) fn key_files(&self) -> Result<Vec<(String, Vec<u8>)>, KeystoreError> {
         let mut files = Vec::new();
         for name in names(&self.dir)? {
             if name != MASTER && !name.ends_with(".key") {
@@ -44,7 +44,7 @@ impl Keystore {
 
     /// The key that encrypts a backup.
     #[must_use]
-    pub fn backup_key(&self, salt: &[u8; 32]) -> SymmetricKey {
+    pub(crate) fn backup_key(&self, salt: &[u8; 32]) -> SymmetricKey {
         backup_key(&self.master, salt)
     }
 }

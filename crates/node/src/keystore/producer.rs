@@ -64,7 +64,7 @@ impl Keystore {
     ///
     /// # Errors
     /// [`KeystoreError`].
-    pub fn set_producer_keys(
+    pub(crate) fn set_producer_keys(
         &self,
         group: GroupId,
         keys: &ProducerKeys,
@@ -77,7 +77,7 @@ impl Keystore {
     ///
     /// # Errors
     /// [`KeystoreError`].
-    pub fn remove_producer_keys(&self, group: GroupId) -> Result<(), KeystoreError> {
+    pub(crate) fn remove_producer_keys(&self, group: GroupId) -> Result<(), KeystoreError> {
         self.remove(&producer_file(group))
     }
 }

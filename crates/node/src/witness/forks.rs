@@ -65,7 +65,7 @@ fn load(path: &Path) -> Option<(GroupId, usize, Proof)> {
 
 impl Forks {
     /// Reads the proofs of a data directory.
-    pub fn open(data_dir: &Path) -> Self {
+    pub(crate) fn open(data_dir: &Path) -> Self {
         let (dir, mut proofs) = (data_dir.join(DIR), Proofs::new());
         for path in fs::read_dir(&dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
             match load(&path) {

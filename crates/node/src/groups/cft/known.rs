@@ -50,6 +50,11 @@ fn read(path: &Path) -> Vec<KnownNode> {
     known.unwrap_or_default()
 }
 
+/// How many nodes were members.
+pub fn members(path: &Path) -> usize {
+    read(path).iter().filter(|node| node.trusted).count()
+}
+
 /// Whether another node than `own` was a member.
 pub fn others(path: &Path, own: &str) -> bool {
     read(path).iter().any(|node| node.trusted && node.node_id != own)

@@ -17,7 +17,7 @@ pub mod files;
 mod identity;
 #[doc(hidden)]
 pub mod keys;
-mod known;
+pub(crate) mod known;
 mod log;
 mod open;
 mod recover;
@@ -48,7 +48,8 @@ pub(crate) use self::worker::{CommandResult, ReplyChannel};
 use crate::groups::{Busy, Class, Host};
 use crate::groups::{SharedIndex, Sightings, peer_ref, waiting};
 use crate::keystore::GroupKeys;
-pub use open::{Opening, ServiceError};
+pub(crate) use open::Opening;
+pub use open::ServiceError;
 pub use recover::{Recovered, Recovery, recover};
 
 /// A command gets an error if it has no answer after this time and the time for which it has asked
@@ -148,7 +149,7 @@ impl Service {
     ///
     /// # Errors
     /// [`ServiceError`].
-    pub fn open(opening: Opening) -> Result<Self, ServiceError> {
+    pub(crate) fn open(opening: Opening) -> Result<Self, ServiceError> {
         let (descriptor, keys) = (opening.descriptor.clone(), opening.keys.clone());
         let (dir, network) = (opening.dir.clone(), opening.network.clone());
         let read_only = files::read_only(&opening.config.read_only_directories, descriptor.id);
@@ -217,7 +218,7 @@ impl Service {
 
     /// Changes when the log has other PARALLEL trxs than before, or more of them are committed.
     #[must_use]
-    pub fn parallel_changes(&self) -> watch::Receiver<u64> {
+    pub(crate) fn parallel_changes(&self) -> watch::Receiver<u64> {
         self.parallel.clone()
     }
 
@@ -229,7 +230,7 @@ impl Service {
 
     /// Handles a packet of a peer. The packet is decoded on the calling thread, because that takes
     /// less time than giving it to another thread, and keeps packets in order.
-    pub fn receive(&self, incoming: Incoming) {
+    pub(crate) fn receive(&self, incoming: Incoming) {
         let (group, network) = (self.id(), &self.network);
         let size = incoming.bytes.len();
         let (bytes, source) = incoming.into_parts();
@@ -262,7 +263,7 @@ impl Service {
     }
 
     /// Tells the member that a peer has connected.
-    pub fn connected(&self, peer: PeerRef) {
+    pub(crate) fn connected(&self, peer: PeerRef) {
         self.host.packet(Class::Protocol, Input::Connected(peer), 0);
     }
 

@@ -136,7 +136,7 @@ impl Follower {
 
     /// Reports changes of [`Self::finality`], and closes when the chain's thread ends.
     #[must_use]
-    pub fn finality_changes(&self) -> watch::Receiver<Finality> {
+    pub(crate) fn finality_changes(&self) -> watch::Receiver<Finality> {
         self.finality.clone()
     }
 

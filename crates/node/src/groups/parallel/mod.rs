@@ -35,7 +35,7 @@ use crate::limits::MAX_CHAINS;
 use crate::stop::Stop;
 
 /// Reports when parallel chains may have something to do.
-pub enum Changes {
+pub(crate) enum Changes {
     /// The blocks of all groups of the node.
     Blocks(Receiver<Committed>),
     /// Changes of a `cft` group's PARALLEL trxs.
@@ -111,7 +111,7 @@ pub struct Followed {
 }
 
 /// Gives the sink for the turns of a chain, sealed with its group's key; `None` if the node records nothing.
-pub type Recorder =
+pub(crate) type Recorder =
     Box<dyn Fn(GroupId, Title, &SymmetricKey) -> Option<Box<dyn Sink>> + Send + Sync>;
 
 /// All parallel chains that a node follows.
@@ -167,7 +167,7 @@ fn remove_chain(dir: &Path) -> std::io::Result<()> {
 impl Followers {
     /// The chains of a node that follows none yet.
     #[must_use]
-    pub fn new(config: ParallelConfig, recorder: Recorder, stop: Stop) -> Self {
+    pub(crate) fn new(config: ParallelConfig, recorder: Recorder, stop: Stop) -> Self {
         if config.wrong_results {
             tracing::warn!("parallel.wrong_results is set: this node computes wrong results");
         }
@@ -181,7 +181,12 @@ impl Followers {
     }
 
     /// Begins to follow the chains of a group. Must be called in a runtime.
-    pub fn attach(self: &Arc<Self>, group: Hosted, sealing_key: SymmetricKey, changes: Changes) {
+    pub(crate) fn attach(
+        self: &Arc<Self>,
+        group: Hosted,
+        sealing_key: SymmetricKey,
+        changes: Changes,
+    ) {
         let (this, id, main) = (Arc::clone(self), group.id(), group.clone());
         // The task must find its group in the map.
         let mut groups = self.groups.lock();
@@ -198,7 +203,7 @@ impl Followers {
 
     /// Ends the threads of a group's chains. Blocks until they have ended. The group must still be
     /// open, because the threads may be waiting for its answers.
-    pub fn detach(&self, group: GroupId) {
+    pub(crate) fn detach(&self, group: GroupId) {
         let Some(watched) = self.groups.lock().remove(&group) else { return };
         watched.task.abort();
         watched.followers.values().for_each(|follower| follower.stop());
@@ -206,7 +211,7 @@ impl Followers {
 
     /// Whether the node has called [`Self::attach`] for the group.
     #[must_use]
-    pub fn is_attached(&self, group: GroupId) -> bool {
+    pub(crate) fn is_attached(&self, group: GroupId) -> bool {
         self.groups.lock().contains_key(&group)
     }
 
