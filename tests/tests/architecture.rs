@@ -19,7 +19,7 @@ const ARROWS: [(&str, &str); 19] = [
     ("simulator", "crypto ledger consensus replica storage testbed"),
     ("client", "crypto ledger"),
     ("connect", "crypto ledger client"),
-    ("p2p", "crypto ledger replica storage"),
+    ("p2p", "crypto ledger"),
     ("node", "crypto ledger consensus replica storage client p2p"),
     ("server", "crypto ledger consensus replica storage client p2p node"),
     ("examples", "ledger client node"),

@@ -1,22 +1,29 @@
 //! The peer-to-peer network: libp2p over TCP and QUIC.
 //!
 //! * **Streams** carry messages from one member to another: committee frames, fetches and answers.
-//!   [`links`] sends, [`inbound`] receives.
+//!   `links` sends, `inbound` receives.
 //! * **Gossip** carries messages for a whole group: trxs, heads, blocks. Each group has one topic,
 //!   `user_channel_<gid>`.
 //! * **Discovery**: in Kademlia a node provides the key of each of its groups, and of its member in
 //!   it. It looks the same keys up until it has found peers, at first in short intervals. Peers
-//!   that have subscribed to a group's topic exchange signed [`presence`] items, which tell at
+//!   that have subscribed to a group's topic exchange signed `presence` items, which tell at
 //!   which peer a member is.
-//! * **Reconnecting**: the address book in the data directory ([`book`]) and the nodes that a seed
-//!   names ([`seed`]) lead to members without a bootstrap node. The node notices lost connections
-//!   and opens new ones ([`swarm`]).
+//! * **Reconnecting**: the address book in the data directory (`book`) and the nodes that a seed
+//!   names (`seed`) lead to members without a bootstrap node. The node notices lost connections
+//!   and opens new ones (`swarm`).
 //!
 //! The network reads no ledger and no packet. It knows a group by its id, its seed, and the members or peers that the
 //! caller expects. A parameter `peer: &[u8]` is an encoded [`PeerId`], as ledgers and replicas hold it.
 //!
-//! The swarm runs in one task ([`swarm`]) on a thread of its own. Everything else only sends it
+//! The swarm runs in one task (`swarm`) on a thread of its own. Everything else only sends it
 //! commands, and no function here blocks its caller.
+//!
+//! | other modules | what they do |
+//! |---|---|
+//! | `transport`, `behaviour`, `frame` | connections, the libp2p protocols, and the frames on a stream |
+//! | `relays`, `circuits` | reach nodes that accept no connections |
+//! | `arrivals`, `score`, `refused`, [`budget`], [`limits`] | bound what peers can cost this node |
+//! | `reach`, `expected`, `reports`, [`clocks`] | who can be reached, who is missed, and what peers say of themselves |
 
 mod arrivals;
 mod behaviour;
