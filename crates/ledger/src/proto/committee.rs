@@ -2,68 +2,36 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::enums::enumeration;
 use super::json_fields::{self, is_zero_i32, is_zero_u32, is_zero_u64};
 
-/// What a [`CommitteeItem`] does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
-#[repr(i32)]
-pub enum CommitteeAction {
-    /// A vote that a member can be chosen from now on, with a weight.
-    Add = 0,
-    /// A vote that a member can be chosen no longer; of that member itself: it leaves.
-    Remove = 1,
-    /// A vote for another committee of the same members.
-    Rotate = 2,
-    /// A vote for how committees are chosen.
-    Settings = 3,
-    /// A member that has been chosen names its key of the next view.
-    Key = 4,
-    /// A vote to call off the election that is under way. From block format 4 on.
-    Cancel = 5,
-}
-
-impl CommitteeAction {
-    /// Name as the API writes it.
-    #[must_use]
-    pub const fn as_str_name(self) -> &'static str {
-        match self {
-            Self::Add => "ADD",
-            Self::Remove => "REMOVE",
-            Self::Rotate => "ROTATE",
-            Self::Settings => "SETTINGS",
-            Self::Key => "KEY",
-            Self::Cancel => "CANCEL",
-        }
+enumeration! {
+    /// What a [`CommitteeItem`] does.
+    CommitteeAction {
+        /// A vote that a member can be chosen from now on, with a weight.
+        Add = 0 => "ADD",
+        /// A vote that a member can be chosen no longer; of that member itself: it leaves.
+        Remove = 1 => "REMOVE",
+        /// A vote for another committee of the same members.
+        Rotate = 2 => "ROTATE",
+        /// A vote for how committees are chosen.
+        Settings = 3 => "SETTINGS",
+        /// A member that has been chosen names its key of the next view.
+        Key = 4 => "KEY",
+        /// A vote to call off the election that is under way. From block format 4 on.
+        Cancel = 5 => "CANCEL",
     }
 }
 
-/// Who besides the committee can let a member in.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
-#[repr(i32)]
-pub enum Admission {
-    /// No one: only votes of the committee let a member in.
-    Votes = 0,
-    /// The owner of the group.
-    Owner = 1,
-    /// The member itself, if the group's allow list permits it COMMITTEE trxs.
-    AllowList = 2,
-}
-
-impl Admission {
-    /// Name as the API writes it.
-    #[must_use]
-    pub const fn as_str_name(self) -> &'static str {
-        match self {
-            Self::Votes => "votes",
-            Self::Owner => "owner",
-            Self::AllowList => "allow_list",
-        }
-    }
-
-    /// The policy of a name.
-    #[must_use]
-    pub fn from_str_name(name: &str) -> Option<Self> {
-        [Self::Votes, Self::Owner, Self::AllowList].into_iter().find(|a| a.as_str_name() == name)
+enumeration! {
+    /// Who besides the committee can let a member in.
+    Admission {
+        /// No one: only votes of the committee let a member in.
+        Votes = 0 => "votes",
+        /// The owner of the group.
+        Owner = 1 => "owner",
+        /// The member itself, if the group's allow list permits it COMMITTEE trxs.
+        AllowList = 2 => "allow_list",
     }
 }
 

@@ -1,7 +1,7 @@
 //! The wire and JSON messages of quorum, field by field.
 //!
 //! Plain structs that derive [`prost::Message`]: numbers and types are those of quorum's
-//! `quorum.pb` package (write form S), and are never changed. Ours are [`KeyMaterial`],
+//! `quorum.pb` package, and are never changed. Ours are [`KeyMaterial`],
 //! [`MapWriteBatch`], [`CommitteeItem`], [`ParallelItem`] and the trx types from 16 on.
 //!
 //! JSON follows quorum: PascalCase names, nothing written that has its default value, bytes
@@ -29,8 +29,7 @@ pub use consensus::{
 };
 pub use enums::{
     ActionType, AnnounceType, AppConfigType, AuthListType, ChainConfigType, ChangeConsensusResult,
-    GroupConsenseType, GroupEncryptType, MapWriteOp, PackageType, TrxAuthMode, TrxStorageType,
-    TrxType,
+    MapWriteOp, TrxAuthMode, TrxStorageType, TrxType,
 };
 pub use items::{
     AnnounceContent, AnnounceItem, AppConfigItem, ChainConfigItem, ChainSendTrxRuleListItem,
@@ -39,20 +38,6 @@ pub use items::{
 use json_fields::{is_zero_i32, is_zero_i64, is_zero_u64};
 pub use parallel::{ParallelAction, ParallelItem, ParallelOutcome, ParallelPart};
 pub use writers::WritersItem;
-
-/// Envelope of quorum's network messages.
-#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-pub struct Package {
-    /// What `data` holds.
-    #[prost(enumeration = "PackageType", tag = "1")]
-    #[serde(rename = "Type", skip_serializing_if = "is_zero_i32")]
-    pub r#type: i32,
-    /// The message.
-    #[prost(bytes = "vec", tag = "2")]
-    #[serde(skip_serializing_if = "Vec::is_empty", with = "json_fields::base64_bytes")]
-    pub data: Vec<u8>,
-}
 
 /// A transaction. [`crate::trx`] makes and checks it.
 #[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
@@ -149,56 +134,6 @@ pub struct ProtoBlock {
     #[prost(bytes = "vec", tag = "10")]
     #[serde(skip_serializing_if = "Vec::is_empty", with = "json_fields::base64_bytes")]
     pub producer_sign: Vec<u8>,
-}
-
-/// A group as quorum stores it.
-#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-pub struct GroupItem {
-    /// The group.
-    #[prost(string, tag = "1")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub group_id: String,
-    /// Its name.
-    #[prost(string, tag = "2")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub group_name: String,
-    /// Key text of the owner.
-    #[prost(string, tag = "3")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub owner_pub_key: String,
-    /// Key text of the own member.
-    #[prost(string, tag = "4")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub user_sign_pubkey: String,
-    /// age recipient of the own member.
-    #[prost(string, tag = "5")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub user_encrypt_pubkey: String,
-    /// Nanoseconds since the Unix epoch.
-    #[prost(int64, tag = "6")]
-    #[serde(skip_serializing_if = "is_zero_i64")]
-    pub last_update: i64,
-    /// The genesis block.
-    #[prost(message, optional, tag = "7")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub genesis_block: Option<ProtoBlock>,
-    /// Public or private.
-    #[prost(enumeration = "GroupEncryptType", tag = "8")]
-    #[serde(skip_serializing_if = "is_zero_i32")]
-    pub encrypt_type: i32,
-    /// Ordering.
-    #[prost(enumeration = "GroupConsenseType", tag = "9")]
-    #[serde(skip_serializing_if = "is_zero_i32")]
-    pub consense_type: i32,
-    /// Hexadecimal cipher key.
-    #[prost(string, tag = "10")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub cipher_key: String,
-    /// Application key.
-    #[prost(string, tag = "11")]
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub app_key: String,
 }
 
 /// Payload of a MAP_WRITE trx (ours): writes that take effect together or not at all.

@@ -3,59 +3,38 @@
 use serde::{Deserialize, Serialize};
 
 use super::MapWriteBatch;
+use super::enums::enumeration;
 use super::json_fields::{self, is_zero_i32, is_zero_u32, is_zero_u64};
 
-/// What a [`ParallelItem`] does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
-#[repr(i32)]
-pub enum ParallelAction {
-    /// Writes to maps of parallel chains, and of the group itself.
-    Write = 0,
-    /// A member tells the results of blocks of a parallel chain.
-    Commit = 1,
-    /// The owner of the group founds a parallel chain.
-    Create = 2,
-    /// The owner adds a member to a parallel chain.
-    Add = 3,
-    /// The owner ends a membership.
-    Remove = 4,
-    /// The sender proposes a member.
-    Join = 5,
-    /// Proposes that a membership ends.
-    Quit = 6,
-    /// A member's vote on a proposal.
-    Vote = 7,
-    /// Who made a proposal takes it back.
-    Cancel = 8,
-    /// The owner of the group makes some of an asset, for a member.
-    Issue = 9,
-    /// A member pays another one, in the group or in a parallel chain.
-    Pay = 10,
-    /// A member moves some of an asset from the group to a parallel chain.
-    Deposit = 11,
-    /// A member moves some of an asset from a parallel chain to the group.
-    Withdraw = 12,
-}
-
-impl ParallelAction {
-    /// Name as the API writes it.
-    #[must_use]
-    pub const fn as_str_name(self) -> &'static str {
-        match self {
-            Self::Write => "write",
-            Self::Commit => "commit",
-            Self::Create => "create",
-            Self::Add => "add",
-            Self::Remove => "remove",
-            Self::Join => "join",
-            Self::Quit => "quit",
-            Self::Vote => "vote",
-            Self::Cancel => "cancel",
-            Self::Issue => "issue",
-            Self::Pay => "pay",
-            Self::Deposit => "deposit",
-            Self::Withdraw => "withdraw",
-        }
+enumeration! {
+    /// What a [`ParallelItem`] does.
+    ParallelAction {
+        /// Writes to maps of parallel chains, and of the group itself.
+        Write = 0 => "write",
+        /// A member tells the results of blocks of a parallel chain.
+        Commit = 1 => "commit",
+        /// The owner of the group founds a parallel chain.
+        Create = 2 => "create",
+        /// The owner adds a member to a parallel chain.
+        Add = 3 => "add",
+        /// The owner ends a membership.
+        Remove = 4 => "remove",
+        /// The sender proposes a member.
+        Join = 5 => "join",
+        /// Proposes that a membership ends.
+        Quit = 6 => "quit",
+        /// A member's vote on a proposal.
+        Vote = 7 => "vote",
+        /// Who made a proposal takes it back.
+        Cancel = 8 => "cancel",
+        /// The owner of the group makes some of an asset, for a member.
+        Issue = 9 => "issue",
+        /// A member pays another one, in the group or in a parallel chain.
+        Pay = 10 => "pay",
+        /// A member moves some of an asset from the group to a parallel chain.
+        Deposit = 11 => "deposit",
+        /// A member moves some of an asset from a parallel chain to the group.
+        Withdraw = 12 => "withdraw",
     }
 }
 

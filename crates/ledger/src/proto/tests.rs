@@ -13,7 +13,7 @@ fn defaults_are_left_out_of_json() {
 }
 
 #[test]
-fn json_names_and_forms_are_the_references() {
+fn json_names_and_forms_are_those_of_quorum() {
     let item = ChainConfigItem {
         group_id: "g".to_owned(),
         r#type: ChainConfigType::UpdDnyList as i32,
@@ -39,12 +39,10 @@ fn json_names_and_forms_are_the_references() {
     assert_eq!(json, json!({"KeyMaterial": {"ViewKey": "AQ=="}}));
     let req = ChangeConsensusReq { trx_epoch_tick_len_in_ms: 7, ..ChangeConsensusReq::default() };
     assert_eq!(serde_json::to_value(&req).unwrap(), json!({"TrxEpochTickLenInMs": 7}));
-    let group = GroupItem { owner_pub_key: "k".to_owned(), ..GroupItem::default() };
-    assert_eq!(serde_json::to_value(&group).unwrap(), json!({"OwnerPubKey": "k"}));
 }
 
 #[test]
-fn wire_numbers_are_the_references() {
+fn wire_numbers_are_those_of_quorum() {
     let mut rule = ChainSendTrxRuleListItem { pubkey: "k".to_owned(), ..Default::default() };
     rule.r#type = vec![TrxType::Announce as i32, TrxType::AppConfig as i32];
     assert_eq!(rule.encode_to_vec(), [0x1a, 1, b'k', 0x22, 2, 1, 7]);
@@ -54,7 +52,6 @@ fn wire_numbers_are_the_references() {
         (TrxType::Post as i32, 0),
         (TrxType::AppConfig as i32, 7),
         (TrxType::MapWrite as i32, 16),
-        (PackageType::HbbPc as i32, 5),
         (ChangeConsensusResult::Timeout as i32, 2),
     ];
     for (number, expected) in numbers {
