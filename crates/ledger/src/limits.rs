@@ -17,6 +17,13 @@ pub const MAX_ENCRYPT_KEY: usize = 256;
 /// Most bytes of encoded trxs in a block.
 pub const MAX_CONTENT: usize = 900 * 1024;
 
+/// Largest encrypted payload of a trx of any type but CONSENSUS, in bytes. It is quorum's limit.
+pub const MAX_TRX_DATA: usize = 300 * 1024;
+
+/// Largest encrypted payload of a CONSENSUS trx, in bytes. It carries the responses and dealer logs of
+/// all producers, and must fit a block.
+pub const MAX_CONSENSUS_DATA: usize = 768 * 1024;
+
 /// Most trxs in a block; those that are left stay in the pool.
 pub const MAX_TRXS: usize = 8192;
 

@@ -124,7 +124,7 @@ impl Block {
             return Err(ReceiptError::Path);
         }
         for trx in &self.trxs {
-            trx::check(trx, view.group, trx::Limits::REFERENCE)?;
+            trx::check(trx, view.group)?;
         }
         Ok(view)
     }
@@ -160,7 +160,7 @@ impl Receipt {
 
     /// Checks the trx, and that the header covers it and its result.
     fn verify_inclusion(&self) -> Result<(), ReceiptError> {
-        trx::check(&self.trx, self.header.group, trx::Limits::REFERENCE)?;
+        trx::check(&self.trx, self.header.group)?;
         let leaf = self.trx.encode_to_vec();
         let (index, count) = (self.index as usize, self.header.trx_count as usize);
         if !merkle::verify(&self.header.trx_root, &leaf, index, count, &self.path) {

@@ -13,7 +13,7 @@ use rand_core::CryptoRng;
 
 use crate::codec::{Canonical, CodecError, Reader, Writer};
 use crate::ids::{GroupId, TrxId};
-pub use crate::limits::{MAX_CLOCK_ERROR_NS, MAX_MAP_WRITES};
+pub use crate::limits::{MAX_CLOCK_ERROR_NS, MAX_CONSENSUS_DATA, MAX_MAP_WRITES, MAX_TRX_DATA};
 use crate::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx};
 use crate::state::{self, WriteError};
 
@@ -39,27 +39,7 @@ pub const fn expiry(now_ns: i64) -> i64 {
 pub const SIGNATURE: usize = 65;
 
 /// Longest encoding of a trx, in bytes: the longest data and its envelope.
-pub const MAX_TRX: usize = Limits::REFERENCE.consensus_data + 1024;
-
-/// Largest payloads, encrypted, in bytes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Limits {
-    /// Of any type but CONSENSUS.
-    pub data: usize,
-    /// Of a CONSENSUS trx, which carries the responses and dealer logs of all producers.
-    pub consensus_data: usize,
-}
-
-impl Limits {
-    /// 300 KiB as in quorum; 768 KiB for a consensus change, so that it fits a block.
-    pub const REFERENCE: Self = Self { data: 300 * 1024, consensus_data: 768 * 1024 };
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self::REFERENCE
-    }
-}
+pub const MAX_TRX: usize = MAX_CONSENSUS_DATA + 1024;
 
 /// Why a trx is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -256,7 +236,7 @@ pub fn renew(key: &MemberKey, trx: &Trx, time_stamp: i64, expires: i64) -> Trx {
 ///
 /// # Errors
 /// [`TrxError`].
-pub fn check(trx: &Trx, group: GroupId, limits: Limits) -> Result<TrxId, TrxError> {
+pub fn check(trx: &Trx, group: GroupId) -> Result<TrxId, TrxError> {
     if trx.version != VERSION {
         return Err(TrxError::Version);
     }
@@ -266,8 +246,8 @@ pub fn check(trx: &Trx, group: GroupId, limits: Limits) -> Result<TrxId, TrxErro
     let id = trx.id().ok_or(TrxError::Id)?;
     let kind = trx.trx_type().ok_or(TrxError::Type(trx.r#type))?;
     let limit = match kind {
-        TrxType::Consensus => limits.consensus_data,
-        _ => limits.data,
+        TrxType::Consensus => MAX_CONSENSUS_DATA,
+        _ => MAX_TRX_DATA,
     };
     let length = trx.data.len();
     if length > limit {

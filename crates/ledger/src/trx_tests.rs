@@ -14,7 +14,7 @@ fn sample() -> Trx {
 }
 
 fn checked(trx: &Trx) -> Result<TrxId, TrxError> {
-    check(trx, group(), Limits::REFERENCE)
+    check(trx, group())
 }
 
 fn signed(change: impl FnOnce(&mut Trx)) -> Trx {
@@ -74,7 +74,7 @@ fn every_defect_has_its_error() {
 
 #[test]
 fn sizes_are_bounded_by_type() {
-    let limit = Limits::REFERENCE.data;
+    let limit = MAX_TRX_DATA;
     assert!(checked(&signed(|trx| trx.data = vec![0; limit])).is_ok());
     let over = signed(|trx| trx.data = vec![0; limit + 1]);
     assert_eq!(checked(&over), Err(TrxError::Oversize { length: limit + 1, limit }));
@@ -84,7 +84,7 @@ fn sizes_are_bounded_by_type() {
             trx.data = vec![0; length];
         })
     };
-    let limit = Limits::REFERENCE.consensus_data;
+    let limit = MAX_CONSENSUS_DATA;
     let largest = consensus(limit);
     assert!(checked(&largest).is_ok());
     assert!(largest.encoded_len() <= MAX_TRX);

@@ -36,7 +36,7 @@ mod succession;
 pub use succession::Succession;
 
 /// Longest encoded result bundle, in bytes: the data of a CONSENSUS trx.
-pub const MAX_BUNDLE: usize = crate::trx::Limits::REFERENCE.consensus_data;
+pub const MAX_BUNDLE: usize = crate::trx::MAX_CONSENSUS_DATA;
 
 /// Signatures that certify in a committee of `producers`: `2f + 1` with `f = (n - 1) / 3`.
 #[must_use]

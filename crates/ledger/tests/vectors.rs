@@ -14,7 +14,7 @@ use quorate_ledger::proto::{
     TrxType,
 };
 use quorate_ledger::seed::{Seed, SeedError};
-use quorate_ledger::trx::{self, Limits, TrxError};
+use quorate_ledger::trx::{self, TrxError};
 use quorate_ledger::{announce, view};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -222,7 +222,7 @@ fn the_consensus_trx_is_the_references() {
     let signed = Trx { sender_sign: Vec::new(), ..trx.clone() };
     assert_eq!(hex::encode(signed.encode_to_vec()), text(&vector["digest_preimage_hex"]));
     assert_eq!(trx.digest().to_string(), text(&vector["digest_hex"]));
-    let id = trx::check(&trx, group(), Limits::REFERENCE).unwrap();
+    let id = trx::check(&trx, group()).unwrap();
     assert_eq!(id.to_string(), trx.trx_id);
     assert_eq!(trx.trx_type().unwrap().as_str_name(), text(&vector["type_name"]));
     assert_eq!(vector["expired_minus_timestamp_ns"], trx.expired - trx.time_stamp);
@@ -357,7 +357,7 @@ fn refuses(change: &Value) -> &'static str {
         }
         ("consensus_trx", _) => {
             let trx: Trx = changed_object(change, 1);
-            match trx::check(&trx, group(), Limits::REFERENCE).unwrap_err() {
+            match trx::check(&trx, group()).unwrap_err() {
                 TrxError::Signature => "signature invalid",
                 error => panic!("{error}"),
             }

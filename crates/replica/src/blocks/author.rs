@@ -14,7 +14,7 @@ use quorate_ledger::batch;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
 use quorate_ledger::ids::{Day, TrxId};
 use quorate_ledger::proto::Trx;
-use quorate_ledger::trx::{self, Limits, TrxError, TrxType};
+use quorate_ledger::trx::{self, MAX_TRX_DATA, TrxError, TrxType};
 use rand_core::CryptoRng;
 
 use crate::blocks::api::{CommandError, GroupConfig};
@@ -100,7 +100,7 @@ impl Author {
         }
         let keys: Vec<EncryptPublicKey> = keys.into_iter().collect();
         let data = recipient::encrypt_to(&keys, payload).map_err(|error| invalid(&error))?;
-        let limit = Limits::REFERENCE.data;
+        let limit = MAX_TRX_DATA;
         if data.len() > limit {
             return Err(CommandError::Invalid(format!(
                 "the post has {} bytes when it is encrypted to {} members; the limit is {limit}",
@@ -149,7 +149,7 @@ impl Author {
         } else {
             trx::encrypt_payload(&self.descriptor.cipher_key, rng, payload)
         };
-        let (length, limit) = (data.len(), Limits::REFERENCE.data);
+        let (length, limit) = (data.len(), MAX_TRX_DATA);
         if length > limit {
             return Err(CommandError::Invalid(TrxError::Oversize { length, limit }.to_string()));
         }

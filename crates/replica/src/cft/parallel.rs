@@ -24,7 +24,7 @@ use quorate_ledger::parallel::{Item, Point, Title, read_item};
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::result::TrxResult;
 use quorate_ledger::state::{Maps, SYSTEM, StateView, Value, WriteError, WriteSet};
-use quorate_ledger::trx::{self, Limits, MAX_TRX, Sender};
+use quorate_ledger::trx::{self, MAX_TRX, Sender};
 
 use super::execute::ReadState;
 use super::kv::Store;
@@ -182,7 +182,7 @@ pub fn execute(
     let invalid = |why: String| Error::new(Code::InvalidInput, why);
     let trx: Trx =
         decode_message("trx", bytes, MAX_TRX).map_err(|error| invalid(error.to_string()))?;
-    let id = trx::check(&trx, group, Limits::REFERENCE).map_err(|e| invalid(e.to_string()))?;
+    let id = trx::check(&trx, group).map_err(|e| invalid(e.to_string()))?;
     let (Some(TrxType::Parallel), Some(sender)) = (trx.trx_type(), trx.sender()) else {
         return Err(invalid("a cft group takes PARALLEL trxs only".to_owned()));
     };

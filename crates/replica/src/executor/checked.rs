@@ -15,7 +15,7 @@ use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{GroupId, TrxId};
 use quorate_ledger::merkle::leaf_hash;
 use quorate_ledger::proto::Trx;
-use quorate_ledger::trx::{self, Limits, MAX_TRX, Sender, TrxError, TrxType};
+use quorate_ledger::trx::{self, MAX_TRX, Sender, TrxError, TrxType};
 
 use crate::executor::{self, Admitted, Refusal};
 
@@ -65,7 +65,7 @@ impl CheckedTrx {
     /// # Errors
     /// [`TrxError`].
     pub fn new(trx: Trx, group: GroupId) -> Result<Self, TrxError> {
-        trx::check(&trx, group, Limits::REFERENCE)?;
+        trx::check(&trx, group)?;
         Ok(Self::assume(trx))
     }
 
@@ -78,7 +78,7 @@ impl CheckedTrx {
         let trx: Trx = decode_message("trx", bytes, MAX_TRX).map_err(|_| Refusal::Malformed)?;
         let leaf = leaf_hash(bytes);
         if !known(&leaf) {
-            trx::check(&trx, group, Limits::REFERENCE)?;
+            trx::check(&trx, group)?;
         }
         Self::of(trx, bytes.into(), leaf).ok_or(Refusal::Malformed)
     }

@@ -71,7 +71,7 @@ impl LedgerChecker {
         }
         self.blocks.insert(id, hash);
         for trx in &block.trxs {
-            let trx_id = trx::check(trx, self.group, trx::Limits::REFERENCE).map_err(|error| {
+            let trx_id = trx::check(trx, self.group).map_err(|error| {
                 Violation::new("validity", format!("block {id}, trx {}: {error}", trx.trx_id))
             })?;
             if let Some(other) = self.trxs.insert(trx_id, id) {

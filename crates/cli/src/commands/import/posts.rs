@@ -9,7 +9,7 @@ use quorate_client::answers::quorum::AcceptedTrx;
 use quorate_client::{Api, ApiError};
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::{Trx, TrxType};
-use quorate_ledger::trx::{self, Limits};
+use quorate_ledger::trx;
 use serde::Serialize;
 use serde_json::json;
 
@@ -164,5 +164,5 @@ fn check(post: &Trx, group: GroupId) -> Result<(), String> {
     }
     // Quorum changes these two fields after the author has signed.
     let signed = Trx { resend_count: 0, storage_type: 0, ..post.clone() };
-    trx::check(&signed, group, Limits::REFERENCE).map(drop).map_err(|error| error.to_string())
+    trx::check(&signed, group).map(drop).map_err(|error| error.to_string())
 }

@@ -176,9 +176,9 @@ fn seal_in(
         }
         // Protobuf encodes a list as its elements in a row, so the work can stop at the limit.
         out.payload.extend(MapWriteBatch { entries: vec![entry] }.encode_to_vec());
-        if out.payload.len() + OVERHEAD > Limits::REFERENCE.data {
+        if out.payload.len() + OVERHEAD > MAX_TRX_DATA {
             let conditions = plain.iter().any(|write| write.expected.is_some());
-            return Err(Error::TooLarge { limit_kib: Limits::REFERENCE.data / 1024, conditions });
+            return Err(Error::TooLarge { limit_kib: MAX_TRX_DATA / 1024, conditions });
         }
     }
     Ok(out)

@@ -18,7 +18,7 @@ use quorate_ledger::proto::{
     ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle, KeyMaterial,
 };
 use quorate_ledger::state::State;
-use quorate_ledger::trx::Limits;
+use quorate_ledger::trx::MAX_CONSENSUS_DATA;
 
 use super::limits::{MAX_REQUEST, MIN_EPOCH_TICK, MIN_TICK_COUNT, MIN_TICK_LENGTH};
 use super::owner::fresh_uuid;
@@ -169,7 +169,7 @@ pub(super) fn format_after(
 }
 
 fn fits(bundle: &ChangeConsensusResultBundle) -> bool {
-    bundle.encoded_len() + ENVELOPE <= Limits::REFERENCE.consensus_data
+    bundle.encoded_len() + ENVELOPE <= MAX_CONSENSUS_DATA
 }
 
 /// The result bundle. If the responses do not fit together in one trx, it has only as many as do. A

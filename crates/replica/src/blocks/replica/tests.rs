@@ -469,7 +469,7 @@ fn trxs_signed_elsewhere_are_taken_once() {
 #[test]
 fn a_post_has_a_limit() {
     let mut net = Net::new(1, 23);
-    let limit = trx::Limits::REFERENCE.data - quorate_crypto::cipher::OVERHEAD;
+    let limit = trx::MAX_TRX_DATA - quorate_crypto::cipher::OVERHEAD;
     for (size, good) in [(limit, true), (limit + 1, false)] {
         let payload = vec![b'x'; size];
         let ticket = net.command(0, Command::Submit { kind: TrxType::Post, payload });
