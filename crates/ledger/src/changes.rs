@@ -173,13 +173,6 @@ impl BlockWrites {
     }
 }
 
-fn write_value(writer: &mut Writer, value: Option<&Value>) {
-    writer.u8(u8::from(value.is_some()));
-    if let Some(value) = value {
-        writer.bytes(value);
-    }
-}
-
 fn read_before(reader: &mut Reader<'_>) -> Result<Before, CodecError> {
     match reader.u8()? {
         0 => Ok(Before::Absent),
@@ -223,13 +216,13 @@ impl Canonical for BlockWrites {
         let number = |author: Option<usize>| author.map_or(0, |place| place + 1);
         for change in &self.keys {
             match &change.before {
-                Before::Absent => write_value(writer, None),
-                Before::Value(value) => write_value(writer, Some(value)),
+                Before::Absent => writer.u8(0),
+                Before::Value(value) => writer.option(Some(&value[..]), Writer::bytes),
                 Before::Unknown => writer.u8(2),
             }
             writer.list(&change.overwritten, |writer, version| {
                 writer.count(number(version.author));
-                write_value(writer, version.value.as_ref());
+                writer.option(version.value.as_deref(), Writer::bytes);
             });
             writer.count(number(change.author));
         }

@@ -164,6 +164,14 @@ impl Writer {
         self.bytes.push(value);
     }
 
+    /// One byte that says whether there is a value, and then the value.
+    pub fn option<T>(&mut self, value: Option<T>, write: impl FnOnce(&mut Self, T)) {
+        self.u8(u8::from(value.is_some()));
+        if let Some(value) = value {
+            write(self, value);
+        }
+    }
+
     /// A number of 2 bytes.
     pub fn u16(&mut self, value: u16) {
         self.raw(&value.to_be_bytes());
@@ -304,6 +312,29 @@ impl<'a> Reader<'a> {
     /// [`CodecError::Truncated`].
     pub fn u8(&mut self) -> Result<u8, CodecError> {
         self.array().map(u8::from_be_bytes)
+    }
+
+    /// A byte that is 0 or 1.
+    ///
+    /// # Errors
+    /// If it is missing or has another value.
+    pub fn bool(&mut self) -> Result<bool, CodecError> {
+        match self.u8()? {
+            0 => Ok(false),
+            1 => Ok(true),
+            _ => Err(CodecError::Invalid("yes or no")),
+        }
+    }
+
+    /// What [`Writer::option`] has written.
+    ///
+    /// # Errors
+    /// As [`Reader::bool`], and those of `read`.
+    pub fn option<T>(
+        &mut self,
+        read: impl FnOnce(&mut Self) -> Result<T, CodecError>,
+    ) -> Result<Option<T>, CodecError> {
+        self.bool()?.then(|| read(self)).transpose()
     }
 
     /// A number of 2 bytes.

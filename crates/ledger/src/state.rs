@@ -398,10 +398,7 @@ impl Canonical for WriteSet {
             writer.count(rows.len());
             for (key, value) in rows.iter() {
                 writer.bytes(key);
-                writer.u8(u8::from(value.is_some()));
-                if let Some(value) = value {
-                    writer.bytes(value);
-                }
+                writer.option(value.as_ref(), |writer, value| writer.bytes(value));
             }
         }
     }

@@ -4,15 +4,6 @@ use std::collections::BTreeMap;
 
 use quorate_ledger::codec::{CodecError, Reader};
 
-/// A byte that is 0 or 1.
-pub(crate) fn read_bool(reader: &mut Reader<'_>) -> Result<bool, CodecError> {
-    match reader.u8()? {
-        0 => Ok(false),
-        1 => Ok(true),
-        _ => Err(CodecError::Invalid("yes or no")),
-    }
-}
-
 /// A list of at most `max` pairs whose keys ascend.
 pub(crate) fn read_ascending<'a, K: Ord, V>(
     reader: &mut Reader<'a>,

@@ -38,14 +38,6 @@ fn read_digest(reader: &mut Reader<'_>) -> Result<Digest, CodecError> {
     reader.array().map(Digest)
 }
 
-fn read_bool(reader: &mut Reader<'_>) -> Result<bool, CodecError> {
-    match reader.u8()? {
-        0 => Ok(false),
-        1 => Ok(true),
-        _ => Err(CodecError::Invalid("binary value")),
-    }
-}
-
 fn read_signature(reader: &mut Reader<'_>) -> Result<Vec<u8>, CodecError> {
     reader.bytes("share or joint signature", MAX_SHARE).map(<[u8]>::to_vec)
 }
@@ -137,8 +129,8 @@ fn read_slot(variant: u8, reader: &mut Reader<'_>) -> Result<SlotMessage, CodecE
     }
     let round = reader.u64()?;
     Ok(SlotMessage::Agreement(match variant {
-        4 => AgreementMessage::BVal { round, value: read_bool(reader)? },
-        5 => AgreementMessage::Aux { round, value: read_bool(reader)? },
+        4 => AgreementMessage::BVal { round, value: reader.bool()? },
+        5 => AgreementMessage::Aux { round, value: reader.bool()? },
         6 => {
             let values =
                 Values::from_bits(reader.u8()?).ok_or(CodecError::Invalid("set of values"))?;
@@ -146,7 +138,7 @@ fn read_slot(variant: u8, reader: &mut Reader<'_>) -> Result<SlotMessage, CodecE
         }
         7 => AgreementMessage::Share { round, share: read_signature(reader)? },
         8 => AgreementMessage::Coin { round, joint: read_signature(reader)? },
-        _ => AgreementMessage::Term { value: read_bool(reader)?, from: round },
+        _ => AgreementMessage::Term { value: reader.bool()?, from: round },
     }))
 }
 

@@ -66,28 +66,6 @@ fn read_members<T>(
     })
 }
 
-fn write_option<T>(writer: &mut Writer, value: Option<&T>, write: impl FnOnce(&mut Writer, &T)) {
-    writer.u8(u8::from(value.is_some()));
-    if let Some(value) = value {
-        write(writer, value);
-    }
-}
-
-pub(super) fn read_bool(reader: &mut Reader<'_>) -> Result<bool, CodecError> {
-    match reader.u8()? {
-        0 => Ok(false),
-        1 => Ok(true),
-        _ => Err(CodecError::Invalid("flag")),
-    }
-}
-
-fn read_option<T>(
-    reader: &mut Reader<'_>,
-    read: impl FnOnce(&mut Reader<'_>) -> Result<T, CodecError>,
-) -> Result<Option<T>, CodecError> {
-    if read_bool(reader)? { read(reader).map(Some) } else { Ok(None) }
-}
-
 impl Regency {
     pub(super) fn write(self, writer: &mut Writer) {
         writer.u64(self.0);
@@ -130,7 +108,7 @@ impl Proof {
 
 impl Report {
     pub(super) fn write(&self, writer: &mut Writer) {
-        write_option(writer, self.quorum_write.as_ref(), |writer, (at, hash)| {
+        writer.option(self.quorum_write.as_ref(), |writer, (at, hash)| {
             at.write(writer);
             hash.write(writer);
         });
@@ -143,7 +121,7 @@ impl Report {
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let quorum_write =
-            read_option(reader, |reader| Ok((Regency::read(reader)?, Digest::read(reader)?)))?;
+            reader.option(|reader| Ok((Regency::read(reader)?, Digest::read(reader)?)))?;
         let write_set = read_ascending(reader, "write set", MAX_WRITE_SET, |reader| {
             Ok((Digest::read(reader)?, Regency::read(reader)?))
         })?;
@@ -208,17 +186,17 @@ fn write_body(writer: &mut Writer, body: &Body) {
         Body::StopData { collect, proof } => {
             writer.u8(6);
             collect.write(writer);
-            write_option(writer, proof.as_ref(), |writer, proof| proof.write(writer));
+            writer.option(proof.as_ref(), |writer, proof| proof.write(writer));
         }
         Body::Sync { regency, proof, collects } => {
             writer.u8(7);
             regency.write(writer);
-            write_option(writer, proof.as_ref(), |writer, proof| proof.write(writer));
+            writer.option(proof.as_ref(), |writer, proof| proof.write(writer));
             write_map(writer, collects, |writer, collect| collect.write(writer));
         }
         Body::Ask { hash } => {
             writer.u8(8);
-            write_option(writer, hash.as_ref(), |writer, hash| hash.write(writer));
+            writer.option(hash.as_ref(), |writer, hash| hash.write(writer));
         }
         Body::Value(value) => {
             writer.u8(9);
@@ -245,16 +223,13 @@ fn read_body(reader: &mut Reader<'_>) -> Result<Body, CodecError> {
             Body::Stop { regency: Regency::read(reader)?, signature: ViewSignature::read(reader)? }
         }
         5 => Body::Installed { regency: Regency::read(reader)?, stops: read_signatures(reader)? },
-        6 => Body::StopData {
-            collect: Collect::read(reader)?,
-            proof: read_option(reader, Proof::read)?,
-        },
+        6 => Body::StopData { collect: Collect::read(reader)?, proof: reader.option(Proof::read)? },
         7 => Body::Sync {
             regency: Regency::read(reader)?,
-            proof: read_option(reader, Proof::read)?,
+            proof: reader.option(Proof::read)?,
             collects: read_members(reader, "reports", Collect::read)?,
         },
-        8 => Body::Ask { hash: read_option(reader, Digest::read)? },
+        8 => Body::Ask { hash: reader.option(Digest::read)? },
         9 => Body::Value(Value::read(reader)?),
         10 => Body::Decided { proof: Proof::read(reader)?, value: Value::read(reader)? },
         _ => return Err(CodecError::Invalid("message variant")),

@@ -13,7 +13,6 @@ use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::ids::{Epoch, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 
-use super::codec::read_bool;
 use super::message::{Proof, Regency, Value};
 use crate::core::{Record, Topic};
 
@@ -65,17 +64,6 @@ pub(super) struct Remembered {
     pub over: Option<EpochEnd>,
 }
 
-fn write_value(writer: &mut Writer, value: Option<&Value>) {
-    writer.u8(u8::from(value.is_some()));
-    if let Some(value) = value {
-        value.write(writer);
-    }
-}
-
-fn read_value(reader: &mut Reader<'_>) -> Result<Option<Value>, CodecError> {
-    if read_bool(reader)? { Value::read(reader).map(Some) } else { Ok(None) }
-}
-
 impl Note {
     fn key(&self, epoch: Epoch) -> Vec<u8> {
         let (kind, regency) = match self {
@@ -98,7 +86,7 @@ impl Note {
         match self {
             Self::Write(_, hash, value) => {
                 hash.write(&mut writer);
-                write_value(&mut writer, value.as_ref());
+                writer.option(value.as_ref(), |writer, value| value.write(writer));
             }
             Self::Accept(_, hash) => hash.write(&mut writer),
             Self::Report(_) => {}
@@ -108,7 +96,7 @@ impl Note {
                 writer.u8(u8::from(decision.is_some()));
                 if let Some((proof, value)) = decision {
                     proof.write(&mut writer);
-                    write_value(&mut writer, value.as_ref());
+                    writer.option(value.as_ref(), |writer, value| value.write(writer));
                 }
             }
         }
@@ -124,14 +112,14 @@ impl Note {
         let mut reader = Reader::new(bytes);
         ViewNumber::read(&mut reader)?;
         let note = match kind {
-            1 => Self::Write(regency, Digest::read(&mut reader)?, read_value(&mut reader)?),
+            1 => Self::Write(regency, Digest::read(&mut reader)?, reader.option(Value::read)?),
             2 => Self::Accept(regency, Digest::read(&mut reader)?),
             3 => Self::Report(regency),
             4 => Self::Over(EpochEnd {
                 regency: Regency::read(&mut reader)?,
-                open: read_bool(&mut reader)?,
-                decision: match read_bool(&mut reader)? {
-                    true => Some((Proof::read(&mut reader)?, read_value(&mut reader)?)),
+                open: reader.bool()?,
+                decision: match reader.bool()? {
+                    true => Some((Proof::read(&mut reader)?, reader.option(Value::read)?)),
                     false => None,
                 },
             }),

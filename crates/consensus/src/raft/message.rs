@@ -266,14 +266,6 @@ fn read_seqno(reader: &mut Reader<'_>) -> Result<Seqno, CodecError> {
     if seqno > MAX_RAFT_SEQNO { Err(CodecError::Invalid("sequence number")) } else { Ok(seqno) }
 }
 
-fn read_bool(reader: &mut Reader<'_>) -> Result<bool, CodecError> {
-    match reader.u8()? {
-        0 => Ok(false),
-        1 => Ok(true),
-        _ => Err(CodecError::Invalid("yes or no")),
-    }
-}
-
 fn write_nodes<'a>(writer: &mut Writer, nodes: impl ExactSizeIterator<Item = &'a NodeId>) {
     writer.count(nodes.len());
     nodes.for_each(|node| writer.raw(&node.0));
@@ -358,7 +350,7 @@ fn write_answer(writer: &mut Writer, tag: u8, message: VoteResponse) {
 }
 
 fn read_answer(reader: &mut Reader<'_>) -> Result<VoteResponse, CodecError> {
-    Ok(VoteResponse { term: read_view(reader)?, granted: read_bool(reader)? })
+    Ok(VoteResponse { term: read_view(reader)?, granted: reader.bool()? })
 }
 
 fn read_append(reader: &mut Reader<'_>) -> Result<AppendEntries, CodecError> {
@@ -417,7 +409,7 @@ impl Canonical for RaftMessage {
             APPEND_RESPONSE => Self::AppendEntriesResponse(AppendEntriesResponse {
                 term: read_view(reader)?,
                 last_log_idx: read_seqno(reader)?,
-                success: read_bool(reader)?,
+                success: reader.bool()?,
                 round: reader.u64()?,
             }),
             VOTE => Self::RequestVote(read_request(reader)?),

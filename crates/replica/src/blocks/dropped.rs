@@ -12,7 +12,6 @@ use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::proto::Trx;
 
-use crate::fields::read_bool;
 use crate::limits::{DROPPED_BYTES, DROPPED_TRXS, MAX_DROP_REASON};
 
 /// First part of the key of a note; the trx id follows. The topic is [`Topic::Group`], in which
@@ -59,7 +58,7 @@ impl Canonical for Dropped {
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let (number, at, block) = (reader.u64()?, Time(reader.u64()?), BlockId(reader.u64()?));
-        let (expired, reason) = (read_bool(reader)?, reader.text("reason", MAX_DROP_REASON)?);
+        let (expired, reason) = (reader.bool()?, reader.text("reason", MAX_DROP_REASON)?);
         Ok(Self { number, at, block, expired, reason, trx: Trx::read(reader)? })
     }
 }

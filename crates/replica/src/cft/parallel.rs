@@ -151,7 +151,7 @@ impl Canonical for Row {
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let (previous, timestamp) = (Digest::read(reader)?, reader.i64()?);
         let at = TxId::new(reader.u64()?, reader.u64()?);
-        let (done, trx) = (read_bool(reader)?, reader.bytes("trx", MAX_TRX)?.to_vec());
+        let (done, trx) = (reader.bool()?, reader.bytes("trx", MAX_TRX)?.to_vec());
         Ok(Self { previous, timestamp, at, done, trx })
     }
 }

@@ -197,10 +197,7 @@ impl Canonical for RoundStart {
 
     fn write(&self, writer: &mut Writer) {
         writer.message(&self.request);
-        writer.u8(u8::from(self.promised.is_some()));
-        if let Some(promised) = &self.promised {
-            promised.write(writer);
-        }
+        writer.option(self.promised.as_ref(), |writer, promised| promised.write(writer));
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {

@@ -14,7 +14,6 @@ use crate::cft::limits::{
     MAX_ERROR_TEXT, MAX_FORWARDS, MAX_IDEMPOTENCY_KEY, MAX_JOIN_FIELD, MAX_OPS,
     MAX_PACKET_MESSAGES, MAX_PEER, MAX_RANGE, SNAPSHOT_PART,
 };
-use crate::fields::read_bool;
 use crate::kv::{Code, Consistency, Error, Op, OpResult, Wait};
 
 fn tag<T>(what: &'static str) -> Result<T, CodecError> {
@@ -40,20 +39,6 @@ fn read_tx(reader: &mut Reader<'_>) -> Result<TxId, CodecError> {
 
 fn write_bool(writer: &mut Writer, value: bool) {
     writer.u8(u8::from(value));
-}
-
-fn write_option<T>(writer: &mut Writer, value: Option<&T>, write: impl FnOnce(&mut Writer, &T)) {
-    write_bool(writer, value.is_some());
-    if let Some(value) = value {
-        write(writer, value);
-    }
-}
-
-fn read_option<'a, T>(
-    reader: &mut Reader<'a>,
-    read: impl FnOnce(&mut Reader<'a>) -> Result<T, CodecError>,
-) -> Result<Option<T>, CodecError> {
-    if read_bool(reader)? { read(reader).map(Some) } else { Ok(None) }
 }
 
 fn write_value(writer: &mut Writer, value: &Value) {
@@ -83,7 +68,7 @@ fn write_op(writer: &mut Writer, op: &Op) {
             writer.u8(1);
             writer.bytes(map.as_bytes());
             writer.bytes(from);
-            write_option(writer, to.as_ref(), |writer, to| writer.bytes(to));
+            writer.option(to.as_ref(), |writer, to| writer.bytes(to));
             writer.u32(*limit);
         }
         Op::Put { map, key, value } => {
@@ -108,8 +93,8 @@ fn write_op(writer: &mut Writer, op: &Op) {
             writer.u8(4);
             writer.bytes(map.as_bytes());
             writer.bytes(key);
-            write_option(writer, expected.as_ref(), write_value);
-            write_option(writer, value.as_ref(), write_value);
+            writer.option(expected.as_ref(), write_value);
+            writer.option(value.as_ref(), write_value);
         }
     }
 }
@@ -120,15 +105,15 @@ fn read_op(reader: &mut Reader<'_>) -> Result<Op, CodecError> {
     Ok(match kind {
         0 => Op::Get { map, key },
         1 => {
-            let to = read_option(reader, read_key)?;
+            let to = reader.option(read_key)?;
             Op::Range { map, from: key, to, limit: reader.u32()? }
         }
         2 => Op::Put { map, key, value: read_value(reader)? },
         3 => Op::Delete { map, key },
         5 => Op::Parallel(read_value(reader)?),
         4 => {
-            let expected = read_option(reader, read_value)?;
-            Op::CompareAndSet { map, key, expected, value: read_option(reader, read_value)? }
+            let expected = reader.option(read_value)?;
+            Op::CompareAndSet { map, key, expected, value: reader.option(read_value)? }
         }
         _ => return tag("operation"),
     })
@@ -147,7 +132,7 @@ fn write_results(writer: &mut Writer, results: &[OpResult]) {
     writer.list(results, |writer, result| match result {
         OpResult::Value(value) => {
             writer.u8(0);
-            write_option(writer, value.as_ref(), write_value);
+            writer.option(value.as_ref(), write_value);
         }
         OpResult::Range(rows, more) => {
             writer.u8(1);
@@ -164,12 +149,12 @@ fn write_results(writer: &mut Writer, results: &[OpResult]) {
 fn read_results(reader: &mut Reader<'_>) -> Result<Vec<OpResult>, CodecError> {
     reader.list("results", MAX_OPS, |reader| {
         Ok(match reader.u8()? {
-            0 => OpResult::Value(read_option(reader, read_value)?),
+            0 => OpResult::Value(reader.option(read_value)?),
             1 => {
                 let rows = reader.list("rows", MAX_RANGE, |reader| {
                     Ok((read_key(reader)?, read_value(reader)?))
                 })?;
-                OpResult::Range(rows, read_bool(reader)?)
+                OpResult::Range(rows, reader.bool()?)
             }
             2 => OpResult::Done,
             _ => return tag("result"),
@@ -221,13 +206,13 @@ fn read_change(reader: &mut Reader<'_>) -> Result<MemberChange, CodecError> {
 
 fn write_command(writer: &mut Writer, command: &Command) {
     let write_session = |writer: &mut Writer, session: &Option<TxId>| {
-        write_option(writer, session.as_ref(), |writer, tx| write_tx(writer, *tx));
+        writer.option(session.as_ref(), |writer, tx| write_tx(writer, *tx));
     };
     match command {
         Command::Write { ops, idempotency, wait, session, .. } => {
             writer.u8(0);
             write_ops(writer, ops);
-            write_option(writer, idempotency.as_ref(), |writer, key| writer.bytes(key));
+            writer.option(idempotency.as_ref(), |writer, key| writer.bytes(key));
             match wait {
                 Wait::Response => writer.u8(0),
                 Wait::Committed { timeout_ms } => {
@@ -264,7 +249,7 @@ fn read_command(reader: &mut Reader<'_>) -> Result<Command, CodecError> {
     Ok(match reader.u8()? {
         0 => {
             let ops = read_ops(reader)?;
-            let idempotency = read_option(reader, |reader| {
+            let idempotency = reader.option(|reader| {
                 Ok(reader.bytes("idempotency key", MAX_IDEMPOTENCY_KEY)?.to_vec())
             })?;
             let wait = match reader.u8()? {
@@ -276,7 +261,7 @@ fn read_command(reader: &mut Reader<'_>) -> Result<Command, CodecError> {
                 ops,
                 idempotency,
                 wait,
-                session: read_option(reader, read_tx)?,
+                session: reader.option(read_tx)?,
                 caller: Caller::Unknown,
             }
         }
@@ -288,7 +273,7 @@ fn read_command(reader: &mut Reader<'_>) -> Result<Command, CodecError> {
                 2 => Consistency::Local,
                 _ => return tag("consistency"),
             };
-            Command::Read { ops, consistency, session: read_option(reader, read_tx)? }
+            Command::Read { ops, consistency, session: reader.option(read_tx)? }
         }
         2 => Command::Await { tx: read_tx(reader)?, timeout_ms: reader.u64()? },
         3 => Command::Member(read_change(reader)?),
@@ -410,7 +395,7 @@ fn read_forwarded(reader: &mut Reader<'_>) -> Result<Forwarded, CodecError> {
             tx: read_tx(reader)?,
             status: read_status(reader)?,
             results: read_results(reader)?,
-            repeated: read_bool(reader)?,
+            repeated: reader.bool()?,
         }),
         1 => Ok(Reply::Read { tx: read_tx(reader)?, results: read_results(reader)? }),
         2 => Ok(Reply::Status { tx: read_tx(reader)?, status: read_status(reader)? }),

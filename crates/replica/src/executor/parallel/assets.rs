@@ -20,7 +20,6 @@ use quorate_ledger::parallel::derive::Moved;
 use quorate_ledger::parallel::{MAX_TITLE, Payment, Results, Title, key};
 use quorate_ledger::state::{Maps, StateView, Value, WriteError};
 
-use crate::fields::read_bool;
 pub use crate::limits::MAX_TRANSFERS;
 
 /// The map with the balances.
@@ -132,7 +131,7 @@ impl Canonical for Transfers {
             let asset = reader.text("asset", MAX_TITLE)?;
             let asset = asset.parse().map_err(|_| CodecError::Invalid("asset"))?;
             let to = MemberPublicKey::read(reader)?;
-            Ok(Transfer { asset, to, amount: reader.u64()?, back: read_bool(reader)? })
+            Ok(Transfer { asset, to, amount: reader.u64()?, back: reader.bool()? })
         });
         Ok(Self(transfers?))
     }

@@ -14,7 +14,7 @@ use quorate_ledger::state::{Maps, StateView, Value, WriteError};
 use uuid::Uuid;
 
 use super::super::layout;
-use crate::fields::{read_ascending, read_bool};
+use crate::fields::read_ascending;
 
 fn decode<T: Canonical>(value: &Value) -> T {
     T::from_bytes(value).expect("the executor writes what it can read")
@@ -56,10 +56,7 @@ impl Canonical for Founded {
         self.start.write(writer);
         writer.u32(self.interval);
         write_members(writer, &self.members);
-        writer.u8(u8::from(self.last.is_some()));
-        if let Some(last) = &self.last {
-            last.write(writer);
-        }
+        writer.option(self.last.as_ref(), |writer, last| last.write(writer));
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
@@ -172,10 +169,10 @@ impl Canonical for Proposal {
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let member = MemberPublicKey::read(reader)?;
-        let joins = read_bool(reader)?;
+        let joins = reader.bool()?;
         let by = MemberPublicKey::read(reader)?;
         let votes = read_ascending(reader, "votes", MAX_MEMBERS, |reader| {
-            Ok((MemberPublicKey::read(reader)?, read_bool(reader)?))
+            Ok((MemberPublicKey::read(reader)?, reader.bool()?))
         })?;
         Ok(Self { member, joins, by, votes })
     }
