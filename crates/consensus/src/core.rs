@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
@@ -689,10 +688,4 @@ pub trait Message: Clone + std::fmt::Debug + Send + 'static {
     fn with_batch(&self, _batch: Vec<u8>) -> Option<Self> {
         None
     }
-}
-
-/// Digest of a message for traces and twins of a frame.
-#[must_use]
-pub fn message_digest(message: &impl Message) -> Digest {
-    quorate_crypto::hash::sha256(&message.encode())
 }

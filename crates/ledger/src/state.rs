@@ -463,12 +463,6 @@ impl<'a> StateView<'a> {
         Self { log: Some(WriteLog::default()), ..Self::new(base) }
     }
 
-    /// A view of `base` with writes collected before.
-    #[must_use]
-    pub const fn with_writes(base: &'a dyn Maps, writes: WriteSet) -> Self {
-        Self { base, writes, log: None }
-    }
-
     /// The value of a key.
     #[must_use]
     pub fn get(&self, map: &str, key: &[u8]) -> Option<&Value> {

@@ -126,12 +126,6 @@ impl<M: Machine<J>, J: Journal<Error: Display>> Driver<M, J> {
         &self.journal
     }
 
-    /// Closes the group and returns the journal.
-    #[must_use]
-    pub fn into_journal(self) -> J {
-        self.journal
-    }
-
     /// Persists a step and releases its outputs, or keeps it.
     pub(crate) fn finish(
         &mut self,

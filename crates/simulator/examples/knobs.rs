@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 use quorate_crypto::hash::{Digest, sha256_concat};
 use quorate_simulator::faults::{Counts, Faults};
-use quorate_simulator::{Crypto, Options, Protocol, run_knob, run_seed};
+use quorate_simulator::{Options, Protocol, run_knob, run_seed};
 
 /// The allocator of the program, so that timings are comparable.
 #[global_allocator]
@@ -26,19 +26,15 @@ fn main() -> ExitCode {
     };
     let (nodes, faulty, first, seeds) = (number(4), number(0), number(1), number(20));
     let chosen: Vec<String> = args.collect();
+    let protocol = match std::env::var("PROTOCOL") {
+        Ok(name) => Protocol::from_name(&name).expect("a protocol"),
+        Err(_) => Protocol::Poa,
+    };
     let options = Options {
-        protocol: match std::env::var("PROTOCOL") {
-            Ok(name) => Protocol::from_name(&name).expect("a protocol"),
-            Err(_) => Protocol::Poa,
-        },
-        nodes: nodes as usize,
         faulty: faulty as usize,
-        first,
         seeds,
-        crypto: Crypto::Mixed,
-        late: false,
-        chains: false,
         trace: std::env::var_os("TRACE").is_some(),
+        ..Options::new(protocol, nodes as usize, first)
     };
     let mut failed = false;
     for knob in Faults::KNOBS.into_iter().map(|(knob, _)| knob).chain(["swarm"]) {

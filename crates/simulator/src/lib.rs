@@ -43,7 +43,7 @@ use crate::cft::keys::KeyScheme;
 use crate::faults::{Counts, Faults};
 use crate::properties::Violation;
 use crate::shrink::{Reduction, Shrunk};
-use crate::traitor::{Attack, BlockTraitor, PoaTraitor};
+use crate::traitor::{Attack, BlockTraitor, ObservedCore, PoaTraitor};
 use crate::world::chains::{self, MainProtocol};
 use crate::world::{CftWorld, Plan, PoaWorld, SeedResult, World};
 
@@ -116,6 +116,15 @@ pub struct Options {
     pub trace: bool,
 }
 
+impl Options {
+    /// One seed without Byzantine members, late nodes or chains.
+    #[must_use]
+    pub const fn new(protocol: Protocol, nodes: usize, first: u64) -> Self {
+        let (crypto, late, chains, trace) = (Crypto::Mixed, false, false, false);
+        Self { protocol, nodes, faulty: 0, first, seeds: 1, crypto, late, chains, trace }
+    }
+}
+
 /// A seed that failed.
 #[derive(Clone, Debug, Serialize)]
 pub struct Failure {
@@ -177,15 +186,10 @@ fn plan_cft(options: &Options, seed: u64) -> Plan {
     let faulty_ms = rng.random_range(5_000..20_000);
     let joiners = if rng.random_bool(0.5) { rng.random_range(1..4) } else { 0 };
     Plan {
-        groups: 1,
-        producers: options.nodes,
-        users: 0,
         joiners,
-        traitors: Vec::new(),
         schedule: faults::schedule(&mut rng, &faults, options.nodes + joiners, faulty_ms),
         faults,
         faulty_ms,
-        heal_ms: 60_000,
         posts: if rng.random_bool(0.3) {
             rng.random_range(5..30)
         } else {
@@ -193,12 +197,8 @@ fn plan_cft(options: &Options, seed: u64) -> Plan {
         },
         interval_ms: 0,
         protocol: quorate_ledger::view::Protocol::Cft,
-        format: None,
-        late: false,
-        changes: 0,
-        conflicts: false,
-        bursts: false,
         trace: options.trace,
+        ..Plan::quiet(options.nodes)
     }
 }
 
@@ -213,7 +213,6 @@ fn plan_poa(options: &Options, seed: u64) -> Plan {
     let nodes = options.nodes + users + joiners;
     Plan {
         groups: if options.nodes <= 4 && rng.random_bool(0.2) { 2 } else { 1 },
-        producers: options.nodes,
         users,
         joiners,
         traitors,
@@ -222,16 +221,14 @@ fn plan_poa(options: &Options, seed: u64) -> Plan {
         faulty_ms,
         heal_ms: 120_000,
         posts: rng.random_range(5..40),
-        interval_ms: 500,
-        protocol: quorate_ledger::view::Protocol::Poa,
         // Groups that nodes of the last release have made keep format 3.
         format: (seed % 3 == 2).then_some(quorate_ledger::format::Format::WITH_NEXT_VIEW),
         late: options.late,
-        changes: 0,
         // The epochs of an idle `poa` group make this phase as expensive as the rest of a seed.
         conflicts: seed % 8 == 1 || seed >= ALL_CLIENTS_FROM,
         bursts: seed >= ALL_CLIENTS_FROM,
         trace: options.trace,
+        ..Plan::quiet(options.nodes)
     }
 }
 
@@ -273,65 +270,28 @@ fn run_world<P: MainProtocol>(
     if options.chains { chains::run_seed(seed, world) } else { alone(world) }
 }
 
+fn run_blocks<C: ObservedCore>(options: &Options, seed: u64, plan: Plan) -> SeedResult {
+    run_world(options, seed, PoaWorld::<C>::new(seed, plan), PoaWorld::run)
+}
+
 fn run_plan(options: &Options, seed: u64, plan: Plan) -> SeedResult {
     let real = options.crypto == Crypto::Real || seed.is_multiple_of(REAL_EVERY);
-    match (options.protocol, real) {
-        (Protocol::Poa, true) => guarded(|| {
-            run_world(
-                options,
-                seed,
-                PoaWorld::<PoaTraitor<BlsGeneration>>::new(seed, plan),
-                PoaWorld::run,
-            )
-        }),
-        (Protocol::Poa, false) => {
-            let _memory = signatures::stand_in();
-            guarded(|| {
-                run_world(
-                    options,
-                    seed,
-                    PoaWorld::<PoaTraitor<KeyedGeneration>>::new(seed, plan),
-                    PoaWorld::run,
-                )
-            })
+    let _memory = match (options.protocol, real) {
+        (Protocol::Poa | Protocol::Bft, true) => None,
+        (Protocol::Poa | Protocol::Bft, false) => Some(signatures::stand_in()),
+        (Protocol::Cft, true) => Some(signatures::repeat()),
+        (Protocol::Cft, false) => options.chains.then(signatures::stand_in),
+    };
+    guarded(|| match (options.protocol, real) {
+        (Protocol::Poa, true) => run_blocks::<PoaTraitor<BlsGeneration>>(options, seed, plan),
+        (Protocol::Poa, false) => run_blocks::<PoaTraitor<KeyedGeneration>>(options, seed, plan),
+        (Protocol::Bft, true) => run_blocks::<BlockTraitor<BlsGeneration>>(options, seed, plan),
+        (Protocol::Bft, false) => run_blocks::<BlockTraitor<KeyedGeneration>>(options, seed, plan),
+        (Protocol::Cft, _) => {
+            let keys = if real { KeyScheme::Real } else { KeyScheme::Hashed };
+            run_world(options, seed, CftWorld::new(seed, plan, keys), CftWorld::run)
         }
-        (Protocol::Bft, true) => guarded(|| {
-            run_world(
-                options,
-                seed,
-                PoaWorld::<BlockTraitor<BlsGeneration>>::new(seed, plan),
-                PoaWorld::run,
-            )
-        }),
-        (Protocol::Bft, false) => {
-            let _memory = signatures::stand_in();
-            guarded(|| {
-                run_world(
-                    options,
-                    seed,
-                    PoaWorld::<BlockTraitor<KeyedGeneration>>::new(seed, plan),
-                    PoaWorld::run,
-                )
-            })
-        }
-        (Protocol::Cft, true) => {
-            let _memory = signatures::repeat();
-            guarded(|| {
-                run_world(options, seed, CftWorld::new(seed, plan, KeyScheme::Real), CftWorld::run)
-            })
-        }
-        (Protocol::Cft, false) => {
-            let _memory = options.chains.then(|| signatures::stand_in());
-            guarded(|| {
-                run_world(
-                    options,
-                    seed,
-                    CftWorld::new(seed, plan, KeyScheme::Hashed),
-                    CftWorld::run,
-                )
-            })
-        }
-    }
+    })
 }
 
 /// Runs a simulation, and reports a panic as a violation of `no_panic`.

@@ -1,5 +1,3 @@
-use quorate_ledger::view::Protocol;
-
 use super::*;
 use crate::faults::{DiskDamage, Outage, ScheduledFault};
 
@@ -11,23 +9,14 @@ fn crash(node: usize, at_ms: u64) -> ScheduledFault {
 fn plan() -> Plan {
     Plan {
         groups: 2,
-        producers: 4,
         users: 1,
         joiners: 1,
-        traitors: Vec::new(),
         faults: Faults { drop: 0.1, clog: 0.2, corrupt: 0.3, delay_ms: 500, ..Faults::default() },
         schedule: (0..20).map(|n| crash(n % 6, n as u64 * 100)).collect(),
         faulty_ms: 8_000,
         heal_ms: 1,
         posts: 30,
-        interval_ms: 500,
-        protocol: Protocol::Poa,
-        format: None,
-        late: false,
-        changes: 0,
-        conflicts: false,
-        bursts: false,
-        trace: false,
+        ..Plan::quiet(4)
     }
 }
 

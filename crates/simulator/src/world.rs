@@ -98,6 +98,31 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// One `poa` group of producers alone, without faults and posts.
+    #[must_use]
+    pub fn quiet(producers: usize) -> Self {
+        Self {
+            groups: 1,
+            producers,
+            users: 0,
+            joiners: 0,
+            traitors: Vec::new(),
+            faults: Faults::none(),
+            schedule: Vec::new(),
+            faulty_ms: 0,
+            heal_ms: 60_000,
+            posts: 0,
+            interval_ms: 500,
+            protocol: Protocol::Poa,
+            format: None,
+            late: false,
+            changes: 0,
+            conflicts: false,
+            bursts: false,
+            trace: false,
+        }
+    }
+
     /// Number of nodes, including joiners.
     #[must_use]
     pub const fn nodes(&self) -> usize {

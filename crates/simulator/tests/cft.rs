@@ -1,21 +1,10 @@
 //! Runs `cft` groups under machine, disk and network faults.
 
 use quorate_simulator::faults::{Faults, KINDS};
-use quorate_simulator::{Crypto, Options, Protocol, Report, run, run_knob};
+use quorate_simulator::{Options, Protocol, Report, run, run_knob};
 
 fn options(nodes: usize, first: u64, seeds: u64) -> Options {
-    let (protocol, crypto) = (Protocol::Cft, Crypto::Mixed);
-    Options {
-        protocol,
-        nodes,
-        faulty: 0,
-        first,
-        seeds,
-        crypto,
-        late: false,
-        chains: false,
-        trace: false,
-    }
+    Options { seeds, ..Options::new(Protocol::Cft, nodes, first) }
 }
 
 fn hold(nodes: usize, first: u64, seeds: u64) -> Report {

@@ -2,20 +2,10 @@
 //! mixed faults.
 
 use quorate_simulator::faults::Faults;
-use quorate_simulator::{Crypto, Options, Protocol, run_knob};
+use quorate_simulator::{Options, Protocol, run_knob};
 
 fn alone(nodes: usize, faulty: usize, first: u64, seeds: u64) {
-    let options = Options {
-        protocol: Protocol::Poa,
-        nodes,
-        faulty,
-        first,
-        seeds,
-        crypto: Crypto::Mixed,
-        late: false,
-        chains: false,
-        trace: false,
-    };
+    let options = Options { faulty, seeds, ..Options::new(Protocol::Poa, nodes, first) };
     for (knob, _) in Faults::KNOBS {
         for seed in first..first + crate::share(seeds) {
             let outcome = run_knob(&options, knob, seed);
@@ -43,17 +33,7 @@ fn four_producers_with_a_traitor() {
 /// Regression seeds for bugs that a single kind of fault has revealed.
 #[test]
 fn bugs_stay_away() {
-    let options = Options {
-        protocol: Protocol::Poa,
-        nodes: 4,
-        faulty: 0,
-        first: 1,
-        seeds: 1,
-        crypto: Crypto::Mixed,
-        late: false,
-        chains: false,
-        trace: false,
-    };
+    let options = Options::new(Protocol::Poa, 4, 1);
     let bugs = [
         // A producer loses the end of its ledger but keeps its notes. It must not decide the noted
         // epoch on the shorter ledger and sign a second block with the same id.

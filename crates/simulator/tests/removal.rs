@@ -1,34 +1,13 @@
 //! The owner removes a dead producer from committees of several sizes. A committee of two or three
 //! cannot order anything meanwhile.
 
-use quorate_ledger::view::Protocol;
-use quorate_simulator::faults::Faults;
 use quorate_simulator::traitor::PoaTraitor;
 use quorate_simulator::world::{Plan, PoaWorld};
 use quorate_testbed::keyed::KeyedGeneration;
 
 fn removed(producers: usize, seeds: std::ops::Range<u64>) {
     for seed in seeds.start..seeds.start + crate::share(seeds.end - seeds.start) {
-        let plan = Plan {
-            groups: 1,
-            producers,
-            users: 1,
-            joiners: 0,
-            traitors: Vec::new(),
-            faults: Faults::none(),
-            schedule: Vec::new(),
-            faulty_ms: 0,
-            heal_ms: 60_000,
-            posts: 5,
-            interval_ms: 500,
-            protocol: Protocol::Poa,
-            format: None,
-            late: false,
-            changes: 0,
-            conflicts: false,
-            bursts: false,
-            trace: false,
-        };
+        let plan = Plan { users: 1, posts: 5, ..Plan::quiet(producers) };
         let outcome = PoaWorld::<PoaTraitor<KeyedGeneration>>::new(seed, plan).run_removal();
         assert_eq!(outcome.violation, None, "{producers} producers, seed {seed}");
         let waited = outcome.recovery_ms.expect("it was removed");

@@ -1,22 +1,12 @@
 //! Whole networks under faults, at least 2,000 of them in the long form. One seed in
 //! twenty runs the real threshold cryptography.
 
-use quorate_simulator::{Crypto, Options, Protocol, Report, run};
+use quorate_simulator::{Options, Protocol, Report, run};
 
 use crate::{is_long, share};
 
 fn options(nodes: usize, faulty: usize, first: u64, seeds: u64) -> Options {
-    Options {
-        protocol: Protocol::Poa,
-        nodes,
-        faulty,
-        first,
-        seeds,
-        crypto: Crypto::Mixed,
-        late: false,
-        chains: false,
-        trace: false,
-    }
+    Options { faulty, seeds, ..Options::new(Protocol::Poa, nodes, first) }
 }
 
 fn hold(nodes: usize, faulty: usize, first: u64, seeds: u64) -> Report {

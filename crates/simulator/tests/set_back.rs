@@ -1,33 +1,12 @@
 //! A producer that runs from an old copy of its disk never contradicts itself.
 
-use quorate_ledger::view::Protocol;
-use quorate_simulator::faults::Faults;
 use quorate_simulator::traitor::PoaTraitor;
 use quorate_simulator::world::{Plan, PoaWorld};
 use quorate_testbed::keyed::KeyedGeneration;
 
 fn set_back(producers: usize, users: usize, seeds: std::ops::Range<u64>) {
     for seed in seeds.start..seeds.start + crate::share(seeds.end - seeds.start) {
-        let plan = Plan {
-            groups: 1,
-            producers,
-            users,
-            joiners: 0,
-            traitors: Vec::new(),
-            faults: Faults::none(),
-            schedule: Vec::new(),
-            faulty_ms: 0,
-            heal_ms: 60_000,
-            posts: 12,
-            interval_ms: 500,
-            protocol: Protocol::Poa,
-            format: None,
-            late: false,
-            changes: 0,
-            conflicts: false,
-            bursts: false,
-            trace: false,
-        };
+        let plan = Plan { users, posts: 12, ..Plan::quiet(producers) };
         let outcome = PoaWorld::<PoaTraitor<KeyedGeneration>>::new(seed, plan).run_set_back();
         assert_eq!(outcome.violation, None, "{producers} producers, seed {seed}");
     }

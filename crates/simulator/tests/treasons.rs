@@ -4,7 +4,7 @@
 use quorate_simulator::faults::{self, Faults};
 use quorate_simulator::traitor::{Attack, BlockTraitor, PoaTraitor};
 use quorate_simulator::world::{PoaWorld, SeedResult};
-use quorate_simulator::{Crypto, Options, Protocol, guarded, plan};
+use quorate_simulator::{Options, Protocol, guarded, plan};
 use quorate_testbed::keyed::KeyedGeneration;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -21,18 +21,7 @@ fn run_in(
     seed: u64,
     quiet: bool,
 ) -> SeedResult {
-    let crypto = Crypto::Mixed;
-    let options = Options {
-        protocol,
-        nodes,
-        faulty: 0,
-        first: seed,
-        seeds: 1,
-        crypto,
-        late: false,
-        chains: false,
-        trace: false,
-    };
+    let options = Options::new(protocol, nodes, seed);
     let mut plan = plan(&options, seed);
     plan.traitors = traitors.to_vec();
     if quiet {

@@ -11,9 +11,7 @@ use super::net::Net;
 /// Delivers and repeats messages until the running members can do no more without the others.
 fn exhaust(net: &mut Net) {
     for _ in 0..4 {
-        for me in net.everybody() {
-            net.propose(me);
-        }
+        net.propose_all();
         while net.deliver() {}
         net.ask_again();
         while net.deliver() {}
@@ -27,9 +25,7 @@ fn only_members_that_have_stopped_are_awaited() {
     for (n, seeds) in [(2, 60), (3, 60), (4, 200), (7, 40)] {
         for seed in 0..seeds {
             let mut net = Net::of(n, 1_000, seed);
-            for me in net.everybody() {
-                net.propose(me);
-            }
+            net.propose_all();
             for _ in 0..net.network.rng.random_range(0..40 * n) {
                 net.deliver();
             }

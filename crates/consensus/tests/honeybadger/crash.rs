@@ -15,9 +15,7 @@ use super::net::Net;
 fn storm(net: &mut Net, crashes: usize, together: bool) {
     let n = net.members.len();
     for _ in 0..crashes {
-        for me in net.everybody() {
-            net.propose(me);
-        }
+        net.propose_all();
         for _ in 0..net.network.rng.random_range(0..60 * n) {
             net.deliver();
         }
@@ -80,22 +78,16 @@ fn a_crash_of_all_after_every_message() {
         for point in 0.. {
             let mut net = Net::of(n, 1, 77);
             net.network.duplication = 0;
-            for me in net.everybody() {
-                net.propose(me);
-            }
+            net.propose_all();
             for _ in 0..point {
                 if !net.finished() {
                     net.deliver();
                 }
             }
             let over = net.finished();
-            for me in net.everybody() {
-                net.crash(me);
-            }
+            net.crash_all();
             net.network.flying.clear();
-            for me in net.everybody() {
-                net.start(me);
-            }
+            net.start_all();
             net.run();
             net.check();
             points = point;
@@ -121,19 +113,13 @@ fn what_one_member_decided_all_decide() {
                 if to == NodeIndex(0) { vec![message] } else { Vec::new() }
             }),
         );
-        for me in net.everybody() {
-            net.propose(me);
-        }
+        net.propose_all();
         while net.members[0].outputs.is_empty() && net.deliver() {}
         early += usize::from(net.members[1].outputs.is_empty());
-        for me in net.everybody() {
-            net.crash(me);
-        }
+        net.crash_all();
         net.network.flying.clear();
         net.silence(NodeIndex(3));
-        for me in net.everybody() {
-            net.start(me);
-        }
+        net.start_all();
         net.run();
         net.check();
     }
@@ -146,9 +132,7 @@ fn what_one_member_decided_all_decide() {
 fn a_restart_goes_back_no_further_than_the_notes() {
     let mut net = Net::of(4, 6, 9);
     net.run();
-    for me in net.everybody() {
-        net.crash(me);
-    }
+    net.crash_all();
     let voted = |key: &[u8]| Epoch(u64::from_be_bytes(*key.first_chunk().unwrap()));
     let votes = net.members[2].disk.notes();
     let last = votes.iter().map(|(key, _)| voted(key)).max().unwrap();
@@ -223,9 +207,7 @@ fn lost_decisions_are_made_again() {
             net.epochs = 4;
             net.run();
             net.epochs = 6;
-            for me in net.everybody() {
-                net.propose(me);
-            }
+            net.propose_all();
             for _ in 0..net.network.rng.random_range(0..100 * n) {
                 net.deliver();
             }
@@ -238,9 +220,7 @@ fn lost_decisions_are_made_again() {
                 net.members[me.get()].outputs.truncate(known - lost);
             }
             net.network.flying.clear();
-            for me in net.everybody() {
-                net.start(me);
-            }
+            net.start_all();
             net.run();
             net.check();
             for (member, before) in net.members.iter().zip(before) {

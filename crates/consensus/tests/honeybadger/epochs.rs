@@ -46,9 +46,7 @@ fn one_more_silent_member_stops_all() {
     for i in 0..2 {
         net.silence(NodeIndex(i));
     }
-    for me in net.everybody() {
-        net.propose(me);
-    }
+    net.propose_all();
     while net.deliver() {}
     assert!(net.members.iter().all(|member| member.outputs.is_empty()));
 }
@@ -233,19 +231,13 @@ fn the_real_threshold_scheme_agrees() {
 fn the_real_threshold_scheme_survives_crashes() {
     for seed in 0..2 {
         let mut net = Net::<BlsGeneration>::new(bls(4), 2, seed);
-        for me in net.everybody() {
-            net.propose(me);
-        }
+        net.propose_all();
         for _ in 0..60 + 40 * seed {
             net.deliver();
         }
-        for me in net.everybody() {
-            net.crash(me);
-        }
+        net.crash_all();
         net.network.flying.clear();
-        for me in net.everybody() {
-            net.start(me);
-        }
+        net.start_all();
         net.run();
         net.check();
         assert!(net.evidence.is_empty());

@@ -102,10 +102,20 @@ impl<G: KeyGeneration<Keys: Threshold>> Net<G> {
             largest_batch: 300,
             audit: Audit::default(),
         };
-        for me in net.everybody() {
-            net.start(me);
-        }
+        net.start_all();
         net
+    }
+
+    pub fn start_all(&mut self) {
+        self.everybody().into_iter().for_each(|me| self.start(me));
+    }
+
+    pub fn crash_all(&mut self) {
+        self.everybody().into_iter().for_each(|me| self.crash(me));
+    }
+
+    pub fn propose_all(&mut self) {
+        self.everybody().into_iter().for_each(|me| self.propose(me));
     }
 
     /// Opens a member with what its disk holds.

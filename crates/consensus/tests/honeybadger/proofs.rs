@@ -36,6 +36,10 @@ impl ProofHarness {
         table
     }
 
+    fn propose_all(&mut self) {
+        self.everybody().into_iter().for_each(|me| self.propose(me));
+    }
+
     fn start(&mut self, me: NodeIndex, instance: Digest) {
         let n = self.committee.size();
         self.open(me, |env, votes| {
@@ -81,9 +85,7 @@ fn all_proofs_are_agreed_on() {
     for n in [1, 2, 3, 4, 5, 7, 10] {
         for seed in 0..30 {
             let mut table = ProofHarness::new(n, seed);
-            for me in table.everybody() {
-                table.propose(me);
-            }
+            table.propose_all();
             while table.deliver() {}
             assert_eq!(table.outcome(), Some(all(n)), "n {n} seed {seed}");
         }
@@ -111,9 +113,7 @@ fn a_silent_participant_is_missing_after_the_tick() {
             let mut table = ProofHarness::new(n, seed);
             let silent = NodeIndex((seed as usize % n) as u16);
             table.silence(silent);
-            for me in table.everybody() {
-                table.propose(me);
-            }
+            table.propose_all();
             while table.deliver() {}
             assert_eq!(table.outcome(), None);
             for me in table.everybody() {
@@ -209,9 +209,7 @@ fn a_proof_that_is_no_value_is_missing() {
             vec![message]
         }),
     );
-    for me in table.everybody() {
-        table.propose(me);
-    }
+    table.propose_all();
     while table.deliver() {}
     for me in table.everybody() {
         table.step(me, ProofAgreement::give_up);
@@ -226,9 +224,7 @@ fn restarts_change_nothing() {
         for seed in 0..80 {
             let mut table = ProofHarness::new(n, seed);
             for round in 0..4 {
-                for me in table.everybody() {
-                    table.propose(me);
-                }
+                table.propose_all();
                 for _ in 0..table.network.rng.random_range(0..40 * n) {
                     table.deliver();
                 }
@@ -243,9 +239,7 @@ fn restarts_change_nothing() {
                     }
                 }
             }
-            for me in table.everybody() {
-                table.propose(me);
-            }
+            table.propose_all();
             for _ in 0..10 {
                 while table.deliver() {}
                 table.ask_again();
@@ -259,9 +253,7 @@ fn restarts_change_nothing() {
 #[test]
 fn attempts_are_separate() {
     let mut table = ProofHarness::new(4, 2);
-    for me in table.everybody() {
-        table.propose(me);
-    }
+    table.propose_all();
     for _ in 0..40 {
         table.deliver();
     }

@@ -103,10 +103,7 @@ fn the_next_leader_takes_over_from_a_silent_one() {
         assert!(net.network.now < began.after(3_000), "{} ms", net.network.now.0 - began.0);
         let last = net.decided.values().next_back().expect("decisions");
         assert!(last.batches.keys().eq([&NodeIndex(1)]), "the second leader's");
-        for trx in 2..10 {
-            net.submit(trx);
-            net.settle(1_000);
-        }
+        net.order_each(2..10, 1_000);
     }
 }
 
@@ -319,10 +316,7 @@ fn a_withheld_sync_leads_to_the_next_leader() {
 #[test]
 fn a_leader_that_leaves_out_a_trx_is_replaced_once() {
     let mut net = Net::new(4, 3);
-    for trx in 0..10 {
-        net.submit(trx);
-        net.settle(1_000);
-    }
+    net.order_each(0..10, 1_000);
     assert_eq!(net.count("SYN-1"), 0);
     for me in [1, 2, 3] {
         net.act(NodeIndex(me), Event::Backlog(Backlog::Overdue));
@@ -330,25 +324,16 @@ fn a_leader_that_leaves_out_a_trx_is_replaced_once() {
     net.run_until(400, |_| false);
     let regencies = |net: &Net| net.count("SYN-6");
     assert_eq!(regencies(&net), 4, "regency 1 opens at all four");
-    for trx in 10..14 {
-        net.submit(trx);
-        net.settle(1_000);
-    }
+    net.order_each(10..14, 1_000);
     assert_eq!(regencies(&net), 4);
 }
 
 #[test]
 fn one_member_alone_cannot_replace_a_leader() {
     let mut net = Net::new(4, 3);
-    for trx in 0..10 {
-        net.submit(trx);
-        net.settle(1_000);
-    }
+    net.order_each(0..10, 1_000);
     net.act(NodeIndex(2), Event::Backlog(Backlog::Overdue));
-    for trx in 10..20 {
-        net.submit(trx);
-        net.settle(1_000);
-    }
+    net.order_each(10..20, 1_000);
     assert!(net.count("SYN-1") > 0);
     assert_eq!(net.count("SYN-3"), 0);
 }

@@ -206,6 +206,14 @@ impl Net {
         }
     }
 
+    /// Submits these trxs one by one, and lets the network settle after each.
+    pub fn order_each(&mut self, trxs: std::ops::Range<u32>, limit: u64) {
+        for trx in trxs {
+            self.submit(trx);
+            self.settle(limit);
+        }
+    }
+
     /// Whether `n - f` members hold the block of an epoch: it is certified.
     fn certified(&self, epoch: Epoch) -> bool {
         let held = self.replicas.iter().filter(|member| member.next_epoch() > epoch);

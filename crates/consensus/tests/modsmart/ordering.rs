@@ -77,17 +77,11 @@ fn members_far_behind_enter_the_epoch_they_are_told() {
     let mut net = Net::new(4, 9);
     let late = NodeIndex(3);
     net.network.cut.insert(late);
-    for trx in 0..20 {
-        net.submit(trx);
-        net.settle(5_000);
-    }
+    net.order_each(0..20, 5_000);
     assert_eq!(net.core(late).epoch(), START);
     net.network.cut.clear();
     net.run_until(5_000, |_| false);
-    for trx in 20..25 {
-        net.submit(trx);
-        net.settle(5_000);
-    }
+    net.order_each(20..25, 5_000);
     assert!(net.core(late).epoch() > Epoch(START.0 + 20));
     let mut footprint = Footprint::new();
     net.core(late).footprint(&mut footprint);

@@ -89,10 +89,7 @@ fn the_regency_survives_a_restart_of_all_and_a_jump() {
     net.settle(10_000);
     net.start(NodeIndex(0));
     net.settle(10_000);
-    for trx in 2..12 {
-        net.submit(trx);
-        net.settle(1_000);
-    }
+    net.order_each(2..12, 1_000);
     let changes = net.count("SYN-1");
     for me in net.everybody() {
         net.crash(me, 0);
@@ -118,10 +115,7 @@ fn the_regency_survives_a_restart_of_all_and_a_jump() {
 #[test]
 fn decisions_that_the_replica_has_not_kept_are_handed_out_again() {
     let mut net = Net::new(4, 2);
-    for trx in 0..4 {
-        net.submit(trx);
-        net.settle(1_000);
-    }
+    net.order_each(0..4, 1_000);
     let me = NodeIndex(3);
     let before = net.replicas[3].ledger.clone();
     assert!(before.len() >= 4);

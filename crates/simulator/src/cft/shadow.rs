@@ -122,12 +122,6 @@ impl MemberModel {
         later.any(|made| made.seqno < self.last_signature())
     }
 
-    /// Members in force after an entry.
-    #[must_use]
-    pub fn members_at(&self, seqno: Seqno) -> Option<&(Seqno, Members)> {
-        self.configurations.iter().rev().find(|(at, _)| *at <= seqno)
-    }
-
     /// The configurations from the one in force at `seqno` on. A recovery ends all earlier ones
     /// without their quorums.
     pub fn configurations_from(&self, seqno: Seqno) -> &[(Seqno, Members)] {

@@ -94,12 +94,6 @@ impl History {
         &self.log
     }
 
-    /// The highest block that any node has shown.
-    #[must_use]
-    pub const fn frontier(&self) -> BlockId {
-        self.frontier
-    }
-
     /// Records that a client submits a post to a node, as the command `ticket`.
     pub fn submit(&mut self, ticket: u64, node: usize, now: u64) {
         let floor = self.frontier;

@@ -7,7 +7,7 @@ use quorate_ledger::mutants::{Mutant, activate};
 use quorate_simulator::cft::keys::KeyScheme;
 use quorate_simulator::faults::{self, Faults};
 use quorate_simulator::world::{CftWorld, Plan, SeedResult};
-use quorate_simulator::{Crypto, Options, Protocol, guarded, plan};
+use quorate_simulator::{Options, Protocol, guarded, plan};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
@@ -15,18 +15,7 @@ use rand_chacha::ChaCha8Rng;
 const SEEDS: u64 = 300;
 
 fn seed_plan(faults: Option<&Faults>, nodes: usize, seed: u64) -> Plan {
-    let (protocol, crypto) = (Protocol::Cft, Crypto::Mixed);
-    let options = Options {
-        protocol,
-        nodes,
-        faulty: 0,
-        first: seed,
-        seeds: 1,
-        crypto,
-        late: false,
-        chains: false,
-        trace: false,
-    };
+    let options = Options::new(Protocol::Cft, nodes, seed);
     let mut plan = plan(&options, seed);
     if let Some(faults) = faults {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);

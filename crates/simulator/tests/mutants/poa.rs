@@ -10,7 +10,7 @@ use quorate_ledger::mutants::{Mutant, activate};
 use quorate_simulator::faults::{self, Faults};
 use quorate_simulator::traitor::{Attack, BlockTraitor, ObservedCore, PoaTraitor};
 use quorate_simulator::world::{Plan, PoaWorld, SeedResult};
-use quorate_simulator::{Crypto, Options, Protocol, guarded, plan};
+use quorate_simulator::{Options, Protocol, guarded, plan};
 use quorate_testbed::keyed::KeyedGeneration;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -94,15 +94,8 @@ impl MutantTest {
 
     fn plan(&self, seed: u64) -> Plan {
         let options = Options {
-            protocol: self.protocol,
-            nodes: self.nodes,
-            faulty: 0,
-            first: seed,
-            seeds: 1,
-            crypto: Crypto::Mixed,
-            late: false,
-            chains: false,
             trace: std::env::var_os("QUORATE_TRACE").is_some(),
+            ..Options::new(self.protocol, self.nodes, seed)
         };
         let mut plan = plan(&options, seed);
         plan.conflicts = matches!(self.story, Scenario::Conflicts | Scenario::Proofs);

@@ -1,9 +1,7 @@
 //! The ledger gets the new address when clients reach a node at another one.
 
-use super::world::World;
+use super::world::{World, quiet};
 use crate::cft::api::Config;
-
-fn quiet(_: &mut Config) {}
 
 /// The address of node `of` for clients, as node `at` reports it from its committed state.
 fn address(world: &World, at: &str, of: &str) -> Option<String> {

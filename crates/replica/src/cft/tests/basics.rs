@@ -4,11 +4,9 @@ use quorate_consensus::raft::Role;
 use quorate_ledger::ccf::TxId;
 use quorate_ledger::cft::stamp::Caller;
 
-use super::world::{World, committed, put, write};
+use super::world::{World, committed, put, quiet, write};
 use crate::cft::api::{Command, Reply, TxStatus};
 use crate::kv::{Code, Consistency, Op, OpResult, Wait};
-
-fn quiet(_: &mut crate::cft::api::Config) {}
 
 fn signatures(world: &World, name: &str) -> usize {
     let entries = &world.driver(name).log().entries;

@@ -4,13 +4,11 @@ use quorate_consensus::raft::{Phase, Role};
 
 use quorate_ledger::ccf::Notary as _;
 
-use super::world::{HashKeys, World, committed, peer, put, write};
+use super::world::{HashKeys, World, committed, peer, put, quiet, write};
 use crate::cft::api::{Command, Input, MemberChange, NodeStatus, Removable, Reply, TxStatus};
 use crate::cft::keys::Keys as _;
 use crate::cft::wire::{Introduction, Packet};
 use crate::kv::{Code, Wait};
-
-fn quiet(_: &mut crate::cft::api::Config) {}
 
 fn status(world: &World, name: &str, of: &str) -> Option<NodeStatus> {
     let nodes = world.driver(name).ledger().nodes().expect("readable");

@@ -3,11 +3,9 @@
 use quorate_consensus::raft::Role;
 use quorate_ledger::ccf::maps::ServiceStatus;
 
-use super::world::{HashKeys, World, committed, put, secret, write};
+use super::world::{HashKeys, World, committed, put, quiet, secret, write};
 use crate::cft::api::{Begin, Command, MemberChange, Reply, TxStatus};
 use crate::kv::Wait;
-
-fn quiet(_: &mut crate::cft::api::Config) {}
 
 #[test]
 fn all_nodes_stop_and_resume() {

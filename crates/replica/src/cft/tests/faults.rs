@@ -4,13 +4,11 @@ use std::collections::BTreeMap;
 
 use rand_core::Rng as _;
 
-use super::world::{World, committed, peer, put, write};
+use super::world::{World, committed, peer, put, quiet, write};
 use crate::cft::api::{Caller, Command, Input, MemberChange, Reply, Ticket, TxStatus};
 use crate::cft::limits::READ_BACK_BYTES;
 use crate::cft::wire::Packet;
 use crate::kv::{Code, Op, OpResult, Wait};
-
-fn quiet(_: &mut crate::cft::api::Config) {}
 
 #[test]
 fn an_unsent_suffix_goes_from_pending_to_invalid() {

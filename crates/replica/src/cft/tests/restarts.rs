@@ -2,11 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::world::{World, committed, put, write};
+use super::world::{World, committed, put, quiet, write};
 use crate::cft::api::{Caller, Command, MemberChange, Reply, Ticket, TxId, TxStatus};
 use crate::kv::{Code, Error, Op, Wait};
-
-fn quiet(_: &mut crate::cft::api::Config) {}
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 

@@ -1,10 +1,8 @@
 //! A member whose disk cannot be written serves what was durable before, and refuses all writes.
 
-use super::world::{World, committed, put, write};
-use crate::cft::api::{Command, Config, Reply, TxId, TxStatus};
+use super::world::{World, committed, put, quiet, write};
+use crate::cft::api::{Command, Reply, TxId, TxStatus};
 use crate::kv::{Code, Consistency, Error, Op, OpResult, Wait};
-
-fn quiet(_: &mut Config) {}
 
 fn read(
     world: &mut World,

@@ -1,10 +1,7 @@
 //! A service without its quorum names the missing nodes; a service that makes progress names none.
 
-use super::world::World;
+use super::world::{World, quiet};
 use crate::api::Awaited;
-use crate::cft::api::Config;
-
-fn quiet(_: &mut Config) {}
 
 /// What a node reports that it waits for, and which nodes it names as missing.
 fn named(world: &World, name: &str) -> Option<(Awaited, Vec<String>, Option<usize>, usize)> {

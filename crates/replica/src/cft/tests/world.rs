@@ -614,3 +614,6 @@ fn assert_entries_are_theirs(packet: &[u8]) {
         }
     }
 }
+
+/// Leaves the settings of a node as they are.
+pub fn quiet(_: &mut Config) {}

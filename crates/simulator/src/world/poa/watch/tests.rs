@@ -9,23 +9,13 @@ use quorate_testbed::keyed::KeyedGeneration;
 use super::*;
 use crate::traitor::PoaTraitor;
 use crate::world::SeedResult;
-use crate::{Crypto, Options, Protocol};
+use crate::{Options, Protocol};
 
 type TestWorld = PoaWorld<PoaTraitor<KeyedGeneration>>;
 
 /// A world that has run, with some blocks and two views in it.
 fn world() -> TestWorld {
-    let options = Options {
-        protocol: Protocol::Poa,
-        nodes: 4,
-        faulty: 0,
-        first: 3,
-        seeds: 1,
-        crypto: Crypto::Mixed,
-        late: false,
-        chains: false,
-        trace: false,
-    };
+    let options = Options::new(Protocol::Poa, 4, 3);
     let mut plan = crate::plan(&options, 3);
     plan.posts = 6;
     plan.schedule.clear();
