@@ -3,9 +3,9 @@
 //! | test | what it shows |
 //! |---|---|
 //! | `architecture` | the dependency arrows of the design, and what the pure crates may not name |
-//! | `walkthrough` | the walk-through of seed 001, step by step, on real processes |
+//! | `walkthrough` | quorum's walk-through of consensus changes, step by step, on real processes |
 //! | `durability` | `kill -9` of one and of all nodes under load: nothing acknowledged is lost |
-//! | `signed` | signed-Raft groups: leader killed, all nodes replaced under load, ledgers verified |
+//! | `signed` | `cft` groups: leader killed, all nodes replaced under load, ledgers verified |
 //! | `bad_input` | what must be refused, and that refusing costs nothing |
 //! | `dev_run` | `quorate dev`, and that it leaves nothing behind |
 //! | `access` | which callers a node admits: tokens, proxies, many and silent connections |
@@ -15,15 +15,15 @@
 //! | `clocks` | nodes whose clocks are wrong |
 //! | `health` | groups that stand still are reported: health checks, `waiting_for`, metrics |
 //! | `import` | keys, groups and posts of quorum move over |
-//! | `members` | signed-Raft groups: members that die while they join, and data directories that are old copies |
+//! | `members` | `cft` groups: members that die while they join, and data directories that are old copies |
 //! | `network` | nodes find each other again: real processes in network namespaces (`make test-network`) |
 //! | `operations` | logs that cannot be written, passwords and settings as people write them |
 //! | `peers` | `quorate peer`, and joining by nothing but a seed |
 //! | `private` | private groups: who reads which posts, also after restarts and restores |
-//! | `reference_cli` | start scripts of quorum start nodes that find each other |
+//! | `quorum_cli` | start scripts of quorum start nodes that find each other |
 //! | `release` | the version names the commit |
 //! | `scale` | one node with hundreds of groups, and with a thousand listeners |
-//! | `service_life` | signed-Raft groups when nodes move, die, are refused or run out of disk |
+//! | `service_life` | `cft` groups when nodes move, die, are refused or run out of disk |
 //! | `services` | copies into PostgreSQL and NATS while everything crashes (`make test-services`) |
 //! | `witness` | groups that witness each other; real second histories, and their proofs |
 //! | `committee` | groups with a leader, whose committee changes by votes |
@@ -77,7 +77,7 @@ pub fn root() -> PathBuf {
     here.parent().expect("the tests are in the workspace").to_owned()
 }
 
-/// The golden values of the reference.
+/// The golden values that quorum has made.
 ///
 /// # Panics
 /// If they are not there.

@@ -4,21 +4,45 @@ use std::path::{Path, PathBuf};
 
 use quorate_tests::{quorate, root};
 
-/// Every Markdown file of the project.
-fn documents() -> Vec<PathBuf> {
+/// The files with these extensions in the project's root and below these folders.
+fn files(folders: &[&str], extensions: &[&str]) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    let mut dirs = vec![root(), root().join("docs")];
+    let mut dirs: Vec<_> = folders.iter().map(|name| root().join(name)).chain([root()]).collect();
     while let Some(dir) = dirs.pop() {
         for entry in std::fs::read_dir(&dir).expect("a directory of the project") {
             let path = entry.expect("an entry").path();
             if path.is_dir() && dir != root() {
                 dirs.push(path);
-            } else if path.extension().is_some_and(|e| e == "md") {
+            } else if path.extension().is_some_and(|e| extensions.iter().any(|wanted| e == *wanted))
+            {
                 found.push(path);
             }
         }
     }
     found
+}
+
+/// Every Markdown file of the project.
+fn documents() -> Vec<PathBuf> {
+    files(&["docs"], &["md"])
+}
+
+#[test]
+fn no_text_cites_a_source_that_readers_lack() {
+    let folders = ["crates", "docs", "tests/src", "tests/tests", "web/src"];
+    for path in
+        files(&folders, &["md", "rs", "ts", "tsx"]).iter().filter(|path| !path.ends_with(file!()))
+    {
+        let text = std::fs::read_to_string(path).expect("a file can be read").to_lowercase();
+        let mut marks = text.split("`[").skip(1).filter_map(|rest| Some(rest.split_once("]`")?.0));
+        let is_section =
+            |mark: &&str| mark.strip_prefix('r').unwrap_or(mark).parse::<f32>().is_ok();
+        assert_eq!(marks.find(is_section), None, "{} cites a section", path.display());
+        // In a document, "the reference" is docs/reference.
+        let is_code = path.extension().is_some_and(|e| e != "md");
+        let cites = text.contains("seed 00") || (is_code && text.contains("the reference"));
+        assert!(!cites, "{}: name quorum, CCF or a page of the manual", path.display());
+    }
 }
 
 /// Targets of `[text](target)`.

@@ -33,7 +33,7 @@ mod operations;
 mod parallel;
 mod peers;
 mod private;
-mod reference_cli;
+mod quorum_cli;
 mod release;
 mod scale;
 mod service_life;

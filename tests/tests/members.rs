@@ -1,4 +1,4 @@
-//! Real signed-Raft groups with members that die: a leader right after it has reported a change, and a joiner
+//! Real `cft` groups with members that die: a leader right after it has reported a change, and a joiner
 //! that never comes back. Also a data directory that is an old copy.
 
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Signed-Raft groups when nodes move, die, are refused or run out of disk.
+//! `cft` groups when nodes move, die, are refused or run out of disk.
 
 use std::fs::File;
 use std::io::Write as _;

@@ -1,4 +1,4 @@
-//! Signed-Raft groups on real processes: `kill -9` of the leader, all nodes replaced under load, and
+//! `cft` groups on real processes: `kill -9` of the leader, all nodes replaced under load, and
 //! what stays on the disks.
 
 use std::collections::BTreeSet;

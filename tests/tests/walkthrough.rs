@@ -1,5 +1,5 @@
-//! The walk-through of seed 001 ("Single producer", "Single producer with multiple user node"), step
-//! by step, on real processes, with the bodies that its `curl` lines send.
+//! The walk-through of quorum's `changeconsensus.md` ("Single producer", "Single producer with multiple
+//! user node"), step by step, on real processes, with the bodies that its `curl` lines send.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

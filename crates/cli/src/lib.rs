@@ -7,7 +7,7 @@
 //! | [`commands`] | what each command does |
 //! | [`cluster`] | nodes as child processes, groups on them, and checks that they agree |
 //! | [`dev`] | `quorate dev`: an end-to-end demonstration |
-//! | [`quorum`] | the command line of the reference node |
+//! | [`quorum`] | the command line of quorum |
 //! | [`programs`] | how `quorate` and `quorate-lab` find each other |
 //! | [`output`] | reports, tables, progress |
 //! | [`error`] | errors that say what to do, and exit codes |

@@ -1,4 +1,4 @@
-//! The command line of the reference node, quorum, so that its start scripts start a quorate node.
+//! The command line of quorum, so that its start scripts start a quorate node.
 //!
 //! [`adapt`] rewrites a command line of quorum for clap. It gives Go's single-dash flags two
 //! dashes, removes and reports flags that this node does not need, and adds `fullnode` or

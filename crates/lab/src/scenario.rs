@@ -1,4 +1,4 @@
-//! `quorate scenario`: runs scripts of events in a small signed-Raft group.
+//! `quorate scenario`: runs scripts of events in a small `cft` group.
 
 use std::path::Path;
 

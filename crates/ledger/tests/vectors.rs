@@ -148,7 +148,7 @@ fn a_seed_is_inspected() {
 }
 
 #[test]
-fn the_genesis_block_is_the_references() {
+fn the_genesis_block_is_that_of_quorum() {
     let vector = &vectors()["genesis_block"];
     let seed = Seed::parse(text(&vectors()["seed_url"]["input"])).unwrap();
     let genesis = seed.group.genesis;
@@ -187,7 +187,7 @@ fn the_join_result_is_signed_over_its_parts() {
 }
 
 #[test]
-fn the_announcement_is_the_references() {
+fn the_announcement_is_that_of_quorum() {
     let item: AnnounceItem = round_trip(&["announce_item", "json"]);
     let vector = &vectors()["announce_item"];
     let preimage = AnnounceItem { hash: Vec::new(), signature: Vec::new(), ..item.clone() };
@@ -204,7 +204,7 @@ fn preimage(req: &ChangeConsensusReq) -> Vec<u8> {
 }
 
 #[test]
-fn the_genesis_request_is_the_references() {
+fn the_genesis_request_is_that_of_quorum() {
     let req: ChangeConsensusReq = round_trip(&["genesis_proof_req", "req"]);
     check_signed(&vectors()["genesis_proof_req"], &preimage(&req));
     let request = change::verify_request(&req, &owner(), group()).unwrap();
@@ -216,7 +216,7 @@ fn the_genesis_request_is_the_references() {
 }
 
 #[test]
-fn the_consensus_trx_is_the_references() {
+fn the_consensus_trx_is_that_of_quorum() {
     let trx: Trx = round_trip(&["consensus_trx", "json"]);
     let vector = &vectors()["consensus_trx"];
     let signed = Trx { sender_sign: Vec::new(), ..trx.clone() };
@@ -251,7 +251,7 @@ fn the_payload_opens() {
 }
 
 #[test]
-fn the_result_bundle_is_the_references() {
+fn the_result_bundle_is_that_of_quorum() {
     let vector = &vectors()["result_bundle"];
     let bundle = ChangeConsensusResultBundle::read(&payload()).unwrap();
     assert_eq!(bundle.encode_to_vec(), payload(), "written in the form of the seed");
@@ -288,7 +288,7 @@ fn the_result_bundle_is_the_references() {
 }
 
 #[test]
-fn producer_items_are_the_references() {
+fn producer_items_are_those_of_quorum() {
     for state in ["consensus_before", "consensus_after"] {
         let items: Vec<ProducerItem> = round_trip(&["rest_examples", state, "producers"]);
         assert_eq!(items[0].producer_pubkey, owner().to_string());
@@ -385,7 +385,7 @@ fn every_negative_vector_is_refused_for_its_reason() {
 }
 
 #[test]
-fn fields_outside_the_genesis_signature_are_as_in_the_reference() {
+fn fields_outside_the_genesis_signature_are_as_in_quorum() {
     let vectors = vectors();
     for change in vectors["not_covered_by_the_seed_signature"].as_array().unwrap() {
         let seed = Seed::parse(&changed_seed(change)).unwrap();

@@ -2,8 +2,8 @@ mod backup;
 mod callers;
 mod groups;
 mod metrics;
+mod older_clients;
 mod parallel;
-mod reference;
 mod refusals;
 mod transfers;
 mod users;
@@ -341,7 +341,7 @@ async fn a_change_of_the_consensus_ends_under_its_promised_id() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn updconsensus_checks_in_the_order_of_the_reference() {
+async fn updconsensus_checks_in_the_order_of_quorum() {
     let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
     let owner = host.good("/api/v1/groups").await["groups"][0]["owner_pubkey"].clone();

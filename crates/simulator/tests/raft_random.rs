@@ -1,5 +1,5 @@
 //! Runs random scenarios of signed Raft, checks the invariants after every command, and compares
-//! the state with the reference model.
+//! the state with that of an independent model.
 
 use quorate_simulator::scenario::dump::dump;
 use quorate_simulator::scenario::random::CommandMix;

@@ -1,4 +1,4 @@
-/** Receipts of signed-Raft (`cft`) groups, in the JSON of CCF. The service certificate is what is trusted. */
+/** Receipts of `cft` groups, in the JSON of CCF. The service certificate is what is trusted. */
 import { p256, p384 } from "@noble/curves/nist.js";
 import { AsnConvert, OctetString } from "@peculiar/asn1-schema";
 import {

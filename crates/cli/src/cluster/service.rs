@@ -1,4 +1,4 @@
-//! Sets up a signed-Raft group (a service) on a cluster, and changes its members.
+//! Sets up a `cft` group (a service) on a cluster, and changes its members.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `quorate member`: lets operators show and change the nodes of a signed-Raft group.
+//! `quorate member`: lets operators show and change the nodes of a `cft` group.
 
 use std::io::{BufRead as _, IsTerminal as _};
 use std::time::Duration;

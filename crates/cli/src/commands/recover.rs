@@ -1,4 +1,4 @@
-//! `quorate recover`: recovers a signed-Raft group that has lost its quorum, from the ledger of one
+//! `quorate recover`: recovers a `cft` group that has lost its quorum, from the ledger of one
 //! stopped node.
 
 use std::path::{Path, PathBuf};
@@ -149,7 +149,7 @@ fn plan_text(group: &str, ledger: &LedgerSummary) -> String {
     )
 }
 
-/// The directory of a signed-Raft group.
+/// The directory of a `cft` group.
 fn find(data_dir: &Path, wanted: Option<&str>) -> Result<(String, PathBuf)> {
     let groups = data_dir.join(GROUPS);
     let entries = std::fs::read_dir(&groups).map_err(|e| {

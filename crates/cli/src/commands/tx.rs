@@ -1,4 +1,4 @@
-//! `quorate tx`: the status of key-value writes, and the receipts of a signed-Raft group.
+//! `quorate tx`: the status of key-value writes, and the receipts of a `cft` group.
 
 use std::path::Path;
 use std::time::Duration;

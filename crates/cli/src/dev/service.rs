@@ -1,4 +1,4 @@
-//! `quorate dev --protocol cft`: a signed-Raft group with real processes, from start to end.
+//! `quorate dev --protocol cft`: a `cft` group with real processes, from start to end.
 //!
 //! The command creates a service on one node and adds the others. It writes keys, reads them from
 //! every node, and verifies a receipt offline in both forms. It kills the leader while a client

@@ -44,7 +44,7 @@ fn rng(seed: u8) -> ChaCha20Rng {
 }
 
 #[test]
-fn opens_the_reference_payload() {
+fn opens_a_payload_of_quorum() {
     let key: SymmetricKey = golden::KEY.parse().unwrap();
     let text = golden_text(golden::TAG);
     assert_eq!(text.len(), 870);

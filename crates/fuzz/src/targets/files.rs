@@ -100,7 +100,7 @@ fn descriptor(bytes: &[u8]) {
     assert!(quorate_node::data_dir::stored_groups(dir.path(), None).len() <= 1);
 }
 
-/// One line for each setting that the reference names, with its value there.
+/// One line for each setting that the manual names, with its value there.
 fn documented_settings() -> Vec<(String, String)> {
     let page = String::from_utf8(golden::bytes("docs/reference/configuration.md")).expect("a text");
     let row = |line: &str| {
@@ -132,7 +132,7 @@ pub fn node_seeds() -> Vec<Vec<u8>> {
         tagged(5, json!({ "seed": seed, "create": true, "joined": true, "place": 1 }).to_string()),
     ];
     let settings = documented_settings();
-    assert!(settings.len() > 20, "the reference has a table of settings");
+    assert!(settings.len() > 20, "the manual has a table of settings");
     for (name, value) in settings {
         let toml = if serde_json::from_str::<Value>(&value).is_ok() {
             value.clone()

@@ -9,7 +9,7 @@ use super::{ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle
 #[error("not a consensus change result: {0}")]
 pub struct BundleError(prost::DecodeError);
 
-/// The later form of quorum (J): no epoch, and the producers in field 4.
+/// The later form of quorum: no epoch, and the producers in field 4.
 #[derive(Clone, PartialEq, prost::Message)]
 struct LaterForm {
     #[prost(enumeration = "super::ChangeConsensusResult", tag = "1")]

@@ -139,7 +139,7 @@ fn secrets_are_not_shown() {
 }
 
 #[test]
-fn services_are_configured_as_in_the_reference() {
+fn services_are_configured_as_in_ccf() {
     let service = NodeConfig::default().service;
     assert_eq!(
         (service.member.message_timeout_ms, service.member.election_timeout_ms),

@@ -82,7 +82,7 @@ async fn with_require_token_callers_on_this_machine_need_one_too() {
 
 /// The requests have the form in which quorum's Python client sends them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tokens_are_made_listed_refreshed_and_revoked_as_in_the_reference() {
+async fn tokens_are_made_listed_refreshed_and_revoked_as_in_quorum() {
     let host = start().await;
     let (gid, seed) = host.create().await;
     let node = json!({ "name": format!("allow-{gid}"), "role": "node", "group_id": gid,

@@ -9,10 +9,10 @@ use quorate_node::telemetry::catalog::METRICS;
 
 use super::TestNode;
 
-/// The metrics in the tables of the reference, each with the text of its column `type`.
+/// The metrics in the tables of the manual, each with the text of its column `type`.
 fn documented() -> BTreeMap<String, String> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/metrics.md");
-    let text = std::fs::read_to_string(path).expect("the reference");
+    let text = std::fs::read_to_string(path).expect("the page");
     let mut found = BTreeMap::new();
     for row in text.lines().filter(|line| line.starts_with("| `")) {
         let cells: Vec<&str> = row.split('|').collect();
@@ -43,7 +43,7 @@ fn recorded(dir: &Path, names: &mut BTreeSet<String>) {
 }
 
 #[tokio::test]
-async fn every_metric_has_its_help_and_its_row_in_the_reference() {
+async fn every_metric_has_its_help_and_its_row_in_the_manual() {
     let host = TestNode::start(&[]).await;
     host.create_of("bft").await;
     host.create_of("cft").await;

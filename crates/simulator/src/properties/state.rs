@@ -46,7 +46,7 @@ impl States {
         }
     }
 
-    /// Executes a newly final block of `view` on the reference state.
+    /// Executes a newly final block of `view` on its reference state.
     ///
     /// # Errors
     /// If its writes or the resulting state do not match its header.
@@ -67,7 +67,7 @@ impl States {
     /// has reported as final.
     ///
     /// # Errors
-    /// If the state differs from the reference state.
+    /// If the state differs from its reference state.
     pub fn same(&self, who: &str, head: BlockId, state: &State) -> Result<(), Violation> {
         let Some(known) = self.digests.get(&head) else { return Ok(()) };
         let digest = state.digest();

@@ -1,4 +1,4 @@
-//! `quorate bench kv` compares a signed-Raft group with etcd, using one load generator. Each system
+//! `quorate bench kv` compares a `cft` group with etcd, using one load generator. Each system
 //! runs as three local processes with real disk syncs, and the two take turns. Both get the same
 //! clients and values. All requests go to the leader, writes wait for the commit, and reads are
 //! linearizable.

@@ -1,4 +1,4 @@
-//! A signed-Raft group of three local quorate nodes.
+//! A `cft` group of three local quorate nodes.
 
 use std::net::SocketAddr;
 use std::path::Path;

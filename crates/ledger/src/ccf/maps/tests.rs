@@ -56,7 +56,7 @@ fn rows_that_are_none_are_refused() {
 }
 
 #[test]
-fn the_moves_of_the_service_are_those_of_the_reference() {
+fn the_moves_of_the_service_are_those_of_ccf() {
     use ServiceStatus::{Open, Opening, Recovering, WaitingForRecoveryShares as Waiting};
     let all = [Opening, Open, Waiting, Recovering];
     let allowed: Vec<_> = all

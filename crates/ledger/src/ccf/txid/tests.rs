@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn the_pattern_is_that_of_the_reference() {
+fn the_pattern_is_that_of_ccf() {
     for (text, view, seqno) in [("2.43", 2, 43), ("0.0", 0, 0), ("007.010", 7, 10)] {
         assert_eq!(text.parse(), Ok(TxId::new(view, seqno)), "{text}");
     }

@@ -275,7 +275,7 @@ fn spelled(root: &str, path: &str, slash: bool) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_path_answers_in_the_form_of_the_reference() {
+async fn every_path_answers_in_the_form_of_ccf() {
     let service = Service::start().await;
     let written = tx(&service.put("/app/kv/m/k?wait=committed", "v").await);
     let id = service.good("/node/state").await["node_id"].as_str().expect("an id").to_owned();
@@ -307,7 +307,7 @@ async fn every_path_answers_in_the_form_of_the_reference() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replies_of_a_node_are_as_the_reference_says() {
+async fn replies_of_a_node_are_as_ccf_says() {
     let service = Service::start().await;
     let group = format!("/api/v1/group/{}", service.gid);
     for root in ["", group.as_str()] {

@@ -220,7 +220,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
     }
 
-    /// Compares a correct node's state with the reference state after the same block.
+    /// Compares a correct node's state with its reference state after the same block.
     fn compare_state(&mut self, place: MemberId) {
         let Some(driver) = &self.seat(place).member else { return };
         let head = driver.replica().status().head;

@@ -1,4 +1,4 @@
-//! Start scripts of the reference node start nodes that find each other.
+//! Start scripts of quorum start nodes that find each other.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
@@ -66,7 +66,7 @@ fn good(arguments: &[&str]) -> Value {
 }
 
 #[test]
-fn start_scripts_of_the_reference_start_a_network_that_posts() {
+fn start_scripts_of_quorum_start_a_network_that_posts() {
     let dir = tempfile::tempdir().expect("a directory");
     let api = "-apilisten 127.0.0.1:0";
     let listen = "-listen /ip4/127.0.0.1/tcp/0";

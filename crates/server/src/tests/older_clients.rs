@@ -1,4 +1,4 @@
-//! Paths of the reference node that older clients and its tools use.
+//! Paths of quorum that older clients and its tools use.
 
 use axum::body::Body;
 use axum::http::Request;
