@@ -30,7 +30,6 @@ use super::execute::ReadState;
 use super::kv::Store;
 use crate::api::QueryError;
 use crate::executor::{self, Refusal, parallel};
-use crate::fields::read_bool;
 use crate::kv::{Code, Error};
 use crate::limits::MAX_BLOCKS;
 use crate::parallel::{ChainRecord, MainGroup, MainHeights, MainLedger, standing};
