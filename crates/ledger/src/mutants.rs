@@ -5,284 +5,206 @@
 //! on; without it [`mutated`] is the constant `false` and nothing of a mutant is left in the program.
 //! With it a mutant is still asleep until `activate` wakes it, in the thread that asked.
 
-/// A deliberate bug.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub enum Mutant {
-    /// Waits for `n - f - 1` where `n - f` are needed.
-    QuorumOffByOne,
-    /// Is certain with `2f` where `2f + 1` are needed.
-    CertainOffByOne,
-    /// Makes and accepts certificates of `2f` signatures.
-    CertificateOffByOne,
-    /// A certificate counts each signature twice.
-    SignerCountedTwice,
-    /// Reliable broadcast counts ECHO messages, not their senders.
-    EchoPerMessage,
-    /// Binary agreement counts BVAL messages, not their senders.
-    BvalPerMessage,
-    /// A decoded proposal is not checked against its root.
-    RootNotRecomputed,
-    /// A forwarded coin is taken without verifying it.
-    CoinUnverified,
-    /// Coin shares are put together whether they are right or not.
-    CoinSharesUnverified,
-    /// From the second round on each member tosses a coin of its own.
-    LocalCoin,
-    /// The coin is tossed after AUX, without waiting for CONF.
-    NoConfRound,
-    /// A member releases its decryption share of its own proposal when it proposes it.
-    EarlyShare,
-    /// The journal does not sync what it appends.
-    AppendUnsynced,
-    /// A step is released although its records could not be written.
-    ReleaseUnwritten,
-    /// Votes are written where no restart finds them.
-    VoteForgotten,
-    /// Recovery believes a torn frame.
-    TornTailTrusted,
-    /// Nobody looks whether a trx is in the ledger already.
-    DuplicateTrx,
-    /// An own trx is dropped when its timer is due, as a gossiped one is.
-    OwnEvicted,
-    /// A block takes its maker's time, not the median of the proposals'.
-    OwnTimestamp,
-    /// Frames of the view before are taken for frames of the view in force.
-    StaleView,
-    /// On all nodes but the owner's a new view begins one epoch late.
-    WrongHandover,
-    /// The certificate of a fetched block is not verified.
-    UncheckedBlock,
-    /// A status ends an amnesia whether it answers the challenge or not.
-    StatusUnasked,
-    /// A node keeps a trx of its client that the rules refuse.
-    SenderKeepsRefused,
-    /// A producer keeps a gossiped trx that the rules refuse.
-    ProducerKeepsRefused,
-    /// State tree: a deleted key keeps its leaf.
-    StateKeepsDeleted,
-    /// State tree: an overwritten key keeps the hash of its first value.
-    StateKeepsOldValue,
-    /// State tree: a key's hash does not tell where the map's name ends and the key begins.
-    StateNamesJoined,
-    /// State tree: a header has the root of the state before its block.
-    StateRootBeforeBlock,
-    /// Proofs of values: a node shows an empty subtree in place of another key's leaf.
-    ProofOmitsOtherLeaf,
-    /// Proofs of values: the verifier accepts a key's own leaf as proof of its absence.
-    ProofOwnLeafIsOther,
-    /// Proofs of values: the verifier does not check the certificate.
-    ProofUncertified,
-    /// Maps: a trx whose condition fails keeps its earlier writes.
-    MapsHalfWritten,
-    /// Mod-SMaRt: a vote in regency 0 is reported and read as no vote.
-    BftFirstRegencyIsNone,
-    /// Mod-SMaRt: a report from after the epoch of a SYNC is taken for an empty one.
-    BftLaterReportIsEmpty,
-    /// Mod-SMaRt: a new leader may always propose a new value.
-    BftNeverBound,
-    /// Mod-SMaRt: the signatures that prove a decision are not verified.
-    BftProofUnverified,
-    /// Mod-SMaRt: a member expects its leader to order trxs that the rules refuse.
-    BftAwaitsRefused,
-    /// Mod-SMaRt: the back-off of the timeout never ends.
-    BftBackoffStays,
-    /// Raft: an election needs a quorum of all nodes together, not of each configuration.
-    RaftUnionQuorum,
-    /// Raft: a leader commits entries of older views by counting.
-    RaftOldViewCounted,
-    /// Raft: what a NACK names counts as being there.
-    RaftNackCounts,
-    /// Raft: the first message of a view cuts the log, whether it conflicts or not.
-    RaftCutOnFirstAppend,
-    /// Raft: an ACK names the follower's last entry, not the message's.
-    RaftAckOwnEnd,
-    /// Raft: a node stops when its retirement is committed, before others know.
-    RaftLeavesCompleted,
-    /// Raft: a node that follows drops what is not signed.
-    RaftCutOnFollowing,
-    /// Raft: a leader stays while it hears a quorum of any configuration.
-    RaftAnyQuorumHeard,
-    /// Raft: a node that follows again has its vote back, in the same view.
-    RaftVoteFreedByFollowing,
-    /// Raft: a follower commits as far as its leader, beyond what the message verified.
-    RaftCommitBeyondMessage,
-    /// Raft: a leader that hears nobody leads on.
-    RaftNoCheckQuorum,
-    /// Raft: votes compare last entries, not last signatures.
-    RaftVoteByLastEntry,
-    /// Raft: a new leader keeps what follows its last signature.
-    RaftKeepsUnsigned,
-    /// Raft: a leader that has retired for good does not hand over.
-    RaftNoHandover,
-    /// Raft: a NACK moves back by one entry.
-    RaftBackOffByOne,
-    /// Raft: nodes that have retired for good are still sent to.
-    RaftPeersStay,
-    /// Raft: a message may hold entries of several views.
-    RaftAppendSpansViews,
-    /// Raft: any entry can be committed, signed or not.
-    RaftNoSignatureGate,
-    /// Raft: a vote is granted in a view whose leader is known.
-    RaftVoteWhileLed,
-    /// Raft: the vote is not written before the answer leaves.
-    RaftVoteUnwritten,
-    /// Raft: neither view nor vote are.
-    RaftViewUnwritten,
-    /// Raft: entries are not written before the ACK leaves.
-    RaftAckUnwritten,
-    /// Raft: the commit that ends a configuration is not written before anybody hears of it.
-    RaftEndUnwritten,
-    /// A `cft` member: it acknowledges entries while its disk still writes them.
-    CftAckAhead,
-    /// A `cft` member: its log does not sync what it appends.
-    CftAppendUnsynced,
-    /// A `cft` member: what its log could not write counts as written.
-    CftAppendFailed,
-    /// A `cft` member: a restarted node does not know whom it voted for.
-    CftVoteForgotten,
-    /// A `cft` member: a leader answers linearizable reads without asking anybody.
-    CftReadUnconfirmed,
-    /// A `cft` member: linearizable reads see what is not committed.
-    CftReadUncommitted,
-    /// A `cft` member: idempotency keys of earlier leaders are not looked at.
-    CftKeysOfOwnView,
-    /// A `cft` member: a forwarded write has no key of its own.
-    CftForwardUnkeyed,
-    /// A `cft` member: a session may go on after a rollback.
-    CftSessionUnchecked,
-    /// A `cft` member: who waits for the commit is answered at once.
-    CftCommittedAtOnce,
-    /// A `cft` member: what is rolled back stays in the state.
-    CftRollbackKeepsState,
-    /// A `cft` member: recovery drops what follows the last signature but one.
-    CftRecoversTooLittle,
-    /// Parallel chains: what one member has committed becomes final, not what most have.
-    ParFinalOfOne,
-    /// Parallel chains: two thirds of the members are enough.
-    ParTwoThirds,
-    /// Parallel chains: heights that wait behind a gap do not become final with it.
-    ParGapStays,
-    /// Parallel chains: a chain takes the parts of chains whose titles begin like its own.
-    ParTitlePrefix,
-    /// Parallel chains: a member takes the commits of others for its own.
-    ParAnyCommitCounts,
-    /// Parallel chains: a chain stands still without an agreement, also if there has been one before.
-    ParHaltsLater,
-    /// Parallel chains: what a block has written stays when the main chain takes the block back.
-    ParUndoForgotten,
-    /// Parallel chains: the main group does not compare the main block that a commit names.
-    ParMainUncompared,
-    /// Parallel chains: the main group applies its part of a write that has failed in the chain.
-    ParHalfWriteStays,
+/// Defines the bugs in groups, and for each group the list that its tests go through.
+macro_rules! mutants {
+    ($($(#[$doc:meta])* $group:ident { $($(#[$about:meta])* $name:ident,)+ })+) => {
+        /// A deliberate bug.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+        pub enum Mutant {
+            $($($(#[$about])* $name,)+)+
+        }
+
+        impl Mutant {
+            $($(#[$doc])* pub const $group: [Self; [$(Mutant::$name),+].len()] = [$(Self::$name),+];)+
+        }
+    };
 }
 
-impl Mutant {
-    /// Those of Mod-SMaRt.
-    pub const BFT: [Self; 6] = [
-        Self::BftFirstRegencyIsNone,
-        Self::BftLaterReportIsEmpty,
-        Self::BftNeverBound,
-        Self::BftProofUnverified,
-        Self::BftAwaitsRefused,
-        Self::BftBackoffStays,
-    ];
-
-    /// Those of maps, of the state tree and of the proofs of values.
-    pub const STATE: [Self; 8] = [
-        Self::StateKeepsDeleted,
-        Self::StateKeepsOldValue,
-        Self::StateNamesJoined,
-        Self::StateRootBeforeBlock,
-        Self::ProofOmitsOtherLeaf,
-        Self::ProofOwnLeafIsOther,
-        Self::ProofUncertified,
-        Self::MapsHalfWritten,
-    ];
-
-    /// Those of signed Raft.
-    pub const RAFT: [Self; 23] = [
-        Self::RaftUnionQuorum,
-        Self::RaftOldViewCounted,
-        Self::RaftNackCounts,
-        Self::RaftCutOnFirstAppend,
-        Self::RaftAckOwnEnd,
-        Self::RaftLeavesCompleted,
-        Self::RaftCutOnFollowing,
-        Self::RaftAnyQuorumHeard,
-        Self::RaftVoteFreedByFollowing,
-        Self::RaftCommitBeyondMessage,
-        Self::RaftNoCheckQuorum,
-        Self::RaftVoteByLastEntry,
-        Self::RaftKeepsUnsigned,
-        Self::RaftNoHandover,
-        Self::RaftBackOffByOne,
-        Self::RaftPeersStay,
-        Self::RaftAppendSpansViews,
-        Self::RaftNoSignatureGate,
-        Self::RaftVoteWhileLed,
-        Self::RaftVoteUnwritten,
-        Self::RaftViewUnwritten,
-        Self::RaftAckUnwritten,
-        Self::RaftEndUnwritten,
-    ];
-
-    /// Those of `cft` members, around its core.
-    pub const CFT: [Self; 12] = [
-        Self::CftAckAhead,
-        Self::CftAppendUnsynced,
-        Self::CftAppendFailed,
-        Self::CftVoteForgotten,
-        Self::CftReadUnconfirmed,
-        Self::CftReadUncommitted,
-        Self::CftKeysOfOwnView,
-        Self::CftForwardUnkeyed,
-        Self::CftSessionUnchecked,
-        Self::CftCommittedAtOnce,
-        Self::CftRollbackKeepsState,
-        Self::CftRecoversTooLittle,
-    ];
-
-    /// Those of parallel chains.
-    pub const PARALLEL: [Self; 9] = [
-        Self::ParFinalOfOne,
-        Self::ParTwoThirds,
-        Self::ParGapStays,
-        Self::ParTitlePrefix,
-        Self::ParAnyCommitCounts,
-        Self::ParHaltsLater,
-        Self::ParUndoForgotten,
-        Self::ParMainUncompared,
-        Self::ParHalfWriteStays,
-    ];
-
+mutants! {
     /// Those of HoneyBadgerBFT, and of everything that block groups share.
-    pub const ALL: [Self; 25] = [
-        Self::QuorumOffByOne,
-        Self::CertainOffByOne,
-        Self::CertificateOffByOne,
-        Self::SignerCountedTwice,
-        Self::EchoPerMessage,
-        Self::BvalPerMessage,
-        Self::RootNotRecomputed,
-        Self::CoinUnverified,
-        Self::CoinSharesUnverified,
-        Self::LocalCoin,
-        Self::NoConfRound,
-        Self::EarlyShare,
-        Self::AppendUnsynced,
-        Self::ReleaseUnwritten,
-        Self::VoteForgotten,
-        Self::TornTailTrusted,
-        Self::DuplicateTrx,
-        Self::OwnEvicted,
-        Self::OwnTimestamp,
-        Self::StaleView,
-        Self::WrongHandover,
-        Self::UncheckedBlock,
-        Self::StatusUnasked,
-        Self::SenderKeepsRefused,
-        Self::ProducerKeepsRefused,
-    ];
+    ALL {
+        /// Waits for `n - f - 1` where `n - f` are needed.
+        QuorumOffByOne,
+        /// Is certain with `2f` where `2f + 1` are needed.
+        CertainOffByOne,
+        /// Makes and accepts certificates of `2f` signatures.
+        CertificateOffByOne,
+        /// A certificate counts each signature twice.
+        SignerCountedTwice,
+        /// Reliable broadcast counts ECHO messages, not their senders.
+        EchoPerMessage,
+        /// Binary agreement counts BVAL messages, not their senders.
+        BvalPerMessage,
+        /// A decoded proposal is not checked against its root.
+        RootNotRecomputed,
+        /// A forwarded coin is taken without verifying it.
+        CoinUnverified,
+        /// Coin shares are put together whether they are right or not.
+        CoinSharesUnverified,
+        /// From the second round on each member tosses a coin of its own.
+        LocalCoin,
+        /// The coin is tossed after AUX, without waiting for CONF.
+        NoConfRound,
+        /// A member releases its decryption share of its own proposal when it proposes it.
+        EarlyShare,
+        /// The journal does not sync what it appends.
+        AppendUnsynced,
+        /// A step is released although its records could not be written.
+        ReleaseUnwritten,
+        /// Votes are written where no restart finds them.
+        VoteForgotten,
+        /// Recovery believes a torn frame.
+        TornTailTrusted,
+        /// Nobody looks whether a trx is in the ledger already.
+        DuplicateTrx,
+        /// An own trx is dropped when its timer is due, as a gossiped one is.
+        OwnEvicted,
+        /// A block takes its maker's time, not the median of the proposals'.
+        OwnTimestamp,
+        /// Frames of the view before are taken for frames of the view in force.
+        StaleView,
+        /// On all nodes but the owner's a new view begins one epoch late.
+        WrongHandover,
+        /// The certificate of a fetched block is not verified.
+        UncheckedBlock,
+        /// A status ends an amnesia whether it answers the challenge or not.
+        StatusUnasked,
+        /// A node keeps a trx of its client that the rules refuse.
+        SenderKeepsRefused,
+        /// A producer keeps a gossiped trx that the rules refuse.
+        ProducerKeepsRefused,
+    }
+    /// Those of Mod-SMaRt.
+    BFT {
+        /// Mod-SMaRt: a vote in regency 0 is reported and read as no vote.
+        BftFirstRegencyIsNone,
+        /// Mod-SMaRt: a report from after the epoch of a SYNC is taken for an empty one.
+        BftLaterReportIsEmpty,
+        /// Mod-SMaRt: a new leader may always propose a new value.
+        BftNeverBound,
+        /// Mod-SMaRt: the signatures that prove a decision are not verified.
+        BftProofUnverified,
+        /// Mod-SMaRt: a member expects its leader to order trxs that the rules refuse.
+        BftAwaitsRefused,
+        /// Mod-SMaRt: the back-off of the timeout never ends.
+        BftBackoffStays,
+    }
+    /// Those of maps, of the state tree and of the proofs of values.
+    STATE {
+        /// State tree: a deleted key keeps its leaf.
+        StateKeepsDeleted,
+        /// State tree: an overwritten key keeps the hash of its first value.
+        StateKeepsOldValue,
+        /// State tree: a key's hash does not tell where the map's name ends and the key begins.
+        StateNamesJoined,
+        /// State tree: a header has the root of the state before its block.
+        StateRootBeforeBlock,
+        /// Proofs of values: a node shows an empty subtree in place of another key's leaf.
+        ProofOmitsOtherLeaf,
+        /// Proofs of values: the verifier accepts a key's own leaf as proof of its absence.
+        ProofOwnLeafIsOther,
+        /// Proofs of values: the verifier does not check the certificate.
+        ProofUncertified,
+        /// Maps: a trx whose condition fails keeps its earlier writes.
+        MapsHalfWritten,
+    }
+    /// Those of signed Raft.
+    RAFT {
+        /// Raft: an election needs a quorum of all nodes together, not of each configuration.
+        RaftUnionQuorum,
+        /// Raft: a leader commits entries of older views by counting.
+        RaftOldViewCounted,
+        /// Raft: what a NACK names counts as being there.
+        RaftNackCounts,
+        /// Raft: the first message of a view cuts the log, whether it conflicts or not.
+        RaftCutOnFirstAppend,
+        /// Raft: an ACK names the follower's last entry, not the message's.
+        RaftAckOwnEnd,
+        /// Raft: a node stops when its retirement is committed, before others know.
+        RaftLeavesCompleted,
+        /// Raft: a node that follows drops what is not signed.
+        RaftCutOnFollowing,
+        /// Raft: a leader stays while it hears a quorum of any configuration.
+        RaftAnyQuorumHeard,
+        /// Raft: a node that follows again has its vote back, in the same view.
+        RaftVoteFreedByFollowing,
+        /// Raft: a follower commits as far as its leader, beyond what the message verified.
+        RaftCommitBeyondMessage,
+        /// Raft: a leader that hears nobody leads on.
+        RaftNoCheckQuorum,
+        /// Raft: votes compare last entries, not last signatures.
+        RaftVoteByLastEntry,
+        /// Raft: a new leader keeps what follows its last signature.
+        RaftKeepsUnsigned,
+        /// Raft: a leader that has retired for good does not hand over.
+        RaftNoHandover,
+        /// Raft: a NACK moves back by one entry.
+        RaftBackOffByOne,
+        /// Raft: nodes that have retired for good are still sent to.
+        RaftPeersStay,
+        /// Raft: a message may hold entries of several views.
+        RaftAppendSpansViews,
+        /// Raft: any entry can be committed, signed or not.
+        RaftNoSignatureGate,
+        /// Raft: a vote is granted in a view whose leader is known.
+        RaftVoteWhileLed,
+        /// Raft: the vote is not written before the answer leaves.
+        RaftVoteUnwritten,
+        /// Raft: neither view nor vote are.
+        RaftViewUnwritten,
+        /// Raft: entries are not written before the ACK leaves.
+        RaftAckUnwritten,
+        /// Raft: the commit that ends a configuration is not written before anybody hears of it.
+        RaftEndUnwritten,
+    }
+    /// Those of `cft` members, around its core.
+    CFT {
+        /// A `cft` member: it acknowledges entries while its disk still writes them.
+        CftAckAhead,
+        /// A `cft` member: its log does not sync what it appends.
+        CftAppendUnsynced,
+        /// A `cft` member: what its log could not write counts as written.
+        CftAppendFailed,
+        /// A `cft` member: a restarted node does not know whom it voted for.
+        CftVoteForgotten,
+        /// A `cft` member: a leader answers linearizable reads without asking anybody.
+        CftReadUnconfirmed,
+        /// A `cft` member: linearizable reads see what is not committed.
+        CftReadUncommitted,
+        /// A `cft` member: idempotency keys of earlier leaders are not looked at.
+        CftKeysOfOwnView,
+        /// A `cft` member: a forwarded write has no key of its own.
+        CftForwardUnkeyed,
+        /// A `cft` member: a session may go on after a rollback.
+        CftSessionUnchecked,
+        /// A `cft` member: who waits for the commit is answered at once.
+        CftCommittedAtOnce,
+        /// A `cft` member: what is rolled back stays in the state.
+        CftRollbackKeepsState,
+        /// A `cft` member: recovery drops what follows the last signature but one.
+        CftRecoversTooLittle,
+    }
+    /// Those of parallel chains.
+    PARALLEL {
+        /// Parallel chains: what one member has committed becomes final, not what most have.
+        ParFinalOfOne,
+        /// Parallel chains: two thirds of the members are enough.
+        ParTwoThirds,
+        /// Parallel chains: heights that wait behind a gap do not become final with it.
+        ParGapStays,
+        /// Parallel chains: a chain takes the parts of chains whose titles begin like its own.
+        ParTitlePrefix,
+        /// Parallel chains: a member takes the commits of others for its own.
+        ParAnyCommitCounts,
+        /// Parallel chains: a chain stands still without an agreement, also if there has been one before.
+        ParHaltsLater,
+        /// Parallel chains: what a block has written stays when the main chain takes the block back.
+        ParUndoForgotten,
+        /// Parallel chains: the main group does not compare the main block that a commit names.
+        ParMainUncompared,
+        /// Parallel chains: the main group applies its part of a write that has failed in the chain.
+        ParHalfWriteStays,
+    }
 }
 
 /// Whether this bug is awake: never, in this build.

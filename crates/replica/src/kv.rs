@@ -101,140 +101,83 @@ pub enum Consistency {
     Local,
 }
 
-/// What went wrong. The API uses the same names.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Image)]
-pub enum Code {
-    /// There is no such thing.
-    ResourceNotFound,
-    /// The node's retirement is not complete.
-    NodeNotRetiredCommitted,
-    /// A parameter of the request is invalid.
-    InvalidQueryParameterValue,
-    /// The request is invalid.
-    InvalidInput,
-    /// A header is invalid.
-    InvalidHeaderValue,
-    /// The request is too large.
-    RequestBodyTooLarge,
-    /// The transaction has no receipt yet.
-    TransactionPendingOrUnknown,
-    /// The transaction will never be committed.
-    TransactionInvalid,
-    /// The node cannot do this because of an internal error.
-    InternalError,
-    /// No leader is known.
-    PrimaryNotFound,
-    /// A transaction that the session has seen was rolled back.
-    SessionConsistencyLost,
-    /// The request was sent to a leader, and its outcome is unknown.
-    TransactionReplicationFailed,
-    /// The request was sent too often without success.
-    TransactionCommitAttemptsExceedLimit,
-    /// Too many transactions wait for their commit.
-    TooManyPendingTransactions,
-    /// The joiner's ledger begins before that of the leader.
-    StartupSeqnoIsOld,
-    /// The service is not open.
-    FrontendNotOpen,
-    /// This node is not in a state in which it can do this, or no longer.
-    NodeCannotHandleRequest,
-    /// A comparison of the request failed.
-    PreconditionFailed,
-    /// The idempotency key was used for another request.
-    IdempotencyKeyReused,
-    /// Another change of the members is in progress.
-    ChangeInProgress,
-    /// The change would leave no member, or the members left could not commit anything.
-    QuorumLost,
-    /// The node was removed before. It can only return with a new key.
-    NodeRemoved,
+/// Defines the codes by rows of name and hint.
+macro_rules! codes {
+    ($($(#[$doc:meta])* $name:ident $hint:literal,)+) => {
+        /// What went wrong. The API uses the same names.
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Image)]
+        pub enum Code {
+            $($(#[$doc])* $name,)+
+        }
+
+        impl Code {
+            /// All codes.
+            pub const ALL: [Self; [$(Code::$name),+].len()] = [$(Self::$name),+];
+
+            /// Its name in the API.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$name => stringify!($name),)+
+                }
+            }
+
+            /// What the caller can do about it.
+            #[must_use]
+            pub const fn hint(self) -> &'static str {
+                match self {
+                    $(Self::$name => $hint,)+
+                }
+            }
+        }
+    };
 }
 
-impl Code {
-    /// All codes.
-    pub const ALL: [Self; 22] = [
-        Self::ResourceNotFound,
-        Self::NodeNotRetiredCommitted,
-        Self::InvalidQueryParameterValue,
-        Self::InvalidInput,
-        Self::InvalidHeaderValue,
-        Self::RequestBodyTooLarge,
-        Self::TransactionPendingOrUnknown,
-        Self::TransactionInvalid,
-        Self::InternalError,
-        Self::PrimaryNotFound,
-        Self::SessionConsistencyLost,
-        Self::TransactionReplicationFailed,
-        Self::TransactionCommitAttemptsExceedLimit,
-        Self::TooManyPendingTransactions,
-        Self::StartupSeqnoIsOld,
-        Self::FrontendNotOpen,
-        Self::NodeCannotHandleRequest,
-        Self::PreconditionFailed,
-        Self::IdempotencyKeyReused,
-        Self::ChangeInProgress,
-        Self::QuorumLost,
-        Self::NodeRemoved,
-    ];
-
-    /// Its name in the API.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::ResourceNotFound => "ResourceNotFound",
-            Self::NodeNotRetiredCommitted => "NodeNotRetiredCommitted",
-            Self::InvalidQueryParameterValue => "InvalidQueryParameterValue",
-            Self::InvalidInput => "InvalidInput",
-            Self::InvalidHeaderValue => "InvalidHeaderValue",
-            Self::RequestBodyTooLarge => "RequestBodyTooLarge",
-            Self::TransactionPendingOrUnknown => "TransactionPendingOrUnknown",
-            Self::TransactionInvalid => "TransactionInvalid",
-            Self::InternalError => "InternalError",
-            Self::PrimaryNotFound => "PrimaryNotFound",
-            Self::SessionConsistencyLost => "SessionConsistencyLost",
-            Self::TransactionReplicationFailed => "TransactionReplicationFailed",
-            Self::TransactionCommitAttemptsExceedLimit => "TransactionCommitAttemptsExceedLimit",
-            Self::TooManyPendingTransactions => "TooManyPendingTransactions",
-            Self::StartupSeqnoIsOld => "StartupSeqnoIsOld",
-            Self::FrontendNotOpen => "FrontendNotOpen",
-            Self::NodeCannotHandleRequest => "NodeCannotHandleRequest",
-            Self::PreconditionFailed => "PreconditionFailed",
-            Self::IdempotencyKeyReused => "IdempotencyKeyReused",
-            Self::ChangeInProgress => "ChangeInProgress",
-            Self::QuorumLost => "QuorumLost",
-            Self::NodeRemoved => "NodeRemoved",
-        }
-    }
-
-    /// What the caller can do about it.
-    #[must_use]
-    pub const fn hint(self) -> &'static str {
-        match self {
-            Self::ResourceNotFound => "check the id",
-            Self::NodeNotRetiredCommitted => "wait until the node is listed as removable",
-            Self::InvalidQueryParameterValue | Self::InvalidInput | Self::InvalidHeaderValue => {
-                "correct the request"
-            }
-            Self::RequestBodyTooLarge => "split the request",
-            Self::TransactionPendingOrUnknown => "ask again when the transaction is committed",
-            Self::TransactionInvalid => "the transaction is lost: submit it again",
-            Self::InternalError => "see the node's log",
-            Self::PrimaryNotFound => "an election may be going on: try again soon",
-            Self::SessionConsistencyLost => "begin a new session",
-            Self::TransactionReplicationFailed | Self::TransactionCommitAttemptsExceedLimit => {
-                "try again with the same idempotency key"
-            }
-            Self::TooManyPendingTransactions => "try again soon",
-            Self::StartupSeqnoIsOld => "begin with a newer snapshot",
-            Self::FrontendNotOpen => "wait until the service is open",
-            Self::NodeCannotHandleRequest => "ask another node",
-            Self::PreconditionFailed => "read again, then try with what is there",
-            Self::IdempotencyKeyReused => "use a new key for a new request",
-            Self::ChangeInProgress => "wait for the change, or abort it",
-            Self::QuorumLost => "add members first",
-            Self::NodeRemoved => "join with a new key",
-        }
-    }
+codes! {
+    /// There is no such thing.
+    ResourceNotFound "check the id",
+    /// The node's retirement is not complete.
+    NodeNotRetiredCommitted "wait until the node is listed as removable",
+    /// A parameter of the request is invalid.
+    InvalidQueryParameterValue "correct the request",
+    /// The request is invalid.
+    InvalidInput "correct the request",
+    /// A header is invalid.
+    InvalidHeaderValue "correct the request",
+    /// The request is too large.
+    RequestBodyTooLarge "split the request",
+    /// The transaction has no receipt yet.
+    TransactionPendingOrUnknown "ask again when the transaction is committed",
+    /// The transaction will never be committed.
+    TransactionInvalid "the transaction is lost: submit it again",
+    /// The node cannot do this because of an internal error.
+    InternalError "see the node's log",
+    /// No leader is known.
+    PrimaryNotFound "an election may be going on: try again soon",
+    /// A transaction that the session has seen was rolled back.
+    SessionConsistencyLost "begin a new session",
+    /// The request was sent to a leader, and its outcome is unknown.
+    TransactionReplicationFailed "try again with the same idempotency key",
+    /// The request was sent too often without success.
+    TransactionCommitAttemptsExceedLimit "try again with the same idempotency key",
+    /// Too many transactions wait for their commit.
+    TooManyPendingTransactions "try again soon",
+    /// The joiner's ledger begins before that of the leader.
+    StartupSeqnoIsOld "begin with a newer snapshot",
+    /// The service is not open.
+    FrontendNotOpen "wait until the service is open",
+    /// This node is not in a state in which it can do this, or no longer.
+    NodeCannotHandleRequest "ask another node",
+    /// A comparison of the request failed.
+    PreconditionFailed "read again, then try with what is there",
+    /// The idempotency key was used for another request.
+    IdempotencyKeyReused "use a new key for a new request",
+    /// Another change of the members is in progress.
+    ChangeInProgress "wait for the change, or abort it",
+    /// The change would leave no member, or the members left could not commit anything.
+    QuorumLost "add members first",
+    /// The node was removed before. It can only return with a new key.
+    NodeRemoved "join with a new key",
 }
 
 /// Why a command or query has no answer. Nothing has changed, unless the code says that this is
