@@ -26,9 +26,6 @@ pub trait Image: Sized {
     fn save(&self, to: &mut Saver);
 
     /// Reads what [`Self::save`] has appended.
-    ///
-    /// # Errors
-    /// [`ImageError`].
     fn load(from: &mut Loader<'_>) -> Result<Self, ImageError>;
 
     /// Appends a list. Bytes override this with one copy.
@@ -37,9 +34,6 @@ pub trait Image: Sized {
     }
 
     /// Reads what [`Self::save_list`] has appended.
-    ///
-    /// # Errors
-    /// [`ImageError`].
     fn load_list(from: &mut Loader<'_>) -> Result<Vec<Self>, ImageError> {
         from.items()
     }

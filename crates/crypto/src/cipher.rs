@@ -104,9 +104,6 @@ pub fn seal(key: &SymmetricKey, rng: &mut impl CryptoRng, aad: &[u8], plaintext:
 }
 
 /// Opens what [`seal`] made.
-///
-/// # Errors
-/// [`OpenError`].
 pub fn open(key: &SymmetricKey, aad: &[u8], sealed: &[u8]) -> Result<Vec<u8>, OpenError> {
     let (nonce, text) = sealed.split_first_chunk::<NONCE>().ok_or(OpenError)?;
     let (text, tag) = text.split_last_chunk::<TAG>().ok_or(OpenError)?;
@@ -145,9 +142,6 @@ impl GcmKey {
     }
 
     /// Opens what [`GcmKey::seal_in_place`] made.
-    ///
-    /// # Errors
-    /// [`OpenError`].
     pub fn open(
         &self,
         nonce: [u8; NONCE],

@@ -124,9 +124,6 @@ pub fn sign_root(key: &EcKey, root: &Digest, claims: &RootClaims) -> Vec<u8> {
 }
 
 /// Checks a detached signature of a root by a key.
-///
-/// # Errors
-/// [`CoseError`].
 pub fn verify_root(message: &[u8], root: &Digest, key: &EcPublic) -> Result<RootClaims, CoseError> {
     let signed = read(message)?;
     if !signed.unprotected.is_empty() {
@@ -165,9 +162,6 @@ pub fn receipt(message: &[u8], inclusion: &Inclusion) -> Result<Vec<u8>, CoseErr
 }
 
 /// Checks a receipt by a key: what it says of a transaction.
-///
-/// # Errors
-/// [`CoseError`].
 pub fn verify_receipt(
     message: &[u8],
     key: &EcPublic,

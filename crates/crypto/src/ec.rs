@@ -187,9 +187,6 @@ pub struct EcPublic {
 
 impl EcPublic {
     /// The key in a SubjectPublicKeyInfo (DER): a named curve, the point uncompressed.
-    ///
-    /// # Errors
-    /// [`EcError`].
     pub fn from_spki(spki: &[u8]) -> Result<Self, EcError> {
         if let Some(point) = spki.strip_prefix(&SPKI_P256) {
             return Self::from_point(Curve::P256, point);

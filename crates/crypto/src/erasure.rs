@@ -103,9 +103,6 @@ fn parity(
 
 /// Gives back the text of at least `data_shards` shards, keyed by their number in what [`encode`]
 /// returned. Data shards are preferred; of the parity shards the lowest needed are used.
-///
-/// # Errors
-/// [`ErasureError`].
 pub fn reconstruct<S: AsRef<[u8]>>(
     shards: &BTreeMap<usize, S>,
     data_shards: usize,

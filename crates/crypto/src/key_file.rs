@@ -73,9 +73,6 @@ fn bytes<const N: usize>(field: &'static str, digits: &str) -> Result<[u8; N], K
 
 impl KeyFile {
     /// Decrypts the key. With quorum's parameters this takes about a second and 256 MiB.
-    ///
-    /// # Errors
-    /// [`KeyFileError`].
     pub fn open(&self, password: &str) -> Result<MemberKey, KeyFileError> {
         let (crypto, wrong) = (&self.crypto, KeyFileError::Field);
         let require = |holds: bool, field| holds.then_some(()).ok_or(wrong(field));

@@ -273,9 +273,6 @@ pub fn seal_to(
 }
 
 /// Opens what [`seal_to`] made for this key.
-///
-/// # Errors
-/// [`cipher::OpenError`].
 pub fn open_sealed(
     key: &EncryptKey,
     aad: &[u8],

@@ -87,9 +87,6 @@ pub trait Threshold: Clone + Send + Sync + 'static {
     /// shares searched, and always named, even if enough good ones remain: the search is costly, so
     /// who made it necessary must not do so again. A share whose inner index is not its sender's is
     /// wrong.
-    ///
-    /// # Errors
-    /// See [`CombineError`].
     fn combine(
         &self,
         purpose: Purpose,

@@ -102,9 +102,6 @@ pub struct Announced {
 }
 
 /// Checks an announcement.
-///
-/// # Errors
-/// [`AnnounceError`].
 pub fn verify(item: &AnnounceItem, group: GroupId) -> Result<Announced, AnnounceError> {
     let field = AnnounceError::Field;
     if item.group_id != group.to_string() {

@@ -185,9 +185,6 @@ impl Certificate {
 
     /// Checks that enough distinct producers of `view` signed the hash, and that `ProducerSign` is
     /// the first one's. That the hash is the block's is checked by [`Certificate::certifies`].
-    ///
-    /// # Errors
-    /// [`CertificateError`].
     pub fn verify(&self, view: &View) -> Result<(), CertificateError> {
         if self.view != view.number {
             let (found, expected) = (self.view, view.number);
@@ -213,9 +210,6 @@ impl Certificate {
 
     /// Checks that this certifies the block with this header in `view`, and that the block has the view's
     /// format.
-    ///
-    /// # Errors
-    /// [`CertificateError`].
     pub fn certifies(&self, header: &BlockHeader, view: &View) -> Result<(), CertificateError> {
         let named = (header.group, header.view, header.id, header.hash());
         if named != (view.group, self.view, self.id, self.hash) {

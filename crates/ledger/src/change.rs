@@ -210,9 +210,6 @@ fn verify_signature(
 
 /// Checks a request: group, owner, hash, signature, producers, numbers. The minima of the ticks are
 /// for the API to ask; the genesis request is below them.
-///
-/// # Errors
-/// [`ChangeError`].
 pub fn verify_request(
     req: &ChangeConsensusReq,
     owner: &MemberPublicKey,
@@ -288,9 +285,6 @@ pub fn build_response(
 }
 
 /// Checks a response to this very request: participant, hash, signature. Returns who answered.
-///
-/// # Errors
-/// [`ChangeError`].
 pub fn verify_response(
     resp: &ChangeConsensusResp,
     req: &ChangeConsensusReq,
@@ -448,9 +442,6 @@ impl VerifiedChange {
 /// Checks what quorum demands of a bundle: the owner's request, at most one valid response of each
 /// participant, and for SUCCESS one of every participant. Key material is not looked at, so results
 /// of quorum pass.
-///
-/// # Errors
-/// [`ChangeError`].
 pub fn verify_answers(
     bundle: &ChangeConsensusResultBundle,
     owner: &MemberPublicKey,
@@ -487,9 +478,6 @@ pub fn verify_answers(
 
 /// Checks a bundle completely: [`verify_answers`], and for SUCCESS the key material of every listed
 /// producer. Whether a joint key comes of it is shown by [`next_view`].
-///
-/// # Errors
-/// [`ChangeError`].
 pub fn verify_bundle(
     bundle: &ChangeConsensusResultBundle,
     owner: &MemberPublicKey,
@@ -518,9 +506,6 @@ pub fn verify_bundle(
 }
 
 /// Checks the genesis bundle: nonce 0, SUCCESS, the owner as the only producer, 1000 ms.
-///
-/// # Errors
-/// [`ChangeError`].
 pub fn verify_genesis_bundle(
     bundle: &ChangeConsensusResultBundle,
     owner: &MemberPublicKey,

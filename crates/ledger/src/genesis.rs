@@ -87,9 +87,6 @@ impl GenesisBlock {
     }
 
     /// Reads the block of a client or of another node, and checks it.
-    ///
-    /// # Errors
-    /// [`GenesisError`].
     pub fn from_proto(block: &ProtoBlock) -> Result<Self, GenesisError> {
         let field = GenesisError::Field;
         let group: GroupId = block.group_id.parse().map_err(|_| field("GroupId"))?;

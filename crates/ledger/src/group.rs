@@ -158,9 +158,6 @@ pub struct GenesisDocuments {
 
 impl GenesisDocuments {
     /// Checks the documents against the genesis block that the seed gave, and derives view 0.
-    ///
-    /// # Errors
-    /// [`DocumentsError`].
     pub fn verify<G>(&self, genesis: &GenesisBlock) -> Result<View, DocumentsError>
     where
         G: KeyGeneration,

@@ -137,9 +137,6 @@ pub enum ItemError {
 }
 
 /// Reads the payload of a PARALLEL trx. `group` is the text of the main group's id.
-///
-/// # Errors
-/// [`ItemError`].
 pub fn read_item(payload: &[u8], group: &str) -> Result<Item, ItemError> {
     let item = ParallelItem::decode(payload).map_err(|_| ItemError::Malformed)?;
     let action = ParallelAction::try_from(item.action).map_err(|_| ItemError::Malformed)?;

@@ -44,9 +44,6 @@ pub struct NotEnoughMembers {
 
 /// The `3 * faulty + 1` members of a view, in the order in which they lead. The order of the candidates does not
 /// matter, and one that is named twice counts once, with its greater weight.
-///
-/// # Errors
-/// [`NotEnoughMembers`].
 pub fn committee(
     group: GroupId,
     view: &Digest,

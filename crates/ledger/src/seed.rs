@@ -187,9 +187,6 @@ impl Seed {
     }
 
     /// Reads a seed URL and checks its signatures.
-    ///
-    /// # Errors
-    /// [`SeedError`].
     pub fn parse_verified(text: &str) -> Result<Self, SeedError> {
         let seed = Self::parse(text)?;
         seed.verify()?;

@@ -233,9 +233,6 @@ pub fn renew(key: &MemberKey, trx: &Trx, time_stamp: i64, expires: i64) -> Trx {
 }
 
 /// Checks everything that can be told from the trx alone, cheap things first.
-///
-/// # Errors
-/// [`TrxError`].
 pub fn check(trx: &Trx, group: GroupId) -> Result<TrxId, TrxError> {
     if trx.version != VERSION {
         return Err(TrxError::Version);
@@ -314,9 +311,6 @@ pub enum MapWriteError {
 }
 
 /// Reads and checks a MAP_WRITE payload. Which maps a member may write is for the executor to say.
-///
-/// # Errors
-/// [`MapWriteError`].
 pub fn read_map_writes(payload: &[u8]) -> Result<MapWriteBatch, MapWriteError> {
     let batch = MapWriteBatch::decode(payload).map_err(|_| MapWriteError::Malformed)?;
     check_map_writes(&batch)?;
@@ -324,9 +318,6 @@ pub fn read_map_writes(payload: &[u8]) -> Result<MapWriteBatch, MapWriteError> {
 }
 
 /// Checks the number, sizes and forms of map writes.
-///
-/// # Errors
-/// [`MapWriteError`].
 pub fn check_map_writes(batch: &MapWriteBatch) -> Result<(), MapWriteError> {
     if batch.entries.is_empty() || batch.entries.len() > MAX_MAP_WRITES {
         return Err(MapWriteError::Count(batch.entries.len()));

@@ -329,9 +329,6 @@ pub struct GenesisLink {
 
 impl GenesisLink {
     /// Checks the genesis block and proof and derives view 0.
-    ///
-    /// # Errors
-    /// [`ChainError`].
     pub fn verify<G>(&self) -> Result<View, ChainError>
     where
         G: KeyGeneration,
@@ -358,9 +355,6 @@ pub struct ViewLink {
 impl ViewLink {
     /// Checks the link against the view before and derives the view it makes. `cipher` is the
     /// group's cipher key, under which the trx's payload is encrypted.
-    ///
-    /// # Errors
-    /// [`ChainError`].
     pub fn verify<G>(
         &self,
         previous: &View,
@@ -465,9 +459,6 @@ impl Link {
     }
 
     /// Checks the link against the view before and derives the view it makes.
-    ///
-    /// # Errors
-    /// [`ChainError`].
     pub fn verify<G>(
         &self,
         previous: &View,

@@ -115,9 +115,6 @@ pub enum HeadError {
 /// A view's certificate counts here also after the block at which `views` end that view, because another history may
 /// end it later. It never counts before the view has begun: a new committee could else accuse the past. In view 0
 /// the owner's member key is enough, because the owner can give that view a second key.
-///
-/// # Errors
-/// [`HeadError`].
 pub fn signers(
     head: &BlockInfo,
     group: &GroupDescriptor,

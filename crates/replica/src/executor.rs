@@ -297,9 +297,6 @@ where
 
 /// Compares the payload of a trx with the state, for a block with this timestamp (nanoseconds).
 /// It leaves the signatures and keys in a consensus result to [`admit_result`].
-///
-/// # Errors
-/// [`Refusal`].
 pub fn admit_payload(
     ground: &RuleContext<'_>,
     view: &View,

@@ -167,9 +167,6 @@ impl SignedRoot {
     }
 
     /// Checks that a node of the service with this certificate (PEM) has signed. Returns the node.
-    ///
-    /// # Errors
-    /// [`RootError`].
     pub fn verify(&self, group: GroupId, service: &str) -> Result<NodeId, RootError> {
         let id = self.transaction_id;
         if !id.is_valid() || self.committed_by().is_some_and(|view| view < id.view) {

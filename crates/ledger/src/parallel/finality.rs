@@ -22,9 +22,6 @@ pub fn key(title: &Title, rest: &[u8]) -> Vec<u8> {
 }
 
 /// Reads what [`write_members`] wrote.
-///
-/// # Errors
-/// [`CodecError`].
 pub fn read_members(reader: &mut Reader<'_>) -> Result<BTreeSet<MemberPublicKey>, CodecError> {
     let members = reader.list("members", MAX_MEMBERS, MemberPublicKey::read)?;
     if members.is_sorted_by(|one, next| one < next) {

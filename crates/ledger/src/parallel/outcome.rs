@@ -121,9 +121,6 @@ impl Canonical for Outcome {
 
 impl Outcome {
     /// Reads what [`Canonical::write`] wrote, inside another value.
-    ///
-    /// # Errors
-    /// [`CodecError`].
     pub fn read_from(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         <Self as Canonical>::read(reader)
     }

@@ -22,9 +22,6 @@ pub struct Succession {
 
 impl Succession {
     /// Checks the link against the view before. Returns the view it makes.
-    ///
-    /// # Errors
-    /// [`ChainError`].
     pub fn verify(&self, previous: &View) -> Result<View, ChainError> {
         let view = previous.number.next();
         let wrong = |why| Err(ChainError::Trx { view, why });

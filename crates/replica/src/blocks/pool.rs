@@ -261,9 +261,6 @@ impl Pool {
 
     /// Adds a trx of a client of this node. Before the caller answers the client, it records the
     /// trx, and it also sends it to the group.
-    ///
-    /// # Errors
-    /// [`PoolFull`].
     pub fn add_own(&mut self, now: Time, id: TrxId, trx: CheckedTrx) -> Result<Added, PoolFull> {
         let place = match self.entries.get(&id) {
             Some(entry) if entry.kind != TrxOrigin::Gossiped => return Ok(Added::Known),

@@ -198,9 +198,6 @@ where
     L::Error: Display,
 {
     /// Opens a member and takes the first turn.
-    ///
-    /// # Errors
-    /// [`OpenError`].
     pub fn open(
         env: &mut Env,
         config: Config,

@@ -166,9 +166,6 @@ pub enum JoinAnswer {
 
 impl Packet {
     /// Reads a packet and its group. Pure, so that any thread can do it.
-    ///
-    /// # Errors
-    /// [`CodecError`].
     pub fn decode(bytes: &[u8]) -> Result<(GroupId, Self), CodecError> {
         if bytes.len() > MAX_PACKET {
             let (length, limit) = (bytes.len(), MAX_PACKET);

@@ -61,9 +61,6 @@ impl PartialEq for CheckedTrx {
 
 impl CheckedTrx {
     /// Checks a trx by TRX-1.
-    ///
-    /// # Errors
-    /// [`TrxError`].
     pub fn new(trx: Trx, group: GroupId) -> Result<Self, TrxError> {
         trx::check(&trx, group)?;
         Ok(Self::assume(trx))

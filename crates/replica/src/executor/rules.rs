@@ -206,9 +206,6 @@ pub struct Admitted {
 }
 
 /// Applies TRX-2 and TRX-4 to TRX-7. TRX-3 needs the index of the ledger, so the caller applies it.
-///
-/// # Errors
-/// [`Refusal`].
 pub fn admit(
     ground: &RuleContext<'_>,
     trx: &CheckedTrx,

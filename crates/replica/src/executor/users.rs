@@ -74,9 +74,6 @@ pub fn member(owner: &MemberPublicKey, user_pubkey: &str) -> Result<MemberPublic
 /// Checks whether a change of the users would have an effect now. The owner's node applies this
 /// before it accepts the change. It is no rule for blocks: the state may change until the trx is
 /// ordered, and the trx must not wait for ever (USR-3).
-///
-/// # Errors
-/// [`UserError`].
 pub fn admit(ground: &RuleContext<'_>, item: &UpdGroupUserItem) -> Result<(), UserError> {
     let state = ground.state;
     let member = member(&ground.descriptor.owner, &item.user_pubkey)?;

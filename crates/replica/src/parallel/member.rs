@@ -272,9 +272,6 @@ fn stored_block(journal: &impl Journal<Error: Display>, height: u64) -> Result<B
 
 impl<J: Journal<Error: Display>> ChainDriver<J> {
     /// Opens a member from what its journal has recovered.
-    ///
-    /// # Errors
-    /// [`OpenError`].
     pub fn open(
         now: Time,
         config: Config,

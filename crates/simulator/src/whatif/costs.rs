@@ -144,9 +144,6 @@ pub enum CostsError {
 
 impl Costs {
     /// Checks that the table fits the trxs to be simulated.
-    ///
-    /// # Errors
-    /// [`CostsError`].
     pub fn check(&self, trx_bytes: u64) -> Result<(), CostsError> {
         if self.trx_bytes != trx_bytes {
             return Err(CostsError::TrxBytes { found: self.trx_bytes, asked: trx_bytes });

@@ -191,9 +191,6 @@ impl<C: Core> Replica<C> {
 
     /// Opens a group, in the view that its ledger has reached or in an assumed one. The returned
     /// step repeats what this member has sent before, and must be persisted like every other step.
-    ///
-    /// # Errors
-    /// [`OpenError`].
     pub fn open<J: Journal<Error: Display>>(
         env: &mut Env,
         config: GroupConfig,

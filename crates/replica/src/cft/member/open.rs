@@ -37,9 +37,6 @@ const FIRST: TxId = TxId::new(2, 1);
 
 impl<K: Keys> Member<K> {
     /// Opens a member that needs nobody's admission. Returns the step of its first turn, too.
-    ///
-    /// # Errors
-    /// [`OpenError`].
     pub fn open<L: Log>(
         env: &mut Env,
         config: Config,

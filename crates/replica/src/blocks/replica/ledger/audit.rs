@@ -37,9 +37,6 @@ pub(super) type Note = (Topic, Vec<u8>, Arc<[u8]>);
 /// Checks the encoded `state` after block `id`. `notes` are those of the journal, and `read` returns the encodings of
 /// a block and its certificate. Returns `false` if there is nothing to check it against: the block has no state root,
 /// or the node has to fetch the genesis documents again. `has_key` tells whether `group` has the true cipher key.
-///
-/// # Errors
-/// [`AuditError`].
 pub fn audit_state<G: KeyGeneration>(
     group: &GroupDescriptor,
     has_key: bool,
