@@ -11,7 +11,7 @@ use quorate_ledger::group::Encryption;
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use quorate_ledger::sealed::{self, is_encrypted};
 use quorate_ledger::state::{State, Value};
-use quorate_ledger::trx::{Limits, MAX_MAP_WRITES, decrypt_payload, read_map_writes};
+use quorate_ledger::trx::{MAX_MAP_WRITES, MAX_TRX_DATA, decrypt_payload, read_map_writes};
 use quorate_replica::kv::{Code, Op, OpResult};
 
 use super::is_system;
