@@ -108,7 +108,7 @@ fn a_recovered_service_has_the_address_of_its_node() {
             look(service.own_node().await.map(Some))
         });
         let own = own.await.expect("it is in the ledger");
-        let shown = &own["rpc_interfaces"]["primary_rpc_interface"]["published_address"];
+        let shown = &own.rpc_interfaces["primary_rpc_interface"]["published_address"];
         assert_eq!(api, format!("http://{}", shown.as_str().expect("an address")));
     });
 }

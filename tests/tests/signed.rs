@@ -219,8 +219,8 @@ fn all_nodes_are_replaced_under_load() {
             until("the old node being removable", LIMIT, || async {
                 let leader = group.leader().await.expect("a leader");
                 match leader.service.removable().await {
-                    Ok(list) if list["nodes"].to_string().contains(&gone) => Polled::Done(()),
-                    Ok(list) => Polled::NotYet(list.to_string()),
+                    Ok(list) if list.nodes.iter().any(|node| node.node_id == gone) => Polled::Done(()),
+                    Ok(list) => Polled::NotYet(format!("{list:?}")),
                     Err(error) => Polled::NotYet(error.to_string()),
                 }
             })
@@ -282,8 +282,8 @@ fn a_node_that_rejoins_is_another_one_and_takes_its_own_place() {
         until("the old node being removable", LIMIT, || async {
             let leader = group.leader().await.expect("a leader");
             match leader.service.removable().await {
-                Ok(list) if list["nodes"].to_string().contains(&old) => Polled::Done(()),
-                Ok(list) => Polled::NotYet(list.to_string()),
+                Ok(list) if list.nodes.iter().any(|node| node.node_id == old) => Polled::Done(()),
+                Ok(list) => Polled::NotYet(format!("{list:?}")),
                 Err(error) => Polled::NotYet(error.to_string()),
             }
         })

@@ -4,3 +4,6 @@ pub mod files;
 pub mod members;
 pub mod state;
 pub mod tx;
+
+/// An answer in JSON, or a refusal in CCF's form.
+type Typed<T> = Result<axum::Json<T>, crate::kv::Refusal>;

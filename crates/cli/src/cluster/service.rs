@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate_client::KvApi;
-use quorate_client::answers::cft::{MemberInfo, Members};
-use serde_json::Value;
+use quorate_client::answers::cft::{MemberChange, MemberInfo, Members};
+use quorate_ledger::ccf::maps::ServiceStatus;
 
 use super::NodeProcess;
 use crate::error::{CliError, Result};
@@ -47,11 +47,8 @@ impl ServiceGroup {
         group.know(first).await?;
         let service = group.nodes[0].service.clone();
         until("the service opening", LIMIT, || async {
-            match service.network().await {
-                Ok(network) if text(&network, "service_status") == "Open" => Polled::Done(()),
-                Ok(network) => Polled::NotYet(text(&network, "service_status").to_owned()),
-                Err(error) => Polled::NotYet(error.to_string()),
-            }
+            let status = service.network().await.map(|network| network.service_status);
+            look(status.map(|status| (status == ServiceStatus::Open).then_some(())))
         })
         .await?;
         group.trusted(1).await?;
@@ -96,11 +93,8 @@ impl ServiceGroup {
     async fn know(&mut self, node: &NodeProcess) -> Result<()> {
         let service = KvApi::new(node.api(), Some(&self.id));
         let what = format!("{} having an id in the service", node.name());
-        let state = until(&what, LIMIT, || async {
-            look(service.state().await.map(|s| (!text(&s, "node_id").is_empty()).then_some(s)))
-        })
-        .await?;
-        let node_id = text(&state, "node_id").to_owned();
+        let state = until(&what, LIMIT, || async { look(service.state().await.map(Some)) });
+        let node_id = state.await?.node_id;
         self.nodes.push(ServiceNode { name: node.name().to_owned(), node_id, service });
         Ok(())
     }
@@ -127,7 +121,7 @@ impl ServiceGroup {
         let mut last = CliError::failed("the service has no nodes");
         for node in self.nodes.iter().filter(|n| !leaving.contains(&n.node_id)) {
             match node.service.members().await {
-                Ok(members) => return Ok(members),
+                Ok(members) => return Ok(members.answer),
                 Err(error) => last = error.into(),
             }
         }
@@ -205,7 +199,7 @@ impl ServiceGroup {
             if settled(&members) && is_in && is_out {
                 return Polled::Done(Ok(()));
             }
-            match change_state(&members) {
+            match members.change.as_ref().map_or("", |change| &change.state) {
                 "Aborted" => Polled::Done(Err(CliError::failed("the change was aborted"))),
                 state => Polled::NotYet(state.to_owned()),
             }
@@ -261,11 +255,7 @@ fn seqno(id: &str) -> u64 {
     id.split_once('.').and_then(|(_, seqno)| seqno.parse().ok()).unwrap_or_default()
 }
 
-fn change_state(members: &Members) -> &str {
-    members.change.as_ref().map_or("", |change: &Value| text(change, "state"))
-}
-
 /// Whether no change is under way.
 fn settled(members: &Members) -> bool {
-    matches!(change_state(members), "" | "Committed" | "Aborted")
+    members.change.as_ref().is_none_or(MemberChange::has_ended)
 }

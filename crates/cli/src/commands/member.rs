@@ -3,14 +3,15 @@
 use std::io::{BufRead as _, IsTerminal as _};
 use std::time::Duration;
 
-use quorate_client::answers::cft::{MemberInfo, Members};
+use quorate_client::answers::Received;
+use quorate_client::answers::cft::{ChangePlan, MemberChange, MemberInfo};
 use quorate_client::{Api, ApiError, KvApi};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{peer, standing};
 use crate::args::{ChangeFlags, Format, MemberCommand};
 use crate::error::{CliError, ErrorKind, Result};
-use crate::output::{Report, count, print_note, show, spinner, table, text};
+use crate::output::{Report, count, inline, or_blank, print_note, spinner, table};
 use crate::wait::{Polled, until};
 
 /// Runs the command.
@@ -22,14 +23,8 @@ pub async fn run(api: &Api, command: MemberCommand, format: Format) -> Result<Re
     match command {
         MemberCommand::List { service: args } => list(&service(&args.group)).await,
         MemberCommand::Plan { service: args, add, remove } => {
-            let service = service(&args.group);
-            let known = service.members().await?.nodes;
-            let plan = service.plan(&add, &remove).await.map_err(|e| explain(e, &known))?;
-            let human = plan_text(&plan, &add, &remove);
-            if plan["possible"] == false {
-                return Err(impossible(&plan).with(plan));
-            }
-            Ok(Report::new(plan, human))
+            let (plan, _) = possible_plan(&service(&args.group), &add, &remove).await?;
+            Ok(Report::new(plan.json, plan_text(&plan.answer, &add, &remove)))
         }
         MemberCommand::Add { nodes, flags } => {
             let service = service(&flags.service.group);
@@ -50,20 +45,17 @@ pub async fn run(api: &Api, command: MemberCommand, format: Format) -> Result<Re
 }
 
 async fn list(service: &KvApi) -> Result<Report> {
-    let value = service.members_value().await?;
-    let members: Members = serde_json::from_value(value.clone())
-        .map_err(|e| CliError::failed(format!("the list of members is not understood: {e}")))?;
+    let Received { answer: members, json } = service.members().await?;
     let mut rows =
         table(["node", "status", "", "has", "behind", "address", "retirement"]).with_ids(&["node"]);
     for node in &members.nodes {
-        let number = |n: Option<u64>| n.map_or_else(String::new, |n| n.to_string());
         let silent = node.silent_seconds().map(|s| format!(", silent for {s} s"));
         rows.add_row([
             node.node_id.clone(),
             format!("{}{}", node.status, silent.unwrap_or_default()),
             if node.leader { "leader".to_owned() } else { String::new() },
-            number(node.matched),
-            number(node.behind),
+            or_blank(node.matched),
+            or_blank(node.behind),
             node.address.clone().unwrap_or_default(),
             node.phase.clone().unwrap_or_default(),
         ]);
@@ -75,9 +67,8 @@ async fn list(service: &KvApi) -> Result<Report> {
     );
     let mut absent = peer::absent(service.api()).await.unwrap_or_default();
     absent.retain(|one| members.of("Trusted").any(|node| node.node_id == one.member));
-    let health = serde_json::from_value(value["health"].clone()).ok();
-    human.push_str(&standing::findings(health.as_ref(), None, &absent));
-    if let Some(change) = members.change.as_ref().filter(|c| !c.is_null()) {
+    human.push_str(&standing::findings(members.health.as_ref(), None, &absent));
+    if let Some(change) = &members.change {
         human.push_str(&format!("\nlast change: {}", change_text(change)));
     }
     let waiting = members.of("Pending").count() as u64;
@@ -89,21 +80,15 @@ async fn list(service: &KvApi) -> Result<Report> {
         ));
     }
     if let Ok(removable) = service.removable().await {
-        human.push_str(&removable_text(&removable));
+        for node in removable.nodes {
+            human.push_str(&format!("\nnode {} may be shut down", inline(&node.node_id)));
+        }
+        for node in removable.blocked {
+            let (id, why) = (inline(&node.node_id), inline(&node.reason));
+            human.push_str(&format!("\nnode {id} may not be shut down yet: {why}"));
+        }
     }
-    Ok(Report::new(value, human))
-}
-
-fn removable_text(removable: &Value) -> String {
-    let mut text = String::new();
-    for node in removable["nodes"].as_array().into_iter().flatten() {
-        text.push_str(&format!("\nnode {} may be shut down", show(node, "node_id")));
-    }
-    for node in removable["blocked"].as_array().into_iter().flatten() {
-        let (id, why) = (show(node, "node_id"), show(node, "reason"));
-        text.push_str(&format!("\nnode {id} may not be shut down yet: {why}"));
-    }
-    text
+    Ok(Report::new(json, human))
 }
 
 /// The pending nodes that the leader has heard recently. `member add` without names adds these.
@@ -127,6 +112,19 @@ async fn pending(service: &KvApi) -> Result<Vec<String>> {
     Ok(ids)
 }
 
+/// The plan of a change that the group would accept, and the present nodes.
+async fn possible_plan(service: &KvApi, add: &[String], remove: &[String]) -> Result<(Received<ChangePlan>, Vec<MemberInfo>)> {
+    let known = service.members().await?.answer.nodes;
+    let plan = service.plan(add, remove).await.map_err(|e| explain(e, &known))?;
+    if plan.possible {
+        return Ok((plan, known));
+    }
+    let reason = inline(plan.reason.as_deref().unwrap_or("the service says no"));
+    Err(CliError::new(ErrorKind::Refused, format!("this change cannot be made: {reason}"))
+        .hint("`quorate member list` shows the nodes and what is under way")
+        .with(plan.json))
+}
+
 async fn change(
     service: &KvApi,
     add: &[String],
@@ -134,28 +132,23 @@ async fn change(
     flags: &ChangeFlags,
     format: Format,
 ) -> Result<Report> {
-    let members = service.members().await?;
-    let known = &members.nodes;
-    let plan = service.plan(add, remove).await.map_err(|e| explain(e, known))?;
-    if plan["possible"] == false {
-        return Err(impossible(&plan).with(plan));
-    }
+    let (plan, known) = possible_plan(service, add, remove).await?;
     if !flags.yes {
         print_note(&plan_text(&plan, add, remove));
         confirm("do it?", format)?;
     }
-    let started = service.change(add, remove).await.map_err(|e| explain(e, known))?;
+    let started = service.change(add, remove).await.map_err(|e| explain(e, &known))?;
     if flags.no_wait {
         let human = "started; `quorate member list` shows how far it is".to_owned();
-        return Ok(Report::new(json!({ "plan": plan, "change": started["change"] }), human));
+        return Ok(Report::new(json!({ "plan": plan.json, "change": started.change }), human));
     }
     let ended = follow(service, Duration::from_secs(flags.timeout)).await?;
-    let value = json!({ "plan": plan, "change": ended });
-    match text(&ended, "state") {
+    let value = json!({ "plan": plan.json, "change": ended });
+    match &*ended.state {
         "Committed" => {
             let human = format!(
                 "committed: {}\n{}",
-                show(&ended, "transaction_id"),
+                or_blank(ended.transaction_id.as_ref()),
                 after_text(service, add, remove).await,
             );
             Ok(Report::new(value, human))
@@ -192,21 +185,18 @@ async fn after_text(service: &KvApi, added: &[String], removed: &[String]) -> St
 }
 
 /// Watches a change until it is committed or aborted.
-async fn follow(service: &KvApi, limit: Duration) -> Result<Value> {
+async fn follow(service: &KvApi, limit: Duration) -> Result<MemberChange> {
     let bar = spinner("starting the change");
     let ended = until("the change of members", limit, || async {
-        let answer = match service.current_change().await {
-            Ok(answer) => answer,
-            Err(error) => return Polled::NotYet(error.to_string()),
-        };
-        let change = answer.get("change").cloned().unwrap_or(answer);
-        match text(&change, "state") {
-            "Committed" | "Aborted" => Polled::Done(change),
-            state => {
-                let progress = progress_text(service, &change).await;
-                bar.set_message(format!("{state}{progress}"));
-                Polled::NotYet(format!("{state}{progress}"))
+        match service.current_change().await.map(|latest| latest.change) {
+            Ok(Some(change)) if change.has_ended() => Polled::Done(change),
+            Ok(Some(change)) => {
+                let progress = format!("{}{}", change.state, progress_text(service, &change).await);
+                bar.set_message(progress.clone());
+                Polled::NotYet(progress)
             }
+            Ok(None) => Polled::NotYet("this node knows of no change".to_owned()),
+            Err(error) => Polled::NotYet(error.to_string()),
         }
     })
     .await;
@@ -220,10 +210,9 @@ async fn follow(service: &KvApi, limit: Duration) -> Result<Value> {
 }
 
 /// How many entries the slowest learner lags, as text for the spinner.
-async fn progress_text(service: &KvApi, change: &Value) -> String {
+async fn progress_text(service: &KvApi, change: &MemberChange) -> String {
     let Ok(members) = service.members().await else { return String::new() };
-    let added = change["add"].as_array().cloned().unwrap_or_default();
-    let is_added = |node: &&MemberInfo| added.iter().any(|id| *id == node.node_id.as_str());
+    let is_added = |node: &&MemberInfo| change.add.contains(&node.node_id);
     let behind = members.nodes.iter().filter(is_added).filter_map(|n| n.behind).max();
     behind.map_or_else(String::new, |n| format!(", {n} entries behind"))
 }
@@ -280,47 +269,30 @@ pub fn confirm(question: &str, format: Format) -> Result<()> {
 }
 
 /// Formats a plan for the terminal.
-fn plan_text(plan: &Value, add: &[String], remove: &[String]) -> String {
+fn plan_text(plan: &ChangePlan, add: &[String], remove: &[String]) -> String {
     let mut rows = table(["", "now", "after"]);
     for (name, before, after) in [
-        ("quorum", "quorum_before", "quorum_after"),
-        ("may crash", "tolerates_before", "tolerates_after"),
+        ("quorum", plan.quorum_before, plan.quorum_after),
+        ("may crash", plan.tolerates_before, plan.tolerates_after),
     ] {
-        rows.add_row([name.to_owned(), show(plan, before), show(plan, after)]);
+        rows.add_row([name.to_owned(), before.to_string(), after.to_string()]);
     }
     let mut lines = Vec::new();
     lines.extend(add.iter().map(|id| format!("  in   {id}")));
     lines.extend(remove.iter().map(|id| format!("  out  {id}")));
     lines.push(rows.to_string());
-    for id in plan["nodes_after"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-        lines.push(format!("  then {id}"));
-    }
-    for warning in plan["warnings"].as_array().into_iter().flatten() {
-        let words = warning.as_str().map_or_else(|| warning.to_string(), str::to_owned);
-        lines.push(format!("warning: {words}"));
-    }
+    lines.extend(plan.nodes_after.iter().map(|id| format!("  then {id}")));
+    lines.extend(plan.warnings.iter().map(|warning| format!("warning: {warning}")));
     lines.join("\n")
 }
 
-fn impossible(plan: &Value) -> CliError {
-    let reason = show(plan, "reason");
-    let reason = if reason.is_empty() { "the service says no".to_owned() } else { reason };
-    CliError::new(ErrorKind::Refused, format!("this change cannot be made: {reason}"))
-        .hint("`quorate member list` shows the nodes and what is under way")
-}
-
-fn change_text(change: &Value) -> String {
-    let ids = |key: &str| {
-        let ids = change[key].as_array().into_iter().flatten().filter_map(Value::as_str);
-        ids.map(short).collect::<Vec<_>>().join(", ")
-    };
-    let (added, removed) = (ids("add"), ids("remove"));
-    let mut text = text(change, "state").to_owned();
-    if !added.is_empty() {
-        text.push_str(&format!(", in: {added}"));
-    }
-    if !removed.is_empty() {
-        text.push_str(&format!(", out: {removed}"));
+fn change_text(change: &MemberChange) -> String {
+    let mut text = change.state.clone();
+    for (way, ids) in [("in", &change.add), ("out", &change.remove)] {
+        let ids: Vec<&str> = ids.iter().map(|id| short(id)).collect();
+        if !ids.is_empty() {
+            text.push_str(&format!(", {way}: {}", ids.join(", ")));
+        }
     }
     text
 }
@@ -359,10 +331,8 @@ mod tests {
 
     #[test]
     fn a_plan_names_what_it_costs() {
-        let plan = json!({
-            "quorum_before": 2, "quorum_after": 3, "tolerates_before": 1, "tolerates_after": 1,
-            "nodes_after": ["aa", "bb"], "warnings": ["bb is 5000 entries behind"], "possible": true,
-        });
+        let warnings = vec!["bb is 5000 entries behind".to_owned()];
+        let plan = ChangePlan { warnings, ..ChangePlan::default() };
         let text = plan_text(&plan, &["bb".to_owned()], &[]);
         assert!(text.contains("in   bb") && text.contains("warning: bb is 5000"), "{text}");
     }

@@ -157,7 +157,7 @@ async fn main_service(api: &Api, groups: &[&str]) -> Result<String> {
     for &group in groups {
         // The main service has just answered, so a group that fails here is another one.
         let state = KvApi::new(api.clone(), Some(group)).state().await;
-        if state.is_ok_and(|state| state["node_id"] == main["node_id"]) {
+        if state.is_ok_and(|state| state.node_id == main.node_id) {
             return Ok(group.to_owned());
         }
     }

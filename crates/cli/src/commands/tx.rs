@@ -155,8 +155,7 @@ async fn receipt(
 
 /// Writes the present certificate of a service to a file.
 pub(super) async fn write_certificate(service: &KvApi, path: &Path) -> Result<()> {
-    let network = service.network().await?;
-    let pem = text(&network, "service_certificate");
+    let pem = service.network().await?.service_certificate;
     std::fs::write(path, pem).map_err(|e| CliError::file("write", path, &e))
 }
 

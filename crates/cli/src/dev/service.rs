@@ -18,7 +18,6 @@ use crate::args::DevArgs;
 use crate::cluster::{Cluster, ServiceGroup};
 use crate::commands::{seed, signed};
 use crate::error::{CliError, Result};
-use crate::output::text;
 use crate::wait::{Polled, look, until};
 
 /// Timeout for steps that take a few round trips.
@@ -171,11 +170,11 @@ async fn receipts(cluster: &Cluster, group: &ServiceGroup, id: &str) -> Result<(
     let what = format!("the receipt of {id} on {}", last.name);
     let receipt = until(&what, LIMIT, || async { look(last.service.receipt(id).await) }).await?;
     let cose = until(&what, LIMIT, || async { look(last.service.receipt_cose(id).await) }).await?;
-    let network = group.nodes[0].service.network().await?;
+    let pem = group.nodes[0].service.network().await?.service_certificate;
     let certificate = cluster.dir().join("service.pem");
-    std::fs::write(&certificate, text(&network, "service_certificate"))
+    std::fs::write(&certificate, &pem)
         .map_err(|e| CliError::file("write", &certificate, &e))?;
-    let trust = Trust::service(text(&network, "service_certificate").to_owned());
+    let trust = Trust::service(pem);
     CftReceiptFile::Json(receipt, None).check(&trust)?;
     CftReceiptFile::Cose(cose).check(&trust)?;
     Ok(((), format!("{id}: JSON and COSE hold offline by the service certificate")))

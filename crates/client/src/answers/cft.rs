@@ -1,35 +1,38 @@
-//! Answers of the paths under `/node` of a `cft` group.
+//! Answers of the paths under `/node` of a `cft` group. All but those about members have CCF's form.
 
-use serde::Deserialize;
+#![allow(missing_docs, reason = "a field has a comment where its name and type do not say it all")]
+
+use std::collections::BTreeMap;
+
+use quorate_ledger::ccf::maps::ServiceStatus;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use utoipa::ToSchema;
 
-/// A node of a service.
-#[derive(Clone, Debug, Deserialize)]
+use super::own::Health;
+use super::schemas::{AnyObject, Digest};
+
+/// A node of a group, for operators.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct MemberInfo {
-    /// Hex SHA-256 of its public key.
+    /// SHA-256 of its public key, in hexadecimal.
     pub node_id: String,
     /// `Pending`, `Learner`, `Trusted` or `Retired`.
     pub status: String,
-    /// Whether it leads.
-    #[serde(default)]
     pub leader: bool,
-    /// Last entry it is known to have.
-    #[serde(default, rename = "match")]
+    /// The last entry that it is known to have.
+    #[serde(rename = "match")]
     pub matched: Option<u64>,
-    /// Number of entries that it lacks.
-    #[serde(default)]
+    /// How many entries it lacks.
     pub behind: Option<u64>,
-    /// Where it can be reached.
-    #[serde(default)]
+    /// The address of its API.
     pub address: Option<String>,
-    /// Network identity.
-    #[serde(default)]
     pub peer_id: Option<String>,
     /// The phase of its retirement.
-    #[serde(default)]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
     /// Milliseconds since the leader last heard this node, if it asks to join.
-    #[serde(default)]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_ms: Option<u64>,
 }
 
@@ -42,20 +45,17 @@ impl MemberInfo {
     }
 }
 
-/// The nodes of a service.
-#[derive(Clone, Debug, Deserialize)]
+/// The nodes of a group, of every status.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Members {
-    /// The nodes of every status.
     pub nodes: Vec<MemberInfo>,
     /// How many trusted nodes make a quorum.
-    #[serde(default)]
     pub quorum: u64,
     /// How many may crash.
-    #[serde(default)]
     pub tolerates: u64,
     /// The change under way, or the last one.
-    #[serde(default)]
-    pub change: Option<Value>,
+    pub change: Option<MemberChange>,
+    pub health: Option<Health>,
 }
 
 impl Members {
@@ -69,4 +69,196 @@ impl Members {
     pub fn leader(&self) -> Option<&MemberInfo> {
         self.nodes.iter().find(|n| n.leader)
     }
+}
+
+/// A change of the members.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct MemberChange {
+    /// Its transaction; null if it was requested on another node.
+    pub id: Option<String>,
+    pub add: Vec<String>,
+    pub remove: Vec<String>,
+    /// `CatchingUp`, `Appended`, `Committed` or `Aborted`.
+    pub state: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transaction_id: Option<String>,
+}
+
+impl MemberChange {
+    /// Whether it is committed or aborted.
+    #[must_use]
+    pub fn has_ended(&self) -> bool {
+        matches!(&*self.state, "Committed" | "Aborted")
+    }
+}
+
+/// The change of the members under way, or the last one; null if there has been none.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct LatestChange {
+    pub change: Option<MemberChange>,
+}
+
+/// What a change of the members would mean.
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ChangePlan {
+    pub quorum_before: usize,
+    pub quorum_after: usize,
+    pub tolerates_before: usize,
+    pub tolerates_after: usize,
+    pub nodes_before: Vec<String>,
+    pub nodes_after: Vec<String>,
+    /// The nodes that must catch up first.
+    pub learners: Vec<String>,
+    /// The nodes that do not answer.
+    pub silent: Vec<String>,
+    pub warnings: Vec<String>,
+    pub possible: bool,
+    /// Why it is not possible.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+/// The leader hands over.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Nomination {
+    pub nominated: bool,
+}
+
+/// The status of a node in its group.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+pub enum NodeStatus {
+    Pending,
+    Trusted,
+    Retired,
+}
+
+/// A node of a group.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = ServiceNode)]
+pub struct CftNode {
+    #[schema(value_type = Digest)]
+    pub node_id: String,
+    pub status: NodeStatus,
+    pub primary: bool,
+    /// `primary_rpc_interface`, with `bind_address` and `published_address`.
+    #[schema(value_type = AnyObject)]
+    pub rpc_interfaces: Value,
+    /// `peer_id` and `learner`.
+    #[schema(value_type = AnyObject)]
+    pub node_data: Value,
+    pub last_written: u64,
+}
+
+/// The nodes of a group.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[schema(as = ServiceNodes)]
+pub struct CftNodes {
+    pub nodes: Vec<CftNode>,
+}
+
+/// The retired nodes that may be shut down, and those that may not yet.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct RemovableNodes {
+    pub nodes: Vec<CftNode>,
+    pub blocked: Vec<BlockedNode>,
+}
+
+/// A retired node that the others still need.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct BlockedNode {
+    pub node_id: String,
+    pub phase: String,
+    pub reason: String,
+}
+
+/// The identity and the leader of a group.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct CftNetwork {
+    #[schema(value_type = String)]
+    pub service_status: ServiceStatus,
+    /// In PEM.
+    pub service_certificate: String,
+    pub current_view: u64,
+    pub primary_id: Option<String>,
+    pub recovery_count: u64,
+    /// Always null.
+    pub service_data: Option<String>,
+    pub current_service_create_txid: String,
+    pub service_endorsements: Vec<String>,
+}
+
+/// The state of this node in its group.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct NodeState {
+    pub node_id: String,
+    pub state: String,
+    pub last_signed_seqno: u64,
+    pub startup_seqno: u64,
+    pub stop_notice: bool,
+}
+
+/// Raft, as this node sees it.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Raft {
+    pub details: RaftDetails,
+}
+
+/// The configurations in force, and this node's part in them.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct RaftDetails {
+    pub configs: Vec<RaftConfiguration>,
+    /// By the id of the node.
+    pub acks: BTreeMap<String, RaftAck>,
+    /// `Active` or `Retired`.
+    pub membership_state: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leadership_state: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retirement_phase: Option<String>,
+    pub primary_id: Option<String>,
+    pub current_view: u64,
+    pub ticking: bool,
+    pub reconfiguration_type: String,
+    pub learners: Vec<String>,
+}
+
+/// The nodes that vote from an entry on.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct RaftConfiguration {
+    pub idx: u64,
+    /// The `address` of each node, by its id.
+    #[schema(value_type = AnyObject)]
+    pub nodes: Value,
+    pub rid: u64,
+}
+
+/// The last entry that a node has confirmed to the leader, and how long ago.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct RaftAck {
+    pub seqno: u64,
+    pub last_received_ms: u64,
+}
+
+/// The release of the program.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct CcfVersion {
+    pub ccf_version: String,
+    pub version: String,
+}
+
+/// Figures of this node in its group.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct CftMetrics {
+    pub role: Option<String>,
+    pub leads: bool,
+    pub view: u64,
+    pub last_transaction_id: String,
+    pub committed_transaction_id: String,
+    pub uncommitted: u64,
+    /// Why nothing can be made durable now.
+    pub stalled: Option<String>,
+    /// Why the member has stopped.
+    pub stopped: Option<String>,
+    pub nodes: usize,
+    pub connected_peers: usize,
 }

@@ -4,70 +4,42 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::kv::escape;
-use crate::answers::cft::Members;
+use crate::answers::Received;
+use crate::answers::cft::{CftNetwork, CftNode, ChangePlan, LatestChange, Members, NodeState, RemovableNodes};
 use crate::{ApiError, KvApi};
 
 impl KvApi {
     /// The nodes.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn members(&self) -> Result<Members, ApiError> {
-        self.get("/node/members").await
-    }
-
-    /// The nodes, as JSON.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn members_value(&self) -> Result<Value, ApiError> {
+    pub async fn members(&self) -> Result<Received<Members>, ApiError> {
         self.get("/node/members").await
     }
 
     /// Asks for the consequences of a membership change without making it.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn plan(&self, add: &[String], remove: &[String]) -> Result<Value, ApiError> {
+    pub async fn plan(&self, add: &[String], remove: &[String]) -> Result<Received<ChangePlan>, ApiError> {
         self.post("/node/members/plan", &json!({ "add": add, "remove": remove })).await
     }
 
     /// Starts a change of the nodes.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn change(&self, add: &[String], remove: &[String]) -> Result<Value, ApiError> {
+    pub async fn change(&self, add: &[String], remove: &[String]) -> Result<LatestChange, ApiError> {
         self.post("/node/members", &json!({ "add": add, "remove": remove })).await
     }
 
     /// The change under way, or the last one.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn current_change(&self) -> Result<Value, ApiError> {
+    pub async fn current_change(&self) -> Result<LatestChange, ApiError> {
         self.get("/node/members/change").await
     }
 
     /// Aborts a change that is not in the log yet.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn abort(&self) -> Result<(), ApiError> {
         self.call(Method::DELETE, "/node/members/change", Vec::new(), &[]).await.map(drop)
     }
 
     /// Makes the leader transfer leadership.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn nominate(&self) -> Result<(), ApiError> {
         self.call(Method::POST, "/node/members/nominate", Vec::new(), &[]).await.map(drop)
     }
 
     /// The receipt of a transaction as JSON; `None` while the node is still loading it.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn receipt(&self, id: &str) -> Result<Option<Value>, ApiError> {
         let path = format!("/node/receipt?transaction_id={}", escape(id));
         let answer = self.call(Method::GET, &path, Vec::new(), &[]).await?;
@@ -79,9 +51,6 @@ impl KvApi {
     }
 
     /// The receipt of a transaction as COSE; `None` while the node is still loading it.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn receipt_cose(&self, id: &str) -> Result<Option<Vec<u8>>, ApiError> {
         let path = format!("/node/receipt/cose?transaction_id={}", escape(id));
         let answer = self.call(Method::GET, &path, Vec::new(), &[]).await?;
@@ -89,51 +58,28 @@ impl KvApi {
     }
 
     /// The service's certificate, status, leader and view.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn network(&self) -> Result<Value, ApiError> {
+    pub async fn network(&self) -> Result<CftNetwork, ApiError> {
         self.get("/node/network").await
     }
 
     /// This node of the service: its id and status.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn own_node(&self) -> Result<Value, ApiError> {
+    pub async fn own_node(&self) -> Result<CftNode, ApiError> {
         self.get("/node/network/nodes/self").await
     }
 
     /// Retired nodes that may be shut down, and why others may not yet.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn removable(&self) -> Result<Value, ApiError> {
+    pub async fn removable(&self) -> Result<RemovableNodes, ApiError> {
         self.get("/node/network/removable_nodes").await
     }
 
-    /// This node's Raft state.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn consensus(&self) -> Result<Value, ApiError> {
-        self.get("/node/consensus").await
-    }
-
     /// The last committed transaction that this node knows.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn commit(&self) -> Result<String, ApiError> {
         let value: Value = self.get("/node/commit").await?;
         Ok(value["transaction_id"].as_str().unwrap_or_default().to_owned())
     }
 
     /// This node's state in the service.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn state(&self) -> Result<Value, ApiError> {
+    pub async fn state(&self) -> Result<NodeState, ApiError> {
         self.get("/node/state").await
     }
 }

@@ -66,7 +66,8 @@ fn since(params: &Params, default: u64) -> Result<u64, Refusal> {
     }
 }
 
-fn moved(location: String) -> Served {
+/// The answer 308.
+pub fn moved(location: String) -> Served {
     let location = HeaderValue::try_from(location)
         .map_err(|_| Refusal::not_found("the file is at a place that cannot be named"))?;
     Ok((StatusCode::PERMANENT_REDIRECT, [(header::LOCATION, location)]).into_response())

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use axum::Json;
 use axum::extract::Request;
-use axum::http::{StatusCode, header};
-use axum::response::IntoResponse as _;
+use axum::http::StatusCode;
 use libp2p::PeerId;
+use quorate_client::answers::cft::{ChangePlan, LatestChange, MemberChange, MemberInfo, Members, Nomination};
 use quorate_client::answers::error::Cause;
 use quorate_consensus::raft::NodeId;
 use quorate_ledger::ccf::maps::SINGLE;
@@ -14,10 +14,11 @@ use quorate_node::groups::cft::{RequestedChange, Service, member_change};
 use quorate_replica::cft::api::{Command, ConsensusInfo, NodeInfo, NodeStatus};
 use quorate_replica::kv::{Code, Error};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::Typed;
 use crate::kv::key::body_of;
-use crate::kv::{Refusal, Served, ServiceTarget, json as to_json};
+use crate::kv::{Refusal, ServiceTarget};
 
 /// The map whose only row is the change of the members in progress.
 const MEMBER_CHANGE: &str = "public:quorate.member_change";
@@ -48,65 +49,43 @@ pub fn find_node(nodes: &[NodeInfo], text: &str) -> Result<NodeId, Refusal> {
     }
 }
 
-/// A node's status as the API writes it.
-pub const fn status_text(status: NodeStatus) -> &'static str {
-    match status {
-        NodeStatus::Pending => "Pending",
-        NodeStatus::Trusted => "Trusted",
-        NodeStatus::Retired => "Retired",
-    }
-}
-
 /// `GET /node/members`
-pub async fn list(target: ServiceTarget) -> Served {
+pub async fn list(target: ServiceTarget) -> Typed<Members> {
     let service = &target.service;
     let (nodes, info, blocked) = service
         .read(|ledger| Ok((ledger.nodes()?, ledger.consensus()?, ledger.removable()?.blocked)))
         .await?;
     let live = service.live();
     let (last, own) = (live.status.last.seqno, live.status.node_id);
-    let shown: Vec<Value> = nodes
-        .iter()
-        .map(|node| {
-            let id = node.node_id;
-            let matched = match info.acks.get(&id) {
-                Some((seqno, _)) => Some(*seqno),
-                None => (id == own).then_some(last),
-            };
-            let learner = node.learner || info.learners.contains(&id);
-            let status = match node.status {
-                NodeStatus::Pending if learner => "Learner",
-                status => status_text(status),
-            };
-            let mut shown = json!({
-                "node_id": id.to_string(),
-                "status": status,
-                "leader": info.primary_id == Some(id),
-                "match": matched,
-                "behind": matched.map(|matched| last.saturating_sub(matched)),
-                "address": node.rpc_address,
-                "peer_id": peer_text(node),
-            });
-            if let Some(ms) = info.silence.get(&id) {
-                shown["silent_ms"] = json!(ms);
-            }
-            let phase = blocked.iter().find(|blocked| blocked.node_id == id);
-            if let Some(blocked) = phase {
-                shown["phase"] = json!(blocked.phase);
-            } else if node.retired_committed {
-                shown["phase"] = json!("RetiredCommitted");
-            }
-            shown
-        })
-        .collect();
-    let trusted = nodes.iter().filter(|node| node.status == NodeStatus::Trusted).count();
-    Ok(to_json(&json!({
-        "nodes": shown,
-        "quorum": trusted / 2 + 1,
-        "tolerates": trusted.saturating_sub(1) / 2,
-        "change": current(service).await?.1,
-        "health": target.health(),
-    })))
+    let shown = nodes.iter().map(|node| {
+        let id = node.node_id;
+        let matched = info.acks.get(&id).map(|(seqno, _)| *seqno).or((id == own).then_some(last));
+        let learner = node.learner || info.learners.contains(&id);
+        let phase = blocked.iter().find(|blocked| blocked.node_id == id).map(|blocked| blocked.phase);
+        MemberInfo {
+            node_id: id.to_string(),
+            status: match node.status {
+                NodeStatus::Pending if learner => "Learner".to_owned(),
+                status => status.to_string(),
+            },
+            leader: info.primary_id == Some(id),
+            matched,
+            behind: matched.map(|matched| last.saturating_sub(matched)),
+            address: Some(node.rpc_address.clone()),
+            peer_id: peer_text(node),
+            phase: phase.or(node.retired_committed.then_some("RetiredCommitted")).map(str::to_owned),
+            silent_ms: info.silence.get(&id).copied(),
+        }
+    });
+    let shown = shown.collect();
+    let trusted = nodes.iter().filter(|node| node.status == NodeStatus::Trusted).count() as u64;
+    Ok(Json(Members {
+        nodes: shown,
+        quorum: trusted / 2 + 1,
+        tolerates: trusted.saturating_sub(1) / 2,
+        change: current(service).await?.map(|(_, change)| change),
+        health: Some(target.health()),
+    }))
 }
 
 /// The row of the ledger with the learners and the purpose of a change.
@@ -116,7 +95,7 @@ struct Learning {
     leaves: Vec<String>,
 }
 
-/// The progress of a change.
+/// The progress of a change. The API uses the same names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum ChangeProgress {
     CatchingUp,
@@ -126,13 +105,9 @@ enum ChangeProgress {
 }
 
 impl ChangeProgress {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::CatchingUp => "CatchingUp",
-            Self::Appended => "Appended",
-            Self::Committed => "Committed",
-            Self::Aborted => "Aborted",
-        }
+    /// The progress of a change that has just been requested. Only nodes that join must catch up.
+    fn at_first(change: &RequestedChange) -> Self {
+        if change.add.is_empty() { Self::Appended } else { Self::CatchingUp }
     }
 
     /// The progress of a change that no longer waits for learners, according to the committed state
@@ -157,23 +132,24 @@ impl ChangeProgress {
     }
 }
 
-fn texts(ids: &[NodeId]) -> Vec<String> {
+/// Ids as the API writes them.
+pub fn texts(ids: &[NodeId]) -> Vec<String> {
     ids.iter().map(NodeId::to_string).collect()
 }
 
-fn shown(change: &RequestedChange, progress: ChangeProgress) -> Value {
-    json!({
-        "id": change.tx.to_string(),
-        "add": texts(&change.add),
-        "remove": texts(&change.remove),
-        "state": progress.name(),
-        "transaction_id": change.tx.to_string(),
-    })
+fn shown(change: &RequestedChange, progress: ChangeProgress) -> MemberChange {
+    MemberChange {
+        id: Some(change.tx.to_string()),
+        add: texts(&change.add),
+        remove: texts(&change.remove),
+        state: format!("{progress:?}"),
+        transaction_id: Some(change.tx.to_string()),
+    }
 }
 
 /// The change in progress, whoever has requested it. If there is none, the last one that was
 /// requested on this node.
-async fn current(service: &Service) -> Result<(Option<ChangeProgress>, Value), Refusal> {
+async fn current(service: &Service) -> Result<Option<(ChangeProgress, MemberChange)>, Refusal> {
     let last = service.change();
     let read = service.read(|ledger| {
         let row = ledger.local_value(MEMBER_CHANGE, &SINGLE)?;
@@ -190,7 +166,7 @@ fn describe(
     head: u64,
     row: Option<&[u8]>,
     members: impl FnOnce() -> Result<(Vec<NodeInfo>, ConsensusInfo), Error>,
-) -> Result<(Option<ChangeProgress>, Value), Refusal> {
+) -> Result<Option<(ChangeProgress, MemberChange)>, Refusal> {
     if let Some(row) = row {
         let row: Learning = serde_json::from_slice(row).map_err(|error| {
             Error::new(Code::InternalError, format!("{MEMBER_CHANGE}: {error}"))
@@ -200,23 +176,16 @@ fn describe(
             joins.iter().eq(&row.joins)
         };
         let tx = last.filter(same).map(|last| last.tx.to_string());
-        let mut shown = json!({
-            "id": tx,
-            "add": row.joins,
-            "remove": row.leaves,
-            "state": ChangeProgress::CatchingUp.name(),
-        });
-        if let Some(tx) = tx {
-            shown["transaction_id"] = json!(tx);
-        }
-        return Ok((Some(ChangeProgress::CatchingUp), shown));
+        let progress = ChangeProgress::CatchingUp;
+        let (id, state) = (tx.clone(), format!("{progress:?}"));
+        let shown = MemberChange { id, add: row.joins, remove: row.leaves, state, transaction_id: tx };
+        return Ok(Some((progress, shown)));
     }
-    let Some(mut last) = last else { return Ok((None, Value::Null)) };
+    let Some(mut last) = last else { return Ok(None) };
     if head < last.tx.seqno {
         // The change was requested on this node, but its row is not in the log here yet.
-        let progress =
-            if last.add.is_empty() { ChangeProgress::Appended } else { ChangeProgress::CatchingUp };
-        return Ok((Some(progress), shown(&last, progress)));
+        let progress = ChangeProgress::at_first(&last);
+        return Ok(Some((progress, shown(&last, progress))));
     }
     let (nodes, info) = members()?;
     let progress = ChangeProgress::of(&last, &nodes, &info);
@@ -227,7 +196,7 @@ fn describe(
                 || nodes.iter().any(|n| n.node_id == *id && n.status != NodeStatus::Pending)
         });
     }
-    Ok((Some(progress), shown(&last, progress)))
+    Ok(Some((progress, shown(&last, progress))))
 }
 
 /// The nodes that a request adds and removes.
@@ -275,62 +244,55 @@ fn unknown_node(refusal: Refusal) -> Refusal {
 }
 
 /// `POST /node/members/plan`
-pub async fn plan(target: ServiceTarget, request: Request) -> Served {
+pub async fn plan(target: ServiceTarget, request: Request) -> Typed<ChangePlan> {
     let service = &target.service;
     let (add, remove) = wanted(service, request).await?;
     let change = member_change(&add, &remove)?;
     let plan = service.read(move |ledger| ledger.plan(&change)).await?;
     let before = plan.before.len();
-    let mut shown = json!({
-        "quorum_before": before / 2 + 1,
-        "quorum_after": plan.quorum,
-        "tolerates_before": before.saturating_sub(1) / 2,
-        "tolerates_after": plan.tolerates,
-        "nodes_before": texts(&plan.before),
-        "nodes_after": texts(&plan.after),
-        "learners": texts(&plan.learners),
-        "silent": texts(&plan.silent),
-        "warnings": plan.warnings,
-        "possible": plan.refused.is_none(),
-    });
-    if let Some(error) = &plan.refused {
-        shown["reason"] = json!(error.message);
-    }
-    Ok(to_json(&shown))
+    Ok(Json(ChangePlan {
+        quorum_before: before / 2 + 1,
+        quorum_after: plan.quorum,
+        tolerates_before: before.saturating_sub(1) / 2,
+        tolerates_after: plan.tolerates,
+        nodes_before: texts(&plan.before),
+        nodes_after: texts(&plan.after),
+        learners: texts(&plan.learners),
+        silent: texts(&plan.silent),
+        warnings: plan.warnings,
+        possible: plan.refused.is_none(),
+        reason: plan.refused.map(|error| error.message),
+    }))
 }
 
 /// `POST /node/members`
-pub async fn start(target: ServiceTarget, request: Request) -> Served {
+pub async fn start(target: ServiceTarget, request: Request) -> Result<(StatusCode, Json<LatestChange>), Refusal> {
     let (add, remove) = wanted(&target.service, request).await?;
-    let progress =
-        if add.is_empty() { ChangeProgress::Appended } else { ChangeProgress::CatchingUp };
     let change = target.service.start_change(add, remove).await?;
-    let body = Json(json!({ "change": shown(&change, progress) }));
-    Ok((StatusCode::ACCEPTED, body).into_response())
+    let change = Some(shown(&change, ChangeProgress::at_first(&change)));
+    Ok((StatusCode::ACCEPTED, Json(LatestChange { change })))
 }
 
 /// `GET /node/members/change`
-pub async fn change(target: ServiceTarget) -> Served {
-    let (_, change) = current(&target.service).await?;
-    Ok(to_json(&json!({ "change": change })))
+pub async fn change(target: ServiceTarget) -> Typed<LatestChange> {
+    Ok(Json(LatestChange { change: current(&target.service).await?.map(|(_, change)| change) }))
 }
 
 /// `DELETE /node/members/change`
-pub async fn abort(target: ServiceTarget) -> Served {
-    let (progress, mut change) = current(&target.service).await?;
-    match progress {
-        Some(ChangeProgress::CatchingUp) => {
+pub async fn abort(target: ServiceTarget) -> Typed<LatestChange> {
+    match current(&target.service).await? {
+        Some((ChangeProgress::CatchingUp, change)) => {
             target.service.abort_change().await?;
-            change["state"] = json!(ChangeProgress::Aborted.name());
-            Ok(to_json(&json!({ "change": change })))
+            let state = format!("{:?}", ChangeProgress::Aborted);
+            Ok(Json(LatestChange { change: Some(MemberChange { state, ..change }) }))
         }
-        Some(ChangeProgress::Appended | ChangeProgress::Committed) => Err(Refusal::new(
+        Some((ChangeProgress::Appended | ChangeProgress::Committed, _)) => Err(Refusal::new(
             StatusCode::CONFLICT,
             "TooLate",
             "the change is in the ledger already",
             "wait until it is committed, then change it back",
         )),
-        Some(ChangeProgress::Aborted) | None => {
+        Some((ChangeProgress::Aborted, _)) | None => {
             Err(Refusal::not_found("no change of the members is going on")
                 .cause(Cause::NoChange)
                 .hint("GET /node/members shows them"))
@@ -339,10 +301,9 @@ pub async fn abort(target: ServiceTarget) -> Served {
 }
 
 /// `POST /node/members/nominate`
-pub async fn nominate(target: ServiceTarget) -> Served {
+pub async fn nominate(target: ServiceTarget) -> Result<(StatusCode, Json<Nomination>), Refusal> {
     target.service.command(Command::Nominate).await?;
-    let kind = [(header::CONTENT_TYPE, "application/json")];
-    Ok((StatusCode::ACCEPTED, kind, r#"{"nominated":true}"#).into_response())
+    Ok((StatusCode::ACCEPTED, Json(Nomination { nominated: true })))
 }
 
 #[cfg(test)]
@@ -405,20 +366,20 @@ mod tests {
         add: &[&NodeInfo],
         row: Option<&str>,
         config: &[&NodeInfo],
-    ) -> (Option<ChangeProgress>, serde_json::Value) {
+    ) -> (ChangeProgress, super::MemberChange) {
         let nodes = add.iter().map(|node| (*node).clone()).collect();
         let add = add.iter().map(|node| node.node_id).collect();
         let last = RequestedChange { tx: TxId::new(2, 7), add, remove: Vec::new(), aborted: false };
         let members = || Ok((nodes, consensus(config)));
-        describe(Some(last), 9, row.map(str::as_bytes), members).expect("it is answered")
+        describe(Some(last), 9, row.map(str::as_bytes), members).expect("answered").expect("a change")
     }
 
     #[test]
     fn a_node_that_did_not_answer_is_not_shown_as_added() {
         let (joined, dead) = (node(2, 2), NodeInfo { status: NodeStatus::Pending, ..node(3, 3) });
         let (progress, shown) = seen(&[&dead, &joined], None, &[&joined]);
-        assert_eq!(progress, Some(ChangeProgress::Committed));
-        assert_eq!(shown["add"], serde_json::json!([joined.node_id.to_string()]));
+        assert_eq!(progress, ChangeProgress::Committed);
+        assert_eq!(shown.add, [joined.node_id.to_string()]);
     }
 
     #[test]
@@ -426,9 +387,9 @@ mod tests {
         let (first, joined) = (node(1, 1), node(2, 2));
         let pending = NodeInfo { status: NodeStatus::Pending, ..joined.clone() };
         let row = format!(r#"{{"joins":["{}"],"leaves":[]}}"#, hex::encode(joined.node_id.0));
-        assert_eq!(seen(&[&pending], Some(&row), &[&first]).0, Some(ChangeProgress::CatchingUp));
-        assert_eq!(seen(&[&pending], None, &[&first, &pending]).0, Some(ChangeProgress::Appended));
-        assert_eq!(seen(&[&joined], None, &[&first, &joined]).0, Some(ChangeProgress::Committed));
-        assert_eq!(seen(&[&pending], None, &[&first]).0, Some(ChangeProgress::Aborted));
+        assert_eq!(seen(&[&pending], Some(&row), &[&first]).0, ChangeProgress::CatchingUp);
+        assert_eq!(seen(&[&pending], None, &[&first, &pending]).0, ChangeProgress::Appended);
+        assert_eq!(seen(&[&joined], None, &[&first, &joined]).0, ChangeProgress::Committed);
+        assert_eq!(seen(&[&pending], None, &[&first]).0, ChangeProgress::Aborted);
     }
 }

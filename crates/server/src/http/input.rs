@@ -19,6 +19,8 @@ use quorate_ledger::ids::GroupId;
 use quorate_ledger::limits::MAX_POST_DEPTH;
 use quorate_ledger::post;
 use quorate_node::config::text;
+use serde::de::DeserializeOwned;
+use serde::de::value::StrDeserializer;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
@@ -422,6 +424,11 @@ impl JsonInput {
 pub fn one_of<'a>(name: &str, text: &'a str, words: &[&str]) -> Result<&'a str, ApiError> {
     let refusal = || ApiError::invalid(format!("{name} must be one of [{}]", words.join(" ")));
     words.contains(&text).then_some(text).ok_or_else(refusal)
+}
+
+/// The variant of an enum that a word names.
+pub fn word<T: DeserializeOwned>(text: &str) -> Option<T> {
+    T::deserialize(StrDeserializer::<serde::de::value::Error>::new(text)).ok()
 }
 
 /// The texts of a list.
