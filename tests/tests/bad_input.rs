@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_cli::cluster::{Cluster, Group, Role, ServiceGroup, note, same_blocks};
+use quorate_cli::cluster::{CftGroup, Cluster, Group, Role, note, same_blocks};
 use quorate_cli::wait::{Polled, until};
 use quorate_client::calls::quorum::ConsensusChange;
 use quorate_client::{Api, ApiError};
@@ -359,7 +359,7 @@ fn an_entry_of_a_service_that_was_changed_on_the_disk_is_found() {
     run(async {
         let mut cluster = network();
         cluster.start_peers(1).await.expect("a node starts");
-        let group = ServiceGroup::create(cluster.node("p1"), "entries").await.expect("a service");
+        let group = CftGroup::create(cluster.node("p1"), "entries").await.expect("a service");
         let dir = cluster.node("p1").dir().to_owned();
         let data_dir = dir.to_str().expect("a path").to_owned();
         let doctor = || {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quorate_cli::cluster::{Cluster, Group, ServiceGroup};
+use quorate_cli::cluster::{CftGroup, Cluster, Group};
 use quorate_cli::wait::{Polled, until};
 use quorate_client::{Api, ApiError};
 use quorate_tests::{json_of, network, quorate, run};
@@ -258,7 +258,7 @@ fn a_cft_group_records_who_has_written_and_proves_the_latest_write() {
     run(async {
         let (mut cluster, began) = (network(), now_ms());
         cluster.start_peers(2).await.expect("the nodes start");
-        let group = ServiceGroup::form(cluster.nodes(), "stamped").await.expect("a service");
+        let group = CftGroup::form(cluster.nodes(), "stamped").await.expect("a service");
         let [p1, p2] = ["p1", "p2"].map(|node| Client::of(&cluster, node, &group.id));
         let mut sent = Vec::new();
         for (client, node) in [(&p1, "p1"), (&p2, "p2")] {
@@ -324,7 +324,7 @@ fn a_cft_node_finds_old_values_in_its_ledger_or_says_that_it_lacks_them() {
             ("service.ledger.chunk_size", "1KB"),
         ]);
         cluster.start_peers(2).await.expect("the nodes start");
-        let mut group = ServiceGroup::form(&cluster.nodes()[..1], "long").await.expect("a service");
+        let mut group = CftGroup::form(&cluster.nodes()[..1], "long").await.expect("a service");
         let [p1, p2] = ["p1", "p2"].map(|node| Client::of(&cluster, node, &group.id));
         // Each call writes more than a member or the index keeps in memory.
         let fill = async || {

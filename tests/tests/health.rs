@@ -7,7 +7,7 @@ mod not_ready;
 use std::process::Command;
 use std::time::Duration;
 
-use quorate_cli::cluster::{Cluster, Group, Role, ServiceGroup};
+use quorate_cli::cluster::{CftGroup, Cluster, Group, Role};
 use quorate_cli::output::text;
 use quorate_cli::wait::{Polled, until};
 use quorate_client::Api;
@@ -197,7 +197,7 @@ fn a_service_without_its_quorum_is_not_ready() {
             ("service.message_timeout", "100ms"),
         ]);
         cluster.start_peers(3).await.expect("nodes start");
-        let group = ServiceGroup::form(cluster.nodes(), "health").await.expect("a service forms");
+        let group = CftGroup::form(cluster.nodes(), "health").await.expect("a service forms");
         let left = cluster.node("p1").api();
         assert_eq!(get(&left, "/node/ready/app").await.0, 204);
         cluster.node_mut("p2").kill();

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use quorate_cli::cluster::{Cluster, Group, ServiceGroup, note};
+use quorate_cli::cluster::{CftGroup, Cluster, Group, note};
 use quorate_cli::wait::{Polled, until};
 use quorate_client::answers::quorum::ShownBlock;
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
@@ -229,7 +229,7 @@ fn cft_members_and_their_parallel_chain_are_replayed_through_an_election() {
             ("parallel.send_interval", "100ms"),
         ]);
         cluster.start_peers(3).await.expect("the nodes start");
-        let group = ServiceGroup::form(cluster.nodes(), "incident").await.expect("a service");
+        let group = CftGroup::form(cluster.nodes(), "incident").await.expect("a service");
         let (id, all) = (group.id.clone(), ["p1", "p2", "p3"]);
         found(&cluster, &id, &all).await;
         written(&cluster, &id, "p2", POST, &all).await;
@@ -288,7 +288,7 @@ fn a_node_says_what_it_does_not_record() {
         cluster.start_peers(1).await.expect("the node starts");
         let node = cluster.node("p1");
         let poa = Group::create(node, "unrecorded").await.expect("a group").id;
-        let cft = ServiceGroup::create(node, "raft").await.expect("a group").id;
+        let cft = CftGroup::create(node, "raft").await.expect("a group").id;
         let (api, file) = (node.info().api.clone(), cluster.dir().join("file"));
         for group in [&poa, &cft] {
             let refused = quorate(&["incident", group, "--api", &api, "--file", text(&file)]);

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_cli::cluster::{Cluster, Role, ServiceGroup};
+use quorate_cli::cluster::{CftGroup, Cluster, Role};
 use quorate_cli::wait::{Polled, until};
 use quorate_client::answers::kv::TxStatus;
 use quorate_client::calls::kv::{Consistency, WriteOptions};
@@ -15,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const MAP: &str = "public:test";
 
 /// A service of the first node, which these nodes have asked to join.
-async fn asked_by(joiners: &[&str]) -> (Cluster, ServiceGroup) {
+async fn asked_by(joiners: &[&str]) -> (Cluster, CftGroup) {
     let mut cluster = network();
     cluster.set_settings(&[("service.election_timeout", "1000ms")]);
     cluster.start_peers(1).await.expect("a node starts");
@@ -23,7 +23,7 @@ async fn asked_by(joiners: &[&str]) -> (Cluster, ServiceGroup) {
         cluster.spawn(name, Role::Producer).expect("a node starts");
     }
     cluster.ready().await.expect("they are ready");
-    let mut group = ServiceGroup::create(cluster.node("p1"), "members").await.expect("a service");
+    let mut group = CftGroup::create(cluster.node("p1"), "members").await.expect("a service");
     for name in joiners {
         group.join(cluster.node(name)).await.expect("it asks to join");
     }
@@ -31,14 +31,14 @@ async fn asked_by(joiners: &[&str]) -> (Cluster, ServiceGroup) {
 }
 
 /// Runs `quorate member`, asking the first node.
-fn member(cluster: &Cluster, group: &ServiceGroup, arguments: &[&str]) -> (bool, Value) {
+fn member(cluster: &Cluster, group: &CftGroup, arguments: &[&str]) -> (bool, Value) {
     let api = cluster.node("p1").info().api.clone();
     let place = ["--group", group.id.as_str(), "--api", api.as_str(), "--output", "json"];
     let output = quorate(&[&["member"], arguments, &place[..]].concat());
     (output.status.success(), json_of(&output))
 }
 
-async fn write(group: &ServiceGroup, key: &str) {
+async fn write(group: &CftGroup, key: &str) {
     let leader = group.leader().await.expect("a leader");
     let options = WriteOptions::default();
     let written = leader.service.put(MAP, key, b"v".to_vec(), &options).await.expect("a write");
@@ -154,7 +154,7 @@ fn a_data_directory_that_is_older_than_its_archive_writes_no_second_history() {
             ("service.ledger.read_only_directories", &path),
         ]);
         cluster.start_peers(1).await.expect("a node starts");
-        let group = ServiceGroup::create(cluster.node("p1"), "copies").await;
+        let group = CftGroup::create(cluster.node("p1"), "copies").await;
         let mut group = group.expect("a service");
         write(&group, "early").await;
         let node = cluster.node_mut("p1");

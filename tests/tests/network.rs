@@ -10,7 +10,7 @@ mod lab;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_cli::cluster::{Group, GroupNode, PostResults, Poster, Role, ServiceGroup, note};
+use quorate_cli::cluster::{CftGroup, Group, GroupNode, PostResults, Poster, Role, note};
 use quorate_cli::wait::{look, until};
 use quorate_client::calls::quorum::ConsensusChange;
 use tokio::task::JoinSet;
@@ -362,7 +362,7 @@ fn service_after_a_cut(nodes: usize) {
         for n in 1..=nodes {
             lab.start(&format!("p{n}"), Role::Producer).await;
         }
-        let group = ServiceGroup::form(lab.nodes(), "network test").await.expect("a service");
+        let group = CftGroup::form(lab.nodes(), "network test").await.expect("a service");
         let mut writer = Writer::start(&group);
         let mut took = Vec::new();
         for what in ["the leader was cut off", "the leader was cut off again"] {

@@ -4,7 +4,7 @@ mod ledger;
 
 use std::time::Duration;
 
-use quorate_cli::cluster::{Cluster, Group, NodeProcess, NodeSpec, Role, ServiceGroup};
+use quorate_cli::cluster::{CftGroup, Cluster, Group, NodeProcess, NodeSpec, Role};
 use quorate_cli::wait::{Polled, until};
 use quorate_client::calls::quorum::ConsensusChange;
 use quorate_tests::{binary, json_of, network, quorate, run};
@@ -156,7 +156,7 @@ fn a_chain_over_a_cft_group_goes_back_with_a_lost_leader() {
         let mut cluster = network();
         cluster.set_settings(&QUICK);
         cluster.start_peers(3).await.expect("nodes start");
-        let service = ServiceGroup::form(cluster.nodes(), "parallel").await.expect("a service");
+        let service = CftGroup::form(cluster.nodes(), "parallel").await.expect("a service");
         let (id, nodes) = (service.id.clone(), ["p1", "p2", "p3"]);
         found(&cluster, &id, &nodes).await;
         written(&cluster, &id, "p2", "1", &nodes).await;
@@ -249,7 +249,7 @@ fn members_that_disagree_make_blocks_and_nothing_final() {
         let faulty = ["env", "QUORATE_PARALLEL_WRONG_RESULTS=true"].map(str::to_owned);
         cluster.spawn_wrapped("p2", Role::Producer, &faulty).expect("a process");
         cluster.ready().await.expect("they are ready");
-        let service = ServiceGroup::form(cluster.nodes(), "parallel").await.expect("a service");
+        let service = CftGroup::form(cluster.nodes(), "parallel").await.expect("a service");
         let (id, nodes) = (service.id.clone(), ["p1", "p2"]);
         found(&cluster, &id, &nodes).await;
         for value in ["1", "2", "3"] {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_cli::cluster::{Cluster, Group, Role, ServiceGroup};
+use quorate_cli::cluster::{CftGroup, Cluster, Group, Role};
 use quorate_cli::wait::{Polled, until};
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
@@ -139,7 +139,7 @@ fn the_warnings_end_when_a_dead_member_is_taken_out() {
     run(async {
         let mut cluster = network();
         cluster.start_peers(4).await.expect("the nodes start");
-        let service = ServiceGroup::form(cluster.nodes(), "service").await.expect("a service");
+        let service = CftGroup::form(cluster.nodes(), "service").await.expect("a service");
         let mut group =
             Group::create_of("bft", cluster.node("p1"), "blocks").await.expect("a group");
         let others = ["p2", "p3", "p4"].map(str::to_owned);

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Output;
 use std::time::{Duration, Instant};
 
-use quorate_cli::cluster::{Cluster, NodeProcess, NodeSpec, Role, ServiceGroup};
+use quorate_cli::cluster::{CftGroup, Cluster, NodeProcess, NodeSpec, Role};
 use quorate_cli::wait::{Polled, look, until};
 use quorate_client::ApiError;
 use quorate_client::answers::kv::TxStatus;
@@ -21,11 +21,11 @@ const MAP: &str = "public:test";
 const SETTINGS: [(&str, &str); 2] =
     [("service.election_timeout", "1000ms"), ("service.message_timeout", "100ms")];
 
-async fn service_of(nodes: usize) -> (Cluster, ServiceGroup) {
+async fn service_of(nodes: usize) -> (Cluster, CftGroup) {
     let mut cluster = network();
     cluster.set_settings(&SETTINGS);
     cluster.start_peers(nodes).await.expect("nodes start");
-    let group = ServiceGroup::form(cluster.nodes(), "service life").await.expect("a service forms");
+    let group = CftGroup::form(cluster.nodes(), "service life").await.expect("a service forms");
     (cluster, group)
 }
 
@@ -125,7 +125,7 @@ fn clients_keep_their_service_when_a_second_one_comes() {
             String::from_utf8(done.stdout).expect("text")
         };
         kv(&["put", MAP, "k", "before"]);
-        let second = ServiceGroup::create(cluster.node("p1"), "second").await.expect("a service");
+        let second = CftGroup::create(cluster.node("p1"), "second").await.expect("a service");
         assert_eq!(kv(&["get", MAP, "k"]), "before");
         kv(&["put", MAP, "k", "after"]);
         let node = cluster.node_mut("p1");
@@ -155,8 +155,7 @@ fn a_service_whose_logs_cannot_be_written_survives_its_leader() {
             cluster.spawn_wrapped(name, Role::Producer, &wrapper).expect("a node starts");
             cluster.ready().await.expect("the node is ready");
         }
-        let mut group =
-            ServiceGroup::form(cluster.nodes(), "no logs").await.expect("a service forms");
+        let mut group = CftGroup::form(cluster.nodes(), "no logs").await.expect("a service forms");
         let leader = group.leader().await.expect("one leads").name.clone();
         cluster.node_mut(&leader).kill();
         group.forget(&leader);
@@ -174,7 +173,7 @@ fn a_refused_join_is_over_when_it_is_refused() {
         cluster.set_settings(&[("service.ledger.chunk_size", "10KB")]);
         cluster.start_peers(2).await.expect("nodes start");
         let first = cluster.node("p1");
-        let mut group = ServiceGroup::create(first, "refusing").await.expect("a service");
+        let mut group = CftGroup::create(first, "refusing").await.expect("a service");
         let service = group.nodes[0].service.clone();
         for n in 0..4 {
             let value = vec![b'v'; 6_000];
@@ -225,7 +224,7 @@ fn a_full_disk_stops_writes_and_not_reads() {
         let wrapper = small_disk(&cluster, "p1");
         cluster.spawn_wrapped("p1", Role::Producer, &wrapper).expect("a node starts");
         cluster.ready().await.expect("the node is ready");
-        let group = ServiceGroup::create(cluster.node("p1"), "full disk").await.expect("a service");
+        let group = CftGroup::create(cluster.node("p1"), "full disk").await.expect("a service");
         let service = group.nodes[0].service.clone();
         let options = WriteOptions::default();
         service.put(MAP, "k", b"old".to_vec(), &options).await.expect("a write");

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use quorate_cli::cluster::{Cluster, Group, Poster, ServiceGroup};
+use quorate_cli::cluster::{CftGroup, Cluster, Group, Poster};
 use quorate_cli::wait::{Polled, until};
 use quorate_tests::{binary, network, quorate, run};
 use serde_json::Value;
@@ -229,8 +229,7 @@ fn a_copy_goes_on_only_from_a_node_that_knows_what_has_happened() {
             ("service.ledger.chunk_size", "1KB"),
         ]);
         cluster.start_peers(2).await.expect("the nodes start");
-        let mut service =
-            ServiceGroup::form(&cluster.nodes()[..1], "copied").await.expect("a service");
+        let mut service = CftGroup::form(&cluster.nodes()[..1], "copied").await.expect("a service");
         let group = service.id.clone();
         let apis = ["p1", "p2"].map(|name| cluster.node(name).info().api.clone());
         let put = |from: u64, to: u64| {

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_cli::cluster::{Cluster, Role, ServiceGroup};
-use quorate_cli::commands::{seed, signed};
+use quorate_cli::cluster::{CftGroup, Cluster, Role};
+use quorate_cli::commands::{cft_ledger, seed};
 use quorate_cli::wait::{Polled, until};
 use quorate_client::answers::kv::TxStatus;
 use quorate_client::calls::kv::{Condition, Consistency, KeyRange, WriteOptions};
@@ -23,11 +23,11 @@ const MAP: &str = "public:test";
 const SETTINGS: [(&str, &str); 2] =
     [("service.election_timeout", "1000ms"), ("service.message_timeout", "100ms")];
 
-async fn service_of(nodes: usize) -> (Cluster, ServiceGroup) {
+async fn service_of(nodes: usize) -> (Cluster, CftGroup) {
     let mut cluster = network();
     cluster.set_settings(&SETTINGS);
     cluster.start_peers(nodes).await.expect("nodes start");
-    let group = ServiceGroup::form(cluster.nodes(), "signed test").await.expect("a service forms");
+    let group = CftGroup::form(cluster.nodes(), "signed test").await.expect("a service forms");
     (cluster, group)
 }
 
@@ -47,7 +47,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    pub fn start(group: &ServiceGroup) -> Self {
+    pub fn start(group: &CftGroup) -> Self {
         let (sender, done) = watch::channel(Vec::new());
         let (through, nodes) = watch::channel(services(group));
         let (stop, stopped) = watch::channel(false);
@@ -64,7 +64,7 @@ impl Writer {
     }
 
     /// From now on through the nodes of the group.
-    fn goes_through(&self, group: &ServiceGroup) {
+    fn goes_through(&self, group: &CftGroup) {
         self.through.send_replace(services(group));
     }
 
@@ -85,7 +85,7 @@ impl Writer {
     }
 }
 
-fn services(group: &ServiceGroup) -> Arc<[KvApi]> {
+fn services(group: &CftGroup) -> Arc<[KvApi]> {
     group.nodes.iter().map(|n| n.service.clone()).collect()
 }
 
@@ -112,7 +112,7 @@ async fn write(nodes: &watch::Receiver<Arc<[KvApi]>>, key: &str, n: usize) -> St
 }
 
 /// Nothing acknowledged is lost, and nothing is there that was not written.
-pub async fn has_all(group: &ServiceGroup, done: &[Acknowledged]) {
+pub async fn has_all(group: &CftGroup, done: &[Acknowledged]) {
     let transactions: BTreeSet<&String> = done.iter().map(|a| &a.transaction).collect();
     assert_eq!(transactions.len(), done.len(), "two writes have one transaction");
     for node in &group.nodes {
@@ -144,13 +144,13 @@ pub async fn has_all(group: &ServiceGroup, done: &[Acknowledged]) {
     }
 }
 
-fn dir_of(cluster: &Cluster, name: &str, group: &ServiceGroup) -> PathBuf {
+fn dir_of(cluster: &Cluster, name: &str, group: &CftGroup) -> PathBuf {
     cluster.node(name).dir().join("groups").join(&group.id)
 }
 
 /// Stops everything; every ledger holds down to the seed, `quorate verify ledger` says so too, and
 /// committed files of one name are the same everywhere.
-async fn disks_hold(mut cluster: Cluster, group: &ServiceGroup) {
+async fn disks_hold(mut cluster: Cluster, group: &CftGroup) {
     let names: Vec<&str> = group.nodes.iter().map(|n| n.name.as_str()).collect();
     group.level(&names).await.expect("all catch up");
     cluster.stop().await.expect("nodes stop");
@@ -158,7 +158,7 @@ async fn disks_hold(mut cluster: Cluster, group: &ServiceGroup) {
     let mut files = std::collections::BTreeMap::<String, (String, Vec<u8>)>::new();
     for name in names {
         let dir = dir_of(&cluster, name, group);
-        let ledger = signed::read_ledger(&[&dir]).unwrap_or_else(|e| panic!("{name}: {e}"));
+        let ledger = cft_ledger::read_ledger(&[&dir]).unwrap_or_else(|e| panic!("{name}: {e}"));
         ledger.check(&trust).unwrap_or_else(|e| panic!("{name}: {e}"));
         assert!(ledger.signatures > 1, "{ledger:?}");
         let path = dir.to_str().expect("a path");
@@ -219,7 +219,9 @@ fn all_nodes_are_replaced_under_load() {
             until("the old node being removable", LIMIT, || async {
                 let leader = group.leader().await.expect("a leader");
                 match leader.service.removable().await {
-                    Ok(list) if list.nodes.iter().any(|node| node.node_id == gone) => Polled::Done(()),
+                    Ok(list) if list.nodes.iter().any(|node| node.node_id == gone) => {
+                        Polled::Done(())
+                    }
                     Ok(list) => Polled::NotYet(format!("{list:?}")),
                     Err(error) => Polled::NotYet(error.to_string()),
                 }
@@ -245,7 +247,7 @@ fn a_node_that_rejoins_is_another_one_and_takes_its_own_place() {
         cluster.set_settings(&[election, message, ("service.restart", "rejoin")]);
         cluster.spawn("p3", Role::Producer).expect("a node starts");
         cluster.ready().await.expect("it is ready");
-        let group = ServiceGroup::form(cluster.nodes(), "rejoining").await;
+        let group = CftGroup::form(cluster.nodes(), "rejoining").await;
         let mut group = group.expect("a service forms");
         let mut writer = Writer::start(&group);
         writer.writes_more(20).await;
@@ -331,11 +333,11 @@ fn a_lost_quorum_is_recovered_from_one_directory() {
         };
         let (ok, plan) = recover("--dry-run");
         assert!(ok, "{plan}");
-        let before = signed::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
+        let before = cft_ledger::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
         assert_eq!(plan["keeps_up_to"], before.signed.to_string());
         let (ok, recovered) = recover("--yes");
         assert!(ok, "{recovered}");
-        let after = signed::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
+        let after = cft_ledger::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
         assert_eq!(after.last.view, before.last.view + 2);
         assert_ne!(after.service_certificate, before.service_certificate);
         assert_eq!(after.unsigned(), 0);
@@ -343,7 +345,8 @@ fn a_lost_quorum_is_recovered_from_one_directory() {
         let trust = seed::trust(&group.seed).expect("the seed holds");
         assert!(matches!(after.recoveries[..], [IdentityChange { handed_over: true, .. }]));
         after.check(&trust).expect("from the owner to the new service");
-        let mut forged = signed::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
+        let mut forged =
+            cft_ledger::read_ledger(&[dir_of(&cluster, "p2", &group)]).expect("a ledger");
         forged.recoveries[0].handed_over = false;
         let error = forged.check(&trust).expect_err("somebody else's service");
         assert!(error.to_string().contains("has not signed its new certificate"), "{error}");

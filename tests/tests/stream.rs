@@ -5,7 +5,7 @@ mod liar;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use quorate_cli::cluster::{Cluster, Group, ServiceGroup};
+use quorate_cli::cluster::{CftGroup, Cluster, Group};
 use quorate_cli::wait::{Polled, until};
 use quorate_tests::{binary, json_of, network, quorate, run};
 use serde_json::{Value, json};
@@ -92,7 +92,7 @@ fn a_watch_goes_on_where_it_was_when_its_node_comes_back() {
     run(async {
         let mut cluster = network();
         cluster.start_peers(1).await.expect("a node starts");
-        ServiceGroup::form(cluster.nodes(), "watched").await.expect("a service");
+        CftGroup::form(cluster.nodes(), "watched").await.expect("a service");
         let api = cluster.node("p1").info().api.clone();
         let put = |key: &str, value: &str| {
             let output = quorate(&["kv", "put", "stock", key, value, "--api", &api]);
@@ -149,7 +149,7 @@ fn commands_that_read_the_stream_default_to_the_main_service() {
         // The node lists groups by name, so the oldest is neither first nor last.
         let mut written = Vec::new();
         for name in ["main", "another", "younger"] {
-            let group = ServiceGroup::form(cluster.nodes(), name).await.expect("a service");
+            let group = CftGroup::form(cluster.nodes(), name).await.expect("a service");
             let put = ["kv", "put", "public:names", "own", name, "--group", &group.id];
             written.extend(lines(&cluster, "p1", &put));
         }
@@ -180,7 +180,7 @@ fn a_receipt_says_what_was_written_and_a_ledger_where_it_begins() {
             ("service.ledger.chunk_size", "1KB"),
         ]);
         cluster.start_peers(1).await.expect("a node starts");
-        let service = ServiceGroup::form(cluster.nodes(), "receipts").await.expect("a service");
+        let service = CftGroup::form(cluster.nodes(), "receipts").await.expect("a service");
         let api = cluster.node("p1").info().api.clone();
         let dir = tempfile::tempdir().expect("a directory");
         let path = |name: &str| dir.path().join(name).to_str().expect("a path").to_owned();

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_cli::cluster::{self, Cluster, ServiceGroup};
+use quorate_cli::cluster::{self, CftGroup, Cluster};
 use quorate_client::Api;
 use quorate_client::group::{Error, Group, Position, Write};
 use quorate_tests::{network, run};
@@ -59,7 +59,7 @@ impl World {
         let (node, mut groups) = (cluster.node("p1"), Vec::new());
         for name in ["ours", "theirs"] {
             let group = match protocol {
-                "cft" => ServiceGroup::create(node, name).await.map(|made| (made.id, made.seed)),
+                "cft" => CftGroup::create(node, name).await.map(|made| (made.id, made.seed)),
                 _ => cluster::Group::create_of(protocol, node, name).await.map(|g| (g.id, g.seed)),
             };
             groups.push(group.expect("a group"));

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use quorate_cli::cluster::{Cluster, Group, ServiceGroup};
+use quorate_cli::cluster::{CftGroup, Cluster, Group};
 use quorate_cli::output::text;
 use quorate_cli::wait::{Polled, until};
 use quorate_client::Api;
@@ -178,7 +178,7 @@ fn peers_and_witnesses_find_a_second_history_that_lacks_a_view() {
         let mut group =
             Group::create_of("bft", cluster.node("p1"), "books").await.expect("a group");
         group.join(cluster.node("p2")).await.expect("it joins");
-        let witness = ServiceGroup::create(cluster.node("p2"), "notary").await.expect("a service");
+        let witness = CftGroup::create(cluster.node("p2"), "notary").await.expect("a service");
         let (api, follower) = (cluster.node("p1").api(), cluster.node("p2").api());
         let (id, seed) = (&group.id, &group.seed);
         take_copy(&mut cluster, "p1").await;
@@ -213,8 +213,7 @@ fn a_witness_shows_that_a_service_has_given_up_committed_writes() {
     run(async {
         let mut cluster = network();
         cluster.start_peers(2).await.expect("nodes start");
-        let service =
-            ServiceGroup::create(cluster.node("p1"), "accounts").await.expect("a service");
+        let service = CftGroup::create(cluster.node("p1"), "accounts").await.expect("a service");
         let mut witness =
             Group::create_of("poa", cluster.node("p2"), "notary").await.expect("a group");
         witness.join(cluster.node("p1")).await.expect("it joins");
@@ -273,7 +272,7 @@ fn nodes_of_a_service_notice_a_quorum_that_was_set_back() {
     run(async {
         let mut cluster = network();
         cluster.start_peers(3).await.expect("nodes start");
-        let service = ServiceGroup::form(cluster.nodes(), "accounts").await.expect("a service");
+        let service = CftGroup::form(cluster.nodes(), "accounts").await.expect("a service");
         let (apis, id) =
             (Vec::from_iter(cluster.nodes().iter().map(|node| node.api())), &service.id);
         service.level(&["p1", "p2", "p3"]).await.expect("all have the members");
@@ -335,8 +334,7 @@ fn groups_that_witness_each_other_become_idle_and_a_liar_frames_nobody() {
         cluster.set_settings(&[("archive.to", &archive)]);
         cluster.start_peers(1).await.expect("a node starts");
         let blocks = Group::create_of("bft", cluster.node("p1"), "books").await.expect("a group");
-        let service =
-            ServiceGroup::create(cluster.node("p1"), "accounts").await.expect("a service");
+        let service = CftGroup::create(cluster.node("p1"), "accounts").await.expect("a service");
         let (api, one, other) = (cluster.node("p1").api(), &blocks.id, &service.id);
         let private = object(&api, "group create --name secret --consensus bft --private");
         for (wrong, code) in [
@@ -431,7 +429,7 @@ fn a_ledger_that_begins_with_a_state_is_compared_from_there() {
         let mut cluster = network();
         cluster.start_peers(2).await.expect("nodes start");
         let group = Group::create_of("bft", cluster.node("p2"), "long").await.expect("a group");
-        let witness = ServiceGroup::create(cluster.node("p2"), "notary").await.expect("a service");
+        let witness = CftGroup::create(cluster.node("p2"), "notary").await.expect("a service");
         let (api, late, id) = (cluster.node("p2").api(), cluster.node("p1").api(), &group.id);
         let change = format!("consensus change {id} --producer {} --wait", group.owner().key);
         shown(&api, &change);

@@ -2,16 +2,17 @@
 
 mod backup;
 mod bench;
+mod cft;
 mod committee;
 mod group;
 mod import;
 mod incident;
+mod kv;
 mod ledger;
 mod node;
 mod para;
 mod peer;
 mod quorum;
-mod service;
 mod simulate;
 mod sink;
 mod stream;
@@ -26,6 +27,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 pub use self::backup::{BackupArgs, BackupLedgers, RestoreArgs};
 pub use self::bench::{BenchCommand, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs, StateArgs};
+pub use self::cft::{ChangeFlags, MemberCommand, RecoverArgs};
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};
 pub use self::group::{
     AnnounceArgs, AnnounceAs, BlockCommand, ChangeArgs, ConsensusCommand, GroupCommand,
@@ -33,6 +35,7 @@ pub use self::group::{
 };
 pub use self::import::{ImportCommand, ImportKeysArgs, ImportPostsArgs};
 pub use self::incident::{IncidentArgs, ReplayArgs};
+pub use self::kv::{GroupFlag, KvCommand, TxCommand, WriteFlags};
 pub use self::ledger::{LedgerCommand, ShowArgs};
 pub use self::node::{
     BootstrapCommand, DoctorArgs, KeysCommand, KeystoreArgs, NodeCommand, RunArgs,
@@ -43,9 +46,6 @@ pub use self::para::{
 };
 pub use self::peer::PeerCommand;
 pub use self::quorum::QuorumArgs;
-pub use self::service::{
-    ChangeFlags, KvCommand, MemberCommand, RecoverArgs, ServiceArgs, TxCommand, WriteFlags,
-};
 pub use self::simulate::{DevArgs, PlanArgs, ScenarioArgs, SimArgs, SimCommand};
 pub use self::sink::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};
 pub use self::stream::{HistoryArgs, Selection, StreamArgs, WatchArgs};

@@ -39,7 +39,7 @@ pub use crate::kv::key::{is_key, serve as serve_key};
 pub use app::list_state;
 pub use policy::{Policy, Term};
 pub use refusal::{Refusal, refusal_of};
-pub use target::{ServiceTarget, Store};
+pub use target::{CftTarget, Store};
 pub use terms::{condition, idempotency_key};
 
 /// Header with the transaction on which an answer is based.

@@ -1,7 +1,7 @@
 //! How tokens end: in streams, by a restore, by a new key. And what the audit log keeps of it.
 
 use futures::SinkExt as _;
-use quorate_cli::cluster::ServiceGroup;
+use quorate_cli::cluster::CftGroup;
 use tokio_tungstenite::connect_async;
 use tokio_tungstenite::tungstenite::Message;
 
@@ -18,7 +18,7 @@ fn streams_end_with_the_token_that_made_theirs_and_carry_nothing_afterwards() {
         one_node(&mut cluster).await;
         let api = cluster.node("p1").api();
         let group = Group::create(cluster.node("p1"), "poa").await.expect("a group").id;
-        let service = ServiceGroup::create(cluster.node("p1"), "cft").await.expect("a service").id;
+        let service = CftGroup::create(cluster.node("p1"), "cft").await.expect("a service").id;
         crate::parallel::found(&cluster, &service, &["p1"]).await;
         let chain = format!("/api/v1/group/{service}/parallel/store");
         // First with nothing to carry, then with a write and a post after the revocation.
@@ -66,7 +66,7 @@ fn a_body_that_arrives_after_the_revocation_writes_nothing() {
         let mut cluster = network();
         one_node(&mut cluster).await;
         let api = cluster.node("p1").api();
-        ServiceGroup::create(cluster.node("p1"), "cft").await.expect("a service");
+        CftGroup::create(cluster.node("p1"), "cft").await.expect("a service");
         let body =
             json!({ "ops": [{ "op": "put", "map": "m", "key": "k", "value": "v" }] }).to_string();
         for request in ["PUT /app/kv/m/k", "POST /app/batch"] {

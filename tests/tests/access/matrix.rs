@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use quorate_cli::cluster::ServiceGroup;
+use quorate_cli::cluster::CftGroup;
 use quorate_crypto::mac::MacKey;
 
 use super::*;
@@ -226,7 +226,7 @@ fn every_route_admits_the_callers_that_the_document_names() {
         cluster.ready().await.expect("the node is ready");
         let api = cluster.node("p1").api();
         let poa = Group::create(cluster.node("p1"), "poa").await.expect("a group");
-        let cft = ServiceGroup::create(cluster.node("p1"), "cft").await.expect("a service").id;
+        let cft = CftGroup::create(cluster.node("p1"), "cft").await.expect("a service").id;
         let key = Seed::parse(&poa.seed).expect("a seed").group.cipher_key.to_string();
         let (routes, callers) = (routes(&api).await, callers(&cluster, &poa, &cft));
         let mut faults = Vec::new();

@@ -2,7 +2,7 @@
 
 use std::io::Write as _;
 
-use quorate_cli::cluster::ServiceGroup;
+use quorate_cli::cluster::CftGroup;
 use quorate_cli::wait::look;
 use quorate_lab::bench::signed::{PostTemplate, posts};
 
@@ -134,7 +134,7 @@ fn tokens_end_when_a_user_a_producer_or_a_node_is_removed() {
         let of_user = bound("user", key, group);
         command(format!("consensus change {group} --add {key} --wait"));
         let of_producer = bound("producer", key, group);
-        let service = ServiceGroup::form(cluster.nodes(), "cft").await.expect("a service");
+        let service = CftGroup::form(cluster.nodes(), "cft").await.expect("a service");
         let tokens =
             [of_user, of_producer, bound("node", &service.node("p2").node_id, &service.id)];
         let codes = || {

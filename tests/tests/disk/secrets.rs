@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
-use quorate_cli::cluster::{Cluster, ServiceGroup};
+use quorate_cli::cluster::{CftGroup, Cluster};
 use quorate_cli::output::text;
 use quorate_ledger::seed::Seed;
 use quorate_node::config::Secret;
@@ -119,7 +119,7 @@ fn no_file_of_a_node_has_a_secret_in_clear() {
         cluster.set_settings(&[("archive.to", &archive.display().to_string())]);
         cluster.start(1, 1).await.expect("the network starts");
         let (owner, user) = (cluster.node("p1"), cluster.node("u1"));
-        let service = ServiceGroup::form(&cluster.nodes()[cluster.nodes().len() - 2..], "cft")
+        let service = CftGroup::form(&cluster.nodes()[cluster.nodes().len() - 2..], "cft")
             .await
             .expect("a service");
         let mut secrets = of_seed(&service.seed);

@@ -1,6 +1,6 @@
 //! A group that works although a voter cannot vote: all nodes warn of it and stay in service.
 
-use quorate_cli::cluster::{Cluster, Group, ServiceGroup, note};
+use quorate_cli::cluster::{CftGroup, Cluster, Group, note};
 use quorate_cli::output::text;
 use quorate_cli::wait::{Polled, until};
 use quorate_client::Api;
@@ -101,7 +101,7 @@ fn a_restored_node_of_a_service_and_a_lost_member_of_a_chain_are_named() {
     run(async {
         let mut cluster = network();
         cluster.start_peers(3).await.expect("nodes start");
-        let service = ServiceGroup::form(cluster.nodes(), "risk").await.expect("a service forms");
+        let service = CftGroup::form(cluster.nodes(), "risk").await.expect("a service forms");
         let (id, first) = (&service.id, cluster.node("p1").api());
         judged(&first, id, has_a_spare).await;
 

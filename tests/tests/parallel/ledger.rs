@@ -23,7 +23,7 @@ impl Store {
         cluster.spawn_wrapped("p2", Role::Producer, &wrapper).expect("a process");
         cluster.ready().await.expect("they are ready");
         let id = if kind == "cft" {
-            ServiceGroup::form(cluster.nodes(), "main").await.expect("a service").id
+            CftGroup::form(cluster.nodes(), "main").await.expect("a service").id
         } else {
             let mut group =
                 Group::create_of(kind, cluster.node("p1"), "main").await.expect("a group");

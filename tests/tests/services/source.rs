@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output};
 
-use quorate_cli::cluster::{Cluster, Group, ServiceGroup};
+use quorate_cli::cluster::{CftGroup, Cluster, Group};
 use quorate_cli::wait::{Polled, until};
 use quorate_tests::{binary, network, quorate, quorate_with};
 use rustix::process::{Pid, Signal, kill_process};
@@ -25,7 +25,7 @@ impl SourceNode {
         let mut cluster = network();
         cluster.start_peers(1).await.expect("a node starts");
         let (id, group) = if protocol == "cft" {
-            (ServiceGroup::form(cluster.nodes(), "copied").await.expect("a service").id, None)
+            (CftGroup::form(cluster.nodes(), "copied").await.expect("a service").id, None)
         } else {
             let group =
                 Group::create_of(protocol, cluster.node("p1"), "copied").await.expect("a group");

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use super::ServiceArgs;
+use super::GroupFlag;
 
 /// `quorate stream`.
 #[derive(Args, Clone, Debug)]
@@ -56,7 +56,7 @@ pub struct WatchArgs {
     pub from: String,
     /// Which group.
     #[command(flatten)]
-    pub service: ServiceArgs,
+    pub service: GroupFlag,
 }
 
 /// `quorate kv history`.
@@ -77,5 +77,5 @@ pub struct HistoryArgs {
     pub from: Option<String>,
     /// Which group.
     #[command(flatten)]
-    pub service: ServiceArgs,
+    pub service: GroupFlag,
 }

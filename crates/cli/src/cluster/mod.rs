@@ -2,10 +2,10 @@
 //!
 //! `quorate dev`, `quorate bench load` and the cross-process tests all run on this.
 
+mod cft;
 mod group;
 mod poster;
 mod process;
-mod service;
 mod workdir;
 
 use std::path::{Path, PathBuf};
@@ -14,10 +14,10 @@ use rand::RngExt as _;
 
 use crate::error::{CliError, Result};
 
+pub use cft::{CftGroup, CftMember};
 pub use group::{CompletedChange, Group, GroupNode, hash_of, same_blocks};
 pub use poster::{PostResults, Poster, note};
 pub use process::{Listen, NodeProcess, NodeSpec, ProcessError, Ready, Role};
-pub use service::{ServiceGroup, ServiceNode};
 pub use workdir::{Workdir, janitor};
 
 impl From<ProcessError> for CliError {

@@ -7,7 +7,7 @@ use quorate_client::{Api, ApiError, KvApi};
 use serde_json::Value;
 
 use super::stream::{each, note_missing, print, service_group};
-use crate::args::{Format, HistoryArgs, ServiceArgs, WatchArgs};
+use crate::args::{Format, GroupFlag, HistoryArgs, WatchArgs};
 use crate::error::Result;
 use crate::output::{print_note, text};
 
@@ -74,7 +74,7 @@ pub async fn indexed<F: Future<Output = Result<Value, ApiError>>>(
 /// # Errors
 /// If the node refuses.
 pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()> {
-    let HistoryArgs { map, key, reverse, limit, from, service: ServiceArgs { group } } = args;
+    let HistoryArgs { map, key, reverse, limit, from, service: GroupFlag { group } } = args;
     let service = KvApi::new(api.clone(), group.as_deref());
     let order = if *reverse { "newest" } else { "oldest" };
     let path = format!(

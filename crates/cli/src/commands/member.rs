@@ -113,7 +113,11 @@ async fn pending(service: &KvApi) -> Result<Vec<String>> {
 }
 
 /// The plan of a change that the group would accept, and the present nodes.
-async fn possible_plan(service: &KvApi, add: &[String], remove: &[String]) -> Result<(Received<ChangePlan>, Vec<MemberInfo>)> {
+async fn possible_plan(
+    service: &KvApi,
+    add: &[String],
+    remove: &[String],
+) -> Result<(Received<ChangePlan>, Vec<MemberInfo>)> {
     let known = service.members().await?.answer.nodes;
     let plan = service.plan(add, remove).await.map_err(|e| explain(e, &known))?;
     if plan.possible {

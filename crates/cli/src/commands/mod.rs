@@ -5,6 +5,7 @@ mod announce;
 mod archive;
 mod backup;
 pub(crate) mod block;
+pub mod cft_ledger;
 mod changes;
 mod checkpoint;
 mod committee;
@@ -26,7 +27,6 @@ pub mod para;
 mod peer;
 mod recover;
 pub mod seed;
-pub mod signed;
 #[doc(hidden)]
 mod sink;
 mod standing;

@@ -12,8 +12,8 @@ use quorate_node::keystore::Keystore;
 use quorate_node::node::address_of;
 use serde_json::{Value, json};
 
+use super::cft_ledger::read_ledger;
 use super::member::confirm;
-use super::signed::read_ledger;
 use crate::args::{Format, RecoverArgs};
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note};

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::trx::write_json;
 use crate::args::TxCommand;
 use crate::error::{CliError, Result};
-use crate::output::{Report, spinner, text};
+use crate::output::{Report, spinner};
 use crate::wait::{Polled, TimedOut, until};
 
 /// Timeout for the node to load the ledger entries of a receipt.

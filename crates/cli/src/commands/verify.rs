@@ -28,7 +28,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use self::contents::Contents;
-use super::{seed, signed};
+use super::{cft_ledger, seed};
 use crate::args::{VerifyArgs, VerifyCommand};
 use crate::error::{CliError, Result};
 use crate::output::{self, Report};
@@ -62,7 +62,7 @@ pub async fn run(command: VerifyCommand) -> Result<Report> {
         VerifyCommand::Ledger { dirs, seed, service_cert } => {
             let group = seed.as_deref().map(seed::anchor).transpose()?.map(|seed| seed.group);
             let service = service_cert.as_deref().map(certificate_of).transpose()?;
-            signed::ledger(&dirs, &Trust { group, service })
+            cft_ledger::ledger(&dirs, &Trust { group, service })
         }
     }
 }

@@ -6,10 +6,10 @@
 //! of the change offline. [`scenario`] has these steps, [`service`] those of `--protocol cft`, and
 //! [`parallel`] those of `--protocol para`.
 
+mod cft;
 mod keys;
 mod parallel;
 mod scenario;
-mod service;
 mod steps;
 
 use std::path::Path;
@@ -42,7 +42,7 @@ struct Demo<O> {
 /// The error of the first step that fails.
 pub async fn run(args: &DevArgs, format: Format) -> Result<Option<Report>> {
     if args.protocol == "cft" {
-        return play(args, format, service::play(), service::run).await;
+        return play(args, format, cft::play(), cft::run).await;
     }
     if args.protocol == "para" {
         return play(args, format, parallel::play(), parallel::run).await;

@@ -5,7 +5,9 @@ use serde_json::{Value, json};
 
 use super::kv::escape;
 use crate::answers::Received;
-use crate::answers::cft::{CftNetwork, CftNode, ChangePlan, LatestChange, Members, NodeState, RemovableNodes};
+use crate::answers::cft::{
+    CftNetwork, CftNode, ChangePlan, LatestChange, Members, NodeState, RemovableNodes,
+};
 use crate::{ApiError, KvApi};
 
 impl KvApi {
@@ -15,12 +17,20 @@ impl KvApi {
     }
 
     /// Asks for the consequences of a membership change without making it.
-    pub async fn plan(&self, add: &[String], remove: &[String]) -> Result<Received<ChangePlan>, ApiError> {
+    pub async fn plan(
+        &self,
+        add: &[String],
+        remove: &[String],
+    ) -> Result<Received<ChangePlan>, ApiError> {
         self.post("/node/members/plan", &json!({ "add": add, "remove": remove })).await
     }
 
     /// Starts a change of the nodes.
-    pub async fn change(&self, add: &[String], remove: &[String]) -> Result<LatestChange, ApiError> {
+    pub async fn change(
+        &self,
+        add: &[String],
+        remove: &[String],
+    ) -> Result<LatestChange, ApiError> {
         self.post("/node/members", &json!({ "add": add, "remove": remove })).await
     }
 

@@ -19,7 +19,7 @@ use tower::ServiceExt as _;
 use tower_http::services::ServeFile;
 
 use crate::http::input::Params;
-use crate::kv::{Refusal, Served, ServiceTarget};
+use crate::kv::{CftTarget, Refusal, Served};
 use crate::limits::MAX_DIGESTED;
 
 /// Header with which a client asks for a digest of the answer.
@@ -75,14 +75,14 @@ pub fn moved(location: String) -> Served {
 
 /// The URL at which the leader may have what this node lacks. `None` if this node leads or knows no
 /// leader.
-fn at_leader(target: &ServiceTarget, path: &str) -> Option<String> {
+fn at_leader(target: &CftTarget, path: &str) -> Option<String> {
     let live = target.service.live();
     let address = if live.leads() { None } else { live.leader_address() }?;
     Some(format!("{}{}{path}", target.node.url_at(address), target.root))
 }
 
 /// `GET /node/ledger_chunk?since=N`: the file with entry N.
-pub async fn find_chunk(target: ServiceTarget, params: Params) -> Served {
+pub async fn find_chunk(target: CftTarget, params: Params) -> Served {
     let since = since(&params, 1)?.max(1);
     let names = names(chunk_directories(&target.service)).await?;
     let mut ranges: Vec<(u64, u64, &String)> =
@@ -104,7 +104,7 @@ pub async fn find_chunk(target: ServiceTarget, params: Params) -> Served {
 }
 
 /// `GET /node/ledger_chunk/{name}`
-pub async fn chunk_file(target: ServiceTarget, request: Request) -> Served {
+pub async fn chunk_file(target: CftTarget, request: Request) -> Served {
     let name = target.parameter("name").to_owned();
     let Some((first, _)) = committed_chunk(&name) else {
         return Err(Refusal::not_found("that is not the name of a committed ledger file"));
@@ -122,7 +122,7 @@ pub async fn chunk_file(target: ServiceTarget, request: Request) -> Served {
 }
 
 /// `GET /node/snapshot?since=N`: the latest snapshot, if it is of a later entry than N.
-pub async fn find_snapshot(target: ServiceTarget, params: Params) -> Served {
+pub async fn find_snapshot(target: CftTarget, params: Params) -> Served {
     let since = since(&params, 0)?;
     let names = names(vec![target.service.dir().join(SNAPSHOTS)]).await?;
     let committed =
@@ -138,7 +138,7 @@ pub async fn find_snapshot(target: ServiceTarget, params: Params) -> Served {
 }
 
 /// `GET /node/snapshot/{name}`
-pub async fn snapshot_file(target: ServiceTarget, request: Request) -> Served {
+pub async fn snapshot_file(target: CftTarget, request: Request) -> Served {
     let name = target.parameter("name").to_owned();
     let path = target.service.dir().join(SNAPSHOTS).join(&name);
     if !name.parse::<SnapshotName>().is_ok_and(|name| name.committed) || !path.is_file() {

@@ -6,7 +6,9 @@ use axum::Json;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use libp2p::PeerId;
-use quorate_client::answers::cft::{ChangePlan, LatestChange, MemberChange, MemberInfo, Members, Nomination};
+use quorate_client::answers::cft::{
+    ChangePlan, LatestChange, MemberChange, MemberInfo, Members, Nomination,
+};
 use quorate_client::answers::error::Cause;
 use quorate_consensus::raft::NodeId;
 use quorate_ledger::ccf::maps::SINGLE;
@@ -18,7 +20,7 @@ use serde_json::Value;
 
 use super::Typed;
 use crate::kv::key::body_of;
-use crate::kv::{Refusal, ServiceTarget};
+use crate::kv::{CftTarget, Refusal};
 
 /// The map whose only row is the change of the members in progress.
 const MEMBER_CHANGE: &str = "public:quorate.member_change";
@@ -50,7 +52,7 @@ pub fn find_node(nodes: &[NodeInfo], text: &str) -> Result<NodeId, Refusal> {
 }
 
 /// `GET /node/members`
-pub async fn list(target: ServiceTarget) -> Typed<Members> {
+pub async fn list(target: CftTarget) -> Typed<Members> {
     let service = &target.service;
     let (nodes, info, blocked) = service
         .read(|ledger| Ok((ledger.nodes()?, ledger.consensus()?, ledger.removable()?.blocked)))
@@ -61,7 +63,8 @@ pub async fn list(target: ServiceTarget) -> Typed<Members> {
         let id = node.node_id;
         let matched = info.acks.get(&id).map(|(seqno, _)| *seqno).or((id == own).then_some(last));
         let learner = node.learner || info.learners.contains(&id);
-        let phase = blocked.iter().find(|blocked| blocked.node_id == id).map(|blocked| blocked.phase);
+        let phase =
+            blocked.iter().find(|blocked| blocked.node_id == id).map(|blocked| blocked.phase);
         MemberInfo {
             node_id: id.to_string(),
             status: match node.status {
@@ -73,7 +76,9 @@ pub async fn list(target: ServiceTarget) -> Typed<Members> {
             behind: matched.map(|matched| last.saturating_sub(matched)),
             address: Some(node.rpc_address.clone()),
             peer_id: peer_text(node),
-            phase: phase.or(node.retired_committed.then_some("RetiredCommitted")).map(str::to_owned),
+            phase: phase
+                .or(node.retired_committed.then_some("RetiredCommitted"))
+                .map(str::to_owned),
             silent_ms: info.silence.get(&id).copied(),
         }
     });
@@ -178,7 +183,8 @@ fn describe(
         let tx = last.filter(same).map(|last| last.tx.to_string());
         let progress = ChangeProgress::CatchingUp;
         let (id, state) = (tx.clone(), format!("{progress:?}"));
-        let shown = MemberChange { id, add: row.joins, remove: row.leaves, state, transaction_id: tx };
+        let shown =
+            MemberChange { id, add: row.joins, remove: row.leaves, state, transaction_id: tx };
         return Ok(Some((progress, shown)));
     }
     let Some(mut last) = last else { return Ok(None) };
@@ -244,7 +250,7 @@ fn unknown_node(refusal: Refusal) -> Refusal {
 }
 
 /// `POST /node/members/plan`
-pub async fn plan(target: ServiceTarget, request: Request) -> Typed<ChangePlan> {
+pub async fn plan(target: CftTarget, request: Request) -> Typed<ChangePlan> {
     let service = &target.service;
     let (add, remove) = wanted(service, request).await?;
     let change = member_change(&add, &remove)?;
@@ -266,7 +272,10 @@ pub async fn plan(target: ServiceTarget, request: Request) -> Typed<ChangePlan> 
 }
 
 /// `POST /node/members`
-pub async fn start(target: ServiceTarget, request: Request) -> Result<(StatusCode, Json<LatestChange>), Refusal> {
+pub async fn start(
+    target: CftTarget,
+    request: Request,
+) -> Result<(StatusCode, Json<LatestChange>), Refusal> {
     let (add, remove) = wanted(&target.service, request).await?;
     let change = target.service.start_change(add, remove).await?;
     let change = Some(shown(&change, ChangeProgress::at_first(&change)));
@@ -274,12 +283,12 @@ pub async fn start(target: ServiceTarget, request: Request) -> Result<(StatusCod
 }
 
 /// `GET /node/members/change`
-pub async fn change(target: ServiceTarget) -> Typed<LatestChange> {
+pub async fn change(target: CftTarget) -> Typed<LatestChange> {
     Ok(Json(LatestChange { change: current(&target.service).await?.map(|(_, change)| change) }))
 }
 
 /// `DELETE /node/members/change`
-pub async fn abort(target: ServiceTarget) -> Typed<LatestChange> {
+pub async fn abort(target: CftTarget) -> Typed<LatestChange> {
     match current(&target.service).await? {
         Some((ChangeProgress::CatchingUp, change)) => {
             target.service.abort_change().await?;
@@ -301,7 +310,7 @@ pub async fn abort(target: ServiceTarget) -> Typed<LatestChange> {
 }
 
 /// `POST /node/members/nominate`
-pub async fn nominate(target: ServiceTarget) -> Result<(StatusCode, Json<Nomination>), Refusal> {
+pub async fn nominate(target: CftTarget) -> Result<(StatusCode, Json<Nomination>), Refusal> {
     target.service.command(Command::Nominate).await?;
     Ok((StatusCode::ACCEPTED, Json(Nomination { nominated: true })))
 }
@@ -371,7 +380,9 @@ mod tests {
         let add = add.iter().map(|node| node.node_id).collect();
         let last = RequestedChange { tx: TxId::new(2, 7), add, remove: Vec::new(), aborted: false };
         let members = || Ok((nodes, consensus(config)));
-        describe(Some(last), 9, row.map(str::as_bytes), members).expect("answered").expect("a change")
+        describe(Some(last), 9, row.map(str::as_bytes), members)
+            .expect("answered")
+            .expect("a change")
     }
 
     #[test]

@@ -5,8 +5,8 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use quorate_client::answers::cft::{
-    BlockedNode, CcfVersion, CftMetrics, CftNetwork, CftNode, CftNodes, NodeState, NodeStatus, Raft,
-    RaftAck, RaftConfiguration, RaftDetails, RemovableNodes,
+    BlockedNode, CcfVersion, CftMetrics, CftNetwork, CftNode, CftNodes, NodeState, NodeStatus,
+    Raft, RaftAck, RaftConfiguration, RaftDetails, RemovableNodes,
 };
 use quorate_replica::cft::api::{self, Command, MemberChange, NodeInfo, Removable};
 use serde_json::json;
@@ -16,17 +16,18 @@ use super::files::moved;
 use super::members::{find_node, peer_text, texts};
 use crate::Context;
 use crate::http::input::{Params, word};
-use crate::kv::{Refusal, ServiceTarget};
+use crate::kv::{CftTarget, Refusal};
 
 /// `GET /node/consensus`
-pub async fn consensus(target: ServiceTarget) -> Typed<Raft> {
+pub async fn consensus(target: CftTarget) -> Typed<Raft> {
     let info = target.service.read(|ledger| ledger.consensus()).await?;
     let configs = info.configs.iter().map(|config| {
         let nodes = config.nodes.iter().map(|(id, at)| (id.to_string(), json!({ "address": at })));
         RaftConfiguration { idx: config.idx, nodes: nodes.collect(), rid: config.idx }
     });
     let acks = info.acks.iter();
-    let acks = acks.map(|(id, &(seqno, ms))| (id.to_string(), RaftAck { seqno, last_received_ms: ms }));
+    let acks =
+        acks.map(|(id, &(seqno, ms))| (id.to_string(), RaftAck { seqno, last_received_ms: ms }));
     let details = RaftDetails {
         configs: configs.collect(),
         acks: acks.collect(),
@@ -43,7 +44,7 @@ pub async fn consensus(target: ServiceTarget) -> Typed<Raft> {
 }
 
 /// `GET /node/network`
-pub async fn network(target: ServiceTarget) -> Typed<CftNetwork> {
+pub async fn network(target: CftTarget) -> Typed<CftNetwork> {
     let info = target.service.read(|ledger| ledger.network()).await?;
     Ok(Json(CftNetwork {
         service_status: info.service_status,
@@ -59,7 +60,8 @@ pub async fn network(target: ServiceTarget) -> Typed<CftNetwork> {
 
 /// A node in the form in which CCF shows it.
 fn shown(node: &NodeInfo) -> CftNode {
-    let addresses = json!({ "bind_address": node.rpc_address, "published_address": node.rpc_address });
+    let addresses =
+        json!({ "bind_address": node.rpc_address, "published_address": node.rpc_address });
     CftNode {
         node_id: node.node_id.to_string(),
         status: match node.status {
@@ -74,12 +76,12 @@ fn shown(node: &NodeInfo) -> CftNode {
     }
 }
 
-async fn all(target: &ServiceTarget) -> Result<Vec<NodeInfo>, Refusal> {
+async fn all(target: &CftTarget) -> Result<Vec<NodeInfo>, Refusal> {
     Ok(target.service.read(|ledger| ledger.nodes()).await?)
 }
 
 /// `GET /node/network/nodes`
-pub async fn nodes(target: ServiceTarget, params: Params) -> Typed<CftNodes> {
+pub async fn nodes(target: CftTarget, params: Params) -> Typed<CftNodes> {
     let unknown = |text| format!("status must be Pending, Trusted or Retired, not {text}");
     let status = params.get("status").map(|text| word(text).ok_or_else(|| unknown(text)));
     let status: Option<NodeStatus> = status.transpose().map_err(Refusal::parameter)?;
@@ -96,48 +98,52 @@ pub async fn nodes(target: ServiceTarget, params: Params) -> Typed<CftNodes> {
 fn one(nodes: &[NodeInfo], id: api::NodeId) -> Typed<CftNode> {
     let found = nodes.iter().find(|node| node.node_id == id).map(shown).map(Json);
     found.ok_or_else(|| {
-        Refusal::not_found("the service knows no such node").hint("GET /node/network/nodes lists them")
+        Refusal::not_found("the service knows no such node")
+            .hint("GET /node/network/nodes lists them")
     })
 }
 
 /// `GET /node/network/nodes/self`
-pub async fn own_node(target: ServiceTarget) -> Typed<CftNode> {
+pub async fn own_node(target: CftTarget) -> Typed<CftNode> {
     let own = target.service.read(|ledger| ledger.node_state()).await?.node_id;
     one(&all(&target).await?, own)
 }
 
 /// `GET /node/network/nodes/primary`
-pub async fn primary_node(target: ServiceTarget) -> Typed<CftNode> {
+pub async fn primary_node(target: CftTarget) -> Typed<CftNode> {
     let primary = target.service.read(|ledger| ledger.primary()).await?;
     Ok(Json(shown(&primary.ok_or_else(|| Refusal::not_found("no leader is known"))?)))
 }
 
 /// `GET /node/network/nodes/{node}`
-pub async fn one_node(target: ServiceTarget) -> Typed<CftNode> {
+pub async fn one_node(target: CftTarget) -> Typed<CftNode> {
     let nodes = all(&target).await?;
     one(&nodes, find_node(&nodes, target.parameter("node"))?)
 }
 
 /// `GET /node/network/removable_nodes`
-pub async fn removable(target: ServiceTarget) -> Typed<RemovableNodes> {
+pub async fn removable(target: CftTarget) -> Typed<RemovableNodes> {
     let Removable { nodes, blocked } = target.service.read(|ledger| ledger.removable()).await?;
     let blocked = blocked.into_iter().map(|node| BlockedNode {
         node_id: node.node_id.to_string(),
         phase: node.phase.to_owned(),
         reason: node.reason,
     });
-    Ok(Json(RemovableNodes { nodes: nodes.iter().map(shown).collect(), blocked: blocked.collect() }))
+    Ok(Json(RemovableNodes {
+        nodes: nodes.iter().map(shown).collect(),
+        blocked: blocked.collect(),
+    }))
 }
 
 /// `DELETE /node/network/nodes/{node}`
-pub async fn forget(target: ServiceTarget) -> Typed<bool> {
+pub async fn forget(target: CftTarget) -> Typed<bool> {
     let id = find_node(&all(&target).await?, target.parameter("node"))?;
     target.service.write(Command::Member(MemberChange::Forget(id))).await?;
     Ok(Json(true))
 }
 
 /// `GET /node/state`
-pub async fn state(target: ServiceTarget) -> Typed<NodeState> {
+pub async fn state(target: CftTarget) -> Typed<NodeState> {
     let state = target.service.read(|ledger| ledger.node_state()).await?;
     Ok(Json(NodeState {
         node_id: state.node_id.to_string(),
@@ -149,14 +155,14 @@ pub async fn state(target: ServiceTarget) -> Typed<NodeState> {
 }
 
 /// Whether this node leads. If not, the leader, if it is known.
-async fn leader(target: &ServiceTarget) -> Result<(bool, Option<NodeInfo>), Refusal> {
+async fn leader(target: &CftTarget) -> Result<(bool, Option<NodeInfo>), Refusal> {
     let own = target.service.read(|ledger| ledger.node_state()).await?.node_id;
     let node = target.service.read(|ledger| ledger.primary()).await?;
     Ok((node.as_ref().is_some_and(|node| node.node_id == own), node))
 }
 
 /// `GET /node/primary`
-pub async fn primary(target: ServiceTarget) -> Result<StatusCode, Refusal> {
+pub async fn primary(target: CftTarget) -> Result<StatusCode, Refusal> {
     match leader(&target).await? {
         (true, _) => Ok(StatusCode::OK),
         (false, _) => Err(Refusal::not_found("this node does not lead")
@@ -165,7 +171,7 @@ pub async fn primary(target: ServiceTarget) -> Result<StatusCode, Refusal> {
 }
 
 /// `HEAD /node/primary`
-pub async fn head_primary(target: ServiceTarget) -> Response {
+pub async fn head_primary(target: CftTarget) -> Response {
     let redirect = |node: NodeInfo| {
         moved(format!("{}{}/node/primary", target.node.url_at(&node.rpc_address), target.root)).ok()
     };
@@ -178,19 +184,19 @@ pub async fn head_primary(target: ServiceTarget) -> Response {
 }
 
 /// `GET /node/ready/app`, `GET /node/ready/gov`
-pub async fn ready(target: ServiceTarget) -> Result<StatusCode, Refusal> {
+pub async fn ready(target: CftTarget) -> Result<StatusCode, Refusal> {
     let ready = target.service.read(|ledger| ledger.is_ready()).await? && target.health().ready;
     Ok(if ready { StatusCode::NO_CONTENT } else { StatusCode::SERVICE_UNAVAILABLE })
 }
 
 /// `GET /node/version`
-pub async fn version(_target: ServiceTarget) -> Json<CcfVersion> {
+pub async fn version(_target: CftTarget) -> Json<CcfVersion> {
     let version = quorate_node::release::version().to_string();
     Json(CcfVersion { ccf_version: format!("quorate-{version}"), version })
 }
 
 /// `GET /node/metrics`
-pub async fn metrics(target: ServiceTarget) -> Json<CftMetrics> {
+pub async fn metrics(target: CftTarget) -> Json<CftMetrics> {
     let live = target.service.live();
     let status = &live.status;
     Json(CftMetrics {
@@ -208,6 +214,6 @@ pub async fn metrics(target: ServiceTarget) -> Json<CftMetrics> {
 }
 
 /// `GET /node/api`, `GET /app/api`
-pub async fn api(State(ctx): State<Context>, _target: ServiceTarget) -> Response {
+pub async fn api(State(ctx): State<Context>, _target: CftTarget) -> Response {
     Json(ctx.openapi()).into_response()
 }

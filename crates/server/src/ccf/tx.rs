@@ -18,7 +18,7 @@ use serde_json::json;
 
 use crate::http::input::Params;
 use crate::kv::terms::wait_of;
-use crate::kv::{Refusal, Served, ServiceTarget, Store, TRANSACTION, json as to_json, tx_header};
+use crate::kv::{CftTarget, Refusal, Served, Store, TRANSACTION, json as to_json, tx_header};
 
 /// When a client should ask again for a receipt that does not exist yet.
 const RETRY: Duration = Duration::from_secs(1);
@@ -113,19 +113,19 @@ async fn no_receipt(group: &Hosted, tx: TxId, error: Error) -> Refusal {
 }
 
 /// `GET /node/receipt`, `GET /app/receipt`
-pub async fn receipt(target: ServiceTarget, params: Params, query: RawQuery) -> Served {
+pub async fn receipt(target: CftTarget, params: Params, query: RawQuery) -> Served {
     let read = |ledger: &Ledger<'_>, tx| ledger.receipt(tx).map(String::into_bytes);
     serve_receipt(target, &params, query, "application/json", read).await
 }
 
 /// `GET /node/receipt/cose`, `GET /app/receipt/cose`
-pub async fn cose_receipt(target: ServiceTarget, params: Params, query: RawQuery) -> Served {
+pub async fn cose_receipt(target: CftTarget, params: Params, query: RawQuery) -> Served {
     serve_receipt(target, &params, query, "application/cose", |ledger, tx| ledger.cose_receipt(tx))
         .await
 }
 
 async fn serve_receipt(
-    ServiceTarget { service, .. }: ServiceTarget,
+    CftTarget { service, .. }: CftTarget,
     params: &Params,
     RawQuery(query): RawQuery,
     media_type: &'static str,

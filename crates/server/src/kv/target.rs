@@ -60,7 +60,7 @@ impl Caller for Authorization {
 }
 
 /// A service, and the other parameters of the path.
-pub struct ServiceTarget {
+pub struct CftTarget {
     /// The node.
     pub node: Node,
     /// The service.
@@ -119,7 +119,7 @@ pub fn hosted(context: &Context, gid: Option<&str>) -> Result<Hosted, Refusal> {
     }
 }
 
-impl FromRequestParts<Context> for ServiceTarget {
+impl FromRequestParts<Context> for CftTarget {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, context: &Context) -> Result<Self, Refusal> {
@@ -134,7 +134,7 @@ impl FromRequestParts<Context> for ServiceTarget {
     }
 }
 
-impl ServiceTarget {
+impl CftTarget {
     /// The service's health on this node.
     pub fn health(&self) -> quorate_client::answers::own::Health {
         self.node.health().of(&Hosted::Service(Arc::clone(&self.service)))

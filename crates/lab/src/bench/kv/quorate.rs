@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use quorate_cli::cluster::{Cluster, NodeProcess, ServiceGroup};
+use quorate_cli::cluster::{CftGroup, Cluster, NodeProcess};
 use quorate_cli::error::{CliError, Result};
 use quorate_client::calls::kv::{Consistency, escape};
 use serde_json::json;
@@ -21,7 +21,7 @@ const COMMIT_WAIT_MS: u64 = 15_000;
 /// The quorate nodes and their group.
 pub struct Quorate {
     cluster: Cluster,
-    group: ServiceGroup,
+    group: CftGroup,
 }
 
 impl Quorate {
@@ -43,7 +43,7 @@ impl Quorate {
         all.extend(settings.iter().map(|(key, value)| (key.as_str(), value.as_str())));
         cluster.set_settings(&all);
         cluster.start_peers(3).await?;
-        let group = ServiceGroup::form(cluster.nodes(), "bench kv").await?;
+        let group = CftGroup::form(cluster.nodes(), "bench kv").await?;
         Ok(Self { cluster, group })
     }
 

@@ -19,9 +19,9 @@ use quorate_replica::blocks::HistoryCheck;
 use quorate_storage::check::StoredStates;
 use quorate_storage::disk::RealDisk;
 
+use crate::commands::cft_ledger::visit_ledger;
 use crate::commands::keys;
 use crate::commands::seed::anchor;
-use crate::commands::signed::visit_ledger;
 use crate::commands::verify::{certificate_of, refuse_certificate};
 use crate::error::{CliError, Result};
 

@@ -15,8 +15,8 @@ use tokio::time::Instant;
 
 use super::{Demo, Steps};
 use crate::args::DevArgs;
-use crate::cluster::{Cluster, ServiceGroup};
-use crate::commands::{seed, signed};
+use crate::cluster::{CftGroup, Cluster};
+use crate::commands::{cft_ledger, seed};
 use crate::error::{CliError, Result};
 use crate::wait::{Polled, look, until};
 
@@ -32,19 +32,19 @@ const SETTINGS: [(&str, &str); 2] =
 
 /// The results of a run.
 #[derive(Debug, Default)]
-pub struct ServiceResults {
+pub struct CftResults {
     first_commit_ms: Option<u64>,
     failover_ms: Option<u64>,
     receipts_verified: bool,
     same_ledger_on_all: bool,
     last_transaction: String,
-    group: Option<ServiceGroup>,
+    group: Option<CftGroup>,
     written: usize,
 }
 
 /// The demonstration of a `cft` group.
-pub(super) fn play() -> Demo<ServiceResults> {
-    let object = |outcome: &ServiceResults, steps: &Steps| {
+pub(super) fn play() -> Demo<CftResults> {
+    let object = |outcome: &CftResults, steps: &Steps| {
         json!({
             "steps": steps.done(),
             "first_commit_ms": outcome.first_commit_ms,
@@ -54,7 +54,7 @@ pub(super) fn play() -> Demo<ServiceResults> {
             "last_transaction": outcome.last_transaction,
         })
     };
-    Demo { settings: &SETTINGS, outcome: ServiceResults::default(), next_commands, object }
+    Demo { settings: &SETTINGS, outcome: CftResults::default(), next_commands, object }
 }
 
 /// Runs every step.
@@ -65,7 +65,7 @@ pub async fn run(
     args: &DevArgs,
     cluster: &mut Cluster,
     steps: &mut Steps,
-    outcome: &mut ServiceResults,
+    outcome: &mut CftResults,
 ) -> Result<()> {
     steps.start(cluster, async |cluster| start(cluster, usize::from(args.nodes)).await).await?;
     let mut group = steps.run("create-service", create(cluster)).await?;
@@ -94,20 +94,20 @@ async fn start(cluster: &mut Cluster, nodes: usize) -> Result<((), String)> {
     Ok(((), format!("{nodes} processes")))
 }
 
-async fn create(cluster: &Cluster) -> Result<(ServiceGroup, String)> {
-    let group = ServiceGroup::create(cluster.node("p1"), "quorate dev").await?;
+async fn create(cluster: &Cluster) -> Result<(CftGroup, String)> {
+    let group = CftGroup::create(cluster.node("p1"), "quorate dev").await?;
     let what = format!("group {}, open, one node", group.id);
     Ok((group, what))
 }
 
-async fn join(cluster: &Cluster, group: &mut ServiceGroup) -> Result<((), String)> {
+async fn join(cluster: &Cluster, group: &mut CftGroup) -> Result<((), String)> {
     for node in cluster.members().filter(|n| n.name() != "p1") {
         group.join(node).await?;
     }
     Ok(((), format!("{} nodes by the seed, pending", group.nodes.len() - 1)))
 }
 
-async fn add(group: &ServiceGroup) -> Result<((), String)> {
+async fn add(group: &CftGroup) -> Result<((), String)> {
     let names: Vec<&str> = group.nodes[1..].iter().map(|n| n.name.as_str()).collect();
     if !names.is_empty() {
         group.change(&names, &[]).await?;
@@ -131,11 +131,7 @@ fn value(n: usize) -> Vec<u8> {
 }
 
 /// Writes [`WRITES`] new keys, and waits for the commit of each.
-async fn write(
-    group: &ServiceGroup,
-    at: &str,
-    outcome: &mut ServiceResults,
-) -> Result<((), String)> {
+async fn write(group: &CftGroup, at: &str, outcome: &mut CftResults) -> Result<((), String)> {
     let service = &group.node(at).service;
     for _ in 0..WRITES {
         let n = outcome.written;
@@ -151,7 +147,7 @@ async fn write(
 }
 
 /// Checks every key with a linearizable read on every node.
-async fn read(group: &ServiceGroup, written: usize) -> Result<((), String)> {
+async fn read(group: &CftGroup, written: usize) -> Result<((), String)> {
     for node in &group.nodes {
         for n in 0..written {
             let found = node.service.read(MAP, &key(n), Consistency::Linearizable).await?;
@@ -165,15 +161,14 @@ async fn read(group: &ServiceGroup, written: usize) -> Result<((), String)> {
 }
 
 /// Verifies a JSON and a COSE receipt offline.
-async fn receipts(cluster: &Cluster, group: &ServiceGroup, id: &str) -> Result<((), String)> {
+async fn receipts(cluster: &Cluster, group: &CftGroup, id: &str) -> Result<((), String)> {
     let last = group.nodes.last().expect("a service has a node");
     let what = format!("the receipt of {id} on {}", last.name);
     let receipt = until(&what, LIMIT, || async { look(last.service.receipt(id).await) }).await?;
     let cose = until(&what, LIMIT, || async { look(last.service.receipt_cose(id).await) }).await?;
     let pem = group.nodes[0].service.network().await?.service_certificate;
     let certificate = cluster.dir().join("service.pem");
-    std::fs::write(&certificate, &pem)
-        .map_err(|e| CliError::file("write", &certificate, &e))?;
+    std::fs::write(&certificate, &pem).map_err(|e| CliError::file("write", &certificate, &e))?;
     let trust = Trust::service(pem);
     CftReceiptFile::Json(receipt, None).check(&trust)?;
     CftReceiptFile::Cose(cose).check(&trust)?;
@@ -183,8 +178,8 @@ async fn receipts(cluster: &Cluster, group: &ServiceGroup, id: &str) -> Result<(
 /// Kills the leader, and retries a write on the other nodes until it is committed.
 async fn kill(
     cluster: &mut Cluster,
-    group: &ServiceGroup,
-    outcome: &mut ServiceResults,
+    group: &CftGroup,
+    outcome: &mut CftResults,
 ) -> Result<(String, String)> {
     let killed = group.leader().await?.name.clone();
     let others: Vec<String> =
@@ -221,7 +216,7 @@ async fn kill(
     Ok((killed, what))
 }
 
-async fn restart(cluster: &mut Cluster, group: &ServiceGroup, name: &str) -> Result<((), String)> {
+async fn restart(cluster: &mut Cluster, group: &CftGroup, name: &str) -> Result<((), String)> {
     let node = cluster.node_mut(name);
     node.start()?;
     node.ready().await?;
@@ -229,7 +224,7 @@ async fn restart(cluster: &mut Cluster, group: &ServiceGroup, name: &str) -> Res
     Ok(((), format!("{name} has caught up to seqno {head}")))
 }
 
-async fn level(group: &ServiceGroup) -> Result<u64> {
+async fn level(group: &CftGroup) -> Result<u64> {
     let names: Vec<&str> = group.nodes.iter().map(|n| n.name.as_str()).collect();
     group.level(&names).await
 }
@@ -241,13 +236,13 @@ fn dir_of(cluster: &Cluster, name: &str, group: &str) -> PathBuf {
 
 /// Checks that all ledger directories are equal and valid for the seed. No client writes meanwhile,
 /// but a node may lag by a signature, so the check retries.
-async fn ledgers(cluster: &Cluster, group: &ServiceGroup) -> Result<((), String)> {
+async fn ledgers(cluster: &Cluster, group: &CftGroup) -> Result<((), String)> {
     let trust = seed::trust(&group.seed)?;
     level(group).await?;
     let (last, root) = until("equal ledgers on all nodes", LIMIT, || async {
         let mut first: Option<(String, String)> = None;
         for node in &group.nodes {
-            let ledger = match signed::read_ledger(&[dir_of(cluster, &node.name, &group.id)]) {
+            let ledger = match cft_ledger::read_ledger(&[dir_of(cluster, &node.name, &group.id)]) {
                 Ok(ledger) => ledger,
                 Err(error) => return Polled::NotYet(format!("{}: {error}", node.name)),
             };
@@ -278,7 +273,7 @@ async fn ledgers(cluster: &Cluster, group: &ServiceGroup) -> Result<((), String)
 }
 
 /// Commands to try on the network.
-fn next_commands(outcome: &ServiceResults, cluster: &Cluster) -> String {
+fn next_commands(outcome: &CftResults, cluster: &Cluster) -> String {
     let Some(group) = &outcome.group else { return String::new() };
     let api = &cluster.node("p1").info().api;
     format!(

@@ -1,5 +1,4 @@
-//! Commands for keys, values and their transactions, and for the members and the recovery of
-//! cft groups.
+//! Commands for keys, values and their transactions.
 
 use std::path::PathBuf;
 
@@ -28,92 +27,10 @@ fn consistency() -> impl TypedValueParser<Value = Consistency> {
 
 /// The flag that selects a group.
 #[derive(Args, Clone, Debug)]
-pub struct ServiceArgs {
+pub struct GroupFlag {
     /// Group id. Default: the node's main service.
     #[arg(long, value_name = "ID", env = "QUORATE_GROUP")]
     pub group: Option<String>,
-}
-
-/// Flags of `member add`, `remove` and `replace`.
-#[derive(Args, Clone, Debug)]
-pub struct ChangeFlags {
-    /// Which group.
-    #[command(flatten)]
-    pub service: ServiceArgs,
-    /// Do not ask for confirmation.
-    #[arg(long)]
-    pub yes: bool,
-    /// Do not wait until the change is committed.
-    #[arg(long)]
-    pub no_wait: bool,
-    /// How long to wait, in seconds: a new node first has to catch up.
-    #[arg(long, default_value_t = 600)]
-    pub timeout: u64,
-}
-
-/// `quorate member`. Name a node by its id, or by a prefix of at least 6 digits.
-#[derive(Debug, Subcommand)]
-pub enum MemberCommand {
-    /// List the nodes of a group.
-    List {
-        /// Which group.
-        #[command(flatten)]
-        service: ServiceArgs,
-    },
-    /// Show the consequences of a change without making it.
-    Plan {
-        /// A node to add (repeat for several).
-        #[arg(long, value_name = "NODE")]
-        add: Vec<String>,
-        /// A node to remove (repeat for several).
-        #[arg(long, value_name = "NODE")]
-        remove: Vec<String>,
-        /// Which group.
-        #[command(flatten)]
-        service: ServiceArgs,
-    },
-    /// Add nodes that have joined with the seed; by default all pending nodes.
-    Add {
-        /// The nodes.
-        nodes: Vec<String>,
-        /// Flags of the change.
-        #[command(flatten)]
-        flags: ChangeFlags,
-    },
-    /// Remove nodes.
-    Remove {
-        /// The nodes.
-        #[arg(required = true)]
-        nodes: Vec<String>,
-        /// Flags of the change.
-        #[command(flatten)]
-        flags: ChangeFlags,
-    },
-    /// Add a node and remove another in one change, once the new node has caught up.
-    Replace {
-        /// The node to remove.
-        old: String,
-        /// The node to add.
-        new: String,
-        /// Flags of the change.
-        #[command(flatten)]
-        flags: ChangeFlags,
-    },
-    /// Abort a change that has not reached the log.
-    Abort {
-        /// Which group.
-        #[command(flatten)]
-        service: ServiceArgs,
-    },
-    /// Make the leader transfer leadership to another node.
-    Nominate {
-        /// Which group.
-        #[command(flatten)]
-        service: ServiceArgs,
-        /// How long to wait, in seconds.
-        #[arg(long, default_value_t = 30)]
-        timeout: u64,
-    },
 }
 
 /// Flags of `kv put`, `cas` and `delete`.
@@ -121,7 +38,7 @@ pub enum MemberCommand {
 pub struct WriteFlags {
     /// Which group.
     #[command(flatten)]
-    pub service: ServiceArgs,
+    pub service: GroupFlag,
     /// Return before the write is committed. A poa or bft group has not decided its condition then.
     #[arg(long)]
     pub early: bool,
@@ -154,7 +71,7 @@ pub enum KvCommand {
         consistency: Option<Consistency>,
         /// Which group.
         #[command(flatten)]
-        service: ServiceArgs,
+        service: GroupFlag,
     },
     /// Write a value.
     Put {
@@ -224,7 +141,7 @@ pub enum KvCommand {
         system: bool,
         /// Which group.
         #[command(flatten)]
-        service: ServiceArgs,
+        service: GroupFlag,
     },
     /// Show and change which members of a poa or bft group may write which keys.
     #[command(subcommand)]
@@ -254,7 +171,7 @@ pub enum KvCommand {
         consistency: Option<Consistency>,
         /// Which group.
         #[command(flatten)]
-        service: ServiceArgs,
+        service: GroupFlag,
     },
 }
 
@@ -273,7 +190,7 @@ pub enum TxCommand {
         timeout: u64,
         /// Which group.
         #[command(flatten)]
-        service: ServiceArgs,
+        service: GroupFlag,
     },
     /// Write the receipt of a committed transaction to a file, in CCF's format.
     Receipt {
@@ -293,29 +210,6 @@ pub enum TxCommand {
         service_cert: Option<PathBuf>,
         /// Which group.
         #[command(flatten)]
-        service: ServiceArgs,
+        service: GroupFlag,
     },
-}
-
-/// Flags of `recover`.
-#[derive(Args, Clone, Debug)]
-pub struct RecoverArgs {
-    /// The stopped node's data directory.
-    #[arg(long, value_name = "DIR", default_value = "data")]
-    pub data_dir: PathBuf,
-    /// Group id; not needed if the node has one cft group only.
-    #[arg(long, value_name = "ID")]
-    pub group: Option<String>,
-    /// Show what would be kept and dropped, and change nothing.
-    #[arg(long, conflicts_with = "yes")]
-    pub dry_run: bool,
-    /// Do not ask for confirmation.
-    #[arg(long)]
-    pub yes: bool,
-    /// Configuration file of the node (TOML).
-    #[arg(long, value_name = "FILE")]
-    pub config: Option<PathBuf>,
-    /// File with the password of the keystore; otherwise QUORATE_KEYSTORE_PASSWORD is read.
-    #[arg(long, value_name = "FILE")]
-    pub password_file: Option<PathBuf>,
 }

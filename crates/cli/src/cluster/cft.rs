@@ -1,4 +1,4 @@
-//! Sets up a `cft` group (a service) on a cluster, and changes its members.
+//! Sets up a `cft` group on a cluster, and changes its members.
 
 use std::time::Duration;
 
@@ -8,7 +8,6 @@ use quorate_ledger::ccf::maps::ServiceStatus;
 
 use super::NodeProcess;
 use crate::error::{CliError, Result};
-use crate::output::text;
 use crate::wait::{Polled, look, until};
 
 /// Timeout for steps that take a few round trips or an election.
@@ -16,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// A node in the service.
 #[derive(Clone, Debug)]
-pub struct ServiceNode {
+pub struct CftMember {
     /// The name of its process.
     pub name: String,
     /// Its id in the service.
@@ -27,16 +26,16 @@ pub struct ServiceNode {
 
 /// A service with its trusted and pending nodes.
 #[derive(Clone, Debug)]
-pub struct ServiceGroup {
+pub struct CftGroup {
     /// Id of the group.
     pub id: String,
     /// Seed URL.
     pub seed: String,
     /// The nodes.
-    pub nodes: Vec<ServiceNode>,
+    pub nodes: Vec<CftMember>,
 }
 
-impl ServiceGroup {
+impl CftGroup {
     /// Creates a service of one node.
     ///
     /// # Errors
@@ -95,7 +94,7 @@ impl ServiceGroup {
         let what = format!("{} having an id in the service", node.name());
         let state = until(&what, LIMIT, || async { look(service.state().await.map(Some)) });
         let node_id = state.await?.node_id;
-        self.nodes.push(ServiceNode { name: node.name().to_owned(), node_id, service });
+        self.nodes.push(CftMember { name: node.name().to_owned(), node_id, service });
         Ok(())
     }
 
@@ -104,7 +103,7 @@ impl ServiceGroup {
     /// # Panics
     /// If it is not in the service.
     #[must_use]
-    pub fn node(&self, name: &str) -> &ServiceNode {
+    pub fn node(&self, name: &str) -> &CftMember {
         self.nodes.iter().find(|n| n.name == name).expect("the node joined")
     }
 
@@ -116,7 +115,7 @@ impl ServiceGroup {
         self.members_without(&[]).await
     }
 
-    /// As [`ServiceGroup::members`], but nodes that leave are not asked.
+    /// As [`CftGroup::members`], but nodes that leave are not asked.
     async fn members_without(&self, leaving: &[String]) -> Result<Members> {
         let mut last = CliError::failed("the service has no nodes");
         for node in self.nodes.iter().filter(|n| !leaving.contains(&n.node_id)) {
@@ -137,7 +136,7 @@ impl ServiceGroup {
     ///
     /// # Errors
     /// If there is none in time.
-    pub async fn leader(&self) -> Result<&ServiceNode> {
+    pub async fn leader(&self) -> Result<&CftMember> {
         let found = until("a leader", LIMIT, || async {
             for (n, node) in self.nodes.iter().enumerate() {
                 let Ok(members) = node.service.members().await else { continue };
