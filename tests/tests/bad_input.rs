@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use quorate_cli::cluster::{CftGroup, Cluster, Group, Role, note, same_blocks};
 use quorate_cli::wait::{Polled, until};
-use quorate_client::calls::quorum::ConsensusChange;
 use quorate_client::{Api, ApiError};
 use quorate_lab::bench::signed::{PostTemplate, Signed, posts};
 use quorate_ledger::seed::Seed;
@@ -178,15 +177,7 @@ fn what_does_not_fit_the_pool_is_refused_with_a_code_and_nothing_accepted_is_los
         cluster.start(2, 0).await.expect("the network starts");
         let mut group = Group::create(cluster.node("p1"), "bad input").await.expect("a group");
         group.join(cluster.node("p2")).await.expect("a node joins");
-        group.announce(&["p2".to_owned()]).await.expect("a producer is announced");
-        let change = ConsensusChange {
-            producers: group.members.iter().map(|member| member.key.clone()).collect(),
-            start_from_epoch: 1,
-            epoch_tick: 500,
-            agreement_tick: 2000,
-            agreement_count: 10,
-        };
-        group.change(&change).await.expect("both produce");
+        group.produce(&["p1", "p2"]).await.expect("both produce");
         let api = cluster.node("p1").api();
         // Without p2 the group orders nothing, so the pool fills on a machine of any speed.
         cluster.node_mut("p2").kill();

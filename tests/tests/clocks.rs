@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Group, Role, note};
 use quorate_cli::wait::{Polled, until};
-use quorate_client::calls::quorum::ConsensusChange;
 use quorate_client::{Api, ApiError};
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::Value;
@@ -132,16 +131,8 @@ fn a_producer_whose_clock_is_ahead_goes_on_producing() {
         let mut cluster = start(&[("p1", 0), ("p2", 900)]).await;
         let mut group = Group::create(cluster.node("p1"), "ahead").await.expect("a group");
         group.join(cluster.node("p2")).await.expect("it joins");
-        group.announce(&["p2".to_owned()]).await.expect("it is announced");
-        let change = ConsensusChange {
-            producers: group.members.iter().map(|member| member.key.clone()).collect(),
-            start_from_epoch: 1,
-            epoch_tick: 500,
-            agreement_tick: 2000,
-            agreement_count: 10,
-        };
         // From now on the group needs both nodes for every block.
-        group.change(&change).await.expect("both produce");
+        group.produce(&["p1", "p2"]).await.expect("both produce");
         for number in 0..5 {
             post(&group, if number % 2 == 0 { "p1" } else { "p2" }, number).await;
         }

@@ -10,7 +10,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_cli::cluster::{Cluster, Group, note};
 use quorate_cli::wait::{Polled, until};
-use quorate_client::calls::quorum::ConsensusChange;
 use quorate_tests::{binary, json_of, network, quorate, run, vectors};
 use serde_json::{Value, json};
 
@@ -129,15 +128,7 @@ async fn world() -> Fixture {
     cluster.start(1, 1).await.expect("the network starts");
     let mut group = Group::create(cluster.node("p1"), "commands").await.expect("a group");
     group.join(cluster.node("u1")).await.expect("u1 joins");
-    group.announce(&["u1".to_owned()]).await.expect("u1 is announced");
-    let change = ConsensusChange {
-        producers: group.members.iter().map(|m| m.key.clone()).collect(),
-        start_from_epoch: 1,
-        epoch_tick: 500,
-        agreement_tick: 2000,
-        agreement_count: 10,
-    };
-    group.change(&change).await.expect("two producers");
+    group.produce(&["p1", "u1"]).await.expect("two producers");
     let user = &group.member("u1").api;
     let trx = user.post_content(&group.id, &note("hello")).await.expect("a post");
     group.packaged(user, std::slice::from_ref(&trx), LIMIT).await.expect("the post is ordered");

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Group, note};
 use quorate_cli::wait::{Polled, until};
-use quorate_client::calls::quorum::ConsensusChange;
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
 
@@ -53,14 +52,7 @@ fn a_member_is_voted_in_takes_a_seat_and_the_history_verifies_offline() {
         }
         group.announce(&["p2", "p3", "u1"].map(str::to_owned)).await.expect("announced");
         let producers = ["p1", "p2", "p3"];
-        let change = ConsensusChange {
-            producers: producers.map(|name| group.member(name).key.clone()).to_vec(),
-            start_from_epoch: 1,
-            epoch_tick: 500,
-            agreement_tick: 2000,
-            agreement_count: 10,
-        };
-        group.change(&change).await.expect("three producers");
+        group.change(&group.committee(&producers)).await.expect("three producers");
         let key = group.member("u1").key.clone();
         let id = group.id.clone();
         assert_eq!(at(&cluster, "p1", &["committee", "add", &id, "nobody"]), 4);

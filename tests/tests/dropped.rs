@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use quorate_cli::cluster::{Cluster, Group, note};
-use quorate_client::calls::quorum::ConsensusChange;
 use quorate_tests::{json_of, network, quorate, run};
 use serde_json::{Value, json};
 
@@ -91,16 +90,8 @@ fn of_payments_with_the_same_money_one_takes_effect_and_the_others_say_so() {
         let mut group =
             Group::create_of("bft", cluster.node("p1"), "payments").await.expect("a group");
         group.join(cluster.node("p2")).await.expect("it joins");
-        group.announce(&["p2".to_owned()]).await.expect("announced");
         let keys = ["p1", "p2"].map(|name| group.member(name).key.clone());
-        let change = ConsensusChange {
-            producers: keys.to_vec(),
-            start_from_epoch: 1,
-            epoch_tick: 500,
-            agreement_tick: 2000,
-            agreement_count: 10,
-        };
-        group.change(&change).await.expect("two producers");
+        group.produce(&["p1", "p2"]).await.expect("two producers");
         let (id, assets) = (&group.id, format!("/api/v1/group/{}/assets", group.id));
         let transfer = |action: &str, to: &str| json!({ "action": action, "asset": "gold", "amount": 10, "to": to });
         let issue = submit(&cluster, &assets, &transfer("issue", &keys[0])).await;

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use quorate_cli::cluster::{Cluster, Group, Poster, Role, same_blocks};
 use quorate_cli::wait::{Polled, until};
-use quorate_client::calls::quorum::ConsensusChange;
 use quorate_tests::{network, run};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -21,15 +20,7 @@ async fn start(producers: usize) -> (Cluster, Group) {
         group.join(cluster.node(name)).await.expect("a node joins");
     }
     if producers > 1 {
-        group.announce(&names[1..]).await.expect("producers are announced");
-        let change = ConsensusChange {
-            producers: names.iter().map(|name| group.member(name).key.clone()).collect(),
-            start_from_epoch: 1,
-            epoch_tick: 500,
-            agreement_tick: 2000,
-            agreement_count: 10,
-        };
-        group.change(&change).await.expect("all of them produce");
+        group.produce(&names).await.expect("all of them produce");
     }
     (cluster, group)
 }

@@ -60,13 +60,7 @@ async fn waits(api: &Api, group: &str, wanted: bool) -> Value {
 }
 
 fn change(group: &Group, names: &[&str]) -> ConsensusChange {
-    ConsensusChange {
-        producers: names.iter().map(|name| group.member(name).key.clone()).collect(),
-        start_from_epoch: 1,
-        epoch_tick: 500,
-        agreement_tick: 1000,
-        agreement_count: 10,
-    }
+    ConsensusChange { agreement_tick: 1000, ..group.committee(names) }
 }
 
 async fn two_producers() -> (Cluster, Group) {

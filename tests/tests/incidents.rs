@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_cli::cluster::{CftGroup, Cluster, Group, note};
 use quorate_cli::wait::{Polled, until};
 use quorate_client::answers::quorum::ShownBlock;
-use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
+use quorate_client::calls::quorum::ChangeOptions;
 use quorate_tests::{json_of, network, quorate, quorate_with, run};
 use serde_json::{Value, json};
 
@@ -70,13 +70,7 @@ fn the_turns_of_a_killed_producer_are_replayed_without_its_directory() {
             group.join(cluster.node(name)).await.expect("it joins");
         }
         group.announce(&others).await.expect("announced");
-        let change = ConsensusChange {
-            producers: group.members.iter().map(|member| member.key.clone()).collect(),
-            start_from_epoch: 1,
-            epoch_tick: 500,
-            agreement_tick: 2000,
-            agreement_count: 10,
-        };
+        let change = group.committee(&["p1", "p2", "p3", "p4"]);
         group.change(&change).await.expect("four producers");
         let in_poa = order(&group).await;
         let bft = ChangeOptions { protocol: Some("bft".to_owned()), block_format: None };

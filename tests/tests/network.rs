@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use quorate_cli::cluster::{CftGroup, Group, GroupNode, PostResults, Poster, Role, note};
 use quorate_cli::wait::{look, until};
-use quorate_client::calls::quorum::ConsensusChange;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -119,16 +118,7 @@ async fn form(lab: &Lab, producers: &[&str]) -> Group {
         group.join(node).await.expect("a node joins");
     }
     if producers.len() > 1 {
-        let names: Vec<String> = producers.iter().map(|name| (*name).to_owned()).collect();
-        group.announce(&names[1..]).await.expect("producers are announced");
-        let change = ConsensusChange {
-            producers: names.iter().map(|name| group.member(name).key.clone()).collect(),
-            start_from_epoch: 1,
-            epoch_tick: 500,
-            agreement_tick: 2000,
-            agreement_count: 10,
-        };
-        group.change(&change).await.expect("all of them produce");
+        group.produce(producers).await.expect("all of them produce");
     }
     group
 }

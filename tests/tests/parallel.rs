@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use quorate_cli::cluster::{CftGroup, Cluster, Group, NodeProcess, NodeSpec, Role};
 use quorate_cli::wait::{Polled, until};
-use quorate_client::calls::quorum::ConsensusChange;
 use quorate_tests::{binary, json_of, network, quorate, run};
 use serde_json::{Value, json};
 
@@ -50,17 +49,9 @@ fn members_agree_though_one_dies_and_one_comes_late() {
         for name in ["p2", "p3", "p4", "u1"] {
             group.join(cluster.node(name)).await.expect("it joins");
         }
-        group.announce(&["p2", "p3", "p4"].map(str::to_owned)).await.expect("announced");
         let producers = ["p1", "p2", "p3", "p4"];
         let keys = producers.map(|name| group.member(name).key.clone());
-        let change = ConsensusChange {
-            producers: keys.to_vec(),
-            start_from_epoch: 1,
-            epoch_tick: 500,
-            agreement_tick: 2000,
-            agreement_count: 10,
-        };
-        group.change(&change).await.expect("four producers");
+        group.produce(&producers).await.expect("four producers");
         let id = group.id.clone();
         let mut create = vec!["para", "create", &id, "store"];
         create.extend(keys.iter().flat_map(|key| ["--member", key.as_str()]));

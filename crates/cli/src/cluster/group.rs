@@ -58,25 +58,16 @@ pub struct CompletedChange {
 
 impl Group {
     /// Creates a `poa` group through a node's API.
-    ///
-    /// # Errors
-    /// If the node refuses.
     pub async fn create(owner: &NodeProcess, name: &str) -> Result<Self> {
         Self::create_of("poa", owner, name).await
     }
 
     /// Creates a group with the protocol `poa` or `bft`.
-    ///
-    /// # Errors
-    /// If the node refuses.
     pub async fn create_of(protocol: &str, owner: &NodeProcess, name: &str) -> Result<Self> {
         Self::create_in(None, protocol, owner, name).await
     }
 
     /// As [`Self::create_of`], in a block format other than that of new groups.
-    ///
-    /// # Errors
-    /// If the node refuses.
     pub async fn create_in(
         format: Option<u8>,
         protocol: &str,
@@ -97,9 +88,6 @@ impl Group {
     }
 
     /// The group's leader according to the owner's node; `None` if there is no leader.
-    ///
-    /// # Errors
-    /// If the owner's node does not answer.
     pub async fn leader(&self) -> Result<Option<&GroupNode>> {
         let leader = self.owner().api.status(&self.id).await?.answer.leader;
         Ok(self.members.iter().find(|member| Some(&member.key) == leader.as_ref()))
@@ -146,13 +134,10 @@ impl Group {
 
     /// Lets these nodes announce themselves as producers, and waits until every node of the group
     /// knows it.
-    ///
-    /// # Errors
-    /// If a node refuses, or it is not ordered in time.
-    pub async fn announce(&self, names: &[String]) -> Result<()> {
+    pub async fn announce(&self, names: &[impl AsRef<str>]) -> Result<()> {
         let mut keys = Vec::new();
         for name in names {
-            let member = self.member(name);
+            let member = self.member(name.as_ref());
             member.api.announce(&self.id, "producer", "add", "wants to produce").await?;
             keys.push(member.key.clone());
         }
@@ -170,6 +155,24 @@ impl Group {
         Ok(())
     }
 
+    /// The change that makes these nodes the producers, with epochs of 500 ms.
+    #[must_use]
+    pub fn committee(&self, names: &[impl AsRef<str>]) -> ConsensusChange {
+        ConsensusChange {
+            producers: names.iter().map(|name| self.member(name.as_ref()).key.clone()).collect(),
+            start_from_epoch: 1,
+            epoch_tick: 500,
+            agreement_tick: 2000,
+            agreement_count: 10,
+        }
+    }
+
+    /// Announces these nodes and makes them the producers. The first is the owner, which is announced already.
+    pub async fn produce(&self, names: &[impl AsRef<str>]) -> Result<CompletedChange> {
+        self.announce(&names[1..]).await?;
+        self.change(&self.committee(names)).await
+    }
+
     /// Changes the consensus through the owner's node, and waits until every node of the group has
     /// the trx and the new configuration.
     ///
@@ -180,15 +183,12 @@ impl Group {
     }
 
     /// As [`Self::change`], with a protocol or a block format.
-    ///
-    /// # Errors
-    /// As [`Self::change`].
     pub async fn change_on(
         &self,
         change: &ConsensusChange,
         options: &ChangeOptions,
     ) -> Result<CompletedChange> {
-        let trx_id = self.owner().api.change_consensus_on(&self.id, change, options).await?.trx_id;
+        let trx_id = self.owner().api.change_consensus(&self.id, change, options).await?.trx_id;
         let ticks = change.agreement_count * MAX_ATTEMPT_TICKS;
         let limit = LIMIT + Duration::from_millis(change.agreement_tick * ticks);
         let known = self.owner().api.proofs(&self.id).await?.len();
@@ -212,9 +212,6 @@ impl Group {
     }
 
     /// Waits until a node has all of these trxs in certified blocks.
-    ///
-    /// # Errors
-    /// If one is not there in time.
     pub async fn packaged(&self, api: &Api, trxs: &[String], limit: Duration) -> Result<()> {
         for trx in trxs {
             let what = format!("trx {trx} in a block");
@@ -224,9 +221,6 @@ impl Group {
     }
 
     /// Waits until every node has reached the highest current head, and returns that head.
-    ///
-    /// # Errors
-    /// If one does not get there in time.
     pub async fn level(&self) -> Result<u64> {
         let mut head = 0;
         for member in &self.members {
@@ -247,9 +241,6 @@ impl Group {
     }
 
     /// Returns the proof of the last change, after checking that every node has the same.
-    ///
-    /// # Errors
-    /// If a node has another one.
     pub async fn same_proof(&self) -> Result<ChangeProof> {
         let first = self.owner().api.proof(&self.id, "last").await?;
         for member in &self.members {

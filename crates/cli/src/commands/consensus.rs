@@ -201,7 +201,7 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
     let stays_bft = terms.protocol.as_deref().is_none_or(|protocol| protocol == "bft");
     let keeps = stays_bft && format >= Format::WITH_REFUSALS.0;
     let reset = if keeps { Vec::new() } else { voted_settings(&roster) };
-    let start = async || api.change_consensus_on(&args.group, &change, &terms).await;
+    let start = async || api.change_consensus(&args.group, &change, &terms).await;
     let announced = until("the announcements", ANNOUNCED_WITHIN, async || match start().await {
         Err(ApiError::Refused { message, cause: Some(Cause::ProducerNotAnnounced), .. }) => {
             Polled::NotYet(message)

@@ -155,14 +155,9 @@ pub(super) async fn change(
     interval: u64,
     before: usize,
 ) -> Result<((), String)> {
-    let now = group.owner().api.consensus(&group.id).await?;
-    let change = ConsensusChange {
-        producers: names.iter().map(|name| group.member(name).key.clone()).collect(),
-        start_from_epoch: now.curr_epoch + 100,
-        epoch_tick: interval,
-        agreement_tick: 2000,
-        agreement_count: 10,
-    };
+    let start_from_epoch = group.owner().api.consensus(&group.id).await?.curr_epoch + 100;
+    let change =
+        ConsensusChange { start_from_epoch, epoch_tick: interval, ..group.committee(names) };
     let formed = group.change(&change).await?;
     if formed.consensus.trx_epoch_interval != interval {
         return Err(CliError::failed("the epoch interval is not the one asked for"));

@@ -188,17 +188,8 @@ impl Api {
         self.get(&format!("/api/v1/group/{group}/consensus/")).await
     }
 
-    /// Starts a consensus change with the default protocol and block format.
-    pub async fn change_consensus(
-        &self,
-        group: &str,
-        change: &ConsensusChange,
-    ) -> Result<StartedChange, ApiError> {
-        self.change_consensus_on(group, change, &ChangeOptions::default()).await
-    }
-
     /// Starts a consensus change with the protocol and block format of `terms`.
-    pub async fn change_consensus_on(
+    pub async fn change_consensus(
         &self,
         group: &str,
         change: &ConsensusChange,

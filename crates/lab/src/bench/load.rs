@@ -190,13 +190,7 @@ pub(super) async fn form_group(
         group.join(cluster.node(name)).await?;
     }
     group.announce(&names[1..]).await?;
-    let change = ConsensusChange {
-        producers: names.iter().map(|name| group.member(name).key.clone()).collect(),
-        start_from_epoch: 1,
-        epoch_tick,
-        agreement_tick: 2000,
-        agreement_count: 10,
-    };
+    let change = ConsensusChange { epoch_tick, ..group.committee(&names) };
     group.change_on(&change, options).await?;
     Ok(group)
 }
