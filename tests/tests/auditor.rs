@@ -165,9 +165,8 @@ fn the_history_dates_who_came_and_went_and_a_former_producer_is_not_missed() {
         }
 
         cluster.node_mut("p2").kill();
-        let gone = async || {
-            look(api.node().await.map(|node| (node["peers"] == json!({})).then_some(node)))
-        };
+        let gone =
+            async || look(api.node().await.map(|node| node.peers.is_empty().then_some(node.json)));
         let node = until("the end of the connection", LIMIT, gone).await.expect("it ends");
         assert_eq!(node["unreachable"], json!([]));
         assert_eq!(object(api, &format!("group status {id} --check"))["waiting_for"], Value::Null);

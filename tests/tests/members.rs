@@ -68,7 +68,7 @@ fn a_replaced_node_is_no_warning_and_its_change_is_over() {
         let api = cluster.node("p1").api();
         let warns_of = async |count: usize| {
             let counted = until("the number of warnings", LIMIT, || async {
-                let node = api.node().await.expect("it answers");
+                let node = api.node().await.expect("it answers").json;
                 match node["unreachable"].as_array() {
                     Some(missing) if missing.len() == count => Polled::Done(()),
                     other => Polled::NotYet(format!("{other:?}")),

@@ -126,7 +126,7 @@ fn nodes_need_no_name_server() {
 /// Waits until the first node warns of so many members.
 async fn warns_of(cluster: &Cluster, count: usize) {
     until("the warnings", LIMIT, async || {
-        let node = cluster.node("p1").api().node().await.expect("an answer");
+        let node = cluster.node("p1").api().node().await.expect("an answer").json;
         let missing = node["unreachable"].as_array().expect("a list");
         if missing.len() == count { Polled::Done(()) } else { Polled::NotYet(node.to_string()) }
     })

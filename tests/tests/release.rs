@@ -51,7 +51,7 @@ fn the_command_the_api_and_the_metrics_name_the_same_release() {
         let mut cluster = network();
         cluster.start_peers(1).await.expect("a node starts");
         let api = cluster.node("p1").api();
-        let node = api.node().await.expect("it answers");
+        let node = api.node().await.expect("it answers").json;
         let (release, commit) = (text(&node, "release"), text(&node, "commit"));
         assert_eq!(commit.is_empty(), source::describe(&root()).0.is_empty(), "{node}");
         assert!(release.contains(commit.get(..7).unwrap_or_default()), "{node}");

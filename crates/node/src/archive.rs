@@ -33,6 +33,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use quorate_client::answers::operations::ArchivedGroup;
 use quorate_ledger::ids::{BlockId, GroupId};
 
 use self::parts::Parts;
@@ -92,23 +93,12 @@ pub enum RestoreError {
     Backup(#[from] BackupError),
 }
 
-/// How far a group is in the archive.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
-    /// Last block in the archive; for a `cft` group the last entry in a complete file. `None` before the first run.
-    pub last: Option<u64>,
-    /// The stored state from which the node would be restored; `None` if there is none.
-    pub state: Option<String>,
-    /// Why the last run has not sent everything.
-    pub error: Option<String>,
-}
-
 /// The archive of a node.
 #[derive(Debug, Default)]
 pub struct Archive {
     config: ArchiveConfig,
     data_dir: PathBuf,
-    groups: Mutex<BTreeMap<GroupId, Progress>>,
+    groups: Mutex<BTreeMap<GroupId, ArchivedGroup>>,
     /// Why the last run could not save the node itself.
     error: Mutex<Option<String>>,
     /// Whether a run of this process has looked at all groups.
@@ -135,7 +125,7 @@ impl Archive {
 
     /// How far each group is.
     #[must_use]
-    pub fn groups(&self) -> BTreeMap<GroupId, Progress> {
+    pub fn groups(&self) -> BTreeMap<GroupId, ArchivedGroup> {
         self.groups.lock().clone()
     }
 
@@ -173,12 +163,12 @@ impl Archive {
 
     /// How far a group is.
     #[must_use]
-    pub fn group(&self, group: GroupId) -> Progress {
+    pub fn group(&self, group: GroupId) -> ArchivedGroup {
         self.groups.lock().get(&group).cloned().unwrap_or_default()
     }
 
     pub(crate) fn archived(&self, group: GroupId) -> Archived {
-        let Progress { last, state, .. } = self.group(group);
+        let ArchivedGroup { last, state, .. } = self.group(group);
         (last, state)
     }
 
@@ -206,7 +196,7 @@ impl Archive {
         let progress = groups.entry(group).or_default();
         match done {
             Ok((last, state)) => {
-                *progress = Progress { last: Some(last), state, error: None };
+                *progress = ArchivedGroup { last: Some(last), state, error: None };
                 metrics::gauge!("quorate_archived_block", "group" => group.to_string())
                     .set(last as f64);
             }

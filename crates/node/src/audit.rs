@@ -8,8 +8,8 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
+use quorate_client::answers::operations::AuditRecord;
 use quorate_storage::private_file;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::limits::MAX_AUDIT_FILE;
@@ -18,55 +18,34 @@ use crate::tokens::{now, text_of};
 const CURRENT: &str = "audit.jsonl";
 const PREVIOUS: &str = "audit.1.jsonl";
 
-/// One administrative act.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AuditRecord {
-    /// When it was done (RFC 3339, UTC).
-    pub time: String,
-    /// What was done, for example `revoke token`.
-    pub act: String,
-    /// The caller's address, or the user who ran a command on the data directory.
-    pub caller: String,
-    /// Name of the token with which the node admitted the caller.
-    pub token_name: Option<String>,
-    /// Id of that token.
-    pub token_id: Option<String>,
-    /// An object that names what the act concerned: groups, members, tokens.
-    pub details: Value,
+/// An act that a caller without a token does now.
+#[must_use]
+pub fn act(act: &str, caller: impl Into<String>, details: Value) -> AuditRecord {
+    let (time, act) = (text_of(now()).unwrap_or_default(), act.to_owned());
+    AuditRecord { time, act, caller: caller.into(), token_name: None, token_id: None, details }
 }
 
-impl AuditRecord {
-    /// An act that a caller without a token does now.
-    #[must_use]
-    pub fn new(act: &str, caller: impl Into<String>, details: Value) -> Self {
-        let (time, act) = (text_of(now()).unwrap_or_default(), act.to_owned());
-        Self { time, act, caller: caller.into(), token_name: None, token_id: None, details }
-    }
+/// Records an act that this process does now on a data directory, without the API. Waits for the disk.
+///
+/// # Errors
+/// If the file cannot be written.
+pub fn store_command(dir: &Path, name: &str, details: Value) -> io::Result<()> {
+    store(dir, &act(name, format!("uid {}", rustix::process::getuid().as_raw()), details))
+}
 
-    /// An act that this process does now on a data directory, without the API.
-    #[must_use]
-    pub fn of_command(act: &str, details: Value) -> Self {
-        Self::new(act, format!("uid {}", rustix::process::getuid().as_raw()), details)
+/// Records an act of a running node. A full disk must not keep an operator from clearing a group, so a failure
+/// is only logged.
+pub async fn store_or_warn(dir: &Path, record: AuditRecord) {
+    let dir = dir.to_owned();
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store(&dir, &record)).await {
+        tracing::warn!(%error, "{CURRENT} cannot be written, and lacks this act");
     }
+}
 
-    /// Logs the record, and appends it to the audit log of a data directory. Waits for the disk.
-    ///
-    /// # Errors
-    /// If the file cannot be written.
-    pub fn store(&self, dir: &Path) -> io::Result<()> {
-        let Self { act, caller, token_name, token_id, details, .. } = self;
-        tracing::info!(act, caller, token_name, token_id, %details, "administrative act");
-        append(dir, self, MAX_AUDIT_FILE)
-    }
-
-    /// As [`Self::store`], for a running node. A full disk must not keep an operator from clearing a group, so a
-    /// failure is only logged.
-    pub async fn store_or_warn(self, dir: &Path) {
-        let dir = dir.to_owned();
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || self.store(&dir)).await {
-            tracing::warn!(%error, "{CURRENT} cannot be written, and lacks this act");
-        }
-    }
+fn store(dir: &Path, record: &AuditRecord) -> io::Result<()> {
+    let AuditRecord { act, caller, token_name, token_id, details, .. } = record;
+    tracing::info!(act, caller, token_name, token_id, %details, "administrative act");
+    append(dir, record, MAX_AUDIT_FILE)
 }
 
 fn append(dir: &Path, record: &AuditRecord, max_file: u64) -> io::Result<()> {
@@ -120,8 +99,8 @@ mod tests {
     #[test]
     fn the_log_keeps_two_files() {
         let dir = tempfile::tempdir().expect("a directory");
-        for act in ["a", "b", "c"] {
-            append(dir.path(), &AuditRecord::new(act, "test", json!({})), 1).expect("written");
+        for name in ["a", "b", "c"] {
+            append(dir.path(), &act(name, "test", json!({})), 1).expect("written");
         }
         assert_eq!(acts(dir.path(), 10), ["b", "c"]);
         assert_eq!(acts(dir.path(), 1), ["c"]);
@@ -131,7 +110,7 @@ mod tests {
     fn half_a_line_does_not_take_the_next_record_with_it() {
         let dir = tempfile::tempdir().expect("a directory");
         fs::write(dir.path().join(CURRENT), "{\"time\":").expect("written");
-        AuditRecord::new("a\nb", "test", json!({})).store(dir.path()).expect("written");
+        store(dir.path(), &act("a\nb", "test", json!({}))).expect("written");
         assert_eq!(acts(dir.path(), 10), ["a\nb"]);
     }
 }

@@ -419,8 +419,8 @@ impl Node {
     pub async fn announce_stop(&self) {
         // The API records the stops that its callers ask for.
         if self.inner.stop.set_first(Ok("stopped".to_owned())) {
-            let record = audit::AuditRecord::new("stop node", "signal", serde_json::json!({}));
-            record.store_or_warn(&self.inner.config.data_dir).await;
+            let record = audit::act("stop node", "signal", serde_json::json!({}));
+            audit::store_or_warn(&self.inner.config.data_dir, record).await;
         }
     }
 

@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use quorate_client::answers::operations::{CreatedToken, ListedToken};
 use quorate_crypto::mac::MacKey;
 use quorate_ledger::ids::GroupId;
-use serde_json::{Value, json};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
@@ -138,34 +138,20 @@ pub struct NewToken {
     pub holder: Option<Holder>,
 }
 
-/// A listed token.
-#[derive(Clone, Debug)]
-pub struct Listed {
-    /// The id for [`Tokens::revoke`].
-    pub id: String,
-    /// What the list has about it.
-    pub entry: TokenEntry,
-}
-
-impl Listed {
-    /// What the API and the command line show of it.
-    #[must_use]
-    pub fn to_json(&self) -> Value {
-        let entry = &self.entry;
-        json!({
-            "id": self.id,
-            "name": entry.name,
-            "role": entry.role,
-            "groups": entry.groups,
-            // A token that was not listed before it was revoked has 0.
-            "created_at": Some(entry.created_at).filter(|at| *at != 0).and_then(text_of),
-            "expires_at": text_of(entry.expires_at),
-            "revoked_at": entry.revoked_at.and_then(text_of),
-            "suspended": entry.suspended,
-            "made_by": entry.made_by,
-            "member": entry.holder.as_ref().map(|holder| &holder.member),
-            "member_of": entry.holder.as_ref().map(|holder| holder.group),
-        })
+/// What the API and the command line show of a token.
+fn listed(id: &str, entry: &TokenEntry) -> ListedToken {
+    ListedToken {
+        id: id.to_owned(),
+        name: entry.name.clone(),
+        role: entry.role.name().to_owned(),
+        groups: entry.groups.clone(),
+        created_at: Some(entry.created_at).filter(|at| *at != 0).and_then(text_of),
+        expires_at: text_of(entry.expires_at),
+        revoked_at: entry.revoked_at.and_then(text_of),
+        suspended: entry.suspended,
+        made_by: entry.made_by.clone(),
+        member: entry.holder.as_ref().map(|holder| holder.member.clone()),
+        member_of: entry.holder.as_ref().map(|holder| holder.group.to_string()),
     }
 }
 
@@ -281,11 +267,7 @@ impl Tokens {
     ///
     /// # Errors
     /// [`TokenError`].
-    pub fn create(
-        &self,
-        new: NewToken,
-        by: Option<&Grant>,
-    ) -> Result<(String, Listed), TokenError> {
+    pub fn create(&self, new: NewToken, by: Option<&Grant>) -> Result<CreatedToken, TokenError> {
         check_new(&new, now())?;
         let NewToken { name, role, groups, expires_at, holder } = new;
         let exp = by.map_or(expires_at, |by| by.end.min(expires_at));
@@ -307,7 +289,10 @@ impl Tokens {
                 return Err(TokenError::Full(content.tokens.len()));
             }
             content.tokens.insert(id.clone(), entry.clone());
-            Ok((claims.sign(&self.key(content)?.1), Listed { id, entry }))
+            Ok(CreatedToken {
+                token: claims.sign(&self.key(content)?.1),
+                listed: listed(&id, &entry),
+            })
         })
     }
 
@@ -329,14 +314,13 @@ impl Tokens {
 
     /// The tokens that were made on request or revoked and have not expired, the oldest first.
     #[must_use]
-    pub fn list(&self) -> Vec<Listed> {
+    pub fn list(&self) -> Vec<ListedToken> {
         let content = self.register.content();
         let shown =
             content.tokens.iter().filter(|(_, entry)| !entry.removed && entry.expires_at > now());
-        let mut listed: Vec<Listed> =
-            shown.map(|(id, entry)| Listed { id: id.clone(), entry: entry.clone() }).collect();
-        listed.sort_by_cached_key(|one| (one.entry.created_at, one.entry.name.clone()));
-        listed
+        let mut shown: Vec<_> = shown.collect();
+        shown.sort_by_key(|&(_, entry)| (entry.created_at, &entry.name));
+        shown.into_iter().map(|(id, entry)| listed(id, entry)).collect()
     }
 
     /// The ids of the tokens that belong to members and have not ended, with these members.

@@ -225,7 +225,7 @@ pub async fn restore(api: &Api, args: &RestoreArgs) -> Result<Report> {
     if let Some(group) = &args.resume {
         let answer = api.resume(group).await?;
         let human = "the node goes on as the only producer as soon as its ledger is complete";
-        return Ok(Report::new(answer, human.to_owned()));
+        return Ok(Report::new(json!(answer), human));
     }
     let Some(dir) = &args.data_dir else {
         return Err(CliError::usage("name the directory to make with --data-dir"));

@@ -7,15 +7,16 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::Api;
+use quorate_client::answers::own::{StateSegment, StoredState};
 use quorate_crypto::bls::BlsGeneration;
 use quorate_ledger::checkpoint::{StateError, StateProof};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::seed::Seed;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::verify::in_block;
 use crate::error::{CliError, Result};
-use crate::output::{Report, progress, text};
+use crate::output::{Report, progress};
 
 /// Writes the node's latest stored state to `out`.
 pub async fn download(api: &Api, group: &str, out: &Path) -> Result<Report> {
@@ -23,9 +24,8 @@ pub async fn download(api: &Api, group: &str, out: &Path) -> Result<Report> {
         CliError::failed("the node has sent a damaged state")
             .hint("ask another node, and run `quorate doctor` on this one")
     };
-    let bytes = |answer: Value| STANDARD.decode(text(&answer, "encoded")).map_err(|_| damaged());
-    let proof = bytes(api.own(group, "checkpoint").await?)?;
-    let proof = StateProof::from_bytes(&proof).map_err(|_| damaged())?;
+    let stored: StoredState = api.get(&format!("/api/v1/group/{group}/checkpoint")).await?;
+    let proof = stored.encoded.decode("encoded").map_err(|_| damaged())?;
     let (block, segments) = (proof.checkpoint.header.id, &proof.checkpoint.segments);
     let unwritten = |error| CliError::file("write", out, &error);
     let mut file = File::create(out).map_err(unwritten)?;
@@ -36,7 +36,8 @@ pub async fn download(api: &Api, group: &str, out: &Path) -> Result<Report> {
             "/api/v1/group/{}/checkpoint/{block}?segment={index}",
             proof.checkpoint.header.group
         );
-        let segment = bytes(api.get(&path).await?)?;
+        let StateSegment { encoded } = api.get(&path).await?;
+        let segment = STANDARD.decode(encoded).map_err(|_| damaged())?;
         if !segments.holds(index, &segment) {
             return Err(damaged());
         }

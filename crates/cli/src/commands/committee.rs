@@ -1,28 +1,25 @@
 //! `quorate committee`: shows the committee of a `bft` group and votes on changes.
 
 use quorate_client::Api;
-use serde_json::{Value, json};
+use quorate_client::answers::own::{Committee, CommitteeMember, CommitteeVote};
+use serde_json::json;
 
 use crate::args::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};
 use crate::error::Result;
-use crate::output::{Report, show, table, text};
+use crate::output::{Report, or_blank, table};
 
 pub async fn run(api: &Api, command: CommitteeCommand) -> Result<Report> {
-    match command {
-        CommitteeCommand::Show { group } => list(api, &group).await,
+    let (group, body) = match command {
+        CommitteeCommand::Show { group } => return list(api, &group).await,
         CommitteeCommand::Add { group, member, weight } => {
-            vote(api, &group, json!({ "action": "add", "member": member, "weight": weight })).await
+            (group, json!({ "action": "add", "member": member, "weight": weight }))
         }
         CommitteeCommand::Remove { group, member } => {
-            vote(api, &group, json!({ "action": "remove", "member": member })).await
+            (group, json!({ "action": "remove", "member": member }))
         }
-        CommitteeCommand::Leave { group } => vote(api, &group, json!({ "action": "leave" })).await,
-        CommitteeCommand::Rotate { group } => {
-            vote(api, &group, json!({ "action": "rotate" })).await
-        }
-        CommitteeCommand::Cancel { group } => {
-            vote(api, &group, json!({ "action": "cancel" })).await
-        }
+        CommitteeCommand::Leave { group } => (group, json!({ "action": "leave" })),
+        CommitteeCommand::Rotate { group } => (group, json!({ "action": "rotate" })),
+        CommitteeCommand::Cancel { group } => (group, json!({ "action": "cancel" })),
         CommitteeCommand::Set(CommitteeSettings { group, faulty, rotate_after, admission }) => {
             let body = json!({
                 "action": "settings",
@@ -30,51 +27,39 @@ pub async fn run(api: &Api, command: CommitteeCommand) -> Result<Report> {
                 "rotate_after": rotate_after,
                 "admission": admission.map(AdmissionPolicy::name),
             });
-            vote(api, &group, body).await
+            (group, body)
         }
-    }
+    };
+    let vote: CommitteeVote = api.post(&format!("/api/v1/group/{group}/committee"), &body).await?;
+    let trx = &vote.trx_id;
+    let human =
+        format!("said by trx {trx}; `quorate committee show {group}` shows what comes of it");
+    Ok(Report::new(json!(vote), human))
 }
 
 async fn list(api: &Api, group: &str) -> Result<Report> {
-    let value = api.own(group, "committee").await?;
+    let committee = api.committee(group).await?;
+    let Committee { view, members, rotate_after, admission, votes_needed, .. } = committee.answer;
     let mut rows =
         table(["member", "weight", "orders", "next committee", "vote"]).with_ids(&["member"]);
-    for member in value["members"].as_array().into_iter().flatten() {
-        let place = member["place"].as_u64().map_or_else(String::new, |place| format!("#{place}"));
-        let next = match (member["elected"].as_bool(), member["key_named"].as_bool()) {
-            (Some(true), Some(true)) => "ready",
-            (Some(true), _) => "key missing",
+    for CommitteeMember { member, weight, place, elected, key_named, vote } in members {
+        let place = or_blank(place.map(|place| format!("#{place}")));
+        let next = match elected {
+            Some(true) if key_named => "ready",
+            Some(true) => "key missing",
             _ => "",
         };
         // Equal votes have equal ids, so a prefix is enough to compare them.
-        let vote: String = text(member, "vote").chars().take(8).collect();
-        rows.add_row([
-            show(member, "member"),
-            show(member, "weight"),
-            place,
-            next.to_owned(),
-            vote,
-        ]);
+        let vote = format!("{:.8}", or_blank(vote));
+        rows.add_row([member, weight.to_string(), place, next.to_owned(), vote]);
     }
-    let interval = match value["rotate_after"].as_u64() {
-        Some(blocks) if blocks > 0 => format!("after {blocks} blocks"),
-        _ => "on request".to_owned(),
+    let interval = match rotate_after {
+        0 => "on request".to_owned(),
+        blocks => format!("after {blocks} blocks"),
     };
     let human = format!(
-        "{rows}\nview {}; {} equal votes of those who order take effect; another committee {interval}; \
-         admission: {}",
-        value["view"],
-        value["votes_needed"],
-        text(&value, "admission"),
+        "{rows}\nview {view}; {votes_needed} equal votes of those who order take effect; another committee \
+         {interval}; admission: {admission}"
     );
-    Ok(Report::new(value, human))
-}
-
-async fn vote(api: &Api, group: &str, body: Value) -> Result<Report> {
-    let answer: Value = api.post(&format!("/api/v1/group/{group}/committee"), &body).await?;
-    let human = format!(
-        "said by trx {}; `quorate committee show {group}` shows what comes of it",
-        show(&answer, "trx_id")
-    );
-    Ok(Report::new(answer, human))
+    Ok(Report::new(committee.json, human))
 }

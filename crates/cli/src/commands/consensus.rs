@@ -5,6 +5,7 @@ mod history;
 use std::time::Duration;
 
 use quorate_client::answers::error::Cause;
+use quorate_client::answers::own::Committee;
 use quorate_client::answers::quorum::ChangeProof;
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
 use quorate_client::{Api, ApiError, KvApi};
@@ -19,7 +20,7 @@ use super::standing;
 use super::trx::write_json;
 use crate::args::{ChangeArgs, ConsensusCommand};
 use crate::error::{CliError, Result};
-use crate::output::{Report, inline, or_blank, plain, print_note, show, spinner, table, text};
+use crate::output::{Report, inline, or_blank, plain, print_note, spinner, table, text};
 use crate::wait::{Polled, TimedOut, until};
 
 /// How long the command retries a change whose producer "is not announced". The announcement's
@@ -115,18 +116,16 @@ fn committee(now: Vec<String>, args: &ChangeArgs) -> Result<Vec<String>> {
 }
 
 /// What the committee of a `bft` group has voted for.
-fn voted_settings(roster: &Value) -> Vec<String> {
-    let usual =
-        [("faulty", "0"), ("rotate_after", "0"), ("admission", Admission::default().as_str_name())];
-    let settings = usual
-        .into_iter()
-        .filter(|(name, usual)| !roster[name].is_null() && show(roster, name) != *usual);
-    let settings = settings.map(|(name, _)| format!("{name} {}", show(roster, name)));
-    let members = roster["members"].as_array().into_iter().flatten();
-    let members = members.filter(|member| member["weight"] != 1 || member["place"].is_null());
-    let members = members
-        .map(|member| format!("member {} of weight {}", text(member, "member"), member["weight"]));
-    settings.chain(members).collect()
+fn voted_settings(committee: &Committee) -> Vec<String> {
+    let Committee { faulty, rotate_after, admission, members, .. } = committee;
+    let settings = [
+        (*faulty != 0).then(|| format!("faulty {faulty}")),
+        (*rotate_after != 0).then(|| format!("rotate_after {rotate_after}")),
+        (admission != Admission::default().as_str_name()).then(|| format!("admission {admission}")),
+    ];
+    let members = members.iter().filter(|one| one.weight != 1 || one.place.is_none());
+    let members = members.map(|one| format!("member {} of weight {}", one.member, one.weight));
+    settings.into_iter().flatten().chain(members).collect()
 }
 
 /// Makes a consensus change that keeps producers, protocol and epoch length, and waits for its result. Like every
@@ -196,11 +195,11 @@ async fn change(api: &Api, args: ChangeArgs) -> Result<Report> {
         agreement_count: args.agreement_count,
     };
     // The node may be of a release that has no committees.
-    let roster = api.own(&args.group, "committee").await.unwrap_or_default();
+    let roster = api.committee(&args.group).await.ok();
     let format = block_format(api, &args.group).await.unwrap_or_default();
     let stays_bft = terms.protocol.as_deref().is_none_or(|protocol| protocol == "bft");
     let keeps = stays_bft && format >= Format::WITH_REFUSALS.0;
-    let reset = if keeps { Vec::new() } else { voted_settings(&roster) };
+    let reset = roster.filter(|_| !keeps).map(|now| voted_settings(&now)).unwrap_or_default();
     let start = async || api.change_consensus(&args.group, &change, &terms).await;
     let announced = until("the announcements", ANNOUNCED_WITHIN, async || match start().await {
         Err(ApiError::Refused { message, cause: Some(Cause::ProducerNotAnnounced), .. }) => {

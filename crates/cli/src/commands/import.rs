@@ -25,7 +25,7 @@ pub async fn run(api: &Api, command: ImportCommand) -> Result<Report> {
 async fn group(api: &Api, seed: &str) -> Result<Report> {
     let body = json!({ "seed": url_of(seed)?, "take_over": true });
     // Quorum and earlier releases would ignore `take_over`, and join.
-    if api.node().await?.get("release").is_none() {
+    if api.node().await?.release.is_none() {
         return Err(CliError::usage(format!("the node at {} cannot import groups", api.url()))
             .hint("name a quorate node of this release with --api URL"));
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use console::Term;
-use quorate_node::audit::AuditRecord;
+use quorate_node::audit;
 use quorate_node::config::{NodeConfig, Overrides, Secret};
 use quorate_node::keystore::{Keystore, KeystoreError, password_in, password_of};
 use quorate_node::tokens::Tokens;
@@ -125,7 +125,7 @@ pub fn tokens(args: &KeystoreArgs) -> Result<Tokens> {
 /// Adds an action to the audit log of a data directory. The action has already happened, so a
 /// failure only prints a note.
 pub fn record(dir: &Path, act: &str, details: Value) {
-    if let Err(error) = AuditRecord::of_command(act, details).store(dir) {
+    if let Err(error) = audit::store_command(dir, act, details) {
         print_note(&format!("the audit log in {} lacks this act: {error}", dir.display()));
     }
 }

@@ -4,6 +4,7 @@ use std::io::Read as _;
 use std::time::Duration;
 
 use quorate_client::Api;
+use quorate_client::answers::operations::NodeInfo;
 use quorate_node::NodeKind;
 use quorate_node::config::{NodeConfig, Overrides};
 use quorate_server::Server;
@@ -12,7 +13,7 @@ use super::keys;
 use crate::args::{Format, NodeCommand, QuorumArgs, RunArgs};
 use crate::cluster::Ready;
 use crate::error::{CliError, Result};
-use crate::output::{Report, print_line, print_note, show};
+use crate::output::{Report, print_line, print_note};
 use crate::{quorum, signals};
 
 /// Timeout for a graceful shutdown. Exiting without one is safe, because all acknowledged data are
@@ -24,17 +25,10 @@ pub async fn run(api: &Api, command: NodeCommand, format: Format) -> Result<Opti
         NodeCommand::Run(args) => serve(*args, NodeKind::Full, format).await,
         NodeCommand::Status => {
             let node = api.node().await?;
-            let mut human = format!(
-                "{} {} ({}), {}",
-                show(&node, "node_type"),
-                show(&node, "node_id"),
-                show(&node, "node_status"),
-                show(&node, "node_version"),
-            );
-            if let Some(warning) = node["disk_warning"].as_str() {
-                human += &format!("\nwarning: {warning}");
-            }
-            Ok(Some(Report::new(node, human)))
+            let NodeInfo { node_type, node_id, node_status, node_version, .. } = &node.answer;
+            let mut human = format!("{node_type} {node_id} ({node_status}), {node_version}");
+            human.extend(node.disk_warning.as_ref().map(|warning| format!("\nwarning: {warning}")));
+            Ok(Some(Report::new(node.json, human)))
         }
     }
 }

@@ -2,7 +2,13 @@
 
 use std::time::Duration;
 
+use quorate_client::answers::Received;
 use quorate_client::answers::kv::RawListed;
+use quorate_client::answers::own::{
+    AssetMovement, Balance, ChainBlock, ChainChange, ChainDetails, ChainProgress, ChainProposal,
+    ChainTrxResult, ChainValue, FinalHeight, ParallelChains,
+};
+use quorate_client::answers::quorum::AcceptedTrx;
 use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::proofs::{CftFinalFile, FinalFile};
 use serde_json::{Value, json};
@@ -11,7 +17,7 @@ use super::block::views_file;
 use super::trx::write_json;
 use crate::args::{Format, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember};
 use crate::error::{CliError, Result};
-use crate::output::{Report, show, table, text};
+use crate::output::{Report, or_blank, table};
 use crate::wait::{Polled, until};
 
 /// Runs the command; `None` if it has printed everything already.
@@ -39,8 +45,8 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
         }
         ParaCommand::Unfollow { group, chain, force } => {
             let body = json!({ "action": "unfollow", "title": chain, "force": force });
-            let answer: Value = api.post(&path(&group), &body).await?;
-            Ok(Report::new(answer, format!("this node no longer follows {chain}")))
+            let answer: ChainChange = api.post(&path(&group), &body).await?;
+            Ok(Report::new(json!(answer), format!("this node no longer follows {chain}")))
         }
         ParaCommand::Recommit { group, chain } => {
             execute(api, &group, &chain, "recommit", &format!("executes {chain} again")).await
@@ -49,15 +55,15 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
         ParaCommand::Asset(command) => asset(api, command).await,
         ParaCommand::Put { group, chain, map, key, value } => {
             let body = json!({ "entries": [{ "map": map, "key": key, "value": value }] });
-            let answer: Value = api.post(&format!("{}/{chain}/write", path(&group)), &body).await?;
-            let human = format!("accepted as trx {}", show(&answer, "trx_id"));
-            Ok(Report::new(answer, human))
+            let answer: AcceptedTrx =
+                api.post(&format!("{}/{chain}/write", path(&group)), &body).await?;
+            Ok(Report::new(json!(answer), format!("accepted as trx {}", answer.trx_id)))
         }
         ParaCommand::Get { group, chain, map, key } => {
             let query = format!("map={}&key={}", escaped(&map), escaped(&key));
-            let value: Value = api.get(&format!("{}/{chain}/value?{query}", path(&group))).await?;
-            let stored = text(&value, "value").to_owned();
-            Ok(Report::verbatim(value, stored))
+            let found: ChainValue =
+                api.get(&format!("{}/{chain}/value?{query}", path(&group))).await?;
+            Ok(Report::verbatim(json!(found), found.value))
         }
         ParaCommand::Keys { group, chain, map, from, to, limit } => {
             let [from, to] = [from, to].map(|key| escaped(&key.unwrap_or_default()));
@@ -75,28 +81,30 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
             let human = format!(
                 "height {height} of {chain} is final since block {} of the group; `quorate verify final {} --seed \
                  URL` proves it to others",
-                settled["block_id"],
+                settled.block_id,
                 out.display()
             );
-            Ok(Report::new(settled, human))
+            Ok(Report::new(json!(settled), human))
         }
-        ParaCommand::Block { group, chain, height } => {
-            let value: Value = api.get(&format!("{}/{chain}/block/{height}", path(&group))).await?;
-            let mut rows = table(["trx", "writes", "took effect"]).with_ids(&["trx"]);
-            for trx in value["trxs"].as_array().into_iter().flatten() {
-                let done = if trx["done"] == true { "yes" } else { "no" };
-                rows.add_row([show(trx, "trx_id"), show(trx, "writes"), done.to_owned()]);
-            }
-            let standing = if value["final"] == true { "final" } else { "not final yet" };
-            let human = format!(
-                "{rows}\nblock {height}, {standing}, from block {} of the group; hash {}",
-                value["main"]["block"],
-                text(&value, "hash"),
-            );
-            Ok(Report::new(value, human))
-        }
+        ParaCommand::Block { group, chain, height } => block(api, &group, &chain, height).await,
     };
     report.map(Some)
+}
+
+const fn standing(is_final: bool) -> &'static str {
+    if is_final { "final" } else { "not final yet" }
+}
+
+async fn block(api: &Api, group: &str, chain: &str, height: u64) -> Result<Report> {
+    let block: ChainBlock = api.get(&format!("{}/{chain}/block/{height}", path(group))).await?;
+    let mut rows = table(["trx", "writes", "took effect"]).with_ids(&["trx"]);
+    for trx in &block.trxs {
+        rows.add_row([&*trx.trx_id, &trx.writes.to_string(), if trx.done { "yes" } else { "no" }]);
+    }
+    let (standing, main, hash) = (standing(block.r#final), block.main.block, &block.hash);
+    let human =
+        format!("{rows}\nblock {height}, {standing}, from block {main} of the group; hash {hash}");
+    Ok(Report::new(json!(block), human))
 }
 
 /// `quorate para trx`.
@@ -107,35 +115,34 @@ async fn result(
     trx: &str,
     wait: Option<Duration>,
 ) -> Result<Report> {
-    let chain_path = format!("{}/{chain}", path(group));
-    let path = format!("{chain_path}/trx/{}", escaped(trx));
+    let path = format!("{}/{chain}/trx/{}", path(group), escaped(trx));
     let found = match wait {
         // A node that does not follow the chain never finds the trx, so do not wait there.
-        Some(limit) if api.get::<Value>(&chain_path).await?["here"].is_object() => {
+        Some(limit) if api.chain(group, chain).await?.chain.here.is_some() => {
             final_result(api, &path, limit).await?
         }
         _ => api.get(&path).await?,
     };
-    let standing = if found["final"] == true { "final" } else { "not final yet" };
-    let human = match (found["height"].as_u64(), found["done"] == true) {
+    let standing = standing(found.r#final);
+    let human = match (found.height, found.done) {
         (Some(height), true) => format!("trx {trx} has taken effect in block {height}, {standing}"),
         (Some(height), false) => format!("trx {trx} has no effect in block {height}, {standing}"),
         (None, _) => format!("trx {trx} has failed in the main group, and has no effect"),
     };
-    if wait.is_some() && found["done"] != true {
+    if wait.is_some() && !found.done {
         return Err(CliError::failed(human)
-            .with(found)
+            .with(json!(found))
             .hint("a condition did not hold, or the balance was too low"));
     }
-    Ok(Report::new(found, human))
+    Ok(Report::new(json!(found), human))
 }
 
 /// Waits until the result at `path` is final, or the node has dropped the trx.
-async fn final_result(api: &Api, path: &str, limit: Duration) -> Result<Value> {
+async fn final_result(api: &Api, path: &str, limit: Duration) -> Result<ChainTrxResult> {
     let ended = until("the final result of the trx", limit, || async {
-        match api.get::<Value>(path).await {
-            Ok(found) if found["final"] == true => Polled::Done(Ok(found)),
-            Ok(found) => Polled::NotYet(format!("block {} is not final", found["height"])),
+        match api.get::<ChainTrxResult>(path).await {
+            Ok(found) if found.r#final => Polled::Done(Ok(found)),
+            Ok(found) => Polled::NotYet(format!("block {} is not final", or_blank(found.height))),
             Err(ApiError::Refused { code, .. }) if code == "not_found" => {
                 Polled::NotYet("the chain does not have the trx".to_owned())
             }
@@ -151,10 +158,15 @@ async fn final_result(api: &Api, path: &str, limit: Duration) -> Result<Value> {
 ///
 /// # Errors
 /// If the height is not final, or the node lacks its proof.
-pub async fn proof(api: &Api, group: &str, chain: &str, height: u64) -> Result<(Value, Value)> {
-    let settled: Value = api.get(&format!("{}/{chain}/final/{height}", path(group))).await?;
+pub async fn proof(
+    api: &Api,
+    group: &str,
+    chain: &str,
+    height: u64,
+) -> Result<(Value, FinalHeight)> {
+    let settled: FinalHeight = api.get(&format!("{}/{chain}/final/{height}", path(group))).await?;
     let (title, height) = (chain.to_owned(), Some(height));
-    if let Some(id) = settled["transaction_id"].as_str() {
+    if let Some(id) = &settled.transaction_id {
         let service = KvApi::new(api.clone(), Some(group));
         let receipt = service.receipt(id).await?.ok_or_else(|| {
             CliError::failed("the node is still loading the receipt").hint("try again in a moment")
@@ -163,8 +175,8 @@ pub async fn proof(api: &Api, group: &str, chain: &str, height: u64) -> Result<(
         let file = CftFinalFile { group_id: Some(group.to_owned()), title, height, receipt, entry };
         return Ok((json!(file), settled));
     }
-    let mut written = api.own(group, &format!("written/{}", settled["block_id"])).await?;
-    let (chain, written) = (views_file(api, group).await?, written["encoded"].take().into());
+    let written = api.written(group, settled.block_id).await?.encoded;
+    let chain = views_file(api, group).await?;
     Ok((json!(FinalFile { chain, title, height, written }), settled))
 }
 
@@ -184,13 +196,14 @@ async fn asset(api: &Api, command: ParaAsset) -> Result<Report> {
         ParaAsset::Withdraw(on) => ("withdraw", on),
         ParaAsset::Balance { group, asset, member } => {
             let member = member.map_or_else(String::new, |member| format!("?member={member}"));
-            let value = api.own(&group, &format!("assets/{asset}{member}")).await?;
+            let path = format!("/api/v1/group/{group}/assets/{asset}{member}");
+            let balance: Balance = api.get(&path).await?;
             let mut rows = table(["where", &asset]);
-            rows.add_row(["the group".to_owned(), show(&value, "amount")]);
-            for (title, amount) in value["chains"].as_object().into_iter().flatten() {
+            rows.add_row(["the group", &balance.amount.to_string()]);
+            for (title, amount) in &balance.chains {
                 rows.add_row([format!("chain {title}"), amount.to_string()]);
             }
-            return Ok(Report::new(value, rows.to_string()));
+            return Ok(Report::new(json!(balance), rows.to_string()));
         }
     };
     let ParaAmount { group, asset, amount, to, chain } = on;
@@ -201,37 +214,30 @@ async fn asset(api: &Api, command: ParaAsset) -> Result<Report> {
         "to": to,
         "title": chain,
     });
-    let answer: Value = api.post(&format!("/api/v1/group/{group}/assets"), &body).await?;
+    let answer: AssetMovement = api.post(&format!("/api/v1/group/{group}/assets"), &body).await?;
     let human = format!(
         "accepted as trx {}; `quorate para asset balance {group} {asset}` shows what comes of it",
-        show(&answer, "trx_id")
+        answer.trx_id
     );
-    Ok(Report::new(answer, human))
+    Ok(Report::new(json!(answer), human))
 }
 
 /// Asks the node to execute a chain. `does` describes the action in the report.
 async fn execute(api: &Api, group: &str, chain: &str, action: &str, does: &str) -> Result<Report> {
     let body = json!({ "action": action, "title": chain });
-    let answer: Value = api.post(&path(group), &body).await?;
+    let answer: ChainChange = api.post(&path(group), &body).await?;
     let human =
         format!("this node {does}; `quorate para status {group} {chain}` shows how far it is");
-    Ok(Report::new(answer, human))
+    Ok(Report::new(json!(answer), human))
 }
 
 async fn member(api: &Api, command: ParaMember) -> Result<Report> {
-    let (group, chain, body) = match command {
-        ParaMember::Add(on) => {
-            (on.group, on.chain, json!({ "action": "add", "member": on.member }))
-        }
-        ParaMember::Remove(on) => {
-            (on.group, on.chain, json!({ "action": "remove", "member": on.member }))
-        }
-        ParaMember::Join(on) => {
-            (on.group, on.chain, json!({ "action": "join", "member": on.member }))
-        }
-        ParaMember::Quit(on) => {
-            (on.group, on.chain, json!({ "action": "quit", "member": on.member }))
-        }
+    let about = |action, member| json!({ "action": action, "member": member });
+    let (group, chain, mut body) = match command {
+        ParaMember::Add(on) => (on.group, on.chain, about("add", Some(on.member))),
+        ParaMember::Remove(on) => (on.group, on.chain, about("remove", Some(on.member))),
+        ParaMember::Join(on) => (on.group, on.chain, about("join", on.member)),
+        ParaMember::Quit(on) => (on.group, on.chain, about("quit", on.member)),
         ParaMember::Vote { group, chain, proposal, against } => {
             (group, chain, json!({ "action": "vote", "proposal": proposal, "approve": !against }))
         }
@@ -239,75 +245,61 @@ async fn member(api: &Api, command: ParaMember) -> Result<Report> {
             (group, chain, json!({ "action": "cancel", "proposal": proposal }))
         }
     };
-    let mut body = body;
     body["title"] = chain.clone().into();
     change(api, &group, &chain, body).await
 }
 
 async fn change(api: &Api, group: &str, chain: &str, body: Value) -> Result<Report> {
-    let answer: Value = api.post(&path(group), &body).await?;
+    let answer: ChainChange = api.post(&path(group), &body).await?;
     let human = format!(
         "said by trx {}; `quorate para status {group} {chain}` shows what comes of it",
-        show(&answer, "trx_id")
+        or_blank(answer.trx_id.as_ref())
     );
-    Ok(Report::new(answer, human))
+    Ok(Report::new(json!(answer), human))
 }
 
 async fn list(api: &Api, group: &str) -> Result<Report> {
-    let value: Value = api.get(&path(group)).await?;
+    let list: Received<ParallelChains> = api.get(&path(group)).await?;
     let mut rows = table(["chain", "members", "final height", "height here", "state here"]);
-    for chain in value["chains"].as_array().into_iter().flatten() {
+    for chain in list.answer.chains {
         rows.add_row([
-            show(chain, "title"),
-            chain["members"].as_array().map_or(0, Vec::len).to_string(),
-            chain["final"]["height"].as_u64().unwrap_or(0).to_string(),
-            chain["here"]["height"].as_u64().map_or_else(String::new, |height| height.to_string()),
-            chain["here"]["state"].as_str().unwrap_or("not followed").to_owned(),
+            chain.title,
+            chain.members.len().to_string(),
+            chain.r#final.map_or(0, |last| last.height).to_string(),
+            or_blank(chain.here.as_ref().map(|here| here.height)),
+            chain.here.map_or_else(|| "not followed".to_owned(), |here| here.state),
         ]);
     }
-    Ok(Report::new(value, rows.to_string()))
+    Ok(Report::new(list.json, rows.to_string()))
 }
 
 async fn status(api: &Api, group: &str, chain: &str) -> Result<Report> {
-    let value: Value = api.get(&format!("{}/{chain}", path(group))).await?;
-    let next = &value["next"];
+    let found = api.chain(group, chain).await?;
+    let ChainDetails { chain, next, proposals } = found.answer;
     let mut rows = table(["member", "result"]).with_ids(&["member"]);
-    for member in value["members"].as_array().into_iter().flatten() {
-        let commits = next["commits"].as_array().into_iter().flatten();
-        let said = commits.into_iter().find(|commit| commit["member"] == *member);
-        let result = said.map_or_else(
-            || "nothing yet".to_owned(),
-            |said| said["outcome"]["hash"].as_str().unwrap_or_default().chars().take(16).collect(),
-        );
-        rows.add_row([member.as_str().unwrap_or_default().to_owned(), result]);
+    for member in chain.members {
+        let said = next.commits.iter().find(|commit| commit.member == member);
+        let result = format!("{:.16}", said.map_or("nothing yet", |said| &said.outcome.hash));
+        rows.add_row([member, result]);
     }
-    let settled = match value["final"]["height"].as_u64() {
-        Some(height) => format!("height {height} is final"),
+    let settled = match chain.r#final {
+        Some(last) => format!("height {} is final", last.height),
         None => "no height is final yet".to_owned(),
     };
-    let here = &value["here"];
-    let here = if here.is_null() {
-        "this node does not follow the chain".to_owned()
-    } else {
-        format!(
-            "this node: produced {}, sent {}, committed {}; {}",
-            here["height"],
-            here["sent"],
-            here["committed"],
-            text(here, "explanation")
-        )
+    let here = match chain.here {
+        Some(ChainProgress { height, sent, committed, explanation, .. }) => {
+            format!(
+                "this node: produced {height}, sent {sent}, committed {committed}; {explanation}"
+            )
+        }
+        None => "this node does not follow the chain".to_owned(),
     };
     let mut human =
-        format!("{rows}\n{settled}; the results above are for height {}\n{here}", next["height"]);
-    for proposal in value["proposals"].as_array().into_iter().flatten() {
-        let change = if proposal["joins"] == true { "joins" } else { "quits" };
-        human += &format!(
-            "\nproposal {}: {} {change}; {} for, {} against",
-            show(proposal, "proposal"),
-            show(proposal, "member"),
-            proposal["for"],
-            proposal["against"]
-        );
+        format!("{rows}\n{settled}; the results above are for height {}\n{here}", next.height);
+    for ChainProposal { proposal, member, joins, r#for: votes, against, .. } in proposals {
+        let change = if joins { "joins" } else { "quits" };
+        human +=
+            &format!("\nproposal {proposal}: {member} {change}; {votes} for, {against} against");
     }
-    Ok(Report::new(value, human))
+    Ok(Report::new(found.json, human))
 }

@@ -2,9 +2,12 @@
 //! needs no token, and the node need not run.
 
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use quorate_client::Api;
+use quorate_client::answers::Received;
+use quorate_client::answers::operations::{
+    AuditLog, AuditRecord, ChangedTokens, CreatedToken, ListedToken, TokenList,
+};
 use quorate_node::audit;
 use quorate_node::tokens::{
     NewToken, Resume, Revoke, Role, TokenError, Tokens, seconds_of, text_of,
@@ -16,7 +19,7 @@ use crate::args::{
     CreateTokenArgs, KeystoreArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,
 };
 use crate::error::{CliError, Result};
-use crate::output::{Report, print_note, show, table, text};
+use crate::output::{Report, inline, or_blank, print_note, table};
 
 pub async fn run(api: &Api, command: TokenCommand) -> Result<Report> {
     match command {
@@ -54,8 +57,7 @@ fn end_of(text: &str) -> Result<i64> {
     let count = units.into_iter().find_map(|(unit, s)| Some((text.strip_suffix(unit)?, s)));
     let Some((count, seconds)) = count else { return seconds_of(text).ok_or_else(wrong) };
     let count: u32 = count.parse().map_err(|_| wrong())?;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let end = i64::try_from(now).unwrap_or(i64::MAX).saturating_add(i64::from(count) * seconds);
+    let end = quorate_node::clock::now_ns() / 1_000_000_000 + i64::from(count) * seconds;
     // Refuse a time that cannot be formatted as a date.
     if text_of(end).is_some() { Ok(end) } else { Err(wrong()) }
 }
@@ -71,17 +73,16 @@ async fn create(api: &Api, args: CreateTokenArgs) -> Result<Report> {
         ));
     }
     let expires_at = end_of(&args.expires)?;
-    let made: Value = match open(&args.place)? {
+    let made: Received<CreatedToken> = match open(&args.place)? {
         Some((dir, tokens)) => {
             let (name, groups) = (args.name, args.groups);
             let new = NewToken { name, role, groups, expires_at, holder: None };
-            let (token, made) = tokens.create(new, None).map_err(refused)?;
-            let mut value = made.to_json();
+            let answer = tokens.create(new, None).map_err(refused)?;
+            let json = json!(answer);
             let details = ["id", "name", "role", "groups", "expires_at"]
-                .map(|name| (name, value[name].clone()));
+                .map(|name| (name, json[name].clone()));
             keys::record(dir, "create token", Value::from_iter(details));
-            value["token"] = token.into();
-            value
+            Received { answer, json }
         }
         None => {
             let request = json!({
@@ -95,54 +96,46 @@ async fn create(api: &Api, args: CreateTokenArgs) -> Result<Report> {
             api.post("/app/api/v1/token", &request).await?
         }
     };
-    if args.member.is_some() && made["member"].is_null() {
+    let ListedToken { id, role, expires_at, made_by, member, .. } = made.answer.listed;
+    if args.member.is_some() && member.is_none() {
         return Err(CliError::failed("the node's release cannot bind tokens to members")
-            .hint(format!("update it, and revoke the unbound token {}", show(&made, "id"))));
+            .hint(format!("update it, and revoke the unbound token {id}")));
     }
     // Standard output has the token alone, for `TOKEN=$(quorate token create ...)`.
+    let end = or_blank(expires_at);
     print_note(&format!(
-        "{} token {}, valid until {}; `quorate token revoke {}` refuses it",
-        show(&made, "role"),
-        show(&made, "id"),
-        show(&made, "expires_at"),
-        show(&made, "id"),
+        "{role} token {id}, valid until {end}; `quorate token revoke {id}` refuses it"
     ));
-    if made["made_by"].is_string() {
-        print_note(&format!("it ends at the latest with your token {}", show(&made, "made_by")));
+    if let Some(parent) = made_by {
+        print_note(&format!("it ends at the latest with your token {parent}"));
     }
-    let token = show(&made, "token");
-    Ok(Report::new(made, token))
+    Ok(Report::new(made.json, made.answer.token))
 }
 
 async fn list(api: &Api, place: &TokenPlace) -> Result<Report> {
-    let tokens: Value = match open(place)? {
-        Some((_, tokens)) => tokens.list().iter().map(|one| one.to_json()).collect(),
-        None => {
-            let mut answer: Value = api.get("/app/api/v1/token/list").await?;
-            answer["tokens"].take()
-        }
+    let tokens = match open(place)? {
+        Some((_, tokens)) => tokens.list(),
+        None => api.get::<TokenList>("/app/api/v1/token/list").await?.tokens,
     };
     let headings = ["id", "name", "role", "groups", "valid until (UTC)", "state"];
     let mut rows = table(headings).with_ids(&["groups"]).with_times(&headings[4..5]);
-    for one in tokens.as_array().into_iter().flatten() {
-        let groups = one["groups"].as_array().into_iter().flatten().filter_map(Value::as_str);
-        let groups: Vec<&str> = groups.collect();
-        let (id, name, end) =
-            (show(one, "id"), show(one, "name"), minute(&show(one, "expires_at")));
-        rows.add_row([id, name, show(one, "role"), groups.join(", "), end, state(one)]);
+    for one in &tokens {
+        let (name, groups) = (inline(&one.name), one.groups.join(", "));
+        let end = or_blank(one.expires_at.as_deref().map(minute));
+        rows.add_row([&one.id, &name, &one.role, &groups, &end, &state(one)]);
     }
     let human = if rows.is_empty() { "no tokens".to_owned() } else { rows.to_string() };
     Ok(Report::new(json!({ "tokens": tokens }), human))
 }
 
 /// Describes whether a token is valid, and on which member and parent token it depends.
-fn state(token: &Value) -> String {
-    if let Some(time) = token["revoked_at"].as_str() {
+fn state(token: &ListedToken) -> String {
+    if let Some(time) = &token.revoked_at {
         return format!("revoked {}", minute(time));
     }
-    let mut state = if token["suspended"] == true { "suspended" } else { "valid" }.to_owned();
-    state.extend(token["member"].as_str().map(|member| format!(", of member {member:.8}")));
-    state.extend(token["made_by"].as_str().map(|id| format!(", made with {id}")));
+    let mut state = if token.suspended { "suspended" } else { "valid" }.to_owned();
+    state.extend(token.member.as_ref().map(|member| format!(", of member {member:.8}")));
+    state.extend(token.made_by.as_ref().map(|id| format!(", made with {id}")));
     state
 }
 
@@ -178,18 +171,15 @@ async fn revoke(api: &Api, args: RevokeTokenArgs) -> Result<Report> {
     };
     let ids = match open(&place)? {
         Some((dir, tokens)) => {
-            let ids = json!(tokens.revoke(&what, false).map_err(refused)?);
+            let ids = tokens.revoke(&what, false).map_err(refused)?;
             let details =
                 json!({ "ids": ids, "id": request["id"], "seeds_of": request["seeds_of"] });
             keys::record(dir, "revoke token", details);
             ids
         }
-        None => {
-            let mut answer: Value = api.post("/app/api/v1/token/revoke", &request).await?;
-            answer["ids"].take()
-        }
+        None => api.post::<ChangedTokens>("/app/api/v1/token/revoke", &request).await?.ids,
     };
-    let human = match ids.as_array().map_or(0, Vec::len) {
+    let human = match ids.len() {
         0 | 1 => human,
         all => format!("{human}, and {} made with it", all - 1),
     };
@@ -204,52 +194,42 @@ async fn resume(api: &Api, args: ResumeTokenArgs) -> Result<Report> {
         }
         None => (Resume::All, json!({ "all": true }), "all tokens of the backup".to_owned()),
     };
-    let done: Value = match open(&args.place)? {
+    let ids = match open(&args.place)? {
         Some((dir, tokens)) => {
-            request["ids"] = json!(tokens.resume(&what).map_err(refused)?);
-            keys::record(dir, "resume token", request.clone());
-            request
+            let ids = tokens.resume(&what).map_err(refused)?;
+            request["ids"] = json!(ids);
+            keys::record(dir, "resume token", request);
+            ids
         }
-        None => api.post("/app/api/v1/token/resume", &request).await?,
+        None => api.post::<ChangedTokens>("/app/api/v1/token/resume", &request).await?.ids,
     };
-    Ok(Report::new(
-        json!({ "resumed": done["ids"] }),
-        format!("accepted again, unless revoked: {human}"),
-    ))
+    Ok(Report::new(json!({ "resumed": ids }), format!("accepted again, unless revoked: {human}")))
 }
 
 async fn log(api: &Api, num: usize, dir: Option<&Path>) -> Result<Report> {
-    let log: Value = match dir {
+    let log = match dir {
         Some(dir) => {
             // A mistyped directory must not look like an empty log.
             let records = dir.read_dir().and_then(|_| audit::latest(dir, num));
-            json!({ "records": records.map_err(|e| CliError::file("read", dir, &e))? })
+            AuditLog { records: records.map_err(|e| CliError::file("read", dir, &e))? }
         }
         None => api.get(&format!("/api/v1/audit?num={num}")).await?,
     };
-    let lines: Vec<String> = log["records"].as_array().into_iter().flatten().map(line).collect();
+    let lines: Vec<String> = log.records.iter().map(line).collect();
     let human =
         if lines.is_empty() { "no administrative acts".to_owned() } else { lines.join("\n") };
-    Ok(Report::new(log, human))
+    Ok(Report::new(json!(log), human))
 }
 
 /// A record of the audit log on one line, for `grep`. Texts of callers stay quoted.
-fn line(record: &Value) -> String {
-    let mut line =
-        format!("{}  {}  by {}", text(record, "time"), text(record, "act"), text(record, "caller"));
-    if record["token_id"].is_string() {
-        line.push_str(&format!(
-            " with token {} ({})",
-            record["token_name"],
-            text(record, "token_id")
-        ));
+fn line(record: &AuditRecord) -> String {
+    let mut line = format!("{}  {}  by {}", record.time, record.act, record.caller);
+    if let Some(id) = &record.token_id {
+        line += &format!(" with token {} ({id})", json!(record.token_name));
     }
-    let details = record["details"].as_object().into_iter().flatten();
-    line.extend(
-        details
-            .filter(|(_, value)| !value.is_null())
-            .map(|(name, value)| format!("  {name}={value}")),
-    );
+    let details = record.details.as_object().into_iter().flatten();
+    let details = details.filter(|(_, value)| !value.is_null());
+    line.extend(details.map(|(name, value)| format!("  {name}={value}")));
     line
 }
 

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use quorate_client::Api;
-use serde_json::{Value, json};
+use quorate_client::answers::own::{UserChange, Users};
+use serde_json::json;
 
 use crate::args::{UserArgs, UserCommand};
 use crate::error::{CliError, Result};
-use crate::output::{Report, show, table, text};
+use crate::output::{Report, inline, table};
 
 pub async fn run(api: &Api, command: UserCommand) -> Result<Report> {
     match command {
@@ -21,15 +22,14 @@ async fn change(api: &Api, args: UserArgs, add: bool) -> Result<Report> {
     let UserArgs { group, user, memo, wait, timeout } = args;
     let action = if add { "add" } else { "remove" };
     let body = json!({ "group_id": group, "user_pubkey": user, "action": action, "memo": memo });
-    let answer: Value = api.post("/api/v1/group/upduser", &body).await?;
-    let trx = text(&answer, "trx_id");
+    let answer: UserChange = api.post("/api/v1/group/upduser", &body).await?;
+    let trx = &answer.trx_id;
     if wait {
         super::trx::ordered(api, &group, trx, Duration::from_secs(timeout)).await?;
-        let users = api.own(&group, "users").await?;
-        if is_approved(&users, text(&answer, "user_pubkey")) != add {
+        if is_approved(&api.users(&group).await?, &answer.user_pubkey) != add {
             let why = format!("trx {trx} is in a block and has changed nothing");
             return Err(CliError::failed(why)
-                .with(answer)
+                .with(json!(answer))
                 .hint("the user may have taken its announcement back: `quorate group user list`"));
         }
     }
@@ -41,28 +41,27 @@ async fn change(api: &Api, args: UserArgs, add: bool) -> Result<Report> {
             format!("{user} cannot read the posts made after trx {trx} is in a block")
         }
     };
-    Ok(Report::new(answer, human))
+    Ok(Report::new(json!(answer), human))
 }
 
-fn is_approved(users: &Value, key: &str) -> bool {
-    let users = users["users"].as_array();
-    users.into_iter().flatten().any(|user| text(user, "UserPubkey") == key)
+fn is_approved(users: &Users, key: &str) -> bool {
+    users.users.iter().any(|user| user.user_pubkey == key)
 }
 
 async fn list(api: &Api, group: &str) -> Result<Report> {
-    let users = api.own(group, "users").await?;
+    let users = api.users(group).await?;
     let owner = api.group(group).await?.owner_pubkey;
     let announced = api.announced_users(group).await?;
     let asking: Vec<String> =
         announced.into_iter().filter(|key| *key != owner && !is_approved(&users, key)).collect();
     let mut rows = table(["member", "reads posts", "memo"]).with_ids(&["member"]);
     rows.add_row([owner.clone(), "owner".to_owned(), String::new()]);
-    for user in users["users"].as_array().into_iter().flatten() {
-        rows.add_row([show(user, "UserPubkey"), "approved".to_owned(), show(user, "Memo")]);
+    for user in &users.users {
+        rows.add_row([user.user_pubkey.clone(), "approved".to_owned(), inline(&user.memo)]);
     }
     for key in &asking {
         rows.add_row([key.clone(), "asks".to_owned(), String::new()]);
     }
-    let value = json!({ "owner": owner, "users": users["users"], "asking": asking });
+    let value = json!({ "owner": owner, "users": users.users, "asking": asking });
     Ok(Report::new(value, rows.to_string()))
 }

@@ -6,8 +6,10 @@
 
 use std::time::Duration;
 
+use quorate_client::answers::own::{ChainChange, ChainDetails, ChainTrxResult};
+use quorate_client::answers::quorum::AcceptedTrx;
 use quorate_ledger::proofs::FinalFile;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::scenario::{announce, change, join};
 use super::{Demo, Steps};
@@ -15,7 +17,7 @@ use crate::args::DevArgs;
 use crate::cluster::{Cluster, Group, Role};
 use crate::commands::{para, seed, verify};
 use crate::error::{CliError, Result};
-use crate::wait::{Polled, until};
+use crate::wait::{Polled, look, until};
 
 /// Timeout for steps that wait for a few blocks.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -94,25 +96,31 @@ async fn create(cluster: &Cluster) -> Result<(Group, String)> {
     Ok((group, what))
 }
 
-/// The chain as a node shows it.
-async fn chain(group: &Group, node: &str) -> Result<Value> {
-    Ok(group.member(node).api.own(&group.id, &format!("parallel/{CHAIN}")).await?)
+/// Waits until `find` finds something in the chain as a node shows it.
+async fn watch<T>(
+    what: &str,
+    group: &Group,
+    node: &str,
+    find: impl Fn(ChainDetails) -> Option<T>,
+) -> Result<T> {
+    let poll = || async {
+        match group.member(node).api.chain(&group.id, CHAIN).await {
+            Ok(chain) => {
+                find(chain.answer).map_or(Polled::NotYet(chain.json.to_string()), Polled::Done)
+            }
+            Err(error) => Polled::NotYet(error.to_string()),
+        }
+    };
+    Ok(until(what, LIMIT, poll).await?)
 }
 
 async fn found(group: &Group) -> Result<((), String)> {
     let keys: Vec<&String> = MEMBERS.iter().map(|name| &group.member(name).key).collect();
     let body = json!({ "action": "create", "title": CHAIN, "members": keys });
     let path = format!("/api/v1/group/{}/parallel", group.id);
-    let _: Value = group.owner().api.post(&path, &body).await?;
+    let _: ChainChange = group.owner().api.post(&path, &body).await?;
     for name in MEMBERS {
-        until("the members follow the chain", LIMIT, || async {
-            match chain(group, name).await {
-                Ok(chain) if chain["here"].is_object() => Polled::Done(()),
-                Ok(chain) => Polled::NotYet(chain.to_string()),
-                Err(error) => Polled::NotYet(error.to_string()),
-            }
-        })
-        .await?;
+        watch("the members follow the chain", group, name, |shown| shown.chain.here).await?;
     }
     Ok(((), format!("{CHAIN}, with {} members", MEMBERS.len())))
 }
@@ -121,31 +129,17 @@ async fn put(group: &Group, value: &str) -> Result<u64> {
     let path = format!("/api/v1/group/{}/parallel/{CHAIN}", group.id);
     let api = &group.owner().api;
     let body = json!({ "entries": [{ "map": "stock", "key": "apples", "value": value }] });
-    let answer: Value = api.post(&format!("{path}/write"), &body).await?;
-    let trx = answer["trx_id"].as_str().unwrap_or_default().to_owned();
-    let height = until("the write is in the chain", LIMIT, || async {
-        let found: Result<Value, _> = api.get(&format!("{path}/trx/{trx}")).await;
-        match found.map(|found| found["height"].as_u64()) {
-            Ok(Some(height)) => Polled::Done(height),
-            Ok(None) => Polled::NotYet("no height".to_owned()),
-            Err(error) => Polled::NotYet(error.to_string()),
-        }
-    })
-    .await?;
-    Ok(height)
+    let AcceptedTrx { trx_id } = api.post(&format!("{path}/write"), &body).await?;
+    let path = format!("{path}/trx/{trx_id}");
+    let height = || async { look(api.get(&path).await.map(|trx: ChainTrxResult| trx.height)) };
+    Ok(until("the write is in the chain", LIMIT, height).await?)
 }
 
 /// Waits until a height is final on these nodes.
 async fn settled(group: &Group, height: u64, nodes: &[&str]) -> Result<()> {
     for node in nodes {
-        until(&format!("height {height} is final on {node}"), LIMIT, || async {
-            match chain(group, node).await {
-                Ok(chain) if chain["here"]["final"].as_u64() >= Some(height) => Polled::Done(()),
-                Ok(chain) => Polled::NotYet(chain["here"].to_string()),
-                Err(error) => Polled::NotYet(error.to_string()),
-            }
-        })
-        .await?;
+        let is_final = |shown: ChainDetails| shown.chain.here?.r#final.filter(|at| *at >= height);
+        watch(&format!("height {height} is final on {node}"), group, node, is_final).await?;
     }
     Ok(())
 }
@@ -159,15 +153,8 @@ async fn write(group: &Group, value: &str, nodes: &[&str]) -> Result<((), String
 /// Waits until the faulty member reports that the others agree on another result.
 async fn differs(group: &Group) -> Result<((), String)> {
     let faulty = MEMBERS[3];
-    let said = until("the faulty member is told", LIMIT, || async {
-        match chain(group, faulty).await {
-            Ok(chain) if chain["here"]["state"] == "differs" => Polled::Done(chain["here"].clone()),
-            Ok(chain) => Polled::NotYet(chain["here"].to_string()),
-            Err(error) => Polled::NotYet(error.to_string()),
-        }
-    })
-    .await?;
-    let said = said["explanation"].as_str().unwrap_or_default();
+    let told = |shown: ChainDetails| shown.chain.here.filter(|here| here.state == "differs");
+    let said = watch("the faulty member is told", group, faulty, told).await?.explanation;
     Ok(((), format!("{faulty}: {}", said.split(':').next().unwrap_or_default())))
 }
 
@@ -175,17 +162,12 @@ async fn differs(group: &Group) -> Result<((), String)> {
 async fn kill(cluster: &mut Cluster, group: &Group) -> Result<((), String)> {
     cluster.node_mut("p3").kill();
     let height = put(group, "4").await?;
-    let waits = until("the height waits", LIMIT, || async {
-        match chain(group, "p1").await {
-            Ok(chain) if chain["next"]["commits"].as_array().map(Vec::len) == Some(3) => {
-                Polled::Done(chain)
-            }
-            Ok(chain) => Polled::NotYet(chain["next"].to_string()),
-            Err(error) => Polled::NotYet(error.to_string()),
-        }
-    })
-    .await?;
-    if waits["final"]["height"].as_u64() >= Some(height) {
+    let waits =
+        |shown: ChainDetails| (shown.next.commits.len() == 3).then_some(shown.chain.r#final);
+    if watch("the height waits", group, "p1", waits)
+        .await?
+        .is_some_and(|last| last.height >= height)
+    {
         return Err(CliError::failed(format!("height {height} is final though two agree on it")));
     }
     Ok(((), format!("p3 by SIGKILL; height {height} waits, two of four agree on it")))
@@ -195,7 +177,7 @@ async fn restart(cluster: &mut Cluster, group: &Group) -> Result<(u64, String)> 
     let node = cluster.node_mut("p3");
     node.start()?;
     node.ready().await?;
-    let height = chain(group, "p1").await?["here"]["height"].as_u64().unwrap_or_default();
+    let height = watch("p1 follows the chain", group, "p1", |shown| shown.chain.here).await?.height;
     settled(group, height, &MEMBERS[..3]).await?;
     Ok((height, format!("p3 is back, height {height} is final")))
 }

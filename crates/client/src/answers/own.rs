@@ -1,12 +1,18 @@
-//! Answers of the paths that quorate adds: proofs, status, committee, checkpoints, parallel chains,
-//! witnesses and writers.
+//! Answers of the paths that quorate adds: status, committee, users, writers, checkpoints, parallel
+//! chains and witnesses.
 
 #![allow(missing_docs, reason = "a field has a comment where its name and type do not say it all")]
 
+mod checkpoints;
 mod health;
+mod members;
+mod parallel;
 mod status;
 mod witnesses;
 
+pub use self::checkpoints::*;
 pub use self::health::*;
+pub use self::members::*;
+pub use self::parallel::*;
 pub use self::status::*;
 pub use self::witnesses::*;

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use quorate_ledger::parallel::Title;
 
 use crate::answers::Received;
-use crate::answers::operations::PeerList;
+use crate::answers::operations::{ArchiveRun, ArchiveStatus, NodeInfo, PeerList, ResumedGroup};
 use crate::{Api, ApiError};
 
 /// Idle timeout of a backup download. The node opens all ledgers before it sends the first part,
@@ -16,33 +16,21 @@ const BACKUP_SILENCE: Duration = Duration::from_secs(60 * 60);
 
 impl Api {
     /// The node's status.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn node(&self) -> Result<Value, ApiError> {
+    pub async fn node(&self) -> Result<Received<NodeInfo>, ApiError> {
         self.get("/api/v1/node").await
     }
 
     /// The node's peers, and the members of its groups.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn peers(&self) -> Result<Received<PeerList>, ApiError> {
         self.get("/api/v1/peers").await
     }
 
     /// A backup of the node, to be read part by part.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn backup(&self, ledgers: &str) -> Result<reqwest::Response, ApiError> {
         self.download(&format!("/api/v1/backup?ledgers={ledgers}"), BACKUP_SILENCE).await
     }
 
     /// The recording of a group, to be read as a backup is.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn incident(
         &self,
         group: &str,
@@ -65,26 +53,17 @@ impl Api {
     }
 
     /// The state of each group in the node's archive.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn archive(&self) -> Result<Value, ApiError> {
+    pub async fn archive(&self) -> Result<Received<ArchiveStatus>, ApiError> {
         self.get("/api/v1/archive").await
     }
 
-    /// Makes the node copy new data to its archive. Returns the number of the run.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn archive_now(&self) -> Result<Value, ApiError> {
+    /// Makes the node copy new data to its archive.
+    pub async fn archive_now(&self) -> Result<ArchiveRun, ApiError> {
         self.post("/api/v1/archive", &json!({})).await
     }
 
     /// Lets the only producer of a group resume ordering after its data were lost or rolled back.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn resume(&self, group: &str) -> Result<Value, ApiError> {
+    pub async fn resume(&self, group: &str) -> Result<ResumedGroup, ApiError> {
         self.post(&format!("/api/v1/group/{group}/resume"), &json!({})).await
     }
 }

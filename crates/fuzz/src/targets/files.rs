@@ -61,7 +61,7 @@ fn token_register(bytes: &[u8]) {
     let dir = scratch();
     write(&dir.path().join("tokens.json"), bytes);
     let Some(tokens) = tokens(&dir) else { return };
-    tokens.list().iter().for_each(|listed| drop(listed.to_json()));
+    let _ = tokens.list();
     let _ = tokens.check(&claims().sign(&MacKey::new(TOKEN_KEY.as_bytes())));
     let _ = (tokens.for_seed(GROUP, None, None), tokens.revoke(&Revoke::Seeds(GROUP), false));
 }
@@ -116,7 +116,7 @@ pub fn node_seeds() -> Vec<Vec<u8>> {
     let new =
         NewToken { name: "name".to_owned(), role: Role::Read, groups, expires_at, holder: None };
     let register = tokens(&dir).expect("an empty register");
-    let (token, _) = register.create(new, None).expect("a token");
+    let token = register.create(new, None).expect("a token").token;
     register.for_seed(GROUP, Some(1), None).expect("a token");
     register.revoke(&Revoke::Seeds(GROUP), false).expect("a revocation");
     let mut book = Book::open(dir.path().join("peers.json"));

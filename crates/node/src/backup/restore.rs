@@ -124,7 +124,7 @@ fn note_restore(half: &Path, contents: &Contents) -> Result<(), BackupError> {
     tokens::note_restore(half, contents.suspends_tokens)?;
     let details =
         serde_json::json!({ "made_at": tokens::text_of(contents.made_at / 1_000_000_000) });
-    audit::AuditRecord::of_command("restore backup", details).store(half).map_err(io(half))
+    audit::store_command(half, "restore backup", details).map_err(io(half))
 }
 
 fn write(file: &Path, password: &Secret, half: &Path) -> Result<(), BackupError> {

@@ -26,7 +26,7 @@ fn seed(tokens: &Tokens, group: GroupId) -> String {
 }
 
 fn create(tokens: &Tokens, new: NewToken) -> String {
-    tokens.create(new, None).expect("made").0
+    tokens.create(new, None).expect("made").token
 }
 
 fn refresh(tokens: &Tokens, token: &str) -> Result<String, TokenError> {
@@ -95,8 +95,7 @@ fn revoked_tokens_stay_revoked_with_all_that_were_refreshed_from_them() {
             assert!(refresh(tokens, token).is_err());
         }
         tokens.check(&kept).expect("still good");
-        let listed: Vec<bool> =
-            tokens.list().iter().map(|one| one.entry.revoked_at.is_some()).collect();
+        let listed: Vec<bool> = tokens.list().iter().map(|one| one.revoked_at.is_some()).collect();
         assert_eq!(listed, [true, false]);
     }
     tokens.revoke(&Revoke::Token(kept.clone()), true).expect("removed");
@@ -194,9 +193,9 @@ fn no_token_outlives_the_one_that_it_comes_from() {
     for first in [listed, unlisted] {
         let refreshed = refresh(&tokens, &first).expect("refreshed");
         let by = tokens.check(&refreshed).expect("good");
-        let (child, _) = tokens.create(new("child"), Some(&by)).expect("made");
+        let child = tokens.create(new("child"), Some(&by)).expect("made").token;
         let of_child = tokens.check(&child).expect("good");
-        let (grandchild, _) = tokens.create(new("grandchild"), Some(&of_child)).expect("made");
+        let grandchild = tokens.create(new("grandchild"), Some(&of_child)).expect("made").token;
         let of_seed = tokens.for_seed(GROUP, None, Some(&of_child)).expect("made");
         let mut derived = vec![refreshed, child, grandchild, of_seed];
         derived.extend(

@@ -8,7 +8,7 @@ use axum::http::header;
 use axum::http::request::Parts;
 use axum::middleware::Next;
 use axum::response::Response;
-use quorate_node::audit::AuditRecord;
+use quorate_node::audit;
 use serde_json::{Map, Value};
 
 use super::access::Authorization;
@@ -80,7 +80,7 @@ impl Act {
         let (parts, body) = request.into_parts();
         let json = quorate_node::config::text::json(&body).unwrap_or_default();
         copy(&self.fields, &json, &mut details);
-        let mut record = AuditRecord::new(self.name, caller(peer, &parts), Value::Null);
+        let mut record = audit::act(self.name, caller(peer, &parts), Value::Null);
         if let Some(grant) = parts.extensions.get::<Authorization>().and_then(Authorization::grant)
         {
             record.token_name = Some(grant.claims.name.clone());
@@ -101,7 +101,7 @@ impl Act {
                 body = Body::from(json);
             }
             record.details = details.into();
-            record.store_or_warn(&context.node.config().data_dir).await;
+            audit::store_or_warn(&context.node.config().data_dir, record).await;
             Response::from_parts(head, body)
         });
         recorded.await.map_err(|error| ApiError::internal(error.to_string()))

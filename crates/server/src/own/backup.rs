@@ -8,15 +8,15 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
-use quorate_node::archive::{Archive, Progress};
+use quorate_client::answers::operations::{ArchiveRun, ArchiveStatus, ResumedGroup};
+use quorate_node::archive::Archive;
 use quorate_node::backup::{LEFT_OUT, Ledgers, save};
-use serde_json::json;
 use tokio::sync::mpsc;
 
 use crate::http::input::{Params, one_of};
 use crate::limits::MAX_BACKUP_PARTS;
 use crate::routes::{Endpoint, endpoint, may};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context, blocking};
 
 /// Which ledgers a backup can have. The first is the default.
 const LEDGERS: &[&str] = &["needed", "all", "none"];
@@ -54,6 +54,17 @@ impl Write for BodyWriter {
     }
 }
 
+/// A file whose parts `write` sends from another thread.
+pub(crate) fn download(
+    write: impl FnOnce(mpsc::Sender<io::Result<Vec<u8>>>) + Send + 'static,
+) -> Response {
+    let (sender, mut parts) = mpsc::channel(MAX_BACKUP_PARTS);
+    tokio::task::spawn_blocking(move || write(sender));
+    // The layer that compresses answers polls this once more after its end.
+    let parts = futures::stream::poll_fn(move |context| parts.poll_recv(context));
+    ([(header::CONTENT_TYPE, "application/octet-stream")], Body::from_stream(parts)).into_response()
+}
+
 /// `GET /api/v1/backup`
 async fn take(State(ctx): State<Context>, params: Params) -> Result<Response, ApiError> {
     let word = params.get("ledgers").unwrap_or(LEDGERS[0]);
@@ -63,27 +74,18 @@ async fn take(State(ctx): State<Context>, params: Params) -> Result<Response, Ap
         _ => Ledgers::Needed,
     };
     let node = ctx.node.clone();
-    let groups = tokio::task::spawn_blocking(move || {
-        save::Groups::read(&node.config().data_dir, node.keystore())
-    })
-    .await;
-    let groups = groups.map_err(|error| ApiError::internal(error.to_string()))?;
+    let groups =
+        blocking(move || save::Groups::read(&node.config().data_dir, node.keystore())).await?;
     let groups = groups.map_err(|error| ApiError::internal(error.to_string()))?;
     let left_out = groups.left_out();
-    let (sender, mut parts) = mpsc::channel(MAX_BACKUP_PARTS);
-    let node = ctx.node.clone();
-    tokio::task::spawn_blocking(move || {
-        if let Err(error) = node.back_up(&groups, ledgers, BodyWriter(sender.clone())) {
+    let mut answer = download(move |sender| {
+        if let Err(error) = ctx.node.back_up(&groups, ledgers, BodyWriter(sender.clone())) {
             tracing::error!(%error, "a backup was not finished");
             // End the connection with an error, so that the client does not take the partial file for a
             // complete one.
             let _ = sender.blocking_send(Err(io::Error::other(error.to_string())));
         }
     });
-    // The layer that compresses answers polls this once more after its end.
-    let parts = futures::stream::poll_fn(move |context| parts.poll_recv(context));
-    let kind = [(header::CONTENT_TYPE, "application/octet-stream")];
-    let mut answer = (kind, Body::from_stream(parts)).into_response();
     if !left_out.is_empty() {
         let ids = HeaderValue::try_from(left_out.join(",")).expect("ids are visible ASCII");
         answer.headers_mut().insert(LEFT_OUT, ids);
@@ -99,24 +101,24 @@ fn has_archive(ctx: &Context) -> Result<(&Archive, &str), ApiError> {
 }
 
 /// `GET /api/v1/archive`
-async fn archive(State(ctx): State<Context>) -> HandlerResult {
+async fn archive(State(ctx): State<Context>) -> Result<Json<ArchiveStatus>, ApiError> {
     let (archive, to) = has_archive(&ctx)?;
-    let groups = archive.groups().into_iter().map(|(group, Progress { last, state, error })| {
-        (group.to_string(), json!({ "last": last, "state": state, "error": error }))
-    });
-    let groups = groups.collect::<serde_json::Map<_, _>>();
+    let groups = archive.groups().into_iter().map(|(id, group)| (id.to_string(), group)).collect();
     let (ended, error) = (archive.ended(), archive.error());
-    Ok(Json(json!({ "to": to, "ended": ended, "error": error, "groups": groups })))
+    Ok(Json(ArchiveStatus { to: to.to_owned(), ended, error, groups }))
 }
 
 /// `POST /api/v1/archive`
-async fn archive_now(State(ctx): State<Context>) -> HandlerResult {
+async fn archive_now(State(ctx): State<Context>) -> Result<Json<ArchiveRun>, ApiError> {
     let (archive, _) = has_archive(&ctx)?;
-    Ok(Json(json!({ "run": archive.run_now() })))
+    Ok(Json(ArchiveRun { run: archive.run_now() }))
 }
 
 /// `POST /api/v1/group/:gid/resume`
-async fn resume(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+async fn resume(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+) -> Result<Json<ResumedGroup>, ApiError> {
     let group = ctx.group(&gid)?;
     // The group's blocks would otherwise get successors twice: those in the archive, and new ones.
     ctx.node.archive().is_taken(&group).await.map_err(|error| {
@@ -126,5 +128,5 @@ async fn resume(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerR
         )
     })?;
     group.resume().await?;
-    Ok(Json(json!({ "group_id": group.id() })))
+    Ok(Json(ResumedGroup { group_id: group.id().to_string() }))
 }

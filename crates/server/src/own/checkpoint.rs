@@ -4,17 +4,17 @@ use axum::Json;
 use axum::extract::{Path, State};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_client::answers::own::{StateSegment, StoredState};
 use quorate_ledger::checkpoint::MAX_SEGMENTS;
-use quorate_ledger::codec::Canonical as _;
-use serde_json::json;
+use quorate_ledger::proofs::Encoded;
 
+use crate::http::group::PathGroup;
 use crate::http::input::Params;
 use crate::quorum::ledger::block_id_of;
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// `GET /api/v1/group/:gid/checkpoint`
-pub async fn latest(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let group = ctx.group(&gid)?;
+pub async fn latest(PathGroup(group): PathGroup) -> Result<Json<StoredState>, ApiError> {
     let (proof, format) = group
         .read(|ledger| Ok((ledger.state_proof(ledger.head()?)?, ledger.consensus()?.view.format)))
         .await?;
@@ -26,12 +26,12 @@ pub async fn latest(State(ctx): State<Context>, Path(gid): Path<String>) -> Hand
         };
         ApiError::missing("this node has stored no state that a block proves").hint(hint)
     })?;
-    Ok(Json(json!({
-        "block_id": proof.checkpoint.header.id,
-        "size": proof.checkpoint.segments.size(),
-        "segments": proof.checkpoint.segments.count(),
-        "encoded": STANDARD.encode(proof.to_bytes()),
-    })))
+    Ok(Json(StoredState {
+        block_id: proof.checkpoint.header.id.0,
+        size: proof.checkpoint.segments.size(),
+        segments: proof.checkpoint.segments.count(),
+        encoded: Encoded::new(&proof),
+    }))
 }
 
 /// `GET /api/v1/group/:gid/checkpoint/:block_id`
@@ -39,12 +39,12 @@ pub async fn segment(
     State(ctx): State<Context>,
     Path((gid, block)): Path<(String, String)>,
     params: Params,
-) -> HandlerResult {
+) -> Result<Json<StateSegment>, ApiError> {
     let (group, block) = (ctx.group(&gid)?, block_id_of(&block)?);
     let index = params.number("segment", 0)?.min(MAX_SEGMENTS);
     let bytes = group.read(move |ledger| ledger.segment(block, index)).await?.ok_or_else(|| {
         ApiError::missing("this node has no such segment of a state")
             .hint("a later state may have replaced this one: begin the download again")
     })?;
-    Ok(Json(json!({ "encoded": STANDARD.encode(bytes) })))
+    Ok(Json(StateSegment { encoded: STANDARD.encode(bytes) }))
 }

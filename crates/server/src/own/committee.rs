@@ -3,41 +3,36 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use prost::Message as _;
-use quorate_consensus::committee::Committee;
+use quorate_client::answers::own::{Committee, CommitteeMember, CommitteeVote};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::proto::{Admission, CommitteeAction, CommitteeItem};
 use quorate_ledger::trx::TrxType;
 use quorate_replica::blocks::api::Command;
-use serde_json::json;
 
+use crate::http::group::PathGroup;
 use crate::http::input::ExactInput;
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// `GET /api/v1/group/:gid/committee`
-pub async fn show(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let group = ctx.group(&gid)?;
+pub async fn show(PathGroup(group): PathGroup) -> Result<Json<Committee>, ApiError> {
     let (roster, view) = group.read(|ledger| ledger.committee()).await?;
-    let member = |(member, weight): (&MemberPublicKey, &u8)| {
-        let place = view.index_of(member).map(|place| place.0);
-        let elected = roster.elected.as_ref().map(|elected| elected.committee.contains(member));
-        json!({
-            "member": member.to_string(),
-            "weight": weight,
-            "place": place,
-            "elected": elected,
-            "key_named": roster.keys.contains_key(member),
-            "vote": roster.votes.get(member).map(ToString::to_string),
-        })
+    let member = |(member, weight): (&MemberPublicKey, &u8)| CommitteeMember {
+        member: member.to_string(),
+        weight: *weight,
+        place: view.index_of(member).map(|place| place.0),
+        elected: roster.elected.as_ref().map(|elected| elected.committee.contains(member)),
+        key_named: roster.keys.contains_key(member),
+        vote: roster.votes.get(member).map(ToString::to_string),
     };
-    Ok(Json(json!({
-        "view": view.number,
-        "protocol": view.protocol.name(),
-        "members": roster.members.iter().map(member).collect::<Vec<_>>(),
-        "faulty": roster.faulty,
-        "rotate_after": roster.rotate_after,
-        "admission": roster.admission.as_str_name(),
-        "votes_needed": Committee::new(view.producers.len()).correct(),
-    })))
+    Ok(Json(Committee {
+        view: view.number.0,
+        protocol: view.protocol.name().to_owned(),
+        members: roster.members.iter().map(member).collect(),
+        faulty: roster.faulty,
+        rotate_after: roster.rotate_after,
+        admission: roster.admission.as_str_name().to_owned(),
+        votes_needed: quorate_consensus::committee::Committee::new(view.producers.len()).correct(),
+    }))
 }
 
 /// What a member can vote for, and `leave`.
@@ -48,7 +43,7 @@ pub async fn vote(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
-) -> HandlerResult {
+) -> Result<Json<CommitteeVote>, ApiError> {
     let action = input.one_of("action", ACTIONS)?;
     let group = ctx.group(&gid)?;
     let (roster, view) = group.read(|ledger| ledger.committee()).await?;
@@ -101,10 +96,6 @@ pub async fn vote(
     };
     let payload = item.encode_to_vec();
     let trx_id = group.order(Command::Submit { kind: TrxType::Committee, payload }).await?;
-    Ok(Json(json!({
-        "group_id": group.id(),
-        "trx_id": trx_id,
-        "action": action,
-        "member": item.member,
-    })))
+    let CommitteeItem { group_id, member, .. } = item;
+    Ok(Json(CommitteeVote { group_id, trx_id: trx_id.to_string(), action, member }))
 }

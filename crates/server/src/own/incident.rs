@@ -1,22 +1,18 @@
 //! The endpoint that gives out a group's recording. It has no form with secrets, because no key leaves the node
 //! through the API unless the keystore's password seals it.
 
-use std::io::{self, BufWriter};
+use std::io::BufWriter;
 
-use axum::body::Body;
 use axum::extract::{Path, State};
-use axum::http::header;
-use axum::response::{IntoResponse as _, Response};
+use axum::response::Response;
 use quorate_ledger::ids::GroupId;
 use quorate_node::incident::{Recording, Subject};
-use tokio::sync::mpsc;
 
-use super::backup::BodyWriter;
+use super::backup::{BodyWriter, download};
 use super::parallel::title_of;
 use crate::http::input::Params;
-use crate::limits::MAX_BACKUP_PARTS;
 use crate::routes::{Endpoint, endpoint, may};
-use crate::{ApiError, Context};
+use crate::{ApiError, Context, blocking};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -38,8 +34,7 @@ async fn take(
         node.incidents().flush();
         Recording::find(&node.config().data_dir, subject, node.keystore().storage_key(group))
     };
-    let found = tokio::task::spawn_blocking(find).await;
-    let recording = match found.map_err(|error| ApiError::internal(error.to_string()))? {
+    let recording = match blocking(find).await? {
         Ok(recording) => recording,
         Err(error) => {
             ctx.hosted(&gid)?;
@@ -48,13 +43,8 @@ async fn take(
             return Err(ApiError::missing(error.to_string()).hint(hint));
         }
     };
-    let (sender, mut parts) = mpsc::channel::<io::Result<Vec<u8>>>(MAX_BACKUP_PARTS);
-    tokio::task::spawn_blocking(move || {
+    Ok(download(move |sender| {
         // This fails only if the client has gone.
         let _ = recording.write_outline(&mut BufWriter::with_capacity(1 << 16, BodyWriter(sender)));
-    });
-    // The layer that compresses answers polls this once more after its end.
-    let parts = futures::stream::poll_fn(move |context| parts.poll_recv(context));
-    let kind = [(header::CONTENT_TYPE, "application/octet-stream")];
-    Ok((kind, Body::from_stream(parts)).into_response())
+    }))
 }

@@ -1,6 +1,6 @@
 //! Parallel chains of a group: their members, their final heights, and their contents.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::{Path, RawQuery, State};
@@ -8,7 +8,12 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::{Extension, Json};
 use quorate_client::answers::error::Cause;
-use quorate_client::answers::quorum::CreatedGroup;
+use quorate_client::answers::own::{
+    AssetMovement, Balance, ChainBlock, ChainChange, ChainCommit, ChainDetails, ChainOutcome,
+    ChainProgress, ChainProposal, ChainTrx, ChainTrxResult, ChainValue, FinalHeight, NextHeight,
+    ParallelChain, ParallelChains,
+};
+use quorate_client::answers::quorum::{AcceptedTrx, CreatedGroup};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::format::Format;
@@ -29,8 +34,9 @@ use quorate_replica::executor::parallel::{self as records, Founded, commits, pro
 use quorate_replica::kv::Code;
 use quorate_replica::parallel::block::Block;
 use quorate_replica::parallel::member::Status;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::strings;
 use crate::http::access::{Authorization, members};
 use crate::http::input::{ExactInput, JsonInput, Params, texts};
 use crate::kv::condition;
@@ -209,63 +215,67 @@ async fn submit(group: &Hosted, item: ParallelItem) -> Result<TrxId, ApiError> {
     })
 }
 
-fn status_json(status: &Status) -> Value {
-    json!({
-        "height": status.produced,
-        "sent": status.sent,
-        "committed": status.committed,
-        "final": status.settled,
-        "main_block": status.main,
-        "main_last": status.main_last,
-        "state": status.reason.name(),
-        "explanation": status.reason.to_string(),
-    })
+fn progress(status: &Status) -> ChainProgress {
+    ChainProgress {
+        height: status.produced,
+        sent: status.sent,
+        committed: status.committed,
+        r#final: status.settled,
+        main_block: status.main,
+        main_last: status.main_last,
+        state: status.reason.name().to_owned(),
+        explanation: status.reason.to_string(),
+    }
 }
 
-fn outcome_json(outcome: &Outcome) -> Value {
-    json!({
-        "height": outcome.height,
-        "hash": outcome.hash,
-        "main_block": outcome.main.block,
-        "trxs": outcome.results.0.len(),
-        "done": outcome.results.0.iter().filter(|done| **done).count(),
-    })
+fn outcome(outcome: &Outcome) -> ChainOutcome {
+    ChainOutcome {
+        height: outcome.height,
+        hash: outcome.hash.to_string(),
+        main_block: outcome.main.block,
+        trxs: outcome.results.0.len(),
+        done: outcome.results.0.iter().filter(|done| **done).count(),
+    }
 }
 
 /// The trxs of a block, and whether each has taken effect.
-pub fn trxs_json(block: &Block) -> Value {
-    let trxs = block.trxs.iter().zip(&block.results.0).map(
-        |(trx, done)| json!({ "trx_id": trx.id, "writes": trx.writes.entries.len(), "done": done }),
-    );
+pub fn trxs_of(block: &Block) -> Vec<ChainTrx> {
+    let trxs = block.trxs.iter().zip(&block.results.0).map(|(trx, &done)| ChainTrx {
+        trx_id: trx.id.to_string(),
+        writes: trx.writes.entries.len(),
+        done,
+    });
     trxs.collect()
 }
 
-fn chain_json(ctx: &Context, group: &Hosted, title: &Title, founded: &Founded) -> Value {
-    let here = ctx.node.parallel().get(group.id(), title);
-    json!({
-        "title": title.as_str(),
-        "start": founded.start,
-        "empty_block_interval": founded.interval,
-        "members": founded.members.iter().map(ToString::to_string).collect::<Vec<_>>(),
-        "final": founded.last.as_ref().map(outcome_json),
-        "here": here.map(|follower| status_json(&follower.status())),
-        "health": ctx.node.health().of(group).chains.get(title.as_str()),
-    })
+fn chain(ctx: &Context, group: &Hosted, title: &Title, founded: &Founded) -> ParallelChain {
+    ParallelChain {
+        title: title.to_string(),
+        start: founded.start.0,
+        empty_block_interval: founded.interval,
+        members: strings(&founded.members),
+        r#final: founded.last.as_ref().map(outcome),
+        here: ctx.node.parallel().get(group.id(), title).map(|here| progress(&here.status())),
+        health: ctx.node.health().of(group).chains.remove(title.as_str()),
+    }
 }
 
 /// `GET /api/v1/group/:gid/parallel`
-pub async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
+pub async fn list(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+) -> Result<Json<ParallelChains>, ApiError> {
     let group = ctx.hosted(&gid)?;
     let chains = chains_of(&group).await?;
-    let chain = |(title, founded): &(Title, Founded)| chain_json(&ctx, &group, title, founded);
-    Ok(Json(json!({ "chains": chains.iter().map(chain).collect::<Vec<_>>() })))
+    let chains = chains.iter().map(|(title, founded)| chain(&ctx, &group, title, founded));
+    Ok(Json(ParallelChains { chains: chains.collect() }))
 }
 
 /// `GET /api/v1/group/:gid/parallel/:title`
 pub async fn show(
     State(ctx): State<Context>,
     Path((gid, title)): Path<(String, String)>,
-) -> HandlerResult {
+) -> Result<Json<ChainDetails>, ApiError> {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let founded = founded(&group, &title).await?;
     let next = founded.next_height();
@@ -275,24 +285,22 @@ pub async fn show(
         Ok((commits(main.state(), &of, next), proposals))
     })
     .await?;
-    let mut value = chain_json(&ctx, &group, &title, &founded);
-    let commits = said.0.iter().map(|(member, outcome)| {
-        json!({ "member": member.to_string(), "outcome": outcome_json(outcome) })
+    let commits = said.0.iter();
+    let commits =
+        commits.map(|(by, said)| ChainCommit { member: by.to_string(), outcome: outcome(said) });
+    let proposals = proposals.iter().map(|(id, proposal)| ChainProposal {
+        proposal: id.to_string(),
+        member: proposal.member.to_string(),
+        joins: proposal.joins,
+        by: proposal.by.to_string(),
+        r#for: proposal.votes.values().filter(|vote| **vote).count(),
+        against: proposal.votes.values().filter(|vote| !**vote).count(),
     });
-    value["next"] = json!({ "height": next, "commits": commits.collect::<Vec<_>>() });
-    let proposals = proposals.iter().map(|(id, proposal)| {
-        let votes = |wish| proposal.votes.values().filter(|vote| **vote == wish).count();
-        json!({
-            "proposal": id,
-            "member": proposal.member.to_string(),
-            "joins": proposal.joins,
-            "by": proposal.by.to_string(),
-            "for": votes(true),
-            "against": votes(false),
-        })
-    });
-    value["proposals"] = proposals.collect();
-    Ok(Json(value))
+    Ok(Json(ChainDetails {
+        chain: chain(&ctx, &group, &title, &founded),
+        next: NextHeight { height: next, commits: commits.collect() },
+        proposals: proposals.collect(),
+    }))
 }
 
 /// `POST /api/v1/group/:gid/parallel`
@@ -301,10 +309,11 @@ pub async fn change(
     Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
-) -> HandlerResult {
+) -> Result<Json<ChainChange>, ApiError> {
     let action = input.one_of("action", CHAIN_ACTIONS)?;
     let group = ctx.hosted(&gid)?;
     let title = title_of(&input.required_text("title")?)?;
+    let group_id = group.id().to_string();
     if matches!(action.as_str(), "follow" | "unfollow" | "recommit") {
         let founded = founded(&group, &title).await?;
         let node = &ctx.node;
@@ -316,9 +325,7 @@ pub async fn change(
         } else {
             node.parallel().recommit(&group, &key, &title, &founded).await?;
         }
-        return Ok(Json(
-            json!({ "group_id": group.id(), "title": title.as_str(), "action": action }),
-        ));
+        return Ok(Json(ChainChange { group_id, title: title.to_string(), action, trx_id: None }));
     }
     let own = || group.keys().member.public().to_string();
     let member = || -> Result<Vec<String>, ApiError> {
@@ -367,13 +374,8 @@ pub async fn change(
             ParallelItem { action: action as i32, members: member()?, ..item }
         }
     };
-    let trx_id = submit_for(&pass, &group, item).await?;
-    Ok(Json(json!({
-        "group_id": group.id(),
-        "title": title.as_str(),
-        "action": action,
-        "trx_id": trx_id,
-    })))
+    let trx_id = Some(submit_for(&pass, &group, item).await?.to_string());
+    Ok(Json(ChainChange { group_id, title: title.to_string(), action, trx_id }))
 }
 
 fn check_key(text: &str) -> Result<(), ApiError> {
@@ -433,7 +435,7 @@ pub async fn write(
     Extension(pass): Extension<Authorization>,
     Path((gid, title)): Path<(String, String)>,
     ExactInput(input): ExactInput,
-) -> HandlerResult {
+) -> Result<Json<AcceptedTrx>, ApiError> {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let own = entries(&input, "entries")?;
     let own = own.ok_or_else(|| ApiError::invalid("entries is a required field"))?;
@@ -448,8 +450,7 @@ pub async fn write(
     let parts = main.into_iter().chain([part(title.to_string(), own)]).collect();
     let action = ParallelAction::Write as i32;
     let item = ParallelItem { action, parts, ..ParallelItem::default() };
-    let trx_id = submit_for(&pass, &group, item).await?;
-    Ok(Json(json!({ "trx_id": trx_id })))
+    Ok(Json(AcceptedTrx { trx_id: submit_for(&pass, &group, item).await?.to_string() }))
 }
 
 /// `POST /api/v1/group/:gid/assets`
@@ -458,7 +459,7 @@ pub async fn pay(
     Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
-) -> HandlerResult {
+) -> Result<Json<AssetMovement>, ApiError> {
     let action = input.one_of("action", ASSET_ACTIONS)?;
     let asset = input.required_text("asset")?;
     let amount = input.number("amount")?;
@@ -487,8 +488,8 @@ pub async fn pay(
         amount,
         ..ParallelItem::default()
     };
-    let trx_id = submit_for(&pass, &group, item).await?;
-    Ok(Json(json!({ "group_id": group.id(), "action": action, "trx_id": trx_id })))
+    let trx_id = submit_for(&pass, &group, item).await?.to_string();
+    Ok(Json(AssetMovement { group_id: group.id().to_string(), action, trx_id }))
 }
 
 /// `GET /api/v1/group/:gid/assets/:asset`
@@ -496,7 +497,7 @@ pub async fn balance(
     State(ctx): State<Context>,
     Path((gid, asset)): Path<(String, String)>,
     params: Params,
-) -> HandlerResult {
+) -> Result<Json<Balance>, ApiError> {
     let (group, asset) = (ctx.hosted(&gid)?, title_of(&asset)?);
     let member = match JsonInput::from(params).text("member")? {
         own if own.is_empty() => group.keys().member.public(),
@@ -509,19 +510,14 @@ pub async fn balance(
         read_main(&group, move |main| Ok(assets::balance(main.state(), &of, &member))).await?;
     let key = key(&asset, member.as_bytes());
     let amount = |value: Bytes| value[..].try_into().map_or(0, u64::from_be_bytes);
-    let mut chains = serde_json::Map::new();
+    let mut chains = BTreeMap::new();
     for (title, _) in chains_of(&group).await? {
         if let Some(follower) = ctx.node.parallel().get(group.id(), &title) {
             let (there, _) = value_of(&follower, ASSETS, &key).await?;
-            chains.insert(title.to_string(), there.map_or(0, amount).into());
+            chains.insert(title.to_string(), there.map_or(0, amount));
         }
     }
-    Ok(Json(json!({
-        "asset": asset.as_str(),
-        "member": member.to_string(),
-        "amount": own,
-        "chains": chains,
-    })))
+    Ok(Json(Balance { asset: asset.to_string(), member: member.to_string(), amount: own, chains }))
 }
 
 /// `GET /api/v1/group/:gid/parallel/:title/value`
@@ -529,15 +525,15 @@ pub async fn value(
     State(ctx): State<Context>,
     Path((gid, title)): Path<(String, String)>,
     params: Params,
-) -> HandlerResult {
+) -> Result<Json<ChainValue>, ApiError> {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let follower = follower(&ctx, &group, &title)?;
     let input = JsonInput::from(params);
     let (map, key) = (input.required_text("map")?, input.text("key")?);
     let (value, height) = value_of(&follower, &map, key.as_bytes()).await?;
     let value = value.ok_or_else(|| ApiError::missing("the key has no value"))?;
-    let value = String::from_utf8_lossy(&value);
-    Ok(Json(json!({ "map": map, "key": key, "value": value, "height": height })))
+    let value = String::from_utf8_lossy(&value).into_owned();
+    Ok(Json(ChainValue { map, key, value, height }))
 }
 
 /// `GET /api/v1/group/:gid/parallel/:title/keys`
@@ -577,7 +573,7 @@ pub async fn stream(
 pub async fn block(
     State(ctx): State<Context>,
     Path((gid, title, height)): Path<(String, String, String)>,
-) -> HandlerResult {
+) -> Result<Json<ChainBlock>, ApiError> {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let height: u64 = height.parse().map_err(|_| ApiError::invalid("a height is a number"))?;
     let follower = follower(&ctx, &group, &title)?;
@@ -587,22 +583,22 @@ pub async fn block(
         .read(move |ledger| ledger.block(height))
         .await?
         .ok_or_else(|| ApiError::missing("block not found"))?;
-    Ok(Json(json!({
-        "height": block.height,
-        "hash": block.hash(),
-        "previous": block.previous,
-        "main": block.main,
-        "timestamp": block.timestamp.to_string(),
-        "trxs": trxs_json(&block),
-        "final": height <= last_final,
-    })))
+    Ok(Json(ChainBlock {
+        height: block.height,
+        hash: block.hash().to_string(),
+        previous: block.previous.to_string(),
+        main: block.main,
+        timestamp: block.timestamp.to_string(),
+        trxs: trxs_of(&block),
+        r#final: height <= last_final,
+    }))
 }
 
 /// `GET /api/v1/group/:gid/parallel/:title/final/:height`
 pub async fn settled(
     State(ctx): State<Context>,
     Path((gid, title, height)): Path<(String, String, String)>,
-) -> HandlerResult {
+) -> Result<Json<FinalHeight>, ApiError> {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let height: u64 = height.parse().map_err(|_| ApiError::invalid("a height is a number"))?;
     founded(&group, &title).await?;
@@ -614,23 +610,20 @@ pub async fn settled(
         return Err(ApiError::missing("the height is not final, or has been for too long")
             .hint("the group keeps the last 1000 final heights of a parallel chain"));
     };
-    let keys = |members: &BTreeSet<MemberPublicKey>| -> Vec<String> {
-        members.iter().map(ToString::to_string).collect()
-    };
-    Ok(Json(json!({
-        "outcome": outcome_json(&settled.outcome),
-        "block_id": settled.block,
-        "transaction_id": at.map(|at| at.to_string()),
-        "agreed": keys(&settled.agreed),
-        "members": keys(&settled.members),
-    })))
+    Ok(Json(FinalHeight {
+        outcome: outcome(&settled.outcome),
+        block_id: settled.block.0,
+        transaction_id: at.map(|at| at.to_string()),
+        agreed: strings(&settled.agreed),
+        members: strings(&settled.members),
+    }))
 }
 
 /// `GET /api/v1/group/:gid/parallel/:title/trx/:trx_id`
 pub async fn trx(
     State(ctx): State<Context>,
     Path((gid, title, trx)): Path<(String, String, String)>,
-) -> HandlerResult {
+) -> Result<Json<ChainTrxResult>, ApiError> {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let id =
         TrxId::from_canonical(&trx).ok_or_else(|| ApiError::invalid("trx_id must be a UUID"))?;
@@ -642,10 +635,11 @@ pub async fn trx(
         };
         return Err(dropped.unwrap_or_else(|| ApiError::missing("trx not found")));
     };
-    Ok(Json(json!({
-        "trx_id": id,
-        "height": found.height,
-        "done": found.done,
-        "final": found.height.is_none_or(|height| height <= follower.finality().height()),
-    })))
+    let r#final = found.height.is_none_or(|height| height <= follower.finality().height());
+    Ok(Json(ChainTrxResult {
+        trx_id: id.to_string(),
+        height: found.height,
+        done: found.done,
+        r#final,
+    }))
 }

@@ -542,7 +542,7 @@ impl StreamState {
                 hash: Some(block.hash().to_string()),
                 time: Some(block.timestamp.to_string()),
                 main_block: Some(block.main.block),
-                trxs: Some(json!(super::parallel::trxs_json(block))),
+                trxs: Some(json!(super::parallel::trxs_of(block))),
                 ..BlockEnd::default()
             },
             FinalEntry::Transaction { transaction, bytes, .. } => {

@@ -1,20 +1,24 @@
 //! The paths for tokens and for the audit log. Paths and fields are
 //! those of quorum, whose clients send unused fields as `null`.
 
+use std::collections::BTreeMap;
+
 use axum::extract::{Request, State};
 use axum::{Extension, Json};
+use quorate_client::answers::operations::{
+    AuditLog, ChangedTokens, CreatedToken, NamedToken, RefreshedToken, TokenList, TokensByState,
+};
 use quorate_ledger::ids::GroupId;
 use quorate_node::audit;
 use quorate_node::tokens::{
-    Holder, Listed, NewToken, Resume, Revoke, Role, TokenError, Tokens, seconds_of,
+    Holder, NewToken, Resume, Revoke, Role, TokenError, Tokens, seconds_of,
 };
-use serde_json::{Map, Value, json};
 
 use crate::http::access::{Authorization, members, token, valid};
 use crate::http::input::{JsonInput, Params, texts};
 use crate::routes::Kind::{OneOf, Text, Texts};
 use crate::routes::{Endpoint, Field, endpoint, may, must};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context, blocking};
 
 /// Number of records of the audit log in an answer, if the request names none.
 const RECORDS: usize = 100;
@@ -66,15 +70,14 @@ async fn with_tokens<T: Send + 'static>(
     ctx: Context,
     work: impl FnOnce(&Tokens) -> Result<T, TokenError> + Send + 'static,
 ) -> Result<T, ApiError> {
-    let done = tokio::task::spawn_blocking(move || work(&ctx.node.tokens())).await;
-    Ok(done.map_err(|error| ApiError::internal(error.to_string()))??)
+    Ok(blocking(move || work(ctx.node.tokens())).await??)
 }
 
 async fn create(
     State(ctx): State<Context>,
     Extension(pass): Extension<Authorization>,
     input: JsonInput,
-) -> HandlerResult {
+) -> Result<Json<CreatedToken>, ApiError> {
     let name = input.required_text("name")?;
     let role = Role::from_name(&input.one_of("role", &Role::NAMES)?).expect("the name of a role");
     // The caller could otherwise give itself the backups that the node refuses it.
@@ -97,10 +100,7 @@ async fn create(
         .ok_or_else(|| ApiError::invalid("expires_at must be a time as 2030-01-31T12:00:00Z"))?;
     let holder = holder(&ctx, &input, &groups)?;
     let new = NewToken { name, role, groups, expires_at, holder };
-    let (token, made) = with_tokens(ctx, move |tokens| tokens.create(new, pass.grant())).await?;
-    let mut answer = made.to_json();
-    answer["token"] = token.into();
-    Ok(Json(answer))
+    with_tokens(ctx, move |tokens| tokens.create(new, pass.grant())).await.map(Json)
 }
 
 /// The member for which a request asks a token, if it names one.
@@ -119,39 +119,44 @@ fn holder(ctx: &Context, input: &JsonInput, groups: &[String]) -> Result<Option<
     members::holder(&ctx.hosted(group)?, member).map(Some)
 }
 
-async fn list(State(ctx): State<Context>) -> HandlerResult {
-    let listed = with_tokens(ctx, |tokens| Ok(tokens.list())).await?;
-    let empty = || json!({ "normal": [], "revoke": [] });
-    let (mut chain, mut node) = (empty(), Map::new());
-    for one in &listed {
-        let kind = if one.entry.revoked_at.is_some() { "revoke" } else { "normal" };
-        // The id stands in for the token, because clients of quorum revoke by this field.
-        let item = json!({ "remark": one.entry.name, "token": one.id });
-        let add = |to: &mut Value| {
-            to[kind].as_array_mut().expect("both are lists").push(item.clone());
+async fn list(State(ctx): State<Context>) -> Result<Json<TokenList>, ApiError> {
+    let tokens = with_tokens(ctx, |tokens| Ok(tokens.list())).await?;
+    let (mut chain, mut node) = (TokensByState::default(), BTreeMap::new());
+    for one in &tokens {
+        let add = |to: &mut TokensByState| {
+            let list = if one.revoked_at.is_some() { &mut to.revoke } else { &mut to.normal };
+            list.push(NamedToken { remark: one.name.clone(), token: one.id.clone() });
         };
-        if one.entry.role == Role::Chain {
+        if one.role == Role::Chain.name() {
             add(&mut chain);
         }
-        for group in &one.entry.groups {
-            add(node.entry(group).or_insert_with(empty));
-        }
+        one.groups.iter().for_each(|group| add(node.entry(group.clone()).or_default()));
     }
-    let tokens: Vec<Value> = listed.iter().map(Listed::to_json).collect();
-    Ok(Json(json!({ "chain": chain, "node": node, "tokens": tokens })))
+    Ok(Json(TokenList { tokens, chain, node }))
 }
 
-async fn revoke(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+async fn revoke(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<ChangedTokens>, ApiError> {
     end(ctx, &input, false).await
 }
 
 /// Takes the fields from the query or from the body.
-async fn remove(State(ctx): State<Context>, params: Params, input: JsonInput) -> HandlerResult {
+async fn remove(
+    State(ctx): State<Context>,
+    params: Params,
+    input: JsonInput,
+) -> Result<Json<ChangedTokens>, ApiError> {
     let input = if input.is_empty() { JsonInput::from(params) } else { input };
     end(ctx, &input, true).await
 }
 
-async fn end(ctx: Context, input: &JsonInput, remove: bool) -> HandlerResult {
+async fn end(
+    ctx: Context,
+    input: &JsonInput,
+    remove: bool,
+) -> Result<Json<ChangedTokens>, ApiError> {
     let seeds = input.text("seeds_of")?;
     let id = input.text("id")?;
     let what = if !seeds.is_empty() {
@@ -163,18 +168,24 @@ async fn end(ctx: Context, input: &JsonInput, remove: bool) -> HandlerResult {
         Revoke::Token(input.required_text("token")?)
     };
     let ids = with_tokens(ctx, move |tokens| tokens.revoke(&what, remove)).await?;
-    Ok(Json(json!({ "success": true, "ids": ids })))
+    Ok(Json(ChangedTokens { success: true, ids }))
 }
 
 /// Accepts any valid token, whatever it allows.
-async fn refresh(State(ctx): State<Context>, request: Request) -> HandlerResult {
+async fn refresh(
+    State(ctx): State<Context>,
+    request: Request,
+) -> Result<Json<RefreshedToken>, ApiError> {
     let (parts, _) = request.into_parts();
     let token = token(&parts).ok_or(TokenError::Malformed)?;
     let token = ctx.node.tokens().refresh(valid(&ctx, &token)?)?;
-    Ok(Json(json!({ "token": token })))
+    Ok(Json(RefreshedToken { token }))
 }
 
-async fn resume(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+async fn resume(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<ChangedTokens>, ApiError> {
     let what = if input.flag("all", false)? {
         Resume::All
     } else if input.flag("seeds", false)? {
@@ -183,13 +194,13 @@ async fn resume(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
         Resume::Named(input.required_text("id")?)
     };
     let ids = with_tokens(ctx, move |tokens| tokens.resume(&what)).await?;
-    Ok(Json(json!({ "success": true, "ids": ids })))
+    Ok(Json(ChangedTokens { success: true, ids }))
 }
 
-async fn log(State(ctx): State<Context>, params: Params) -> HandlerResult {
+async fn log(State(ctx): State<Context>, params: Params) -> Result<Json<AuditLog>, ApiError> {
     let count = params.number("num", RECORDS)?;
     let read = move || audit::latest(&ctx.node.config().data_dir, count);
     let records = tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| Err(error.into()));
     let records = records.map_err(|error| ApiError::internal(format!("the audit log: {error}")))?;
-    Ok(Json(json!({ "records": records })))
+    Ok(Json(AuditLog { records }))
 }

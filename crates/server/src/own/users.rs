@@ -1,20 +1,21 @@
 //! The users of private groups, whom the owner approves and removes.
 
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::State;
 use prost::Message as _;
 use quorate_client::answers::error::Cause;
+use quorate_client::answers::own::{UserChange, Users};
 use quorate_ledger::group::Encryption;
 use quorate_ledger::proto::{ActionType, UpdGroupUserItem};
 use quorate_ledger::trx::TrxType;
 use quorate_node::groups::blocks::Group;
 use quorate_replica::blocks::api::Command;
 use quorate_replica::executor::users::{UserError, member};
-use serde_json::json;
 
+use crate::http::group::PathGroup;
 use crate::http::input::JsonInput;
 use crate::routes::{Endpoint, endpoint, may, must};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// The paths of this module. Quorum has both spellings of the first one.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -61,7 +62,10 @@ pub fn refused(error: &UserError) -> ApiError {
 }
 
 /// `POST /api/v1/group/upduser` and `POST /api/v1/group/user`
-async fn update(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
+async fn update(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<UserChange>, ApiError> {
     let id = input.group_id()?;
     let user = input.required_text("user_pubkey")?;
     let action = input.one_of("action", &["add", "remove"])?;
@@ -79,27 +83,20 @@ async fn update(State(ctx): State<Context>, input: JsonInput) -> HandlerResult {
         group_id: id.to_string(),
         user_pubkey: user.to_string(),
         action: change as i32,
-        memo: memo.clone(),
+        memo,
     };
     let command = Command::Submit { kind: TrxType::User, payload: item.encode_to_vec() };
-    let trx_id = group.order(command).await?;
-    Ok(Json(json!({
-        "group_id": id,
-        "user_pubkey": user,
-        "action": action,
-        "memo": memo,
-        "trx_id": trx_id,
-    })))
+    let trx_id = group.order(command).await?.to_string();
+    let UpdGroupUserItem { group_id, user_pubkey, memo, .. } = item;
+    Ok(Json(UserChange { group_id, user_pubkey, action, memo, trx_id }))
 }
 
 /// `GET /api/v1/group/:gid/users`
-async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let group = ctx.group(&gid)?;
+async fn list(PathGroup(group): PathGroup) -> Result<Json<Users>, ApiError> {
     if !is_private(&group) {
         return Err(not_private());
     }
-    let users = group.read(|ledger| ledger.users()).await?;
-    Ok(Json(json!({ "users": users })))
+    Ok(Json(Users { users: group.read(|ledger| ledger.users()).await? }))
 }
 
 /// The encryption keys of the members who can read new posts of a private group. `None` if the group

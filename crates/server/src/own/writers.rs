@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use prost::Message as _;
 use quorate_client::answers::error::Cause;
+use quorate_client::answers::own::{Writers, WritersRule, WritersVote};
 use quorate_client::answers::quorum::AcceptedTrx;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::format::Format;
@@ -13,13 +14,14 @@ use quorate_ledger::proto::{TrxType, WritersItem};
 use quorate_node::groups::AskError;
 use quorate_replica::blocks::api::{Command, CommandError};
 use quorate_replica::executor::writers::{authority, rules, votes, votes_needed};
-use serde_json::{Value, json};
 
+use super::strings;
 use crate::http::error::UPGRADE;
+use crate::http::group::PathGroup;
 use crate::http::input::{ExactInput, JsonInput, texts};
 use crate::quorum::content::accepted;
 use crate::routes::{Endpoint, endpoint, may, must};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// What a request can do with a rule.
 const ACTIONS: &[&str] = &["set", "remove"];
@@ -36,15 +38,14 @@ pub fn endpoints() -> Vec<Endpoint> {
     ]
 }
 
-fn rule_json(rule: &WritersItem) -> Value {
-    let keys = rule.writers.iter().filter_map(|key| MemberPublicKey::from_bytes(key).ok());
-    let writers: Vec<String> = keys.map(|key| key.to_string()).collect();
-    json!({ "map": rule.map, "prefix": rule.prefix, "writers": writers, "everyone": rule.everyone })
+fn rule(item: WritersItem) -> WritersRule {
+    let WritersItem { map, prefix, writers, everyone, .. } = item;
+    let writers = strings(writers.iter().filter_map(|key| MemberPublicKey::from_bytes(key).ok()));
+    WritersRule { map, prefix, writers, everyone }
 }
 
 /// `GET /api/v1/group/:gid/writers`
-async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerResult {
-    let group = ctx.group(&gid)?;
+async fn list(PathGroup(group): PathGroup) -> Result<Json<Writers>, ApiError> {
     let (state, view) =
         group.read(|ledger| Ok((ledger.state()?.clone(), ledger.committee()?.1))).await?;
     let mut rules = rules(&state);
@@ -56,17 +57,17 @@ async fn list(State(ctx): State<Context>, Path(gid): Path<String>) -> HandlerRes
             voters.push(voter.to_string());
         }
     }
-    let open = open.into_values().map(|(item, voters)| {
-        let mut vote = rule_json(&item);
-        (vote["remove"], vote["voters"]) = (item.remove.into(), voters.into());
-        vote
-    });
-    Ok(Json(json!({
-        "rules": rules.iter().map(rule_json).collect::<Value>(),
-        "votes": open.collect::<Value>(),
-        "owner": group.descriptor().owner.to_string(),
-        "votes_needed": votes_needed(&view),
-    })))
+    let vote = |(item, voters): (WritersItem, _)| WritersVote {
+        remove: item.remove,
+        rule: rule(item),
+        voters,
+    };
+    Ok(Json(Writers {
+        rules: rules.into_iter().map(rule).collect(),
+        votes: open.into_values().map(vote).collect(),
+        owner: group.descriptor().owner.to_string(),
+        votes_needed: votes_needed(&view),
+    }))
 }
 
 fn item_of(input: &JsonInput) -> Result<WritersItem, ApiError> {

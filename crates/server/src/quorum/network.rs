@@ -10,18 +10,23 @@ use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use libp2p::Multiaddr;
+use quorate_client::answers::operations::{
+    Dialed, EthereumAddress, ExtendedSeed, GroupPeers, NetworkInfo, NetworkSummary, NodeInfo,
+    SeedGroup, Stopping,
+};
+use quorate_client::answers::quorum::Done;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::seed::Seed;
 use quorate_node::node::NodeError;
 use quorate_node::{health, release, resources, telemetry};
 use quorate_p2p::relay_of;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::http::access::Authorization;
 use crate::http::input::{JsonInput, Raw, texts};
 use crate::limits::{MAX_DIALED_ADDRESSES, MAX_RELAYS};
-use crate::own::peers;
-use crate::{ApiError, Context, HandlerResult};
+use crate::own::{peers, strings};
+use crate::{ApiError, Context};
 
 /// The version of quorum whose API this one follows.
 const REFERENCE_VERSION: &str = "2.0.0";
@@ -32,7 +37,7 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 pub async fn node(
     State(ctx): State<Context>,
     Extension(pass): Extension<Authorization>,
-) -> HandlerResult {
+) -> Result<Json<NodeInfo>, ApiError> {
     let node = &ctx.node;
     let mut peers: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (peer, info) in node.network().peers() {
@@ -40,57 +45,51 @@ pub async fn node(
             peers.entry(protocol).or_default().insert(peer.to_string());
         }
     }
-    Ok(Json(json!({
-        "node_id": ctx.node.peer_id(),
-        "node_publickey": STANDARD.encode(node.network().public_key()),
-        "node_status": "NODE_ONLINE",
-        "node_type": node.kind().name(),
-        "node_version": format!("{REFERENCE_VERSION} - quorate {}", release::version()),
-        "release": release::version(),
-        "commit": release::commit(),
-        "disk_warning": node.disk().warning(),
-        "peers": peers,
-        "listen_addrs": ctx.node.listen_addrs(),
-        "uptime_seconds": node.uptime().as_secs(),
-        "unreachable": peers::unreachable(&ctx, &pass),
-    })))
+    Ok(Json(NodeInfo {
+        node_id: node.peer_id(),
+        node_publickey: STANDARD.encode(node.network().public_key()),
+        node_status: "NODE_ONLINE".to_owned(),
+        node_type: node.kind().name().to_owned(),
+        node_version: format!("{REFERENCE_VERSION} - quorate {}", release::version()),
+        release: Some(release::version().to_owned()),
+        commit: release::commit().map(str::to_owned),
+        disk_warning: node.disk().warning(),
+        peers,
+        listen_addrs: node.listen_addrs(),
+        uptime_seconds: node.uptime().as_secs(),
+        unreachable: peers::unreachable(&ctx, &pass),
+    }))
 }
 
 /// `GET /api/v1/network`
 pub async fn network(
     State(ctx): State<Context>,
     Extension(pass): Extension<Authorization>,
-) -> HandlerResult {
+) -> Result<Json<NetworkInfo>, ApiError> {
     let node = &ctx.node;
-    let groups: Vec<Value> = ctx
-        .node
-        .groups()
-        .iter()
-        .map(|group| {
-            let peers = node.network().group_peers(group.id());
-            let peers: Vec<String> = peers.iter().map(ToString::to_string).collect();
-            json!({
-                "GroupId": group.id(),
-                "GroupName": group.descriptor().name,
-                "Peers": peers,
-            })
-        })
-        .collect();
-    let public = !node.config().network.external.is_empty();
-    Ok(Json(json!({
-        "peer_id": ctx.node.peer_id(),
-        "eth_addr": node.identity().public().eth_address(),
-        "nat_type": if public { "Public" } else { "Unknown" },
-        "nat_enabled": false,
-        "addrs": ctx.node.listen_addrs(),
-        "groups": groups,
-        "unreachable": peers::unreachable(&ctx, &pass),
-        "node": { "network": node.config().network.name, "peers": node.network().peers().len() },
-    })))
+    let groups = node.groups().into_iter().map(|group| GroupPeers {
+        group_id: group.id().to_string(),
+        group_name: group.descriptor().name.clone(),
+        peers: strings(node.network().group_peers(group.id())),
+    });
+    let (config, peers) = (&node.config().network, node.network().peers().len());
+    Ok(Json(NetworkInfo {
+        peer_id: node.peer_id(),
+        eth_addr: node.identity().public().eth_address(),
+        nat_type: if config.external.is_empty() { "Unknown" } else { "Public" }.to_owned(),
+        nat_enabled: false,
+        addrs: node.listen_addrs(),
+        groups: groups.collect(),
+        unreachable: peers::unreachable(&ctx, &pass),
+        node: NetworkSummary { network: config.name.clone(), peers },
+    }))
 }
 
 /// `POST /api/v1/network/peers`
-pub async fn add_peers(State(ctx): State<Context>, Raw(body): Raw) -> HandlerResult {
+pub async fn add_peers(
+    State(ctx): State<Context>,
+    Raw(body): Raw,
+) -> Result<Json<Dialed>, ApiError> {
     let list = texts(&body).ok_or_else(|| ApiError::body("expected a JSON array of multiaddrs"))?;
     if list.len() > MAX_DIALED_ADDRESSES {
         return Err(ApiError::invalid(format!(
@@ -106,20 +105,14 @@ pub async fn add_peers(State(ctx): State<Context>, Raw(body): Raw) -> HandlerRes
         }
     });
     let results = futures::future::join_all(dials).await;
-    let errors: BTreeMap<&String, String> = list
-        .iter()
-        .zip(&results)
-        .filter_map(|(address, result)| Some((address, result.clone().err()?)))
-        .collect();
-    Ok(Json(json!({
-        "succ_count": results.len() - errors.len(),
-        "err_count": errors.len(),
-        "error": errors,
-    })))
+    let failed =
+        list.iter().zip(results).filter_map(|(to, result)| Some((to.clone(), result.err()?)));
+    let error: BTreeMap<String, String> = failed.collect();
+    Ok(Json(Dialed { succ_count: list.len() - error.len(), err_count: error.len(), error }))
 }
 
 /// `POST /api/v1/network/relay`. Answers when all relays have given this node a place.
-pub async fn reserve(State(ctx): State<Context>, Raw(body): Raw) -> HandlerResult {
+pub async fn reserve(State(ctx): State<Context>, Raw(body): Raw) -> Result<Json<Done>, ApiError> {
     let list = texts(&body).ok_or_else(|| ApiError::body("expected a JSON array of multiaddrs"))?;
     if list.is_empty() || list.len() > MAX_RELAYS {
         return Err(ApiError::invalid(format!("1 to {MAX_RELAYS} relays at a time")));
@@ -140,7 +133,7 @@ pub async fn reserve(State(ctx): State<Context>, Raw(body): Raw) -> HandlerResul
     let results = futures::future::join_all(places).await;
     let errors: Vec<String> = results.into_iter().filter_map(Result::err).collect();
     if errors.is_empty() {
-        return Ok(Json(json!({ "ok": true })));
+        return Ok(Json(Done { ok: true }));
     }
     Err(ApiError::invalid(errors.join("; "))
         .hint("a relay is a quorate node with network.relay = true"))
@@ -171,38 +164,35 @@ pub async fn openapi(State(ctx): State<Context>) -> Json<Value> {
 }
 
 /// `GET /api/quit`
-pub async fn quit(State(ctx): State<Context>) -> HandlerResult {
+pub async fn quit(State(ctx): State<Context>) -> Json<Stopping> {
     ctx.node.stop().set(Ok("GET /api/quit".to_owned()));
-    Ok(Json(json!({ "message": "the node is stopping" })))
+    Json(Stopping { message: "the node is stopping".to_owned() })
 }
 
 /// `POST /api/v1/tools/pubkeytoaddr`
-pub async fn key_to_address(input: JsonInput) -> HandlerResult {
+pub async fn key_to_address(input: JsonInput) -> Result<Json<EthereumAddress>, ApiError> {
     let key: MemberPublicKey = input
         .required_text("encoded_pubkey")?
         .parse()
         .map_err(|error| ApiError::invalid(format!("encoded_pubkey: {error}")))?;
-    Ok(Json(json!({ "addr": key.eth_address() })))
+    Ok(Json(EthereumAddress { addr: key.eth_address() }))
 }
 
 /// `POST /api/v1/tools/seedurlextend`
-pub async fn extend_seed(input: JsonInput) -> HandlerResult {
+pub async fn extend_seed(input: JsonInput) -> Result<Json<ExtendedSeed>, ApiError> {
     let text = input.required_text("seed")?;
     let seed = Seed::parse_verified(&text).map_err(NodeError::Seed)?;
-    let group = &seed.group;
-    let urls: Vec<String> = seed.urls.iter().map(|url| url.to_text()).collect();
-    Ok(Json(json!({
-        "seed": {
-            "genesis_block": group.genesis.to_proto(),
-            "group_id": group.id,
-            "group_name": group.name,
-            "owner_pubkey": group.owner,
-            "consensus_type": group.consensus.name(),
-            "encryption_type": group.encryption.name(),
-            "cipher_key": group.cipher_key.to_string(),
-            "app_key": group.app_key,
-            "signature": seed.owner_sign.map(|s| hex::encode(s.0)).unwrap_or_default(),
-        },
-        "urls": urls,
-    })))
+    let (group, urls) = (&seed.group, seed.urls.iter().map(|url| url.to_text()).collect());
+    let seed = SeedGroup {
+        genesis_block: group.genesis.to_proto(),
+        group_id: group.id.to_string(),
+        group_name: group.name.clone(),
+        owner_pubkey: group.owner.to_string(),
+        consensus_type: group.consensus.name().to_owned(),
+        encryption_type: group.encryption.name().to_owned(),
+        cipher_key: group.cipher_key.to_string(),
+        app_key: group.app_key.clone(),
+        signature: seed.owner_sign.map(|sign| hex::encode(sign.0)).unwrap_or_default(),
+    };
+    Ok(Json(ExtendedSeed { seed, urls }))
 }

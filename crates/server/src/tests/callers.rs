@@ -196,7 +196,7 @@ async fn websockets_are_pinged_and_end_with_their_peer_or_its_token() {
         groups: Vec::new(),
         expires_at: i64::from(u32::MAX),
     };
-    let token = tokens.create(new("watcher"), None).expect("made").0;
+    let token = tokens.create(new("watcher"), None).expect("made").token;
     let path = format!("/api/v1/ws/trx?jwt={token}");
 
     // A client that neither reads nor answers after the handshake.

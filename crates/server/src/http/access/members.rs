@@ -6,7 +6,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::group::Encryption;
 use quorate_ledger::proto::MapWrite;
 use quorate_ledger::trx::TrxType;
-use quorate_node::audit::AuditRecord;
+use quorate_node::audit;
 use quorate_node::groups::blocks::Group;
 use quorate_node::node::{Hosted, Node};
 use quorate_node::tokens::{Holder, Membership, Revoke, TokenError};
@@ -118,8 +118,8 @@ pub async fn revoke_removed(node: &Node) {
             if let Ok(Ok(ids)) = tokio::task::spawn_blocking(revoke).await {
                 let details =
                     json!({ "ids": ids, "group_id": holder.group, "member": holder.member });
-                let record = AuditRecord::new("revoke token of removed member", "node", details);
-                record.store_or_warn(&node.config().data_dir).await;
+                let record = audit::act("revoke token of removed member", "node", details);
+                audit::store_or_warn(&node.config().data_dir, record).await;
             }
         }
     }

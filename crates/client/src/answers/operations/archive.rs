@@ -1,0 +1,43 @@
+//! The archive of a node.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// What the archive has of each group.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct ArchiveStatus {
+    /// The setting `archive.to`.
+    pub to: String,
+    /// The number of the last run that has ended.
+    pub ended: u64,
+    /// Why that run could not save the node itself.
+    pub error: Option<String>,
+    /// By group id.
+    pub groups: BTreeMap<String, ArchivedGroup>,
+}
+
+/// How far a group is in the archive.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ArchivedGroup {
+    /// Last block in the archive; for a `cft` group the last entry in a complete file. Null before the first run.
+    pub last: Option<u64>,
+    /// The stored state from which the node would be restored; null if there is none.
+    pub state: Option<String>,
+    /// Why the last run has not sent everything.
+    pub error: Option<String>,
+}
+
+/// A run that sends what is new to the archive.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct ArchiveRun {
+    /// The number that `ended` reaches when all has been sent.
+    pub run: u64,
+}
+
+/// A group whose only producer goes on after its data were lost or set back.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct ResumedGroup {
+    pub group_id: String,
+}
