@@ -87,6 +87,18 @@ fn files_named_in_documents_exist() {
     assert!(checked > 20, "only {checked} files were found");
 }
 
+#[test]
+fn the_recipe_for_a_new_value_quotes_real_code() {
+    let read = |path| std::fs::read_to_string(path).expect("a text");
+    let sources = String::from_iter(files(&["crates"], &["rs"]).into_iter().map(read));
+    let page = read(root().join("ARCHITECTURE.md"));
+    let quotes = Vec::from_iter(page.split("   ```").skip(1).step_by(2));
+    assert_eq!(quotes.len(), 4);
+    for line in quotes.iter().flat_map(|quote| quote.lines().skip(1)) {
+        assert!(sources.contains(line.trim()), "no source has {line}");
+    }
+}
+
 /// The commands of code blocks and of `code` that begin with `quorate`.
 fn commands(text: &str) -> Vec<Vec<String>> {
     let starts = text.match_indices("quorate ").filter(|(at, _)| {
