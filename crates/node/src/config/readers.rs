@@ -170,7 +170,7 @@ mod tests {
     use super::{millis, size};
 
     #[test]
-    fn times_and_sizes_are_spelled_as_in_the_reference() {
+    fn times_and_sizes_are_spelled_as_in_ccf() {
         for (text, expected) in [
             ("100ms", Some(100)),
             ("1500us", Some(2)),
