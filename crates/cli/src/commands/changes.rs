@@ -53,9 +53,9 @@ pub async fn watch(api: &Api, args: &WatchArgs, format: Format) -> Result<()> {
 ///
 /// # Errors
 /// If the node refuses for another reason.
-pub async fn indexed<F: Future<Output = Result<Value, ApiError>>>(
+pub async fn indexed<T, F: Future<Output = Result<T, ApiError>>>(
     request: impl Fn() -> F,
-) -> Result<Value, ApiError> {
+) -> Result<T, ApiError> {
     let mut has_said = false;
     loop {
         match request().await {
@@ -91,7 +91,7 @@ pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()
             return Ok(());
         }
         let path = format!("{path}&limit={left}&from={}", escape(&next));
-        let page = match indexed(|| api.get(&path)).await {
+        let page: Value = match indexed(|| api.get(&path)).await {
             // A node of a release without this path has the history in its stream.
             Err(ApiError::Refused { status: 404, .. })
                 if next.is_empty() && !reverse && limit.is_none() =>

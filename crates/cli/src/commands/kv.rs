@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_client::answers::kv::{TxStatus, Written};
+use quorate_client::answers::kv::{Listed, OperationResult, ProvedValue, TxStatus, Written};
 use quorate_client::calls::kv::{Condition, Consistency, KeyRange, WriteOptions};
 use quorate_client::{Api, ApiError, KvApi};
+use serde_json::json;
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
 
 use super::idempotency::Key;
 use crate::args::{Format, KvCommand, WriteFlags};
 use crate::error::{CliError, ErrorKind, Result};
-use crate::output::{Report, print_line, show, table, text};
+use crate::output::{Report, print_line, table};
 
 /// Runs the command; `None` if it has already printed its output.
 ///
@@ -129,11 +129,11 @@ async fn batch(service: &KvApi, ops: String, flags: &WriteFlags) -> Result<Repor
 
 async fn maps(service: &KvApi, system: bool) -> Result<Report> {
     let mut maps = service.maps().await?;
-    maps.retain(|map| system || map["system"] != true);
+    maps.retain(|map| system || !map.system);
     let mut rows = table(["map", "keys", "values"]);
     for map in &maps {
-        let values = if map["encrypted"] == true { "encrypted" } else { "plain" };
-        rows.add_row([cell(text(map, "name").as_bytes()), show(map, "keys"), values.to_owned()]);
+        let values = if map.encrypted { "encrypted" } else { "plain" };
+        rows.add_row([cell(map.name.as_bytes()), map.keys.to_string(), values.to_owned()]);
     }
     let human = if rows.is_empty() { "no map has keys".to_owned() } else { rows.to_string() };
     Ok(Report::new(json!({ "maps": maps }), human))
@@ -171,9 +171,13 @@ fn report(written: Result<Written, ApiError>, key: &Key, flags: &WriteFlags) -> 
         TxStatus::Committed => format!("committed: {id}{block}{again}"),
         status => format!("{}: {id}{again}; `quorate tx status {id}{group}`", status.name()),
     };
-    for (at, result) in written.results.iter().enumerate().filter(|(_, found)| **found != json!({}))
-    {
-        human.push_str(&format!("\noperation {at}: {}", cell(result.to_string().as_bytes())));
+    for (at, result) in written.results.iter().enumerate() {
+        if *result != OperationResult::default() {
+            human.push_str(&format!(
+                "\noperation {at}: {}",
+                cell(json!(result).to_string().as_bytes())
+            ));
+        }
     }
     Ok(Report::new(value, human))
 }
@@ -229,23 +233,22 @@ fn print_value(value: &[u8]) {
 fn proven(
     map: &str,
     key: &str,
-    answer: &Value,
+    answer: &ProvedValue,
     file: &Path,
     format: Format,
 ) -> Result<Option<Report>> {
-    if !answer["proof"].is_object() {
+    if !answer.proof.is_object() {
         return Err(CliError::failed("the node has sent no proof").hint("it needs a newer release"));
     }
-    super::trx::write_json(file, &answer["proof"])?;
-    let value = answer["value"].as_str().and_then(|text| STANDARD.decode(text).ok());
-    let unreadable = answer["unreadable"] == true;
+    super::trx::write_json(file, &answer.proof)?;
+    let value = answer.value.as_ref().and_then(|text| STANDARD.decode(text).ok());
     if format == Format::Human {
         match &value {
             Some(value) => print_value(value),
-            None if unreadable => eprintln!("the node cannot decrypt the value"),
+            None if answer.unreadable => eprintln!("the node cannot decrypt the value"),
             None => eprintln!("there is no key {key:?} in map {map:?}"),
         }
-        let is_write = answer["proof"]["receipt"].is_object();
+        let is_write = answer.proof["receipt"].is_object();
         let anchor = if is_write { " --service-cert FILE" } else { "" };
         eprintln!("wrote {0}; check it with `quorate verify value {0}{anchor}`", file.display());
         if is_write {
@@ -256,9 +259,9 @@ fn proven(
     let shown = json!({
         "map": map,
         "key": key,
-        "present": value.is_some() || unreadable,
+        "present": value.is_some() || answer.unreadable,
         "value": value.and_then(|value| String::from_utf8(value).ok()),
-        "value_base64": answer["value"],
+        "value_base64": answer.value,
         "file": file,
     });
     Ok(Some(Report::new(shown, "")))
@@ -269,7 +272,7 @@ pub(super) fn cell(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).replace(char::is_control, "\u{fffd}")
 }
 
-pub(super) fn list(map: &str, listed: &quorate_client::answers::kv::Listed) -> Report {
+pub(super) fn list(map: &str, listed: &Listed) -> Report {
     let mut rows = table(["key", "value"]);
     let mut entries = Vec::new();
     for (key, value) in &listed.entries {
@@ -288,7 +291,7 @@ pub(super) fn list(map: &str, listed: &quorate_client::answers::kv::Listed) -> R
     if let Some(next) = next {
         human.push_str(&format!("\nmore: --from {next}"));
     }
-    let value: Value = json!({ "map": map, "entries": entries, "next": next });
+    let value = json!({ "map": map, "entries": entries, "next": next });
     Report::new(value, human)
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_client::answers::Received;
-use quorate_client::answers::kv::RawListed;
+use quorate_client::answers::kv::Entries;
 use quorate_client::answers::own::{
     AssetMovement, Balance, ChainBlock, ChainChange, ChainDetails, ChainProgress, ChainProposal,
     ChainTrxResult, ChainValue, FinalHeight, ParallelChains,
@@ -69,7 +69,7 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
             let [from, to] = [from, to].map(|key| escaped(&key.unwrap_or_default()));
             let query = format!("map={}&from={from}&to={to}&limit={limit}", escaped(&map));
             let path = format!("{}/{chain}/keys?{query}", path(&group));
-            let page: RawListed = api.get(&path).await?;
+            let page: Entries = api.get(&path).await?;
             Ok(super::kv::list(&map, &page.decode(&path)?))
         }
         ParaCommand::Trx { group, chain, trx, wait, timeout } => {

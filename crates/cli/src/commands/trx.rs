@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_client::answers::kv::{TxStatus, Written};
+use quorate_client::answers::kv::{TransactionStatus, TxStatus};
 use quorate_client::answers::quorum::{AcceptedTrx, Outcome, ShownTrx};
 use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::proofs::ReceiptFile;
@@ -105,10 +105,10 @@ async fn advice(api: &Api, group: &str, trx: &str) -> String {
              whether a producer is missing"
                 .to_owned()
         }
-        Ok(Written { missing: Some(missing), .. }) => format!(
+        Ok(TransactionStatus { missing: Some(missing), .. }) => format!(
             "this node does not know the trx, and lacks the blocks 1 to {}; if the trx is that old, \
              another node or the archive has it",
-            missing["last"]
+            missing.last
         ),
         _ => "the node that has accepted the trx knows whether it still waits; `quorate group status` \
               shows whether a producer is missing"

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_client::answers::kv::{TxStatus, Written};
+use quorate_client::answers::kv::{TransactionStatus, TxStatus};
 use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::proofs::CftReceiptFile;
 use serde_json::{Value, json};
@@ -59,17 +59,9 @@ async fn status(service: &KvApi, id: &str, wait: Option<Duration>) -> Result<Rep
         })??;
     }
     let unknown = unknown(&found);
-    let Written { status: found, block, reason, missing, .. } = found;
-    let mut value = json!({ "transaction_id": id, "status": found.name() });
-    if let Some(block) = block {
-        value["block"] = block.into();
-    }
-    if let Some(missing) = missing {
-        value["missing"] = missing;
-    }
-    if let Some(reason) = &reason {
-        value["reason"] = json!(reason);
-    }
+    id.clone_into(&mut found.transaction_id);
+    let value = json!(found);
+    let TransactionStatus { status: found, reason, .. } = found;
     let without_effect =
         format!("it has changed nothing ({})", reason.as_deref().unwrap_or_default());
     let words = match found {
@@ -91,9 +83,9 @@ async fn status(service: &KvApi, id: &str, wait: Option<Duration>) -> Result<Rep
 }
 
 /// What it means that a node does not know a transaction.
-fn unknown(tx: &Written) -> String {
+fn unknown(tx: &TransactionStatus) -> String {
     let older = tx.missing.as_ref().map(|missing| {
-        format!(", or be in one of the blocks 1 to {}, which this node lacks", missing["last"])
+        format!(", or be in one of the blocks 1 to {}, which this node lacks", missing.last)
     });
     format!("this node knows nothing of it; it may still arrive{}", older.unwrap_or_default())
 }

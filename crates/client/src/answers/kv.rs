@@ -4,10 +4,11 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use super::error::ErrorBody;
 use crate::ApiError;
 
 /// Status of a transaction.
@@ -85,25 +86,141 @@ pub struct MapInfo {
     pub system: bool,
 }
 
-/// The result of a write.
-#[derive(Clone, Debug, Deserialize)]
+/// The transaction of a write or a batch, and the results of a batch's operations.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[schema(as = BatchResult)]
 pub struct Written {
-    /// Its transaction.
     pub transaction_id: String,
-    /// Its status when the node answered.
+    #[schema(inline)]
     pub status: TxStatus,
-    /// Whether the answer is that of an earlier request with the same idempotency key.
-    #[serde(default)]
-    pub replayed: bool,
     /// The block that has the transaction, in a `poa` or `bft` group.
     pub block: Option<u64>,
-    /// Why the transaction of such a group is invalid.
-    pub reason: Option<String>,
-    /// The blocks that the node could not look at, if it does not know the transaction: `first`, `last`.
-    pub missing: Option<Value>,
-    /// The result of each operation of a batch.
     #[serde(default)]
-    pub results: Vec<Value>,
+    pub results: Vec<OperationResult>,
+    /// From a header: whether the answer is that of an earlier request with the same idempotency key.
+    #[serde(skip)]
+    pub replayed: bool,
+}
+
+/// The result of an operation. Only that of a get has a value.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OperationResult {
+    /// Null if the key has no value, or an unreadable one.
+    #[serde(default, deserialize_with = "given", skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub value: Option<Option<String>>,
+    /// Stands for a value that is no text, in a batch that writes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value_base64: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unreadable: bool,
+}
+
+/// Reads a field for which `null` means something else than its absence.
+pub fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    field: D,
+) -> Result<Option<T>, D::Error> {
+    T::deserialize(field).map(Some)
+}
+
+/// A line of `/app/stream` that answers the request `id`. Only a write has a status.
+#[derive(Serialize, Deserialize)]
+pub struct StreamAnswer<Position = String> {
+    pub id: u64,
+    pub transaction_id: Position,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status: Option<TxStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub block: Option<u64>,
+    pub results: Vec<OperationResult>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replayed: bool,
+}
+
+/// A line of `/app/stream` that refuses a request. The id is null if the request has none.
+#[derive(Serialize, Deserialize)]
+pub struct StreamRefusal {
+    pub id: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transaction_id: Option<String>,
+    pub error: StreamError,
+}
+
+/// An error with the HTTP status that a single request would get.
+#[derive(Serialize, Deserialize)]
+pub struct StreamError {
+    pub status: u16,
+    #[serde(flatten)]
+    pub body: ErrorBody,
+}
+
+/// The last committed transaction, or the last block.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Commit {
+    pub transaction_id: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub block: Option<u64>,
+    /// The first transaction of each view, if the request asks for them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub view_history: Option<Vec<String>>,
+}
+
+/// The answer to `prove=true`.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct ProvedValue {
+    #[schema(required, content_encoding = "base64")]
+    pub value: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unreadable: bool,
+    /// A `ValueFile` or `WriteFile` of `quorate_ledger::proofs`, which a client stores as it is.
+    #[serde(default)]
+    #[schema(required, value_type = ValueProof)]
+    pub proof: Value,
+}
+
+/// The file that `quorate verify value` checks: with proof and views, or in a `cft` group with map, key, receipt and
+/// entry. Proof, views, key and entry are in base64.
+#[derive(ToSchema)]
+pub struct ValueProof {
+    pub kind: String,
+    pub group_id: String,
+    pub proof: Option<String>,
+    pub views: Option<String>,
+    pub map: Option<String>,
+    pub key: Option<String>,
+    pub receipt: Option<ServiceReceipt>,
+    pub entry: Option<String>,
+}
+
+/// Proves that a transaction is committed. That of a signature has `leaf`, all others `leaf_components`. Digests are
+/// in hex, certificates in PEM.
+// This and the next two types only describe `quorate_ledger::ccf::receipt`, whose crate knows no OpenAPI.
+#[derive(ToSchema)]
+pub struct ServiceReceipt {
+    pub cert: String,
+    pub node_id: String,
+    #[schema(content_encoding = "base64")]
+    pub signature: String,
+    pub proof: Vec<PathStep>,
+    pub leaf: Option<String>,
+    pub leaf_components: Option<LeafComponents>,
+    pub is_signature_transaction: bool,
+    pub service_endorsements: Option<Vec<String>>,
+}
+
+/// A sibling on a Merkle path.
+#[derive(ToSchema)]
+pub struct PathStep {
+    pub left: Option<String>,
+    pub right: Option<String>,
+}
+
+/// What the hash of a transaction's leaf covers.
+#[derive(ToSchema)]
+pub struct LeafComponents {
+    pub write_set_digest: String,
+    pub commit_evidence: String,
+    pub claims_digest: Option<String>,
 }
 
 /// One page of a key listing.
@@ -117,15 +234,20 @@ pub struct Listed {
     pub token: Option<String>,
 }
 
-/// A page of keys as a node sends it, in base64.
-#[derive(Deserialize)]
-pub struct RawListed {
-    entries: Vec<RawEntry>,
-    next: Option<String>,
+/// A page of a map.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Entries {
+    pub entries: Vec<Entry>,
+    /// As `from`, it gives the next page.
+    #[schema(required)]
+    pub next: Option<String>,
+    /// Only of a parallel chain.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub height: Option<u64>,
 }
 
-impl RawListed {
-    /// Decodes the answer to `path`.
+impl Entries {
+    /// Decodes the answer to `path`, which is in base64.
     pub fn decode(self, path: &str) -> Result<Listed, ApiError> {
         let bytes = |text: &str| {
             STANDARD
@@ -142,8 +264,15 @@ impl RawListed {
     }
 }
 
-#[derive(Deserialize)]
-struct RawEntry {
-    key: String,
-    value: Option<String>,
+/// A key with its value.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Entry {
+    pub key: String,
+    #[schema(required)]
+    pub value: Option<String>,
+    /// Bytes of the whole value, if the request has `value_bytes`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub size: Option<usize>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unreadable: bool,
 }

@@ -84,8 +84,7 @@ impl KvApi {
 
     /// The last committed transaction that this node knows.
     pub async fn commit(&self) -> Result<String, ApiError> {
-        let value: Value = self.get("/node/commit").await?;
-        Ok(value["transaction_id"].as_str().unwrap_or_default().to_owned())
+        Ok(self.get::<crate::answers::kv::Commit>("/node/commit").await?.transaction_id)
     }
 
     /// This node's state in the service.

@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::answers::kv::{Listed, RawListed, Written};
+use crate::answers::kv::{Entries, Listed, MapInfo, Maps, ProvedValue, TransactionStatus, Written};
 use crate::http::RawResponse;
 use crate::{Api, ApiError};
 
@@ -235,9 +235,6 @@ impl KvApi {
     }
 
     /// Reads one page of keys and values, in key order.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn list(
         &self,
         map: &str,
@@ -260,22 +257,16 @@ impl KvApi {
             bound("from", from),
             bound("to", to),
         );
-        self.get::<RawListed>(&path).await?.decode(&path)
+        self.get::<Entries>(&path).await?.decode(&path)
     }
 
     /// Writes and reads several keys atomically.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     pub async fn batch(&self, ops: &Value) -> Result<Written, ApiError> {
         self.batch_with(ops, &WriteOptions::default()).await
     }
 
     /// Like [`Self::batch`], with options. A [`RawValue`](serde_json::value::RawValue) is sent exactly as
     /// written.
-    ///
-    /// # Errors
-    /// [`ApiError`].
     ///
     /// # Panics
     /// If `ops` has no form in JSON.
@@ -288,38 +279,29 @@ impl KvApi {
         self.write(Method::POST, "/app/batch?", format!(r#"{{"ops":{ops}}}"#).into(), options).await
     }
 
-    /// A value in base64 (`value`) with its `proof`.
-    ///
-    /// # Errors
-    /// [`ApiError`].
+    /// A value with its proof.
     pub async fn prove(
         &self,
         map: &str,
         key: &str,
         consistency: Option<Consistency>,
-    ) -> Result<Value, ApiError> {
+    ) -> Result<ProvedValue, ApiError> {
         self.get(format!("{}prove=true{}", place(map, key), level(consistency))).await
     }
 
     /// All maps that have keys.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn maps(&self) -> Result<Vec<Value>, ApiError> {
+    pub async fn maps(&self) -> Result<Vec<MapInfo>, ApiError> {
         let (mut maps, mut from) = (Vec::new(), String::new());
         loop {
-            let page: Value = self.get(format!("/app/maps?from={}", escape(&from))).await?;
-            maps.extend(page["maps"].as_array().into_iter().flatten().cloned());
-            let Some(next) = page["next"].as_str() else { return Ok(maps) };
-            next.clone_into(&mut from);
+            let page: Maps = self.get(format!("/app/maps?from={}", escape(&from))).await?;
+            maps.extend(page.maps);
+            let Some(next) = page.next else { return Ok(maps) };
+            from = next;
         }
     }
 
     /// Status of a transaction.
-    ///
-    /// # Errors
-    /// [`ApiError`].
-    pub async fn tx(&self, id: &str) -> Result<Written, ApiError> {
+    pub async fn tx(&self, id: &str) -> Result<TransactionStatus, ApiError> {
         self.get(format!("/node/tx?transaction_id={}", escape(id))).await
     }
 }

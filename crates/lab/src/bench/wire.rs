@@ -11,6 +11,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use futures::{SinkExt as _, StreamExt as _};
 use h2::client::SendRequest;
 use http::{HeaderMap, Request};
+use quorate_client::answers::kv::StreamError;
 use serde::Deserialize;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -239,14 +240,13 @@ struct Answered<'a> {
     id: u64,
     #[serde(borrow)]
     status: Option<&'a str>,
-    error: Option<serde_json::Value>,
+    error: Option<StreamError>,
 }
 
 impl Answered<'_> {
     fn failure(&self) -> Option<WireError> {
         if let Some(error) = &self.error {
-            let status = error["status"].as_u64().and_then(|status| u16::try_from(status).ok());
-            let (status, said) = (status.unwrap_or_default(), error["message"].to_string());
+            let (status, said) = (error.status, format!("{:?}", error.body.message));
             return Some(WireError::Refused { status, said });
         }
         let open = self.status.filter(|status| *status != "Committed")?;

@@ -39,6 +39,12 @@ impl fmt::Display for Position {
     }
 }
 
+impl serde::Serialize for Position {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
 /// What a caller asks for besides its operations. `None` stands for the default of the group's kind.
 #[derive(Clone, Debug, Default)]
 pub struct Terms {

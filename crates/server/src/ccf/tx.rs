@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Json;
 use axum::extract::RawQuery;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::IntoResponse as _;
 use quorate_client::answers::error::Cause;
+use quorate_client::answers::kv::{Commit, TransactionStatus};
 use quorate_ledger::ids::TrxId;
 use quorate_node::groups::cft::Ledger;
 use quorate_node::kv::{self, Code, Local, Position, TxStatus, Wait};
@@ -14,11 +16,10 @@ use quorate_node::node::Hosted;
 use quorate_node::stream::index::first_after;
 use quorate_replica::cft::api::{TxId, View};
 use quorate_replica::kv::Error;
-use serde_json::json;
 
 use crate::http::input::Params;
 use crate::kv::terms::wait_of;
-use crate::kv::{CftTarget, Refusal, Served, Store, TRANSACTION, json as to_json, tx_header};
+use crate::kv::{CftTarget, Refusal, Served, Store, TRANSACTION, tx_header};
 
 /// When a client should ask again for a receipt that does not exist yet.
 const RETRY: Duration = Duration::from_secs(1);
@@ -41,12 +42,16 @@ fn history(params: &Params) -> Result<Option<View>, Refusal> {
 }
 
 /// `GET /node/commit`, `GET /app/commit`
-pub async fn commit(store: Store, params: Params) -> Served {
+pub async fn commit(store: Store, params: Params) -> Result<Json<Commit>, Refusal> {
     let service = match &store.group {
         Hosted::Service(service) => service,
         Hosted::Group(group) => {
             let head = group.read(|ledger| ledger.head()).await?;
-            return Ok(to_json(&json!({ "transaction_id": head.to_string(), "block": head })));
+            return Ok(Json(Commit {
+                transaction_id: head.to_string(),
+                block: Some(head.0),
+                view_history: None,
+            }));
         }
     };
     let history_since = history(&params)?;
@@ -58,12 +63,8 @@ pub async fn commit(store: Store, params: Params) -> Served {
         Code::ResourceNotFound => Refusal::parameter(error.message).status(StatusCode::NOT_FOUND),
         _ => error.into(),
     })?;
-    let mut shown = json!({ "transaction_id": tx.to_string() });
-    if let Some(history) = history {
-        let list: Vec<String> = history.iter().map(TxId::to_string).collect();
-        shown["view_history"] = json!(list);
-    }
-    Ok(to_json(&shown))
+    let view_history = history.map(|history| history.iter().map(TxId::to_string).collect());
+    Ok(Json(Commit { transaction_id: tx.to_string(), block: None, view_history }))
 }
 
 fn transaction(params: &Params) -> Result<TxId, Refusal> {
@@ -77,7 +78,11 @@ fn transaction(params: &Params) -> Result<TxId, Refusal> {
 }
 
 /// `GET /node/tx`, `GET /app/tx`
-pub async fn status(store: Store, params: Params, RawQuery(query): RawQuery) -> Served {
+pub async fn status(
+    store: Store,
+    params: Params,
+    RawQuery(query): RawQuery,
+) -> Result<Json<TransactionStatus>, Refusal> {
     let wait = wait_of(query.as_deref().unwrap_or_default())?;
     let write = if store.has_blocks() {
         let id = params.get("transaction_id").and_then(TrxId::from_canonical);
@@ -88,7 +93,7 @@ pub async fn status(store: Store, params: Params, RawQuery(query): RawQuery) -> 
     } else {
         transaction(&params)?.into()
     };
-    Ok(to_json(&store.status(write, wait).await?))
+    Ok(Json(store.status(write, wait).await?))
 }
 
 /// The error for a missing receipt. A receipt never changes, but a missing one may exist later, so
@@ -139,7 +144,7 @@ async fn serve_receipt(
         if matches!(found.status, TxStatus::Pending | TxStatus::Unknown) {
             let headers =
                 [(header::RETRY_AFTER, RETRY.as_secs().into()), (TRANSACTION, tx_header(tx))];
-            return Ok((StatusCode::ACCEPTED, headers, to_json(&found)).into_response());
+            return Ok((StatusCode::ACCEPTED, headers, Json(found)).into_response());
         }
     }
     match service.read(move |ledger| read(ledger, tx)).await {

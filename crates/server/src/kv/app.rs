@@ -3,19 +3,21 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use axum::Json;
 use axum::extract::{ConnectInfo, RawPathParams, Request, State};
 use axum::http::request::Parts;
-use axum::response::Response;
+use axum::http::{HeaderName, HeaderValue};
+use axum::response::IntoResponse as _;
+use quorate_client::answers::kv::{Entries, Entry, Maps};
 use quorate_node::config::text;
 use quorate_node::groups::cft::unexpected;
 use quorate_node::kv::{Consistency, Content, Found, Op, Position, Wait, only_gets};
 use quorate_replica::cft::read_state;
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde::Deserialize;
 
 use super::key::{redirection, written};
 use super::names::{bound, bytes_of, end_of, map_of, next};
-use super::ops::{Encoding, Operation, Shown, json_of, operations};
+use super::ops::{Encoding, Operation, json_of, operations, results};
 use super::terms::terms_of;
 use super::{Refusal, Served, Store, TRANSACTION, refusal_of, tx_header};
 use crate::http::download;
@@ -23,18 +25,18 @@ use crate::http::input::{self, Params};
 use crate::limits::{MAX_BATCH_BODY, MAX_RANGE_ENTRIES};
 use crate::{ApiError, Context};
 
-/// An answer in JSON that is based on this position.
-pub fn answer(value: &impl Serialize, tx: Position) -> Response {
-    let mut response = super::json(value);
-    response.headers_mut().insert(TRANSACTION, tx_header(tx));
-    response
+/// An answer in JSON, and the header with the position on which it is based.
+type At<T> = ([(HeaderName, HeaderValue); 1], Json<T>);
+
+pub fn answer<T>(body: T, at: Position) -> At<T> {
+    ([(TRANSACTION, tx_header(at))], Json(body))
 }
 
 /// `GET /app/maps`
-pub async fn maps(store: Store, params: Params) -> Served {
+pub async fn maps(store: Store, params: Params) -> Result<At<Maps>, Refusal> {
     let (from, limit) = (params.get("from").unwrap_or_default(), limit_of(&params)?);
     let (maps, at) = store.maps(from, limit as usize).await?;
-    Ok(answer(&maps, at))
+    Ok(answer(maps, at))
 }
 
 /// `GET /app/kv?map=`, and with `&key=` that of a key.
@@ -50,23 +52,33 @@ pub async fn named(
     }
     let (parts, _) = request.into_parts();
     let map = map_of(parts.uri.query().unwrap_or_default())?;
-    list(&store, &map, &params, &parts).await
+    Ok(list(&store, &map, &params, &parts).await?.into_response())
 }
 
 /// `GET /app/kv/{map}`
-pub async fn range(store: Store, path: RawPathParams, params: Params, parts: Parts) -> Served {
+pub async fn range(
+    store: Store,
+    path: RawPathParams,
+    params: Params,
+    parts: Parts,
+) -> Result<At<Entries>, Refusal> {
     let map = path.iter().find(|(name, _)| *name == "map").map_or("", |(_, map)| map);
     list(&store, map, &params, &parts).await
 }
 
-async fn list(store: &Store, map: &str, params: &Params, parts: &Parts) -> Served {
+async fn list(
+    store: &Store,
+    map: &str,
+    params: &Params,
+    parts: &Parts,
+) -> Result<At<Entries>, Refusal> {
     let query = parts.uri.query().unwrap_or_default();
     if params.get("prove").is_some_and(|prove| prove != "false") {
         return Err(Refusal::parameter("a list has no proof: prove=true needs one key"));
     }
     let (op, form) = range_of(map, params, query)?;
     let found = store.call(terms_of(store, parts)?.read(vec![op])).await?;
-    Ok(answer(&page(&found.results, form)?, found.at))
+    Ok(answer(page(&found.results, form)?, found.at))
 }
 
 /// Lists a map of any state, with the parameters and the answer of `GET /app/kv?map=`.
@@ -78,7 +90,7 @@ pub fn list_state(
     map: &str,
     params: &Params,
     query: &str,
-) -> Result<Value, ApiError> {
+) -> Result<Entries, ApiError> {
     let listed = range_of(map, params, query).and_then(|(op, form)| {
         let results: Vec<Found> = read_state(state, &[op])?.into_iter().map(Found::from).collect();
         page(&results, form)
@@ -95,19 +107,20 @@ struct Form {
 }
 
 impl Form {
-    fn entry(self, key: &[u8], content: &Content) -> Result<Value, Refusal> {
+    fn entry(self, key: &[u8], content: &Content) -> Result<Entry, Refusal> {
         let key = self.encoding.write(key)?;
         let Content::Plain(value) = content else {
-            return Ok(json!({ "key": key, "value": null, "unreadable": true }));
+            return Ok(Entry { key, value: None, size: None, unreadable: true });
         };
-        let Some(most) = self.value_bytes else {
-            return Ok(json!({ "key": key, "value": self.encoding.write(value)? }));
-        };
-        let mut end = most.min(value.len());
-        if let (Encoding::Utf8, Ok(text)) = (self.encoding, str::from_utf8(value)) {
-            end = (0..=end).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0);
+        let mut end = value.len();
+        if let Some(most) = self.value_bytes.filter(|most| *most < end) {
+            end = most;
+            if let (Encoding::Utf8, Ok(text)) = (self.encoding, str::from_utf8(value)) {
+                end = (0..=end).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0);
+            }
         }
-        Ok(json!({ "key": key, "value": self.encoding.write(&value[..end])?, "size": value.len() }))
+        let size = self.value_bytes.map(|_| value.len());
+        Ok(Entry { key, value: Some(self.encoding.write(&value[..end])?), size, unreadable: false })
     }
 }
 
@@ -136,12 +149,11 @@ fn range_of(map: &str, params: &Params, query: &str) -> Result<(Op, Form), Refus
 }
 
 /// The result of a range as `entries` and `next`.
-fn page(results: &[Found], form: Form) -> Result<Value, Refusal> {
+fn page(results: &[Found], form: Form) -> Result<Entries, Refusal> {
     let [Found::Range(entries, more)] = results else { return Err(unexpected(&results).into()) };
     let next = entries.last().filter(|_| *more).and_then(|(key, _)| next(key));
-    let shown: Result<Vec<Value>, Refusal> =
-        entries.iter().map(|(key, content)| form.entry(key, content)).collect();
-    Ok(json!({ "entries": shown?, "next": next }))
+    let entries = entries.iter().map(|(key, content)| form.entry(key, content));
+    Ok(Entries { entries: entries.collect::<Result<_, _>>()?, next, height: None })
 }
 
 /// The body of `POST /app/batch`.
@@ -171,7 +183,7 @@ pub async fn batch(State(ctx): State<Context>, store: Store, request: Request) -
     if is_local && !store.has_blocks() {
         answer.status = Some(store.status(answer.at, Wait::Response).await?.status);
     }
-    let shown = json!(Shown::all(&answer, encoding, writes)?).to_string();
+    let shown = serde_json::to_string(&results(&answer, encoding, writes)?).expect("they are JSON");
     if !writes && download::lacks_room(ctx.connections.budget(), shown.len()) {
         return Err(refusal_of(ApiError::overloaded()));
     }

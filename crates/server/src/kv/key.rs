@@ -15,6 +15,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use percent_encoding::percent_decode_str;
+use quorate_client::answers::kv::ProvedValue;
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::state;
 use quorate_node::kv::{Answer, Content, Op, Proved, TxStatus};
@@ -152,7 +153,8 @@ pub fn redirection(context: &Context, store: &Store, parts: &Parts) -> Option<Re
     Some((StatusCode::TEMPORARY_REDIRECT, [(header::LOCATION, location)]).into_response())
 }
 
-/// The response to a write. `results` is the JSON of a batch's results.
+/// The response to a write. `results` is the JSON of a batch's results. Clients read it as
+/// [`Written`](quorate_client::answers::kv::Written).
 pub fn written(answer: &Answer, results: Option<&str>) -> Response {
     let Answer { at, undecided, status, block, replayed, .. } = *answer;
     let mut body = String::with_capacity(112);
@@ -182,11 +184,10 @@ async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
         None | Some("false") => {}
         Some("true") => {
             let Proved { at, value, proof } = Box::pin(store.prove(map, key, terms)).await?;
-            let mut shown = json!({ "proof": proof, "value": ops::base64(&value) });
-            if value == Content::Unreadable {
-                shown["unreadable"] = true.into();
-            }
-            return Ok(app::answer(&shown, at));
+            let unreadable = value == Content::Unreadable;
+            let proved =
+                ProvedValue { value: ops::base64(&value), unreadable, proof: json!(proof) };
+            return Ok(app::answer(proved, at).into_response());
         }
         Some(_) => return Err(Refusal::parameter("prove must be `true` or `false`")),
     }
@@ -206,7 +207,25 @@ async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
 
 #[cfg(test)]
 mod tests {
-    use super::{place, place_in_query};
+    use quorate_client::answers::kv::Written;
+    use quorate_ledger::ids::BlockId;
+    use quorate_node::kv::Position;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_answer_to_a_write_has_its_type() {
+        let (at, block) = (Position::Block(BlockId(7)), Some(BlockId(7)));
+        let answer =
+            Answer { at, undecided: false, status: None, block, results: vec![], replayed: false };
+        let body = body_of(written(&answer, Some("[{}]")).into_body()).await.expect("a body");
+        let Written { transaction_id, status, block, results, .. } =
+            serde_json::from_slice(&body).expect("its type");
+        assert_eq!(
+            (&*transaction_id, status, block, results.len()),
+            ("7", TxStatus::Committed, Some(7), 1)
+        );
+    }
 
     #[test]
     fn paths_of_keys_are_told_from_others() {

@@ -5,16 +5,18 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_client::answers::kv::{OperationResult, given};
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_node::groups::cft::unexpected;
 use quorate_node::kv::{Answer, Content, Found, Op};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use utoipa::ToSchema;
 
 use super::Refusal;
-use super::terms::{Condition, condition, given, write_op};
+use super::terms::{Condition, condition, write_op};
 
-/// How JSON has keys and values.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]
+/// How JSON holds keys and values.
+#[derive(Clone, Copy, Default, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Encoding {
     /// As text.
@@ -66,7 +68,7 @@ impl Encoding {
 #[serde(transparent)]
 pub struct Text<'a>(#[serde(borrow)] pub Cow<'a, str>);
 
-#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 enum Name {
     Put,
@@ -75,19 +77,26 @@ enum Name {
     Get,
 }
 
-/// One operation in its JSON form.
-#[derive(Deserialize)]
+/// One operation of a batch.
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Operation<'a> {
+    #[schema(inline)]
     op: Name,
     #[serde(borrow)]
+    #[schema(value_type = String)]
     map: Text<'a>,
     #[serde(borrow)]
+    #[schema(value_type = String)]
     key: Text<'a>,
     #[serde(borrow, default)]
+    #[schema(value_type = Option<String>)]
     value: Option<Text<'a>>,
+    /// The value that the key must have; null: none. Leave it out for a put or delete without a condition.
     #[serde(borrow, default, deserialize_with = "given")]
+    #[schema(value_type = Option<String>)]
     expected: Condition<Text<'a>>,
+    /// The key must have no value.
     absent: Option<bool>,
 }
 
@@ -144,44 +153,32 @@ pub fn base64(content: &Content) -> Option<String> {
     if let Content::Plain(value) = content { Some(STANDARD.encode(value)) } else { None }
 }
 
-/// The result of an operation: `{}`, or `{"value": ...}` for a read. `null` means that the key does
-/// not exist, unless the result is `unreadable`.
-#[derive(Default, Serialize)]
-pub struct Shown {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<Option<String>>,
-    /// Stands for `value` if that is no text, and the answer must tell the outcome of a write.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value_base64: Option<String>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    unreadable: bool,
-}
-
-impl Shown {
-    /// Converts the results of a call. `writes` tells whether its operations write.
-    ///
-    /// # Errors
-    /// If the call only reads, and a value cannot be shown in this encoding.
-    pub fn all(answer: &Answer, encoding: Encoding, writes: bool) -> Result<Vec<Self>, Refusal> {
-        let shown = answer.results.iter().map(|result| Self::of(result, encoding, writes));
-        shown.collect::<Result<_, _>>().map_err(|refusal| refusal.seen(answer.at))
-    }
-
-    fn of(result: &Found, encoding: Encoding, writes: bool) -> Result<Self, Refusal> {
-        let null = Self { value: Some(None), ..Self::default() };
-        Ok(match result {
+/// The results of a call. `writes` tells whether its operations write.
+///
+/// # Errors
+/// If the call only reads, and a value cannot be shown in this encoding.
+pub fn results(
+    answer: &Answer,
+    encoding: Encoding,
+    writes: bool,
+) -> Result<Vec<OperationResult>, Refusal> {
+    let shown = answer.results.iter().map(|found| {
+        let mut result = OperationResult::default();
+        match found {
             Found::Value(Content::Plain(value)) => match encoding.write(value) {
-                Err(_) if writes => {
-                    Self { value_base64: Some(STANDARD.encode(value)), ..Self::default() }
-                }
-                text => Self { value: Some(Some(text?)), ..null },
+                // The answer must tell the outcome of a write.
+                Err(_) if writes => result.value_base64 = Some(STANDARD.encode(value)),
+                text => result.value = Some(Some(text?)),
             },
-            Found::Value(Content::Absent) => null,
-            Found::Value(Content::Unreadable) => Self { unreadable: true, ..null },
-            Found::Done => Self::default(),
-            Found::Range(..) => return Err(unexpected(result).into()),
-        })
-    }
+            Found::Value(other) => {
+                (result.value, result.unreadable) = (Some(None), *other == Content::Unreadable)
+            }
+            Found::Done => {}
+            Found::Range(..) => return Err(Refusal::from(unexpected(found))),
+        }
+        Ok(result)
+    });
+    shown.collect::<Result<_, _>>().map_err(|refusal| refusal.seen(answer.at))
 }
 
 #[cfg(test)]

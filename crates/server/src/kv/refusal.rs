@@ -3,6 +3,7 @@
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use quorate_client::answers::error::{Cause, ErrorBody, NestedError};
+use quorate_client::answers::kv::{StreamError, StreamRefusal};
 use quorate_ledger::ids::BlockId;
 use quorate_node::groups::AskError;
 use quorate_node::kv::{Code, Content, Error, Position};
@@ -74,7 +75,7 @@ impl Refusal {
     }
 
     /// The same error with details.
-    pub fn details(self, details: Value) -> Self {
+    fn details(self, details: Value) -> Self {
         Self { details: Some(details), ..self }
     }
 
@@ -83,10 +84,15 @@ impl Refusal {
         Self { tx: Some(tx.into()), ..self }
     }
 
-    /// The error as clients read it.
-    pub fn body(&self) -> ErrorBody {
-        let Self { code, message, hint, cause, details, .. } = self.clone();
+    fn into_body(self) -> ErrorBody {
+        let Self { code, message, hint, cause, details, .. } = self;
         ErrorBody { code: code.into(), message, hint: hint.into(), cause, trx_id: None, details }
+    }
+
+    /// The same error as a line of a stream.
+    pub fn into_line(self, id: Option<u64>) -> StreamRefusal {
+        let (transaction_id, status) = (self.tx.map(|tx| tx.to_string()), self.status.as_u16());
+        StreamRefusal { id, transaction_id, error: StreamError { status, body: self.into_body() } }
     }
 
     /// The same error in the form of the paths outside this API.
@@ -102,16 +108,6 @@ impl Refusal {
     /// The same error, because this node's ledger begins with block or entry `first`.
     pub fn pruned(self, first: u64) -> Self {
         self.cause(Cause::Pruned).details(json!({ "first": first }))
-    }
-
-    /// The HTTP status.
-    pub const fn http_status(&self) -> StatusCode {
-        self.status
-    }
-
-    /// The transaction on which the error is based, if there is one.
-    pub const fn tx(&self) -> Option<Position> {
-        self.tx
     }
 
     /// The same error, marked as not to be cached, because it may soon be outdated.
@@ -307,18 +303,19 @@ pub fn refusal_of(error: ApiError) -> Refusal {
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
-        let body = axum::Json(NestedError { error: self.body() });
-        let mut response = (self.status, body).into_response();
+        let Self { status, code, tx, no_cache, .. } = self;
+        let mut response =
+            (status, axum::Json(NestedError { error: self.into_body() })).into_response();
         let headers = response.headers_mut();
-        if self.status == StatusCode::SERVICE_UNAVAILABLE
-            || self.code == Code::TransactionPendingOrUnknown.name()
+        if status == StatusCode::SERVICE_UNAVAILABLE
+            || code == Code::TransactionPendingOrUnknown.name()
         {
             headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
         }
-        if self.no_cache {
+        if no_cache {
             headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
         }
-        if let Some(tx) = self.tx {
+        if let Some(tx) = tx {
             headers.insert(TRANSACTION, tx_header(tx));
         }
         challenge(response)

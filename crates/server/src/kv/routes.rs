@@ -4,10 +4,16 @@ use std::net::SocketAddr;
 
 use axum::extract::{ConnectInfo, Request, State};
 use axum::response::Response;
+use quorate_client::answers::kv::{
+    Entries, ProvedValue, ServiceReceipt, TransactionStatus, Written,
+};
 
+use super::ops::{Encoding, Operation};
+use super::terms::{Level, WaitMode};
 use super::{Policy, Term, app, history, key, stream};
 use crate::Context;
 use crate::ccf::{files, members, state, tx};
+use crate::http::openapi::answers::schema;
 use crate::http::openapi::bodies::named;
 use crate::routes::Kind::{Boolean, Integer, Key, ListOf, Text, Texts, Word};
 use crate::routes::{Endpoint, Field, Manner, Tag, endpoint, may, must};
@@ -23,10 +29,10 @@ async fn key(
     key::serve(&context, peer, request).await
 }
 
-const WAIT: Field = may("wait", Word(|_| named("Wait")));
+const WAIT: Field = may("wait", Word(schema::<WaitMode>));
 const TIMEOUT: Field = may("timeout_ms", Integer);
-const CONSISTENCY: Field = may("consistency", Word(|_| named("Consistency")));
-pub const ENCODING: Field = may("encoding", Word(|_| named("Encoding")));
+const CONSISTENCY: Field = may("consistency", Word(schema::<Level>));
+pub const ENCODING: Field = may("encoding", Word(schema::<Encoding>));
 const TX: &[Field] = &[must("transaction_id", Text), WAIT, TIMEOUT];
 pub(crate) const WRITE: &[Field] = &[WAIT, TIMEOUT, may("expected", Text), may("absent", Boolean)];
 const MEMBERS: &[Field] = &[may("add", Texts), may("remove", Texts)];
@@ -60,7 +66,7 @@ const NAMED_WRITE: &[Field] = &[
     may("expected", Text),
     may("absent", Boolean),
 ];
-const BATCH: &[Field] = &[must("ops", ListOf(|_| named("Operation"))), ENCODING];
+const BATCH: &[Field] = &[must("ops", ListOf(schema::<Operation<'static>>)), ENCODING];
 const NODES: &[Field] =
     &[may("host", Text), may("port", Text), may("status", Word(|_| named("NodeStatus")))];
 const SINCE: &[Field] = &[may("since", Integer)];
@@ -74,9 +80,11 @@ const OF_FILES: &[Term] = &[Term::Session, Term::Consistency, Term::Version];
 fn of_applications() -> Vec<Endpoint> {
     vec![
         endpoint!(PUT "/app/kv/{map}/{key}", Post, key, "Writes a key; the body is the value", WRITE;
-            statuses(WRITTEN).handler_obeys(Policy::WRITE.obeyed).ends_with_key()),
+            json::<TransactionStatus>().statuses(WRITTEN).handler_obeys(Policy::WRITE.obeyed)
+            .ends_with_key()),
         endpoint!(DELETE "/app/kv/{map}/{key}", Post, key, "Removes a key", WRITE;
-            statuses(WRITTEN).handler_obeys(Policy::WRITE.obeyed).ends_with_key()),
+            json::<TransactionStatus>().statuses(WRITTEN).handler_obeys(Policy::WRITE.obeyed)
+            .ends_with_key()),
         // Generated clients read one media type for each status, so they get proofs by `/app/kv`.
         endpoint!(GET "/app/kv/{map}/{key}", KvRead, key, "Reads a key", READ;
             gives(Bytes).handler_obeys(Policy::READ.obeyed).query(&[CONSISTENCY]).ends_with_key()),
@@ -84,17 +92,17 @@ fn of_applications() -> Vec<Endpoint> {
             handler_obeys(Policy::READ.obeyed)),
         endpoint!(GET "/app/kv", KvRead, app::named,
             "Reads a key, or keys in order, whatever the names", NAMED;
-            gives(Bytes).handler_obeys(Policy::READ.obeyed).refusals(&[409])
-            .note("the value, raw; without key a page of the map")),
+            gives(Bytes).json::<Entries>().json::<ProvedValue>().handler_obeys(Policy::READ.obeyed)
+            .refusals(&[409]).note("the value, raw; without key a page of the map")),
         endpoint!(PUT "/app/kv", Post, key, "Writes a key, whatever its name", NAMED_WRITE;
-            statuses(WRITTEN).handler_obeys(Policy::WRITE.obeyed)),
+            json::<TransactionStatus>().statuses(WRITTEN).handler_obeys(Policy::WRITE.obeyed)),
         endpoint!(DELETE "/app/kv", Post, key, "Removes a key, whatever its name", NAMED_WRITE;
-            statuses(WRITTEN).handler_obeys(Policy::WRITE.obeyed)),
+            json::<TransactionStatus>().statuses(WRITTEN).handler_obeys(Policy::WRITE.obeyed)),
         endpoint!(GET "/app/maps", KvRead, app::maps, "The maps that have keys",
             [may("from", Text), may("limit", Integer)]),
         endpoint!(POST "/app/batch", KvRead, app::batch,
             "Several operations, all or nothing; writes need the role post", BATCH;
-            statuses(WRITTEN).batch().query(&[WAIT, TIMEOUT, CONSISTENCY])
+            json::<Written>().statuses(WRITTEN).batch().query(&[WAIT, TIMEOUT, CONSISTENCY])
             .handler_obeys(&[Term::Session, Term::Consistency, Term::Idempotency, Term::Wait])),
         endpoint!(GET "/app/stream", KvRead, stream::open,
             "Websocket: many requests under way at once, one per line of a message; writes need the role post";
@@ -109,7 +117,8 @@ fn of_transactions() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/commit", KvStatus, tx::commit, "The last committed transaction", HISTORY),
         endpoint!(GET "/tx", KvStatus, tx::status, "Status of a transaction", TX; obeys(WAITS)),
-        endpoint!(GET "/receipt", KvRead, tx::receipt, "Receipt of a transaction", TX; obeys(WAITS)),
+        endpoint!(GET "/receipt", KvRead, tx::receipt, "Receipt of a transaction", TX;
+            json::<ServiceReceipt>().obeys(WAITS)),
         endpoint!(GET "/receipt/cose", KvRead, tx::cose_receipt, "Receipt of a transaction in COSE",
             TX; gives(Cose).obeys(WAITS)),
     ]

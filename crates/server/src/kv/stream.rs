@@ -15,18 +15,17 @@ use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::http::request::Parts;
-use quorate_ledger::ids::BlockId;
+use quorate_client::answers::kv::StreamAnswer;
 use quorate_node::kv::{
-    Answer, Call, Code, Consistency, Error, Pipeline, Position, Terms, TxStatus, only_gets,
+    Answer, Call, Code, Consistency, Error, Pipeline, Position, Terms, only_gets,
 };
 use quorate_p2p::budget::{ByteBudget, Purpose};
-use serde::{Deserialize, Serialize, Serializer};
-use serde_json::json;
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::key::redirection;
-use super::ops::{Encoding, Operation, Shown, Text, json_of, operations};
-use super::terms::{good_idempotency_key, good_timeout};
+use super::ops::{Encoding, Operation, Text, json_of, operations, results};
+use super::terms::{Level, WaitMode, good_idempotency_key, good_timeout};
 use super::{Refusal, Served, Store};
 use crate::http::access::Authorization;
 use crate::http::download;
@@ -126,23 +125,6 @@ async fn serve(context: Context, store: Store, mut pulse: KeepAlive, mut socket:
     }
 }
 
-/// When the caller of a write gets its answer.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum WaitMode {
-    Response,
-    Committed,
-}
-
-/// How recent the state must be that a read sees.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum ReadConsistency {
-    Linearizable,
-    Committed,
-    Local,
-}
-
 /// A line of a message: one transaction, or only reads.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -159,7 +141,7 @@ struct Request<'a> {
     idempotency_key: Option<Text<'a>>,
     #[serde(borrow, default)]
     session: Option<Text<'a>>,
-    consistency: Option<ReadConsistency>,
+    consistency: Option<Level>,
 }
 
 impl Request<'_> {
@@ -173,11 +155,7 @@ impl Request<'_> {
         let terms = Terms {
             waits: self.wait.map(|mode| mode == WaitMode::Committed),
             timeout_ms: self.timeout_ms.map(good_timeout).transpose()?,
-            consistency: self.consistency.map(|level| match level {
-                ReadConsistency::Linearizable => Consistency::Linearizable,
-                ReadConsistency::Committed => Consistency::Committed,
-                ReadConsistency::Local => Consistency::Local,
-            }),
+            consistency: self.consistency.map(Consistency::from),
             idempotency: key.transpose()?,
             session,
         };
@@ -189,25 +167,6 @@ impl Request<'_> {
 #[derive(Deserialize)]
 struct Id {
     id: Option<u64>,
-}
-
-/// The answer to a request.
-#[derive(Serialize)]
-struct StreamAnswer {
-    id: u64,
-    #[serde(serialize_with = "as_text")]
-    transaction_id: Position,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    status: Option<TxStatus>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    block: Option<BlockId>,
-    results: Vec<Shown>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    replayed: bool,
-}
-
-fn as_text<S: Serializer>(tx: &Position, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(tx)
 }
 
 /// Takes the requests of a stream and collects the answers.
@@ -278,7 +237,7 @@ impl Dispatcher {
         });
         match read {
             Ok((tag, call)) => self.calls.push(tag, call, now),
-            Err(refusal) => self.refuse(id, &refusal),
+            Err(refusal) => self.say(&refusal.into_line(id)),
         }
     }
 
@@ -291,21 +250,11 @@ impl Dispatcher {
                 let size = self.unsaid.len() - before;
                 if answer.status.is_none() && download::lacks_room(&self.budget, size) {
                     self.unsaid.truncate(before);
-                    self.refuse(Some(id), &super::refusal_of(ApiError::overloaded()));
+                    self.say(&super::refusal_of(ApiError::overloaded()).into_line(Some(id)));
                 }
             }
-            Err(refusal) => self.refuse(Some(id), &refusal),
+            Err(refusal) => self.say(&refusal.into_line(Some(id))),
         }
-    }
-
-    fn refuse(&mut self, id: Option<u64>, refusal: &Refusal) {
-        let mut error = json!(refusal.body());
-        error["status"] = json!(refusal.http_status().as_u16());
-        let mut answer = json!({ "id": id, "error": error });
-        if let Some(tx) = refusal.tx() {
-            answer["transaction_id"] = json!(tx.to_string());
-        }
-        self.say(&answer);
     }
 
     fn say(&mut self, answer: &impl Serialize) {
@@ -316,8 +265,19 @@ impl Dispatcher {
     }
 }
 
-fn answer_to(id: u64, encoding: Encoding, answer: &Answer) -> Result<StreamAnswer, Refusal> {
+fn answer_to(
+    id: u64,
+    encoding: Encoding,
+    answer: &Answer,
+) -> Result<StreamAnswer<Position>, Refusal> {
     let Answer { at, status, block, replayed, .. } = *answer;
-    let results = Shown::all(answer, encoding, status.is_some())?;
-    Ok(StreamAnswer { id, transaction_id: at, status, block, results, replayed })
+    let results = results(answer, encoding, status.is_some())?;
+    Ok(StreamAnswer {
+        id,
+        transaction_id: at,
+        status,
+        block: block.map(|id| id.0),
+        results,
+        replayed,
+    })
 }

@@ -12,9 +12,46 @@ use quorate_ledger::state::Value;
 use quorate_node::kv::{Code, Consistency, IdempotencyKey, Op, Terms, Wait};
 use quorate_node::limits::MAX_IDEMPOTENCY_KEY;
 use quorate_replica::cft::limits::MAX_WAIT_MS;
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
+use serde::de::value::{Error, StrDeserializer};
+use utoipa::ToSchema;
 
 use super::{IDEMPOTENCY, Refusal, SESSION, Store};
+
+/// When the node answers.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+#[schema(as = Wait)]
+pub enum WaitMode {
+    Response,
+    Committed,
+}
+
+/// How recent a read must be.
+#[derive(Clone, Copy, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+#[schema(as = Consistency)]
+pub enum Level {
+    Linearizable,
+    Committed,
+    Local,
+}
+
+impl From<Level> for Consistency {
+    fn from(level: Level) -> Self {
+        match level {
+            Level::Linearizable => Self::Linearizable,
+            Level::Committed => Self::Committed,
+            Level::Local => Self::Local,
+        }
+    }
+}
+
+/// The variant that a word of a query names, if the query has the word. `wrong` is the message for other words.
+fn word<'a, T: Deserialize<'a>>(text: Option<&str>, wrong: &str) -> Result<Option<T>, Refusal> {
+    let variant = text.map(|text| T::deserialize(StrDeserializer::<Error>::new(text)));
+    variant.transpose().map_err(|_| Refusal::parameter(wrong))
+}
 
 /// The terms in the query and the headers of a request.
 ///
@@ -35,25 +72,20 @@ pub fn terms_of(store: &Store, parts: &Parts) -> Result<Terms, Refusal> {
 }
 
 fn of_query(query: &str) -> Result<Terms, Refusal> {
-    let waits = match parameter(query, "wait")? {
-        None | Some("") => None,
-        Some("committed") => Some(true),
-        Some("response") => Some(false),
-        Some(_) => return Err(Refusal::parameter("wait must be `committed` or `response`")),
-    };
+    let wait = parameter(query, "wait")?.filter(|text| !text.is_empty());
+    let wait: Option<WaitMode> = word(wait, "wait must be `committed` or `response`")?;
     let timeout_ms = parameter(query, "timeout_ms")?;
-    let timeout_ms = timeout_ms.map(|text| good_timeout(text.parse().unwrap_or(u64::MAX)));
-    let consistency = match parameter(query, "consistency")? {
-        None => None,
-        Some("linearizable") => Some(Consistency::Linearizable),
-        Some("committed") => Some(Consistency::Committed),
-        Some("local") => Some(Consistency::Local),
-        Some(_) => {
-            let message = "consistency must be `linearizable`, `committed` or `local`";
-            return Err(Refusal::parameter(message));
-        }
-    };
-    Ok(Terms { waits, timeout_ms: timeout_ms.transpose()?, consistency, ..Terms::default() })
+    let level = parameter(query, "consistency")?;
+    let level: Option<Level> =
+        word(level, "consistency must be `linearizable`, `committed` or `local`")?;
+    Ok(Terms {
+        waits: wait.map(|mode| mode == WaitMode::Committed),
+        timeout_ms: timeout_ms
+            .map(|text| good_timeout(text.parse().unwrap_or(u64::MAX)))
+            .transpose()?,
+        consistency: level.map(Consistency::from),
+        ..Terms::default()
+    })
 }
 
 /// The names and values of a query, as they are written.
@@ -127,16 +159,6 @@ pub fn good_idempotency_key(bytes: &[u8]) -> Result<IdempotencyKey, Refusal> {
 
 /// What a key must have before a write: a value, or `Some(None)` for none. `None` is no condition.
 pub type Condition<T = Value> = Option<Option<T>>;
-
-/// Reads a field of JSON for which `null` means something else than its absence.
-///
-/// # Errors
-/// If the value has another type.
-pub fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
-    field: D,
-) -> Result<Condition<T>, D::Error> {
-    Option::deserialize(field).map(Some)
-}
 
 /// The condition that `expected` and `absent` state together.
 ///

@@ -8,6 +8,7 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use axum::{Extension, Json};
 use quorate_client::answers::error::Cause;
+use quorate_client::answers::kv::Entries;
 use quorate_client::answers::own::{
     AssetMovement, Balance, ChainBlock, ChainChange, ChainCommit, ChainDetails, ChainOutcome,
     ChainProgress, ChainProposal, ChainTrx, ChainTrxResult, ChainValue, FinalHeight, NextHeight,
@@ -542,16 +543,15 @@ pub async fn keys(
     Path((gid, title)): Path<(String, String)>,
     RawQuery(query): RawQuery,
     params: Params,
-) -> HandlerResult {
+) -> Result<Json<Entries>, ApiError> {
     let (group, title) = (ctx.hosted(&gid)?, title_of(&title)?);
     let map = params.get("map").filter(|map| !map.is_empty());
     let map = map.ok_or_else(|| ApiError::invalid("map is a required field"))?;
     let (state, height) = follower(&ctx, &group, &title)?
         .read(|ledger| Ok((ledger.state().cloned().unwrap_or_default(), ledger.height())))
         .await?;
-    let mut page = crate::kv::list_state(&state, map, &params, &query.unwrap_or_default())?;
-    page["height"] = height.into();
-    Ok(Json(page))
+    let page = crate::kv::list_state(&state, map, &params, &query.unwrap_or_default())?;
+    Ok(Json(Entries { height: Some(height), ..page }))
 }
 
 /// `GET /api/v1/group/:gid/parallel/:title/stream`

@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use quorate_cli::cluster::{CftGroup, Cluster, NodeProcess};
 use quorate_cli::error::{CliError, Result};
+use quorate_client::answers::kv::StreamAnswer;
 use quorate_client::calls::kv::{Consistency, escape};
 use serde_json::json;
 
@@ -113,8 +114,8 @@ impl Quorate {
         if wire != Transport::Stream {
             return Some(answer.to_owned());
         }
-        let answer: serde_json::Value = serde_json::from_slice(answer).ok()?;
-        BASE64.decode(answer["results"][0]["value"].as_str()?).ok()
+        let answer: StreamAnswer = serde_json::from_slice(answer).ok()?;
+        BASE64.decode(answer.results.into_iter().next()?.value??).ok()
     }
 
     /// The group's id.

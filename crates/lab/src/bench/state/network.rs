@@ -10,6 +10,7 @@ use quorate_cli::cluster::{Cluster, Group, NodeProcess};
 use quorate_cli::commands::{seed, verify};
 use quorate_cli::error::{CliError, Result};
 use quorate_client::Api;
+use quorate_client::answers::kv::ProvedValue;
 use quorate_client::calls::quorum::ChangeOptions;
 use quorate_ledger::proofs::{Content, ValueFile};
 use serde_json::Value;
@@ -231,7 +232,7 @@ impl Network {
             answer = channel.call(&request).await.map_err(failed)?;
             times.push(began.elapsed());
         }
-        let file = serde_json::from_slice::<Value>(&answer).map_err(failed)?["proof"].take();
+        let file = serde_json::from_slice::<ProvedValue>(&answer).map_err(failed)?.proof;
         let trust = seed::trust(&self.group.seed)?;
         if verify::typed::<ValueFile>(file.clone())?.check(&trust)?.content == Content::Absent {
             return Err(CliError::failed("a key that the benchmark has written has no value"));
