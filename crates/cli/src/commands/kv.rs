@@ -124,7 +124,7 @@ async fn batch(service: &KvApi, ops: String, flags: &WriteFlags) -> Result<Repor
             .hint(r#"for example: '[{"op": "put", "map": "m", "key": "k", "value": "v"}]'"#)
     })?;
     let (options, once) = options(flags, Condition::None)?;
-    report(service.batch_with(&ops, &options).await, &once, flags)
+    report(service.batch(&ops, &options).await, &once, flags)
 }
 
 async fn maps(service: &KvApi, system: bool) -> Result<Report> {

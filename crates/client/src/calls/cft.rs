@@ -8,6 +8,7 @@ use crate::answers::Received;
 use crate::answers::cft::{
     CftNetwork, CftNode, ChangePlan, LatestChange, Members, NodeState, RemovableNodes,
 };
+use crate::answers::kv::Commit;
 use crate::{ApiError, KvApi};
 
 impl KvApi {
@@ -84,7 +85,7 @@ impl KvApi {
 
     /// The last committed transaction that this node knows.
     pub async fn commit(&self) -> Result<String, ApiError> {
-        Ok(self.get::<crate::answers::kv::Commit>("/node/commit").await?.transaction_id)
+        Ok(self.get::<Commit>("/node/commit").await?.transaction_id)
     }
 
     /// This node's state in the service.

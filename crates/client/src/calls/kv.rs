@@ -7,9 +7,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::Method;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use utoipa::ToSchema;
 
 use crate::answers::kv::{Entries, Listed, MapInfo, Maps, ProvedValue, TransactionStatus, Written};
 use crate::http::RawResponse;
@@ -50,8 +51,9 @@ pub const COMMIT_LIMIT: Duration = Duration::from_secs(10);
 /// and a map and a key can take 3.5 KiB of it.
 const EXPECTED_IN_URL: usize = 2048;
 
-/// The consistency level of a read.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// How recent a read must be.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
 pub enum Consistency {
     /// Sees every write that was committed before it. In a poa or bft group it takes a block.
     Linearizable,
@@ -260,17 +262,12 @@ impl KvApi {
         self.get::<Entries>(&path).await?.decode(&path)
     }
 
-    /// Writes and reads several keys atomically.
-    pub async fn batch(&self, ops: &Value) -> Result<Written, ApiError> {
-        self.batch_with(ops, &WriteOptions::default()).await
-    }
-
-    /// Like [`Self::batch`], with options. A [`RawValue`](serde_json::value::RawValue) is sent exactly as
+    /// Writes and reads several keys atomically. A [`RawValue`](serde_json::value::RawValue) is sent exactly as
     /// written.
     ///
     /// # Panics
     /// If `ops` has no form in JSON.
-    pub async fn batch_with(
+    pub async fn batch(
         &self,
         ops: &impl Serialize,
         options: &WriteOptions,

@@ -10,14 +10,14 @@ use percent_encoding::percent_decode_str;
 use quorate_ledger::state::MAX_KEY;
 
 use super::Refusal;
+use super::terms::pairs;
 
 /// The end of every decoded `next`: control characters with which no key ends by accident.
 const MARK: &[u8] = &[1, 2, 3, 1, 3, 2, 1, 1, 3, 3, 2, 2, 3, 1, 2, 1];
 
 /// The bytes of the last parameter with a name.
 pub fn bytes_of(query: &str, name: &str) -> Option<Vec<u8>> {
-    let pairs = query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-    let (_, value) = pairs.rev().find(|(known, _)| *known == name)?;
+    let (_, value) = pairs(query).rfind(|(known, _)| *known == name)?;
     Some(percent_decode_str(&value.replace('+', " ")).collect())
 }
 

@@ -221,6 +221,6 @@ mod tests {
             let Err(refusal) = read(bad, encoding) else { panic!("taken: {bad}") };
             assert_eq!(refusal.code(), code, "{bad}");
         }
-        assert_eq!(Encoding::named("hex"), None);
+        assert!(Encoding::named("hex").is_none());
     }
 }

@@ -7,9 +7,10 @@ use axum::response::Response;
 use quorate_client::answers::kv::{
     Entries, ProvedValue, ServiceReceipt, TransactionStatus, Written,
 };
+use quorate_client::calls::kv::Consistency;
 
 use super::ops::{Encoding, Operation};
-use super::terms::{Level, WaitMode};
+use super::terms::WaitMode;
 use super::{Policy, Term, app, history, key, stream};
 use crate::Context;
 use crate::ccf::{files, members, state, tx};
@@ -31,7 +32,7 @@ async fn key(
 
 const WAIT: Field = may("wait", Word(schema::<WaitMode>));
 const TIMEOUT: Field = may("timeout_ms", Integer);
-const CONSISTENCY: Field = may("consistency", Word(schema::<Level>));
+const CONSISTENCY: Field = may("consistency", Word(schema::<Consistency>));
 pub const ENCODING: Field = may("encoding", Word(schema::<Encoding>));
 const TX: &[Field] = &[must("transaction_id", Text), WAIT, TIMEOUT];
 pub(crate) const WRITE: &[Field] = &[WAIT, TIMEOUT, may("expected", Text), may("absent", Boolean)];

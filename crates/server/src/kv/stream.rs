@@ -16,16 +16,15 @@ use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::http::request::Parts;
 use quorate_client::answers::kv::StreamAnswer;
-use quorate_node::kv::{
-    Answer, Call, Code, Consistency, Error, Pipeline, Position, Terms, only_gets,
-};
+use quorate_client::calls::kv::Consistency;
+use quorate_node::kv::{Answer, Call, Code, Error, Pipeline, Position, Terms, only_gets};
 use quorate_p2p::budget::{ByteBudget, Purpose};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::key::redirection;
 use super::ops::{Encoding, Operation, Text, json_of, operations, results};
-use super::terms::{Level, WaitMode, good_idempotency_key, good_timeout};
+use super::terms::{WaitMode, consistency, good_idempotency_key, good_timeout};
 use super::{Refusal, Served, Store};
 use crate::http::access::Authorization;
 use crate::http::download;
@@ -141,7 +140,7 @@ struct Request<'a> {
     idempotency_key: Option<Text<'a>>,
     #[serde(borrow, default)]
     session: Option<Text<'a>>,
-    consistency: Option<Level>,
+    consistency: Option<Consistency>,
 }
 
 impl Request<'_> {
@@ -155,7 +154,7 @@ impl Request<'_> {
         let terms = Terms {
             waits: self.wait.map(|mode| mode == WaitMode::Committed),
             timeout_ms: self.timeout_ms.map(good_timeout).transpose()?,
-            consistency: self.consistency.map(Consistency::from),
+            consistency: self.consistency.map(consistency),
             idempotency: key.transpose()?,
             session,
         };

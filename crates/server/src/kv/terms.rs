@@ -8,6 +8,7 @@ use axum::http::request::Parts;
 use base64::Engine as _;
 use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
 use percent_encoding::percent_decode_str;
+use quorate_client::calls::kv::Consistency as Level;
 use quorate_ledger::state::Value;
 use quorate_node::kv::{Code, Consistency, IdempotencyKey, Op, Terms, Wait};
 use quorate_node::limits::MAX_IDEMPOTENCY_KEY;
@@ -27,23 +28,12 @@ pub enum WaitMode {
     Committed,
 }
 
-/// How recent a read must be.
-#[derive(Clone, Copy, Deserialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-#[schema(as = Consistency)]
-pub enum Level {
-    Linearizable,
-    Committed,
-    Local,
-}
-
-impl From<Level> for Consistency {
-    fn from(level: Level) -> Self {
-        match level {
-            Level::Linearizable => Self::Linearizable,
-            Level::Committed => Self::Committed,
-            Level::Local => Self::Local,
-        }
+/// The consistency that a request names.
+pub const fn consistency(level: Level) -> Consistency {
+    match level {
+        Level::Linearizable => Consistency::Linearizable,
+        Level::Committed => Consistency::Committed,
+        Level::Local => Consistency::Local,
     }
 }
 
@@ -83,13 +73,13 @@ fn of_query(query: &str) -> Result<Terms, Refusal> {
         timeout_ms: timeout_ms
             .map(|text| good_timeout(text.parse().unwrap_or(u64::MAX)))
             .transpose()?,
-        consistency: level.map(Consistency::from),
+        consistency: level.map(consistency),
         ..Terms::default()
     })
 }
 
 /// The names and values of a query, as they are written.
-pub fn pairs(query: &str) -> impl Iterator<Item = (&str, &str)> {
+pub fn pairs(query: &str) -> impl DoubleEndedIterator<Item = (&str, &str)> {
     let pairs = query.split('&').filter(|pair| !pair.is_empty());
     pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")))
 }

@@ -11,10 +11,11 @@ mod stream;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
-use axum::http::{HeaderMap, Method, Request, Response, StatusCode, header};
+use axum::http::{Method, Request, Response, StatusCode, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use quorate_node::config::{NodeConfig, Restart};
+use quorate_node::kv::{Content, Error, Op, Terms};
 use quorate_node::node::NodeKind;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -143,6 +144,26 @@ async fn keys_are_written_read_and_removed_under_either_root() {
     let gone = service.get(root).await;
     Service::is_error(&gone, 404, "ResourceNotFound");
     tx(&gone);
+    service.host.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_program_gets_values_and_typed_errors_from_groups_of_both_kinds() {
+    let service = Service::start().await;
+    for gid in [service.gid.clone(), service.host.create_of("bft").await.0] {
+        let kv = service.host.node.kv(gid.parse().expect("an id")).expect("a group");
+        kv.put("m", "k", "v").await.expect("committed");
+        assert_eq!(kv.get("m", "k").await.expect("read").as_deref(), Some(&b"v"[..]));
+        let op =
+            Op::CompareAndSet { map: "m".into(), key: "k".into(), expected: None, value: None };
+        let failed = kv.call(Terms::committed().transaction(&kv, vec![op]).expect("a call")).await;
+        assert!(matches!(
+            failed,
+            Err(Error::ConditionFailed { current: Some(Content::Plain(_)), .. })
+        ));
+        kv.delete("m", "k").await.expect("committed");
+        assert_eq!(kv.get("m", "k").await.expect("read"), None);
+    }
     service.host.stop().await;
 }
 
@@ -373,13 +394,10 @@ async fn strangers_need_a_token_and_one_of_the_group_reads_only() {
         (Method::POST, "/node/members", Some(jwt), 403),
         (Method::PUT, "/app/kv/m/k", Some("rubbish"), 401),
     ] {
-        let mut headers = HeaderMap::new();
-        if let Some(token) = token {
-            let value = format!("Bearer {token}").parse().expect("a header");
-            headers.insert(header::AUTHORIZATION, value);
-        }
         let mut request = Request::builder().method(method.clone()).uri(path);
-        *request.headers_mut().expect("good so far") = headers;
+        if let Some(token) = token {
+            request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
+        }
         let request = request.body(Body::empty()).expect("a request");
         let answer = service.host.call([192, 0, 2, 7], request).await;
         assert_eq!(answer.status().as_u16(), expected, "{method} {path}: {:?}", answer.body());

@@ -42,7 +42,7 @@ use crate::http::access::{Authorization, members};
 use crate::http::input::{ExactInput, JsonInput, Params, texts};
 use crate::kv::condition;
 use crate::routes::{Endpoint, endpoint, may, must};
-use crate::{ApiError, Context, HandlerResult};
+use crate::{ApiError, Context};
 
 /// After how many main blocks without a trx for a chain the chain makes an empty block, if its
 /// founder does not say.
